@@ -1,19 +1,24 @@
 //! Machines for what is likely to come: which idle ones are kept, which spare ones are started.
 //!
-//! A spare machine saves whoever comes next the time that another takes to start. What that is worth, times how many came
-//! lately for whom it would do and nothing else is free, must pay for it.
+//! A spare machine saves whoever comes next the time that another takes to start. What that is worth beyond the best place
+//! that is there anyway, times how often such came lately, must pay for it.
 
-use scheduler::{MachineRoom, cost, worth_of_waiting};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use scheduler::{Life, MachineRoom, Newcomer, cost, worth_of_waiting};
 use types::{Dollars, DurationMs, MachineOffer, ResourceRequest};
 
 use crate::decision::{Action, Decision};
 use crate::launch::priced;
 use crate::money::Purse;
-use crate::plan::{Place, Plan};
+use crate::plan::Plan;
 
-/// What came within these times says what will come; each of them counts half.
+/// What came within these times says what will come: the longer one three quarters of it.
 pub(crate) const LATELY: DurationMs = DurationMs::from_secs(2 * 3_600);
 const JUST_NOW: DurationMs = DurationMs::from_secs(20 * 60);
+/// Those of a kind that come within this time count once: of a sweep a spare machine serves the first alone.
+const TOGETHER: DurationMs = DurationMs::from_secs(30);
 /// A spare machine is started only if it pays so many times for itself: it costs its start as well, and what was so lately
 /// may be over.
 const SURE: u64 = 2;
@@ -32,30 +37,49 @@ struct Comer<'a> {
     /// Thousandths of one per hour.
     milli_per_hour: u64,
     own: &'a MachineOffer,
-    /// How long it runs, as far as is known.
-    run: DurationMs,
-    /// Machines with room for it.
-    free: usize,
+    newcomer: Newcomer,
+    /// Millionths of a dollar that the start of its own machine costs, with the wait.
+    start: u64,
+    /// What it saves on machines that it would go to, by their places; those that this decision starts come after them.
+    saves: BTreeMap<usize, u64>,
 }
 
 impl Comer<'_> {
-    /// Millionths of a dollar that one of them saves when this machine is free for it: the start of its own, and the wait;
-    /// less what the machine costs more while it runs there.
-    fn saves_on(&self, offer: &MachineOffer, worth_of_waiting: u64) -> u64 {
-        let own = self.own.price_microdollars_per_hour;
-        let more = offer.price_microdollars_per_hour.saturating_sub(own);
-        cost(own + worth_of_waiting, self.own.boot_ms).saturating_sub(cost(more, self.run))
+    /// Millionths of a dollar that one of them saves on a machine: the start of its own, less what it costs more there.
+    /// Nothing where the scheduler would not put it.
+    fn saves_on(&self, offer: &MachineOffer, room: &MachineRoom, life: &Life) -> u64 {
+        if !room.fits(offer, self.needs) {
+            return 0;
+        }
+        let price = offer.price_microdollars_per_hour;
+        let own = self.newcomer.own_microdollars.unwrap_or_default();
+        let saves = own.saturating_sub(self.newcomer.cost_on(price, life));
+        saves.min(self.start)
     }
+
+    fn saves_on_empty(&self, offer: &MachineOffer) -> u64 {
+        self.saves_on(offer, &MachineRoom::of(offer), &Life::default())
+    }
+}
+
+/// Millionths of a dollar per hour that an empty machine saves beyond all others, and how many came lately for whom it does.
+/// `place` is its own, if it is there already.
+fn value(offer: &MachineOffer, place: Option<usize>, comers: &[Comer<'_>]) -> (u64, usize) {
+    let (mut saved, mut count) = (0_u64, 0);
+    for comer in comers {
+        let others = comer.saves.iter().filter(|(at, _)| Some(**at) != place);
+        let anyway = others.map(|(_, saves)| *saves).max().unwrap_or(0);
+        let more = comer.saves_on_empty(offer).saturating_sub(anyway);
+        saved = saved.saturating_add(more.saturating_mul(comer.milli_per_hour) / 1_000);
+        count += if more > 0 { comer.count } else { 0 };
+    }
+    (saved, count)
 }
 
 impl<'a> Plan<'a> {
     /// Ends machines that nobody needs, and starts spare ones where that pays.
     pub(crate) fn keep_stock(&mut self, purse: &mut Purse<'_>, decision: &mut Decision) {
         let mut comers = self.comers();
-        for comer in &mut comers {
-            let places = self.places.iter();
-            comer.free = places.filter(|place| self.serves(place, comer)).count();
-        }
         self.retire_idle(&mut comers, decision);
         if self.quiet_until().is_none() {
             self.start_kept(&mut comers, purse, decision);
@@ -68,54 +92,32 @@ impl<'a> Plan<'a> {
         let situation = self.situation;
         let mut lately: Vec<_> = situation.lately.iter().collect();
         lately.retain(|(at, _)| self.now.since(*at) < LATELY);
-        lately.sort_by(|(_, a), (_, b)| a.cmp(b));
+        lately.sort_by_key(|(at, needs)| (needs, *at));
+        lately.dedup_by(|next, first| next.1 == first.1 && next.0.since(first.0) < TOGETHER);
         let kinds = lately.chunk_by(|(_, a), (_, b)| a == b);
         let comers = kinds.filter_map(|kind| {
             let needs = &kind[0].1;
-            let outlook = situation.outlooks.of(needs, None);
-            let own = self.catalogue.cheapest(needs, false, &outlook)?;
+            let (newcomer, own) = self.newcomer(needs, None, false);
+            let own = own?;
             let new = kind.iter().filter(|(at, _)| self.now.since(*at) < JUST_NOW);
             let per_hour = |count: usize, time: DurationMs| count as u64 * 1_000 * HOUR_MS / time.0;
-            Some(Comer {
+            let rates = 3 * per_hour(kind.len(), LATELY) + per_hour(new.count(), JUST_NOW);
+            let worth = worth_of_waiting(self.policy, own.boot_ms);
+            let mut comer = Comer {
                 needs,
                 count: kind.len(),
-                milli_per_hour: per_hour(kind.len(), LATELY)
-                    .midpoint(per_hour(new.count(), JUST_NOW)),
+                milli_per_hour: rates / 4,
                 own,
-                run: outlook.left_after(DurationMs(0)),
-                free: 0,
-            })
+                newcomer,
+                start: cost(own.price_microdollars_per_hour + worth, own.boot_ms),
+                saves: BTreeMap::new(),
+            };
+            let places = self.places.iter();
+            let saves = places.map(|at| comer.saves_on(&at.machine.offer, &at.room, &at.life));
+            comer.saves = saves.enumerate().filter(|(_, saves)| *saves > 0).collect();
+            Some(comer)
         });
         comers.collect()
-    }
-
-    fn serves(&self, place: &Place<'_>, comer: &Comer<'_>) -> bool {
-        let offer = &place.machine.offer;
-        self.saving(comer, offer) > 0 && place.room.fits(offer, comer.needs)
-    }
-
-    fn saving(&self, comer: &Comer<'_>, offer: &MachineOffer) -> u64 {
-        comer.saves_on(offer, worth_of_waiting(self.policy, comer.own.boot_ms))
-    }
-
-    /// Millionths of a dollar per hour that an empty machine saves, when `others` of those with room are others; and how
-    /// many came lately for whom it does.
-    fn value(
-        &self,
-        offer: &MachineOffer,
-        comers: &[Comer<'_>],
-        others: impl Fn(&Comer<'_>) -> usize,
-    ) -> (u64, usize) {
-        let room = MachineRoom::of(offer);
-        let alone = comers.iter().filter(|comer| others(comer) == 0);
-        let served = alone.filter(|comer| room.fits(offer, comer.needs));
-        let mut count = 0;
-        let saved = served.map(|comer| {
-            let saving = self.saving(comer, offer);
-            count += if saving > 0 { comer.count } else { 0 };
-            saving.saturating_mul(comer.milli_per_hour) / 1_000
-        });
-        (saved.sum(), count)
     }
 
     fn retire_idle(&mut self, comers: &mut [Comer<'a>], decision: &mut Decision) {
@@ -125,7 +127,7 @@ impl<'a> Plan<'a> {
         idle.sort_by_key(|at| {
             let machine = self.places[*at].machine;
             (
-                std::cmp::Reverse(machine.offer.price_microdollars_per_hour),
+                Reverse(machine.offer.price_microdollars_per_hour),
                 machine.instance,
             )
         });
@@ -140,22 +142,15 @@ impl<'a> Plan<'a> {
                 decision.look_again(Some(paid_until));
                 continue;
             }
-            let serves: Vec<_> = comers
-                .iter()
-                .map(|comer| self.serves(place, comer))
-                .collect();
-            let (saved, _) = self.value(offer, comers, |comer| {
-                let own = place.room.fits(offer, comer.needs);
-                comer.free - usize::from(own && self.saving(comer, offer) > 0)
-            });
+            let (saved, _) = value(offer, Some(at), comers);
             let price = offer.price_microdollars_per_hour;
             if saved >= price {
                 decision.look_again(Some(self.now + LOOK));
                 continue;
             }
             kept -= 1;
-            for (comer, served) in comers.iter_mut().zip(serves) {
-                comer.free -= usize::from(served);
+            for comer in comers.iter_mut() {
+                comer.saves.remove(&at);
             }
             let idle = machine.idle_since.map_or_else(
                 || "nobody needs it any more".to_owned(),
@@ -181,7 +176,7 @@ impl<'a> Plan<'a> {
             let Some(offer) = self.kept_kind(comers, purse) else {
                 return;
             };
-            self.add_free(comers, offer);
+            self.add_free(comers, offer, decision);
             purse.add(offer);
             decision.actions.push(Action::Launch {
                 offer: offer.clone(),
@@ -199,7 +194,7 @@ impl<'a> Plan<'a> {
         };
         let mut lasting = self.catalogue.offers.iter().filter(lasting);
         let cheapest = lasting.clone().next().copied();
-        let missing: Vec<_> = comers.iter().filter(|comer| comer.free == 0).collect();
+        let missing: Vec<_> = comers.iter().filter(|comer| comer.saves.is_empty()).collect();
         let serves = |offer: &&&MachineOffer| {
             let room = MachineRoom::of(offer);
             missing.iter().any(|comer| room.fits(offer, comer.needs))
@@ -207,12 +202,12 @@ impl<'a> Plan<'a> {
         lasting.find(serves).copied().or(cheapest)
     }
 
-    /// One more machine of this kind is free.
-    fn add_free(&self, comers: &mut [Comer<'a>], offer: &MachineOffer) {
-        let room = MachineRoom::of(offer);
+    /// One more machine of this kind is free, by the next action of the decision.
+    fn add_free(&self, comers: &mut [Comer<'a>], offer: &MachineOffer, decision: &Decision) {
+        let place = self.places.len() + decision.actions.len();
         for comer in comers.iter_mut() {
-            let serves = room.fits(offer, comer.needs) && self.saving(comer, offer) > 0;
-            comer.free += usize::from(serves);
+            let saves = Some(comer.saves_on_empty(offer)).filter(|saves| *saves > 0);
+            comer.saves.extend(saves.map(|saves| (place, saves)));
         }
     }
 
@@ -226,18 +221,17 @@ impl<'a> Plan<'a> {
         kinds.sort();
         kinds.dedup();
         for _ in 0..MOST_AT_ONCE {
-            let valued = kinds.iter().map(|offer| {
-                let (saved, count) = self.value(offer, comers, |comer| comer.free);
+            let paying = kinds.iter().filter_map(|offer| {
+                let (saved, count) = value(offer, None, comers);
                 let price = offer.price_microdollars_per_hour.max(1);
-                (saved * 1_000 / price, saved, count, *offer)
+                let gain = saved.checked_sub(price.saturating_mul(SURE))?;
+                let may = count >= FEWEST && purse.allows(offer, 1).is_ok();
+                may.then_some((gain, saved, count, *offer))
             });
-            let Some((times, saved, count, offer)) = valued.max() else {
+            let Some((_, saved, count, offer)) = paying.max() else {
                 return;
             };
-            if times < SURE * 1_000 || count < FEWEST || purse.allows(offer, 1).is_err() {
-                return;
-            }
-            self.add_free(comers, offer);
+            self.add_free(comers, offer, decision);
             purse.add(offer);
             decision.look_again(Some(self.now + LOOK));
             decision.actions.push(Action::Launch {

@@ -18,8 +18,9 @@ const STEPS: usize = 21;
 const AHEAD: [u64; STEPS + 1] = ahead();
 /// All of them, in millionths.
 const ALL: u64 = 1_000_000;
-/// A kind of which so many were seen is judged as much by them as by all others.
-const SEEN: u64 = 8;
+/// One that was seen of a kind says so many times as much about it as all other kinds together. A mean is made by the few
+/// that run for days: with more weight on the others, a kind that is always short is expected to run for hours (decision 020).
+const OWN_WEIGHT: u64 = 2;
 
 const fn edges() -> [u64; AGES + 1] {
     let mut edges = [0; AGES + 1];
@@ -150,8 +151,8 @@ impl Outlook {
         let mut still = ALL;
         left[0] = narrow(still);
         for at in 0..AGES {
-            let ended = u64::from(counts.ended[at]) * ALL + SEEN * usual[at];
-            let part = ended / (u64::from(counts.seen[at]) + SEEN);
+            let ended = OWN_WEIGHT * u64::from(counts.ended[at]) * ALL + usual[at];
+            let part = ended / (OWN_WEIGHT * u64::from(counts.seen[at]) + 1);
             still = (still * (ALL - part.min(ALL * 49 / 50)) / ALL).max(1);
             left[at + 1] = narrow(still);
         }
