@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::Value;
 use types::{MachineOffer, Timestamp};
 
 use super::fleet::Fleet;
@@ -17,14 +18,11 @@ pub(crate) struct Zone {
 impl Zone {
     /// Reads `{"metadata": {"gap_seconds": 600}, "data": [16, 15, …]}`; none: it is nothing of the kind.
     pub(crate) fn read(name: &str, text: &str) -> Option<Self> {
-        let (head, data) = text.split_once("\"data\"")?;
-        let gap = head.split_once("\"gap_seconds\"")?.1;
-        let numbers = |text: &str| -> Vec<u32> {
-            let parts = text.split(|letter: char| !letter.is_ascii_digit());
-            parts.filter_map(|part| part.parse().ok()).collect() // the rest is punctuation
-        };
-        let gap_s = *numbers(gap).first().filter(|gap| **gap > 0)?;
-        let available = numbers(data);
+        let trace: Value = serde_json::from_str(text).ok()?; // The caller says what it should be.
+        let number = |value: &Value| u32::try_from(value.as_u64()?).ok(); // The same.
+        let gap_s = number(&trace["metadata"]["gap_seconds"]).filter(|gap| *gap > 0)?;
+        let available = trace["data"].as_array()?.iter().map(number);
+        let available: Vec<_> = available.collect::<Option<_>>()?;
         (!available.is_empty()).then(|| Self {
             name: name.to_owned(),
             gap_ms: u64::from(gap_s) * 1_000,
@@ -101,7 +99,7 @@ mod tests {
     fn a_zone_gives_what_its_trace_says() {
         let zone = Zone::read(
             "a",
-            r#"{"metadata": {"gap_seconds": 60}, "data": [2, 2, 0]}"#,
+            r#"{"metadata": {"gap_seconds": 60}, "data": [2, 2, 0], "prices": [0.91, 0.92, 0.9]}"#,
         )
         .unwrap();
         let at = |minute: u64| zone.at(Timestamp(minute * 60_000));
