@@ -39,8 +39,9 @@ FROM cloud-${CLOUD} AS cloud
 
 FROM debian:bookworm-slim
 # git: `muster run` inside the container captures checkouts with it. ca-certificates: clouds are spoken to by HTTPS.
+# curl: `muster scale doctor` tries with it where machines get the program.
 RUN apt-get update \
- && apt-get install -y --no-install-recommends ca-certificates git python3 \
+ && apt-get install -y --no-install-recommends ca-certificates curl git python3 \
  && rm -rf /var/lib/apt/lists/* \
  && useradd --system --home-dir /var/lib/muster --shell /usr/sbin/nologin muster \
  && install -d -o muster -g muster -m 0700 /var/lib/muster \

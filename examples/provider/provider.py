@@ -5,23 +5,24 @@ import hashlib, json, os, signal, subprocess, sys, time
 
 STATE, PROGRAM = sys.argv[1:3]
 OFFER = {"name": "small", "cpu_milli": 2000, "memory_bytes": 4 << 30, "price_microdollars_per_hour": 50_000, "boot_ms": 1000}
+BOOT = '''now() { cut -d. -f1 /proc/uptime; }; echo $(($(now) + LIFE)) >"$END"  # its own end first; its node pushes that forward
+(while [ $(now) -lt $(cat "$END") ] && kill -0 $$; do sleep 1; done 2>&-; kill 0) & exec "$@"'''
 signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # no zombies
 
 class Refused(Exception): pass  # kind, message
-
-def save():
-    with open(STATE + ".next", "w") as file: json.dump(machines, file)
-    os.replace(STATE + ".next", STATE)
 
 def launch(order):
     token, digest = order["client_token"], hashlib.sha256(json.dumps(order, sort_keys=True).encode()).hexdigest()
     if order["offer"] != OFFER["name"]: raise Refused("invalid", f"there is no offer {order['offer']}, only small")
     if token not in machines:
-        environment = {**os.environ, **dict(order["variables"])}
-        process = subprocess.Popen([PROGRAM, *order["arguments"]], env=environment, start_new_session=True, stdout=subprocess.DEVNULL)
+        life, end = order["end_after_ms"] // 1000 or 3600, f"{STATE}.{token}.end"
+        variables = {**os.environ, "LIFE": str(life), "END": end, "MUSTER_SELF_END": f"{life}s", "MUSTER_SELF_END_FILE": end, **dict(order["variables"])}
+        process = subprocess.Popen(["sh", "-c", BOOT, "sh", PROGRAM, *order["arguments"]], env=variables, start_new_session=True,
+                                   stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
         machines[token] = {"id": str(process.pid), "client_token": token, "offer": order["offer"], "digest": digest,
                            "tags": order["tags"], "launched_at": int(time.time() * 1000)}
-        save()
+        with open(STATE + ".next", "w") as file: json.dump(machines, file)
+        os.replace(STATE + ".next", STATE)
     if machines[token]["digest"] != digest: raise Refused("invalid", f"the token {token} has launched something else")
     return {"launched": next(one for one in instances() if one["client_token"] == token)}
 

@@ -38,8 +38,8 @@ const PATIENCE: Patience = Patience {
     boot: DurationMs::from_secs(600),
     emptying: DurationMs::from_secs(120),
     strays: DurationMs::from_secs(600),
-    own_end: DurationMs::from_secs(1_800),
 };
+const OWN_END: DurationMs = DurationMs::from_secs(1_800);
 const PROVIDER: &str = "cloud";
 
 /// What the leader is in the middle of when it dies.

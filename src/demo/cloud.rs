@@ -79,7 +79,13 @@ pub(super) async fn show(cluster: &mut Cluster) -> anyhow::Result<()> {
     cluster.kill_and_restart_the_leader().await?;
     let spot = until("a rented spot machine to work", STEP, || async {
         let machines = machines(&client, &directory).await?;
-        let works = |one: &&Value| one["phase"] == "joined" && one["spot"] == true;
+        let all = ask(&["ls"]).await?;
+        let all = all["experiments"].as_array().cloned().unwrap_or_default();
+        let works = |one: &&Value| {
+            let is_there =
+                |run: &Value| run["state"] == "running" && run["node"]["name"] == one["id"];
+            one["spot"] == true && all.iter().any(is_there)
+        };
         Ok(machines.iter().find(works).cloned())
     })
     .await?;
@@ -98,10 +104,7 @@ pub(super) async fn show(cluster: &mut Cluster) -> anyhow::Result<()> {
         "the cloud takes the spot machine {id} back in {} s: what runs there goes on elsewhere from its last checkpoint",
         NOTICE_MS / 1_000
     ))?;
-    for id in &ids {
-        wait_for(&client, &directory, id).await?;
-    }
-    say(&format!("all {EXPERIMENTS} have finished, none began anew"))?;
+    wait_for_all(&client, &directory, &ids).await?;
     nothing_left(&client, &directory).await?;
     let bill = client.text(&["cost", "--by", "node"], &directory).await?;
     for line in bill.lines().filter(|line| !line.is_empty()) {
@@ -153,17 +156,26 @@ async fn machines(client: &Client, directory: &Path) -> anyhow::Result<Vec<Value
     Ok(history["instances"].as_array().cloned().unwrap_or_default())
 }
 
-/// Waits for the end of an experiment and checks that it counted every number once.
-async fn wait_for(client: &Client, directory: &Path, id: &str) -> anyhow::Result<()> {
-    let summary = until("the end of an experiment", STEP * 2, || async {
-        let shown = client.json(&["show", id], directory).await?;
-        Ok((!shown["summary"]["ended_at"].is_null()).then(|| shown["summary"].clone()))
-    })
-    .await?;
-    if summary["state"] != "finished" {
-        bail!("{id} is {}: {}", summary["state"], summary["reason"]);
+/// Waits until all have finished, and reads from what they printed how those went on that had to leave a machine.
+async fn wait_for_all(client: &Client, directory: &Path, ids: &[String]) -> anyhow::Result<()> {
+    let (mut moved, mut anew) = (0, 0);
+    for id in ids {
+        let shown = until("the end of an experiment", STEP * 2, || async {
+            let shown = client.json(&["show", id], directory).await?;
+            Ok((!shown["summary"]["ended_at"].is_null()).then_some(shown))
+        })
+        .await?;
+        let summary = &shown["summary"];
+        if summary["state"] != "finished" {
+            bail!("{id} is {}: {}", summary["state"], summary["reason"]);
+        }
+        let printed = client.text(&["logs", id], directory).await?;
+        moved += usize::from(!shown["attempts"][1].is_null());
+        anew += usize::from(printed.matches("count=1 ").count() > 1);
     }
-    Ok(())
+    say(&format!(
+        "all {EXPERIMENTS} have finished: {moved} went on elsewhere, and {anew} began anew"
+    ))
 }
 
 /// Waits until the cluster has given back every machine, and looks for processes that it forgot.

@@ -154,7 +154,7 @@ const fn change(
 const NO_HASH: &str = "0000000000000000000000000000000000000000000000000000000000000000";
 
 /// Every route that is not only read; the document says whether one is missing.
-const CHANGES: [Change; 48] = [
+const CHANGES: [Change; 49] = [
     change(
         "POST",
         "/experiments/{id}/sessions",
@@ -165,6 +165,7 @@ const CHANGES: [Change; 48] = [
     change("POST", "/sessions", "", r#"{"ticket":"00"}"#, Role::Member),
     change("POST", "/scale/policy", "", "{}", Role::Admin),
     change("POST", "/scale/pause", "", "{}", Role::Admin),
+    change("POST", "/scale/to-zero", "", "{}", Role::Admin),
     change("POST", "/scale/prices", "", r#"{"prices":[]}"#, Role::Admin),
     change(
         "POST",

@@ -78,6 +78,8 @@ mod recovery;
 #[cfg(test)]
 mod rent_faults;
 #[cfg(test)]
+mod rent_limits;
+#[cfg(test)]
 mod rented;
 #[cfg(test)]
 mod renting;

@@ -11,20 +11,25 @@ use service::view::{InstanceView, LedgerEntryView, NodesView, ScaleView, WhyView
 
 use crate::harness::cloud::{
     all_gone, allow, cloud_of, history, offers, provide_by, renter, running, script, submit,
-    wait_history,
+    submit_until, wait_history,
 };
-use crate::harness::{Lab, PATIENCE, entries, read_lossy, wait_moment, wait_until};
+use crate::harness::{
+    Lab, PATIENCE, cluster_of, entries, leader_and_others, read_lossy, wait_moment, wait_until,
+};
 
 const MUSTER: &str = env!("CARGO_BIN_EXE_muster");
 /// Machines that are given back while others are still needed.
 const GIVEN_BACK: usize = 5;
+/// Longer than budgets keep money for, and as long as a machine has to become a member.
+const OUTAGE: Duration = Duration::from_secs(600);
 
 /// Between the node and the provider whose machines are processes: as long as there is a file `$0.down`, it fails all calls
-/// with the word in it, and writes them down.
+/// with the word in it, and writes them down; with a file `$0.hangs` it does not even say so.
 const FAILING: &str = r#"exec 3>&1
 while read -r line; do
   if [ -e "$0.down" ] && printf '%s\n' "$line" | grep -qFf "$0.down"; then
     printf '%s\n' "$line" >>"$0.failed"
+    [ -e "$0.hangs" ] && continue
     id=${line#*\"id\":}
     failed='"failed":{"kind":"temporary","message":"the cloud is down"}'
     printf '{"version":1,"id":%s,"outcome":{%s}}\n' "${id%%,*}" "$failed" >&3
@@ -49,6 +54,16 @@ impl Cloud {
     /// Fails all calls with this word from now on; an empty one is in all.
     fn fail(&self, word: &str) {
         fs::write(format!("{}.down", self.provider), format!("{word}\n")).unwrap();
+    }
+
+    /// Leaves all calls without an answer until a moment, and fails them from then on.
+    fn hang_until(&self, moment: Instant, meanwhile: impl FnOnce()) {
+        let hangs = format!("{}.hangs", self.provider);
+        fs::write(&hangs, "").unwrap();
+        self.fail("");
+        meanwhile();
+        wait_moment(moment);
+        fs::remove_file(hangs).unwrap();
     }
 
     fn recover(&self) {
@@ -233,4 +248,117 @@ fn what_was_given_up_while_the_cloud_was_down_is_served_when_it_is_back() {
     assert_eq!(done.summary.state, "finished", "{:?}", done.cause);
     wait_history(&a, "all machines are given back", all_gone);
     assert_eq!(running(&lab), 0);
+}
+
+#[test]
+fn a_machine_over_the_budget_ends_without_its_cloud_and_the_ledger_has_the_sum() {
+    let lab = Lab::new();
+    let a = lab.machine("a");
+    let cloud = Cloud::new(&lab);
+    // A cent a second.
+    let offers = offers(&[("dear", 3_600, false, 10)]);
+    let renting = "empty_within = \"1s\"";
+    provide_by(&a, &lab, (&cloud.provider, MUSTER), &offers, renting);
+    a.up(&["--new"]);
+    allow(&a, "1");
+    let stays = "trap '' TERM; echo stays; while :; do sleep 0.1; done";
+    let id = submit(&a, &["--grace", "1h"], &["sh", "-c", stays]);
+    wait_until(PATIENCE, "it hears no SIGTERM any more", || {
+        a.logs(&id).contains("stays").then_some(())
+    });
+    cloud.fail("");
+    a.muster(&["scale", "policy", "--max-per-day", "0.0001"])
+        .success();
+    wait_until(PATIENCE, "the machine ends itself", || {
+        (running(&lab) == 0).then_some(())
+    });
+
+    cloud.recover();
+    let all = wait_history(&a, "it is known to be gone", all_gone);
+    assert!(all[0].why.contains("are spent"), "{all:?}");
+    let view: ScaleView = a.ask(&["scale"]);
+    // Midnight, UTC, may have begun another day's budget.
+    let Some(over) = view.today_microdollars.checked_sub(101) else {
+        return;
+    };
+    let sum = format!("{} too much", types::Dollars(over + 1));
+    assert!(view.alerts.iter().any(|one| one.contains(&sum)), "{view:?}");
+    wait_until(PATIENCE, "the ledger has the sum", || {
+        let noted = a.muster(&["--json", "audit", "--action", "budget-alert"]);
+        noted.success().contains(&sum).then_some(())
+    });
+}
+
+/// First it answers nothing, then the leader dies, then it refuses everything. One machine works all the time, one is given
+/// back at the beginning, and one is asked for.
+#[test]
+#[ignore = "twelve minutes; .ci/run has it beside other tests"]
+fn a_cloud_that_is_down_for_ten_minutes_costs_no_work_and_leaves_no_machine() {
+    let lab = Lab::new();
+    let machines = ["a", "b", "c"].map(|name| lab.machine(name));
+    let cloud = Cloud::new(&lab);
+    // A ten-thousandth of a dollar a second.
+    let offers = offers(&[("small", 36, false, 10)]);
+    provide_by(&machines[0], &lab, (&cloud.provider, MUSTER), &offers, "");
+    let nodes = cluster_of(machines);
+    let a = &nodes[0];
+    allow(a, "5");
+    let (works, end_work) = submit_until(a);
+    let asked = Instant::now();
+    let (ends, end) = submit_until(a);
+
+    let (down, mut lived, mut waits) = (Instant::now(), Duration::ZERO, String::new());
+    cloud.hang_until(down + OUTAGE / 2, || {
+        end();
+        wait_until(PATIENCE, "what is given back ends itself", || {
+            (running(&lab) == 1).then_some(())
+        });
+        lived = asked.elapsed();
+        waits = submit(a, &[], &["true"]);
+    });
+    let (leader, _) = leader_and_others(&nodes);
+    leader.kill();
+    leader.up(&[]);
+    wait_moment(down + OUTAGE);
+    wait_history(a, "the machine that never came is given up", |all| {
+        all[0].phase == "terminating"
+    });
+    let said = a.muster(&["scale"]).success();
+    println!("{said}\n{}", a.muster(&["why", &waits]).success());
+    assert!(
+        said.contains("attention") && said.contains("the cloud is down"),
+        "{said}"
+    );
+    let mut launches = cloud.failed_launches();
+    // Seven until the pauses are longest, then two a minute at most.
+    assert!((4..30).contains(&launches.len()), "{launches:?}");
+    launches.dedup();
+    assert_eq!((launches.len(), running(&lab)), (1, 1), "{launches:?}");
+
+    cloud.recover();
+    // Lists are believed after a while, and a kind that failed rests.
+    wait_until(PATIENCE * 3, "who waited gets a machine", || {
+        (a.show(&waits).summary.state == "finished").then_some(())
+    });
+    end_work();
+    let done = a.wait_end(&works);
+    assert_eq!(
+        (done.summary.state.as_str(), done.attempts.len()),
+        ("finished", 1)
+    );
+    let all = wait_history(a, "all machines are given back", all_gone);
+    assert_eq!(running(&lab), 0);
+    println!("{}", a.muster(&["scale", "history"]).success());
+    let papers = entries(&cloud_of(&lab));
+    assert_eq!(
+        papers.iter().filter(|path| path.is_dir()).count(),
+        3,
+        "{all:?}"
+    );
+    let early = all.iter().find(|one| one.serves.contains(&ends)).unwrap();
+    assert!(
+        early.cost_microdollars <= (lived.as_secs() + 1) * 100,
+        "{early:?}"
+    );
+    assert_eq!(a.ask::<ScaleView>(&["scale"]).alerts, [""; 0]);
 }

@@ -11,10 +11,13 @@ use provisioner::{
 };
 use service::view::NodesView;
 use tokio::runtime::Runtime;
-use types::{DurationMs, Incarnation, LogIndex};
+use types::{DurationMs, Incarnation, JoinTokenText, LogIndex};
 
 use crate::harness::{Lab, Node, PATIENCE, read_lossy, run, skip, wait_until};
 
+const MUSTER: &str = env!("CARGO_BIN_EXE_muster");
+/// Words of `unshare` for mounts that nobody else sees.
+const PRIVATE: [&str; 3] = ["--mount", "--propagation", "private"];
 /// Until a machine that boots ends itself: longer than a busy host takes.
 const END_AFTER: DurationMs = DurationMs(600_000);
 /// What its node then gives it each time: short, for the test's sake, and longer than a busy host lets a node wait.
@@ -33,12 +36,11 @@ impl Cloud {
         let directory = lab.join("cloud");
         let mut offers = LocalOffers::own().unwrap();
         offers.offers[0].spot = spot;
-        let muster = env!("CARGO_BIN_EXE_muster");
         let config = ProviderConfig {
-            program: muster.into(),
+            program: MUSTER.into(),
             arguments: vec![
                 "provide-local".to_owned(),
-                muster.to_owned(),
+                MUSTER.to_owned(),
                 directory.display().to_string(),
                 serde_json::to_string(&offers).unwrap(),
             ],
@@ -279,23 +281,25 @@ const INSIDE: &str = "mount -t tmpfs none /run && mount -t tmpfs none /usr/local
     && printf '#!/bin/sh\\necho \"$@\" >>%s\\n' \"$1\" >/usr/local/sbin/shutdown && chmod 755 /usr/local/sbin/shutdown \
     && exec sh \"$2\"";
 
-#[test]
-fn the_boot_script_gets_the_program_from_a_node_joins_and_switches_the_machine_off() {
-    let private = ["--mount", "--propagation", "private"];
-    let probe = Command::new("unshare").args(private).arg("true").output();
-    if !probe.is_ok_and(|output| output.status.success()) {
-        return skip("no mounts of its own are permitted");
-    }
-    let lab = Lab::new();
-    let a = lab.one();
-    let muster = env!("CARGO_BIN_EXE_muster");
-    let sum = run(Command::new("sha256sum").arg(muster), "sha256sum").success();
+fn may_mount() -> bool {
+    let probe = Command::new("unshare").args(PRIVATE).arg("true").output();
+    probe.is_ok_and(|output| output.status.success())
+}
+
+/// Boots the machine `rented` by the script; gives the file that is there when it was switched off.
+fn boot(
+    lab: &Lab,
+    rented: &Node,
+    (token, life): (&str, &str),
+    sources: Vec<BinarySource>,
+) -> PathBuf {
+    let sum = run(Command::new("sha256sum").arg(MUSTER), "sha256sum").success();
     let sha256 = sum.split_whitespace().next().unwrap().to_owned();
-    let rented = lab.machine("rented");
+    let binary = BootBinary { sha256, sources };
     let path = |path: &Path| path.display().to_string();
     let variables = [
         ("HOME", path(&rented.home)),
-        ("MUSTER_JOIN", a.first_token()),
+        ("MUSTER_JOIN", token.to_owned()),
         ("MUSTER_NAME", rented.name.clone()),
         ("MUSTER_DATA_DIR", path(&rented.data())),
         ("MUSTER_SOCKET", path(&rented.socket)),
@@ -303,7 +307,7 @@ fn the_boot_script_gets_the_program_from_a_node_joins_and_switches_the_machine_o
         ("MUSTER_PORT", "0".to_owned()),
         ("MUSTER_MDNS", "false".to_owned()),
         ("MUSTER_LABELS", "[\"cloud=it's\"]".to_owned()),
-        ("MUSTER_SELF_END", LIFE.to_owned()),
+        ("MUSTER_SELF_END", life.to_owned()),
     ];
     let launch = Launch {
         client_token: "one".to_owned(),
@@ -317,20 +321,13 @@ fn the_boot_script_gets_the_program_from_a_node_joins_and_switches_the_machine_o
         tags: Vec::new(),
         end_after_ms: END_AFTER,
     };
-    let binary = BootBinary {
-        // The first address has something else.
-        sources: ["health", "program"]
-            .map(|file| BinarySource::Url(format!("http://{}/api/v1/{file}", a.tcp())))
-            .to_vec(),
-        sha256,
-    };
     let script = lab.path().join("user-data");
     fs::write(&script, boot_script(&launch, &binary).unwrap()).unwrap();
     let off = lab.path().join("off");
     let log = fs::File::create(lab.path().join("boot.log")).unwrap();
     let booted = rented
         .with_environment(Command::new("unshare"))
-        .args(private)
+        .args(PRIVATE)
         .args(["sh", "-c", INSIDE, "sh", &path(&off), &path(&script)])
         .stdin(Stdio::null())
         .stdout(log.try_clone().unwrap())
@@ -338,17 +335,95 @@ fn the_boot_script_gets_the_program_from_a_node_joins_and_switches_the_machine_o
         .status();
     let said = read_lossy(&lab.path().join("boot.log"));
     assert!(booted.unwrap().success(), "{said}");
-    assert!(said.contains("muster: not by curl"), "{said}");
-    wait_member(&a, "rented");
     wait_until(PATIENCE, "its node has taken over its end", || {
         let said = read_lossy(&lab.path().join("boot.log"));
         said.contains("this machine lives on").then_some(())
     });
     assert!(!off.exists(), "{}", read_lossy(&off));
-    a.kill_machine();
+    off
+}
+
+fn wait_switched_off(off: &Path) {
     wait_until(PATIENCE, "it is switched off", || {
-        off.exists().then_some(())
+        read_lossy(off).starts_with("-h now").then_some(())
     });
-    let order = read_lossy(&off);
-    assert!(order.starts_with("-h now"), "{order}");
+}
+
+#[test]
+fn the_boot_script_gets_the_program_from_a_node_joins_and_switches_the_machine_off() {
+    let has = |program| Command::new(program).arg("--help").output().is_ok();
+    if !may_mount() || !has("curl") || !has("openssl") {
+        return skip("it takes curl, openssl, and mounts of its own");
+    }
+    let lab = Lab::new();
+    let a = lab.machine("a");
+    let shell = |words: String| run(Command::new("sh").args(["-c", &words]), &words).success();
+    let [certificate, key, settings] =
+        ["own.crt", "own.key", "muster.toml"].map(|name| a.data().join(name));
+    shell(format!(
+        "umask 77; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=a -out {certificate:?} -keyout {key:?}"
+    ));
+    let tls = format!("tls_certificate = {certificate:?}\ntls_key = {key:?}\n");
+    fs::write(&settings, tls + &read_lossy(&settings)).unwrap();
+    a.up(&["--new"]);
+    let token = a.first_token();
+    let url = format!("https://{}/api/v1/program", a.printed_word("https://"));
+    // As deploy/ec2.toml says.
+    let key = shell(format!(
+        "openssl x509 -in {certificate:?} -noout -pubkey | openssl pkey -pubin -outform der | openssl dgst -sha256 -binary | base64"
+    ));
+    let mut guessed: JoinTokenText = token.parse().unwrap();
+    guessed.secret[0] ^= 1;
+    for header in [
+        "Accept: */*".to_owned(),
+        format!("Authorization: Bearer {guessed}"),
+    ] {
+        assert_eq!(
+            shell(format!(
+                "curl -sk -o /dev/null -w '%{{http_code}}' -H '{header}' {url}"
+            )),
+            "401"
+        );
+    }
+    let pinned = |key: &str| BinarySource::Pinned {
+        url: url.clone(),
+        public_key: format!("sha256//{}", key.trim()),
+    };
+    // The first has something else, and the second is somebody else.
+    let other = BinarySource::Url("file:///bin/sh".to_owned());
+    let sources = vec![other, pinned(&format!("{}=", "A".repeat(43))), pinned(&key)];
+    let rented = lab.machine("rented");
+    let off = boot(&lab, &rented, (&token, LIFE), sources);
+    let said = read_lossy(&lab.path().join("boot.log"));
+    assert_eq!(said.matches("muster: not by curl").count(), 2, "{said}");
+    wait_member(&a, "rented");
+    a.kill_machine();
+    wait_switched_off(&off);
+}
+
+#[test]
+fn a_machine_whose_member_is_taken_out_switches_itself_off_at_once() {
+    if !may_mount() {
+        return skip("no mounts of its own are permitted");
+    }
+    let lab = Lab::new();
+    let (a, rented) = (lab.one(), lab.machine("rented"));
+    let baked = vec![BinarySource::Baked(MUSTER.into())];
+    let off = boot(&lab, &rented, (&a.first_token(), "3m"), baked);
+    a.muster(&["node", "remove", "rented"]).success();
+    wait_switched_off(&off);
+}
+
+#[test]
+fn a_machine_that_votes_has_no_end() {
+    let lab = Lab::new();
+    let (a, end) = (lab.machine("a"), lab.path().join("end"));
+    let settings = a.data().join("muster.toml");
+    let own = format!("self_end = {LIFE:?}\nself_end_file = {end:?}\n");
+    fs::write(&settings, own + &read_lossy(&settings)).unwrap();
+    a.up(&["--new"]);
+    wait_until(PATIENCE, "its end is decades after its boot", || {
+        let seconds = read_lossy(&end).trim().parse::<u64>();
+        seconds.is_ok_and(|seconds| seconds > 1 << 30).then_some(())
+    });
 }

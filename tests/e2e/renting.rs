@@ -19,7 +19,7 @@ use crate::harness::{
     skip, wait_moment, wait_until,
 };
 
-/// Moments between a submission and the answer of the provider at which the leader is killed; the whole set is 100.
+/// Moments between the wish for a machine and the answer of the provider at which the leader is killed; the whole set is 100.
 const KILLS: u64 = 12;
 /// So long after the death of a leader, at the latest, the cluster knows again what runs at the cloud.
 const AGREE_WITHIN: Duration = Duration::from_secs(30);
@@ -100,6 +100,8 @@ fn a_machine_that_dies_while_it_boots_or_works_is_replaced() {
     assert_eq!(done.summary.state, "finished", "{:?}", done.cause);
     assert!(done.attempts.len() > 1, "{:?}", done.attempts);
     assert_eq!(a.logs(&id).lines().last(), Some("done"));
+    wait_history(&a, "all machines are given back", all_gone);
+    assert_eq!(running(&lab), 0);
 }
 
 /// Its node starts with the same words and the same token, which is used up.
@@ -276,6 +278,16 @@ fn known(node: &Node) -> BTreeSet<String> {
     there.map(|one| one.id).collect()
 }
 
+/// Around a provider: a launch takes effect 0.2 s after it was asked for, and if there is a file `$0.armed` then, nothing is
+/// answered until `$0.asked` is removed.
+const HELD_UP: &str = r#"while read -r line; do
+  case $line in *'"launch"'*) [ -e "$0.armed" ] && mv "$0.armed" "$0.asked" && sleep 0.2 ;; esac
+  printf '%s\n' "$line"
+done | MUSTER "$@" | while read -r line; do
+  while [ -e "$0.asked" ]; do sleep 0.05; done
+  printf '%s\n' "$line"
+done"#;
+
 #[test]
 fn no_machine_is_lost_or_doubled_when_leaders_die_between_wish_and_answer() {
     let kills = std::env::var("MUSTER_RENT_KILLS").map_or(KILLS, |text| text.parse().unwrap());
@@ -283,7 +295,10 @@ fn no_machine_is_lost_or_doubled_when_leaders_die_between_wish_and_answer() {
     let machines = ["a", "b", "c"].map(|name| lab.machine(name));
     let offers = offers(&[("small", 10, false, 50)]);
     // One of them speaks with the cloud, whoever leads.
-    provide(&machines[0], &lab, &offers, "");
+    let muster = env!("CARGO_BIN_EXE_muster");
+    let provider = script(&lab, "provider", &HELD_UP.replace("MUSTER", muster));
+    let [armed, asked] = ["provider.armed", "provider.asked"].map(|name| lab.path().join(name));
+    provide_by(&machines[0], &lab, (&provider, muster), &offers, "");
     for other in &machines[1..] {
         let path = other.data().join("muster.toml");
         let mut file = fs::OpenOptions::new().append(true).open(path).unwrap();
@@ -291,14 +306,18 @@ fn no_machine_is_lost_or_doubled_when_leaders_die_between_wish_and_answer() {
     }
     let nodes = cluster_of(machines);
     allow(&nodes[0], "1");
-    let mut ended = 0;
     for kill in 0..kills {
         let (leader, [other, _]) = leader_and_others(&nodes);
+        fs::write(&armed, "").unwrap();
         let id = submit(other, &["--retries-node-lost", "9"], &["true"]);
-        // Spread over the time from the submission to the answer of the cloud, the same for each number.
+        wait_until(PATIENCE, "the cloud is asked", || {
+            asked.exists().then_some(())
+        });
+        // Before the launch takes effect or after, the same for each number.
         let killed = Instant::now() + Duration::from_millis(kill * 7_919 % 400);
         wait_moment(killed);
         leader.kill();
+        fs::remove_file(&asked).unwrap();
         leader.up(&[]);
         let left = AGREE_WITHIN.saturating_sub(killed.elapsed());
         wait_until(left, "the cluster knows what runs at the cloud", || {
@@ -309,11 +328,9 @@ fn no_machine_is_lost_or_doubled_when_leaders_die_between_wish_and_answer() {
         });
         let done = other.wait_end(&id);
         assert_eq!(done.summary.state, "finished", "{:?}", done.cause);
-        ended += 1;
         let all = wait_history(other, "all machines are given back", all_gone);
         assert_eq!(running(&lab), 0, "kill {kill}: {all:?}");
     }
-    assert_eq!(ended, kills);
     // Every machine of the cloud was one that the cluster had asked for, and none was started twice.
     let all = history(&nodes[1]);
     let mut launched: Vec<_> = all
@@ -332,6 +349,11 @@ fn no_machine_is_lost_or_doubled_when_leaders_die_between_wish_and_answer() {
 /// Its clock says when machines were launched; what they cost and how long they may take goes by the cluster's.
 #[test]
 fn a_provider_whose_clock_is_off_by_an_hour_costs_no_more() {
+    rent_by_a_wrong_clock("+1h");
+    rent_by_a_wrong_clock("-1h");
+}
+
+fn rent_by_a_wrong_clock(offset: &str) {
     let lab = Lab::new();
     let muster = env!("CARGO_BIN_EXE_muster");
     if Command::new("faketime").arg("--version").output().is_err() {
@@ -341,7 +363,7 @@ fn a_provider_whose_clock_is_off_by_an_hour_costs_no_more() {
     let provider = script(
         &lab,
         "late",
-        &format!("exec faketime -f +1h {muster} \"$@\""),
+        &format!("exec faketime -f {offset} {muster} \"$@\""),
     );
     // The machines themselves have the right time.
     let machine = format!("unset LD_PRELOAD FAKETIME FAKETIME_SHARED\nexec {muster} \"$@\"");
@@ -356,7 +378,7 @@ fn a_provider_whose_clock_is_off_by_an_hour_costs_no_more() {
     let all = wait_history(&node, "the machine is given back", all_gone);
     assert_eq!((all.len(), running(&lab)), (1, 0), "{all:?}");
     // An hour is $3.60: what it took is a minute at most.
-    assert!(all[0].cost_microdollars < 120_000, "{all:?}");
+    assert!((1..120_000).contains(&all[0].cost_microdollars), "{all:?}");
 }
 
 #[test]

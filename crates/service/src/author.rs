@@ -3,11 +3,13 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use state_machine::{Entrance, UserToken, UserTokenTerms};
-use types::{Author, AuthorProof, NodeId, RequestId, Role, TokenId, codec};
+use types::{Author, AuthorProof, JoinTokenText, NodeId, RequestId, Role, TokenId, codec};
 
+use crate::call::{ReadOptions, Reply, Request};
 use crate::doorkeeper::refuse_wrong_clock;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, now};
+use crate::submit::unexpected;
 
 /// How the entry node knew the caller.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,6 +34,17 @@ pub struct Caller {
     pub role: Role,
     /// How that is known.
     pub proof: CallerProof,
+}
+
+impl Caller {
+    /// This node, when it asks the leader for its own ends.
+    pub(crate) fn node(role: Role) -> Self {
+        Self {
+            user: "node".to_owned(),
+            role,
+            proof: CallerProof::Socket,
+        }
+    }
 }
 
 /// A caller's request on its way to the leader, vouched for by the entry node.
@@ -108,6 +121,47 @@ impl Handle {
                 Err(error)
             }
         }
+    }
+
+    /// Checks the join token of a machine that is no member yet, without using it up.
+    ///
+    /// # Errors
+    /// It would let nobody in, `source` has guessed too often, or no majority answers.
+    pub async fn authenticate_joiner(
+        &self,
+        token: &JoinTokenText,
+        source: &str,
+    ) -> Result<(), ServiceError> {
+        self.refuse_locked_out(Entrance::Http, source, &token.verifier())?;
+        let request = Request::JoinTokenHolds(token.token.clone(), token.verifier());
+        match self
+            .call(&Caller::node(Role::Viewer), request, None)
+            .await?
+        {
+            Reply::JoinTokenHolds(true) => Ok(()),
+            Reply::JoinTokenHolds(false) => {
+                self.note_bad_token(Entrance::Http, source);
+                let message =
+                    "this join token is unknown, used up or over: `muster token new` makes another";
+                Err(refused("unauthenticated", message))
+            }
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    pub(crate) async fn join_token_holds(
+        &self,
+        id: &TokenId,
+        verifier: [u8; 32],
+    ) -> Result<Reply, ServiceError> {
+        self.freshen(ReadOptions::default()).await?;
+        let state = self.inner.consensus.state();
+        let holds = state.join_token(id).is_some_and(|known| {
+            // In constant time.
+            let is_it = blake3::Hash::from_bytes(known.verifier) == verifier;
+            is_it && known.uses_left > 0 && now() < known.expires_at
+        });
+        Ok(Reply::JoinTokenHolds(holds))
     }
 
     async fn check_bearer(&self, bearer: &str) -> Result<Caller, ServiceError> {

@@ -69,6 +69,8 @@ pub(crate) enum Request {
     LedgerHead(ReadOptions),
     Record(String, ReadOptions),
     UserToken(TokenId),
+    /// Whether this join token, with this verifier, would let a machine in.
+    JoinTokenHolds(TokenId, [u8; 32]),
     UserTokens(ReadOptions),
     JoinTokens(ReadOptions),
     AcceptLate {
@@ -109,6 +111,7 @@ pub(crate) enum Reply {
     LedgerHead(Answer<LedgerHead>),
     Record(Box<Answer<Experiment>>),
     UserToken(Option<Box<KnownUserToken>>),
+    JoinTokenHolds(bool),
     UserTokens(Answer<Vec<UserTokenView>>),
     JoinTokens(Answer<Vec<JoinTokenView>>),
     Noted(u64),
@@ -153,6 +156,7 @@ impl Request {
             | Self::LedgerHead(_)
             | Self::Record(..)
             | Self::UserToken(_)
+            | Self::JoinTokenHolds(..)
             | Self::UserTokens(_)
             | Self::JoinTokens(_)
             | Self::OpenBackup { .. } => true,
@@ -196,6 +200,7 @@ impl Request {
             | Self::LedgerHead(_)
             | Self::Record(..)
             | Self::UserToken(_)
+            | Self::JoinTokenHolds(..)
             | Self::UserTokens(_) => Role::Viewer,
         }
     }
@@ -381,6 +386,7 @@ impl Handle {
                 .await
                 .map(|answer| Reply::Record(Box::new(answer))),
             Request::UserToken(id) => Ok(Reply::UserToken(self.user_token_here(&id).map(Box::new))),
+            Request::JoinTokenHolds(id, verifier) => self.join_token_holds(&id, verifier).await,
             Request::UserTokens(read) => self
                 .read_user_tokens(author, read)
                 .await

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use state_machine::{ClusterState, CostSum, Day, Instance, price_of};
-use types::{Dollars, DurationMs, Timestamp};
+use state_machine::{ClusterState, CostSum, Day, MachineBill, price_of};
+use types::{Dollars, Timestamp};
 
 use crate::error::ServiceError;
 use crate::experiment_views::node_ref;
@@ -37,10 +37,10 @@ impl Handle {
         let used = sum(|line| line.microdollars);
         let wasted = sum(|line| line.wasted_microdollars);
         let gpu_idle = sum(|line| line.gpu_idle_microdollars);
-        let rented = state.rented_since(first, now);
-        let owned = owned(state, first.start(), now);
+        let machines = state.machine_bill(first, now);
+        let (rented, owned) = (machines.rented_microdollars, machines.owned_microdollars);
         let paid = rented.saturating_add(owned);
-        let (always_on, reckoning) = always_on(state, first.start(), now);
+        let (always_on, reckoning) = always_on(&machines, now);
         Ok(CostView {
             by: request.by.clone(),
             since: first.start().0,
@@ -143,39 +143,13 @@ fn date(day: Day) -> String {
     format!("{year}-{month:02}-{:02}", day.0 - first.0 + 1)
 }
 
-/// What the machines of the house cost since `from`, at their owner's price, whether they did something or not.
-fn owned(state: &ClusterState, from: Timestamp, now: Timestamp) -> u64 {
-    let nodes = state
-        .nodes()
-        .filter(|node| state.instance_of(&node.node).is_none());
-    let costs = nodes.map(|node| {
-        let since = from.max(node.admitted_at);
-        price_of(node.facts.price_microdollars_per_hour, now.since(since))
-    });
-    costs.fold(0, u64::saturating_add)
-}
-
 /// What the rented machines of the dearest moment would have cost all the time, and how that is reckoned.
-fn always_on(state: &ClusterState, from: Timestamp, now: Timestamp) -> (u64, String) {
-    let until = |one: &Instance| if one.is_live() { now } else { one.since };
-    let rented: Vec<_> = state
-        .instances()
-        .filter(|one| one.provider_id.is_some() && until(one) >= from)
-        .collect();
-    let runs_at = |at: Timestamp| {
-        let there = rented
-            .iter()
-            .filter(|one| one.requested_at <= at && at <= until(one));
-        let prices = there.map(|one| one.offer.price_microdollars_per_hour);
-        (prices.clone().fold(0, u64::saturating_add), prices.count())
-    };
-    // The most are there when one has just been asked for.
-    let starts = rented.iter().map(|one| one.requested_at.max(from));
-    let Some((price, machines)) = starts.filter(|at| *at <= now).map(runs_at).max() else {
+fn always_on(bill: &MachineBill, now: Timestamp) -> (u64, String) {
+    let Some(first) = bill.rented_from else {
         return (0, "nothing was rented".to_owned());
     };
-    let first = rented.iter().map(|one| one.requested_at.max(from)).min();
-    let time = DurationMs(now.since(first.unwrap_or(from)).0);
+    let (price, machines) = (bill.peak.microdollars_per_hour, bill.peak.machines);
+    let time = now.since(first);
     let cost = price_of(price, time);
     let reckoning = format!(
         "{machines} machines at the dearest moment, {} an hour together, for the {time} since the first",

@@ -20,7 +20,22 @@ const NOTICE_LOOK: Duration = Duration::from_secs(2);
 impl Handle {
     /// Keeps the machine alive, each time for `time` more, while a leader answers or an attempt runs under its lease. A machine
     /// with a vote has no end: it is needed most when no leader answers. Until cancelled; the machine then ends in time.
+    /// A node that is taken out of its cluster ends its machine at once: that needs no provider.
     pub async fn push_own_end(self, file: &Path, time: Duration, cancel: CancellationToken) {
+        tokio::select! {
+            biased;
+            _ = self.removed() => {
+                if let Err(error) = push_end(file, Some(Duration::ZERO)) {
+                    tracing::warn!(%error, "this machine runs until its own end");
+                }
+                cancel.cancelled().await;
+            }
+            () = cancel.cancelled() => {}
+            () = self.keep_alive(file, time) => {}
+        }
+    }
+
+    async fn keep_alive(&self, file: &Path, time: Duration) {
         let pause = (time / 10).min(MAX_PUSH_PAUSE);
         loop {
             let lives = self.own_life(time).await;
@@ -36,10 +51,7 @@ impl Handle {
                     "no leader answers and nothing runs here: this machine will end itself"
                 ),
             }
-            tokio::select! {
-                () = cancel.cancelled() => return,
-                () = sleep(pause) => {}
-            }
+            sleep(pause).await;
         }
     }
 

@@ -217,7 +217,7 @@ fn removed(index: LogIndex, (node, name): (&NodeId, &str), more: &str) -> Answer
     }
 }
 
-fn evict(node: &NodeId, reason: String, attempts: EvictedAttempts) -> Command {
+pub(crate) fn evict(node: &NodeId, reason: String, attempts: EvictedAttempts) -> Command {
     Command::EvictNode(Box::new(EvictNode {
         node: node.clone(),
         reason,

@@ -19,7 +19,7 @@ use state_machine::{
     Budget, ClusterState, Command, EMPTYING, EndOverCost, Instance, InstancePhase, NoteBudget,
 };
 use tokio::time::Instant;
-use types::{Dollars, DurationMs, InstanceId, NodeId};
+use types::{DurationMs, InstanceId, NodeId};
 
 use crate::handle::{Handle, lock, view_now};
 
@@ -73,8 +73,8 @@ pub struct Renting {
     listed_at: BTreeMap<String, Instant>,
     /// What it has seen of machines.
     reconciler: Reconciler,
-    /// When a provider is asked again about a machine.
-    retry_at: BTreeMap<InstanceId, Instant>,
+    /// Strays whose end is in the ledger, by provider and name.
+    reaped: BTreeSet<(String, String)>,
     /// When machines that start were last called, since they may not reach this one.
     dialled: BTreeMap<InstanceId, Instant>,
     /// Alerts that were sent and still hold.
@@ -143,9 +143,9 @@ impl Handle {
         self.note_budgets(&state).await;
         self.learn_of_machines(renting, &state).await;
         let next = self.decide_machines(renting).await;
-        let state = self.consensus().state();
+        let (state, now) = (self.consensus().state(), self.cluster_time());
         self.ask_for_lists(renting, &state, hosts.keys());
-        self.advance_machines(renting, &state, &hosts).await;
+        self.advance_machines(renting, &state).await;
         self.end_strays(renting, &state).await;
         let knows = |provider| state.provider_offers().contains_key(provider);
         let moves = hosts
@@ -158,7 +158,9 @@ impl Handle {
         } else {
             REST
         };
-        next.unwrap_or(rest).min(pace).min(rest)
+        let retries = state.instances().filter(|one| one.retry_at > now);
+        let retries = retries.map(|one| Duration::from(one.retry_at.since(now)));
+        retries.chain(next).fold(pace.min(rest), Duration::min)
     }
 
     /// Ends experiments that have cost what they may; says when the next one has.
@@ -180,7 +182,7 @@ impl Handle {
                 continue;
             }
             let ranks = attempt.ranks.iter();
-            let price: u64 = ranks.map(|rank| rank.price_microdollars_per_hour).sum();
+            let price: u64 = ranks.map(|rank| rank.prices.microdollars_per_hour()).sum();
             if price > 0 {
                 let left_ms = u128::from(left) * 3_600_000 / u128::from(price) + 1;
                 let left_ms = u64::try_from(left_ms).unwrap_or(u64::MAX);
@@ -192,46 +194,26 @@ impl Handle {
 
     /// Writes down when a part of a budget is spent, once for each part.
     async fn note_budgets(&self, state: &ClusterState) {
-        let policy = state.scale_policy();
         let now = self.cluster_time();
-        let (today, month) = state.surely_spent(now);
-        let budgets = [
-            (Budget::Day, "day", today, policy.max_microdollars_per_day),
-            (
-                Budget::Month,
-                "month",
-                month,
-                policy.max_microdollars_per_month,
-            ),
-        ];
-        for (budget, name, spent, limit) in budgets {
+        for budget in [Budget::Day, Budget::Month] {
+            let (spent, limit) = state.use_of_budget(budget, now);
             let of_limit = |percent: &u32| {
                 limit > 0 && u128::from(spent) * 100 >= u128::from(limit) * u128::from(*percent)
             };
-            let Some(percent) = BUDGET_STEPS.into_iter().find(of_limit) else {
+            let Some(mut percent) = BUDGET_STEPS.into_iter().find(of_limit) else {
                 continue;
             };
-            // What it came to in the end.
-            let is_over = percent > 100 && !state.instances().any(|one| one.is_live());
-            let percent = match is_over {
-                true => u32::try_from(u128::from(spent) * 100 / u128::from(limit)),
-                false => Ok(percent),
-            };
-            let percent = percent.unwrap_or(u32::MAX);
+            if spent > limit && !state.instances().any(|one| one.is_live()) {
+                percent = NoteBudget::IN_THE_END;
+            }
             if state.is_budget_noted(budget, percent, now) {
                 continue;
             }
-            let note = Command::NoteBudget(NoteBudget { budget, percent });
-            match self.propose_as_node(note).await {
+            let note = NoteBudget { budget, percent };
+            let text = note.text(state, now);
+            match self.propose_as_node(Command::NoteBudget(note)).await {
                 Ok(_) => {
-                    let (spent, limit) = (Dollars(spent), Dollars(limit));
-                    let mut text = format!(
-                        "{percent} % of the {name}'s budget for machines is spent: {spent} of {limit}"
-                    );
-                    if percent > 100 {
-                        text.push_str("; machines ran on that could not be ended in time");
-                    }
-                    tracing::warn!(?budget, percent, "budget for machines");
+                    tracing::warn!(text, "budget for machines");
                     self.alert("budget", &text);
                 }
                 Err(error) if error.code == "stale" => {}
@@ -255,7 +237,6 @@ impl Handle {
             boot: times.boot_patience,
             emptying: times.empty_within,
             strays: times.orphan_after,
-            own_end: times.end_after,
         }
     }
 

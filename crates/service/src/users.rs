@@ -171,11 +171,7 @@ impl Handle {
     }
 
     async fn ask_any_user_token(&self) -> Result<bool, ServiceError> {
-        let caller = Caller {
-            user: "node".to_owned(),
-            role: Role::Admin,
-            proof: CallerProof::Socket,
-        };
+        let caller = Caller::node(Role::Admin);
         let tokens = self.user_tokens(&caller, ReadOptions::default()).await?;
         Ok(!tokens.body.is_empty())
     }
@@ -185,11 +181,7 @@ impl Handle {
         &self,
         id: &TokenId,
     ) -> Result<Option<KnownUserToken>, ServiceError> {
-        let caller = Caller {
-            user: "node".to_owned(),
-            role: Role::Viewer,
-            proof: CallerProof::Socket,
-        };
+        let caller = Caller::node(Role::Viewer);
         let request = Request::UserToken(id.clone());
         match self.call(&caller, request, None).await? {
             Reply::UserToken(token) => Ok(token.map(|known| *known)),

@@ -59,7 +59,7 @@ pub use samples::{RequestedView, SamplesView, UsagePoint, UsageSummary};
 pub use scale::{
     CostLine, CostView, EndInstanceRequest, InstanceView, PauseScalingRequest, PricesRequest,
     ProviderCheckView, ProviderView, ScaleActionView, ScaleHistoryView, ScalePlanView,
-    ScalePolicyView, ScaleView,
+    ScalePolicyView, ScaleToZeroRequest, ScaleView,
 };
 pub use secret::{SecretRequest, SecretView, SetSecretRequest};
 pub use series::{

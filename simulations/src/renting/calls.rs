@@ -86,8 +86,8 @@ impl World {
             }
             Answer::Silence(id) => {
                 leader.asking.remove(&id);
-                let message = "no answer".to_owned();
-                Some((id, InstanceNews::CallFailed { message }))
+                let (message, retry_at) = ("no answer".to_owned(), Timestamp(self.now + 1_000));
+                Some((id, InstanceNews::CallFailed { message, retry_at }))
             }
         };
         // As on a real leader, answers are proposed beside everything else.

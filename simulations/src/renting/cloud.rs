@@ -61,6 +61,7 @@ impl Cloud {
                 _ => ListedState::Starting,
             },
             ended_because: String::new(),
+            ran: None,
             addresses: Vec::new(),
             is_marked: true,
         });

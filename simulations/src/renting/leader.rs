@@ -7,9 +7,9 @@ use state_machine::{
     Command, EvictNode, EvictedAttempts, Instance, InstanceNews, ReapInstance, RemoveNode,
     RequestInstance,
 };
-use types::{InstanceId, Timestamp};
+use types::{InstanceId, NodeId, Timestamp};
 
-use super::{Call, Event, LIST_EVERY, PATIENCE, PROVIDER, World, note};
+use super::{Call, Event, LIST_EVERY, OWN_END, PATIENCE, PROVIDER, World, note};
 
 impl World {
     fn clocks(&self) -> Clocks {
@@ -73,6 +73,7 @@ impl World {
                 let token = format!("t-{number:x}").replace('0', "z");
                 return Command::RequestInstance(Box::new(RequestInstance {
                     joins_until: Timestamp(self.now) + PATIENCE.boot_of(&offer),
+                    end_after_ms: OWN_END,
                     offer,
                     serves,
                     reason,
@@ -81,6 +82,9 @@ impl World {
                     verifier: [0; 32],
                     addresses: Vec::new(),
                 }));
+            }
+            Action::Close { instance, reason } => {
+                return note(instance, InstanceNews::Close { reason });
             }
             Action::Retire { instance, reason } => (instance, reason, false),
             Action::Evacuate { instance, reason } => (instance, reason, true),
@@ -99,7 +103,6 @@ impl World {
             listing,
             is_heard: self.hears(machine),
             is_voter: false,
-            is_orphan: false,
         }
     }
 
@@ -140,13 +143,12 @@ impl World {
                     continue;
                 }
                 Step::Evict { node, reason, then } => {
-                    let attempts = EvictedAttempts::Now(Vec::new());
-                    commands.push(Command::EvictNode(Box::new(EvictNode {
-                        node,
-                        reason,
-                        attempts,
-                    })));
+                    commands.push(evict(node, reason, EvictedAttempts::Now(Vec::new())));
                     commands.push(note(one.id, then));
+                    continue;
+                }
+                Step::Expel { node, reason } => {
+                    commands.push(evict(node, reason, EvictedAttempts::WhenLeasesEnd));
                     continue;
                 }
                 Step::Remove { node, reason, then } => {
@@ -174,4 +176,12 @@ impl World {
         self.leader = Some(leader);
         commands
     }
+}
+
+fn evict(node: NodeId, reason: String, attempts: EvictedAttempts) -> Command {
+    Command::EvictNode(Box::new(EvictNode {
+        node,
+        reason,
+        attempts,
+    }))
 }

@@ -107,6 +107,7 @@ impl<'a> Ours<'a> {
                     let serves = serves.into_iter().map(|id| number(id.bits()));
                     fleet.launch(known, serves.collect());
                 }
+                Action::Close { reason, .. } => unreachable!("there is no limit: {reason}"),
                 Action::Retire { instance, .. } => fleet.terminate(number(instance.0)),
                 Action::Evacuate { instance, .. } => {
                     assert!(!self.zones.0.is_empty(), "a job is moved that cannot be");

@@ -85,6 +85,19 @@ pub(crate) fn submit(node: &Node, more: &[&str], command: &[&str]) -> String {
     node.submit(&[&RENTED, more, &["--"], command].concat())
 }
 
+/// Has one run that fills a rented machine; gives its id, and what lets it finish.
+pub(crate) fn submit_until(node: &Node) -> (String, impl Fn()) {
+    let script = "until [ -e done ]; do sleep 0.2; done";
+    let whole = ["--cpus", "2", "--lease", "60s"];
+    let id = submit(node, &whole, &["sh", "-c", script]);
+    node.wait_state(&id, &["running"]);
+    let own = id.clone();
+    // It sees no file of the test, and its end may cut the session short.
+    (id, move || {
+        println!("{:?}", node.muster(&["exec", &own, "--", "touch", "done"]))
+    })
+}
+
 /// All machines that were asked for, newest first.
 pub(crate) fn history(node: &Node) -> Vec<InstanceView> {
     node.ask::<ScaleHistoryView>(&["scale", "history"])

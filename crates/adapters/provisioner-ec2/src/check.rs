@@ -5,6 +5,7 @@ use aws_sdk_ec2::types::Image;
 use provisioner::{Check, Failure, Launch};
 use types::DurationMs;
 
+use crate::blueprint::Blueprint;
 use crate::cloud::Cloud;
 use crate::failures::failure;
 use crate::prices::Prices;
@@ -14,55 +15,49 @@ const WOULD_WORK: &str = "DryRunOperation";
 /// Least disk for a system with drivers, muster and an environment with torch.
 const USUAL_ROOT_GIB: i32 = 50;
 
-fn check(name: &str, found: Result<String, String>) -> Check {
-    let ok = found.is_ok();
-    Check {
-        name: name.to_owned(),
-        ok,
-        message: found.unwrap_or_else(|wrong| wrong),
-    }
-}
-
 impl Cloud {
     pub(crate) async fn check(&self) -> Vec<Check> {
         let instances = match self.list().await {
             Ok(instances) => instances,
             // Everything else would say the same again.
-            Err(failed) => return vec![check("credentials", Err(failed.message))],
+            Err(failed) => return vec![Check::new("credentials", Err(failed.message))],
         };
         let region = &self.settings.region;
         let count = instances.len();
         let text = format!("{region} answers; {count} instances of muster are known there");
-        let mut checks = vec![check("credentials", Ok(text))];
-        checks.push(check("machines", self.check_machines().await));
+        let mut checks = vec![Check::new("credentials", Ok(text))];
+        checks.push(Check::new("machines", self.check_machines().await));
         if Prices::is_estimated(&self.settings) {
             let text = "guessed by those of us-east-1 and 70 % more: name a table of this region as `prices`";
-            checks.push(check("prices", Ok(text.to_owned())));
+            checks.push(Check::new("prices", Ok(text.to_owned())));
         }
-        checks.push(check("subnets", self.check_subnets().await));
-        checks.push(check("security groups", self.check_groups().await));
-        if let Some(image) = &self.settings.image {
-            checks.extend(self.check_image(image).await);
-        } else if let Some(template) = &self.settings.launch_template {
-            let text = format!(
-                "that of the launch template {template}: neither it nor its GPU driver and root volume are looked at"
-            );
-            checks.push(check("image", Ok(text)));
+        checks.push(Check::new("subnets", self.check_subnets().await));
+        checks.push(Check::new("security groups", self.check_groups().await));
+        checks.extend(self.check_image().await);
+        checks.extend(self.settings.binary().check().await);
+        if self.settings.on_demand {
+            checks.push(Check::new("may launch", self.check_launch(false).await));
         }
-        checks.push(check("may launch", self.check_launch(false).await));
         if self.settings.spot {
-            checks.push(check(
+            checks.push(Check::new(
                 "may launch spot machines",
                 self.check_launch(true).await,
             ));
         }
         // The permission is for what muster has launched, and can be tried on that alone.
         if let Some(one) = instances.first() {
-            checks.push(check("may terminate", self.check_terminate(&one.id).await));
-            checks.push(check(
+            checks.push(Check::new(
+                "may terminate",
+                self.check_terminate(&one.id).await,
+            ));
+            checks.push(Check::new(
                 "may read the console",
                 self.check_console(&one.id).await,
             ));
+        } else {
+            let text =
+                "not tried: that takes a machine; ask again while one runs, or run provider-check";
+            checks.push(Check::new("may terminate", Ok(text.to_owned())));
         }
         checks
     }
@@ -100,7 +95,12 @@ impl Cloud {
                 return Err(format!("{id} has no free address: name another one"));
             }
             let zone = subnet.availability_zone().unwrap_or_default();
-            let public = if subnet.map_public_ip_on_launch() == Some(true) {
+            let public = if self
+                .settings
+                .public_address
+                .or(subnet.map_public_ip_on_launch())
+                == Some(true)
+            {
                 "public addresses"
             } else {
                 "private addresses: it needs a way to the cluster"
@@ -125,24 +125,20 @@ impl Cloud {
         Ok(names.collect::<Vec<_>>().join(", "))
     }
 
-    async fn check_image(&self, id: &str) -> Vec<Check> {
-        let found = self.client.describe_images().image_ids(id).send().await;
-        let image = found.map_err(|e| failure(&e).message).and_then(|found| {
-            let image = found.images().first().cloned();
-            image.ok_or_else(|| format!("there is no image {id} in {}", self.settings.region))
-        });
-        let image = match image {
-            Ok(image) => image,
-            Err(wrong) => return vec![check("image", Err(wrong))],
-        };
-        vec![
-            check("image", self.usable(id, &image).await),
-            check("GPU driver", self.driver(&image).await),
-            check("root volume", self.root(&image)),
-        ]
+    async fn check_image(&self) -> Vec<Check> {
+        match self.blueprint().await {
+            Ok(blueprint) => vec![
+                Check::new("image", self.usable(&blueprint.image).await),
+                Check::new("GPU driver", self.driver(&blueprint.image).await),
+                Check::new("root volume", root(&blueprint)),
+                Check::new("disks end with machines", disks_end(&blueprint)),
+            ],
+            Err(failed) => vec![Check::new("image", Err(failed.message))],
+        }
     }
 
-    async fn usable(&self, id: &str, image: &Image) -> Result<String, String> {
+    async fn usable(&self, image: &Image) -> Result<String, String> {
+        let id = image.image_id().unwrap_or_default();
         let state = image.state().map(|state| state.as_str());
         if state.is_some_and(|state| state != "available") {
             return Err(format!("{id} is {}", state.unwrap_or_default()));
@@ -166,25 +162,6 @@ impl Cloud {
         }
     }
 
-    fn root(&self, image: &Image) -> Result<String, String> {
-        let mappings = image.block_device_mappings().iter();
-        let sizes = mappings.filter_map(|mapping| mapping.ebs()?.volume_size());
-        let own = sizes.max().unwrap_or_default();
-        let gib = match self.settings.root_gib {
-            0 => own,
-            wanted if wanted < own => {
-                return Err(format!("root_gib is {wanted}, the image needs {own} GiB"));
-            }
-            wanted => wanted,
-        };
-        if gib < USUAL_ROOT_GIB {
-            return Err(format!(
-                "{gib} GiB hold no environment with torch beside the system: set root_gib to {USUAL_ROOT_GIB} or more"
-            ));
-        }
-        Ok(format!("{gib} GiB"))
-    }
-
     /// Images say what is in them in their names alone.
     async fn driver(&self, image: &Image) -> Result<String, String> {
         let kinds = self.kinds().await.map_err(|failed| failed.message)?;
@@ -202,11 +179,14 @@ impl Cloud {
 
     async fn check_launch(&self, spot: bool) -> Result<String, String> {
         let subnets = self.subnets().await.map_err(|failed| failed.message)?;
-        let (zone, subnet) = subnets.first_key_value().ok_or("no subnet was found")?;
+        let offers = self.offers().await.map_err(|failed| failed.message)?;
+        let offer = offers.into_iter().find(|offer| offer.spot == spot);
+        let offer = offer.ok_or("none is offered in the zones of the subnets")?;
+        let subnet = subnets.get(&offer.zone).ok_or("no subnet was found")?;
         let launch = Launch {
             client_token: "dry-run".to_owned(),
-            offer: self.settings.types.first().cloned().unwrap_or_default(),
-            zone: zone.clone(),
+            offer: offer.name,
+            zone: offer.zone,
             spot,
             arguments: vec!["up".to_owned()],
             variables: Vec::new(),
@@ -244,6 +224,26 @@ impl Cloud {
                 .await
                 .map_err(|e| (code(&e), failure(&e))),
         )
+    }
+}
+
+fn root(blueprint: &Blueprint<'_>) -> Result<String, String> {
+    let (least, gib) = blueprint.root_gib();
+    let needed = least.max(USUAL_ROOT_GIB);
+    if gib < needed {
+        return Err(format!(
+            "{gib} GiB do not hold the image and an environment with torch: set root_gib, or the size in the launch template if that has this disk, to {needed} or more"
+        ));
+    }
+    Ok(format!("{gib} GiB"))
+}
+
+fn disks_end(blueprint: &Blueprint<'_>) -> Result<String, String> {
+    match blueprint.kept_disks().join(", ").as_str() {
+        "" => Ok("all of them".to_owned()),
+        kept => Err(format!(
+            "each machine would leave {kept} behind, outside every budget: set DeleteOnTermination in the launch template"
+        )),
     }
 }
 

@@ -24,6 +24,14 @@ where
     }
 }
 
+/// Asking again does not help.
+pub(crate) fn invalid(message: String) -> Failure {
+    Failure {
+        kind: FailureKind::Invalid,
+        message,
+    }
+}
+
 /// No answer of EC2: nobody was reached, or there was nothing to sign with.
 fn unanswered(text: &str) -> Failure {
     let has_none = text.contains("CredentialsNotLoaded") || text.contains("no providers in chain");
@@ -56,7 +64,6 @@ fn kind(code: &str) -> FailureKind {
         | "Unsupported" => FailureKind::NoCapacity,
         "MaxSpotInstanceCountExceeded" | "PendingVerification" => FailureKind::OverQuota,
         "UnauthorizedOperation"
-        | "AuthFailure"
         | "AccessDenied"
         | "Blocked"
         | "OptInRequired"
@@ -68,6 +75,8 @@ fn kind(code: &str) -> FailureKind {
         "InvalidInstanceID.NotFound" | "InvalidInstanceID.Malformed" => FailureKind::Unknown,
         "IdempotentParameterMismatch" | "MissingParameter" | "UnknownParameter"
         | "UnsupportedOperation" | "VPCIdNotSpecified" => FailureKind::Invalid,
+        // Also for the first spot machine of an account that may not make their role.
+        _ if code.starts_with("AuthFailure") => FailureKind::Unauthorized,
         _ if code.ends_with("LimitExceeded") => FailureKind::OverQuota,
         _ if code.starts_with("Invalid") => FailureKind::Invalid,
         _ => FailureKind::Temporary,
@@ -88,6 +97,10 @@ mod tests {
             ("IdempotentParameterMismatch", FailureKind::Invalid),
             ("InvalidAMIID.NotFound", FailureKind::Invalid),
             ("InvalidInstanceID.NotFound", FailureKind::Unknown),
+            (
+                "AuthFailure.ServiceLinkedRoleCreationNotPermitted",
+                FailureKind::Unauthorized,
+            ),
             ("SomethingNew", FailureKind::Temporary),
         ];
         for (code, expected) in cases {

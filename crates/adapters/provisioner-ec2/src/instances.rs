@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use aws_sdk_ec2::primitives::DateTime;
+use aws_sdk_ec2::error::SdkError;
+use aws_sdk_ec2::primitives::{DateTime, DateTimeFormat};
 use aws_sdk_ec2::types::{Filter, InstanceLifecycleType, InstanceStateName};
 use aws_smithy_types::base64;
 use provisioner::{Failure, FailureKind, Instance, InstanceState};
@@ -60,14 +61,13 @@ impl Cloud {
         Err(refused)
     }
 
-    /// EC2 keeps the end of it, and gives it some minutes late.
+    /// EC2 keeps the end of it. Older types and ended machines have only a copy that is some minutes late.
     pub(crate) async fn console(&self, id: &str) -> Result<String, Failure> {
-        let output = self
-            .client
-            .get_console_output()
-            .instance_id(id)
-            .send()
-            .await;
+        let question = self.client.get_console_output().instance_id(id);
+        let output = match question.clone().latest(true).send().await {
+            Err(SdkError::ServiceError(_)) => question.send().await,
+            newest => newest,
+        };
         let output = output.map_err(|e| failure(&e))?;
         let bytes = base64::decode(output.output().unwrap_or_default()).map_err(|_no_base64| {
             let message = "EC2 sent a console output that is no base64".to_owned();
@@ -102,9 +102,18 @@ pub(crate) fn to_instance(described: &aws_sdk_ec2::types::Instance) -> Option<In
         state: state(described.state().and_then(|state| state.name())),
         addresses: addresses.into_iter().flatten().map(str::to_owned).collect(),
         launched_at: Timestamp(u64::try_from(launched).unwrap_or_default() * 1_000),
+        ended_at: described.state_transition_reason().and_then(moment_in),
         tags,
         ended_because: why_ended(described),
     })
+}
+
+/// When a machine stopped is told in words alone, and not always: `User initiated (2026-12-24 18:00:05 GMT)`.
+fn moment_in(reason: &str) -> Option<Timestamp> {
+    let mut words = reason.split_once('(')?.1.split(' ');
+    let text = format!("{}T{}Z", words.next()?, words.next()?);
+    let moment = DateTime::from_str(&text, DateTimeFormat::DateTime).ok()?; // other words
+    Some(Timestamp(moment.secs().unsigned_abs() * 1_000))
 }
 
 fn state(name: Option<&InstanceStateName>) -> InstanceState {

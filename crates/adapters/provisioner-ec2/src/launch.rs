@@ -2,17 +2,17 @@
 
 use aws_sdk_ec2::operation::run_instances::builders::RunInstancesFluentBuilder;
 use aws_sdk_ec2::types::{
-    BlockDeviceMapping, EbsBlockDevice, HttpTokensState, IamInstanceProfileSpecification,
-    InstanceInterruptionBehavior, InstanceMarketOptionsRequest, InstanceMetadataOptionsRequest,
-    InstanceType, LaunchTemplateSpecification, MarketType, ResourceType, ShutdownBehavior,
-    SpotInstanceType, SpotMarketOptions, Tag, TagSpecification, VolumeType,
+    HttpTokensState, IamInstanceProfileSpecification, InstanceInterruptionBehavior,
+    InstanceMarketOptionsRequest, InstanceMetadataOptionsRequest, InstanceType, MarketType,
+    ResourceType, ShutdownBehavior, SpotInstanceType, SpotMarketOptions, Tag, TagSpecification,
 };
 use aws_smithy_types::base64;
 use provisioner::{Failure, FailureKind, Instance, Launch, boot_script};
 use tokio::time::Instant;
 
+use crate::blueprint::template;
 use crate::cloud::Cloud;
-use crate::failures::failure;
+use crate::failures::{failure, invalid};
 use crate::instances::{LAUNCH_TAG, to_instance};
 
 /// Where EC2 tells a machine about itself.
@@ -21,6 +21,12 @@ const METADATA: &str = "http://169.254.169.254";
 impl Cloud {
     /// Starts a machine, or finds the one that this client token has started.
     pub(crate) async fn launch(&self, mut launch: Launch) -> Result<Instance, Failure> {
+        if !self.settings.types.contains(&launch.offer) {
+            return Err(invalid(format!(
+                "{} is none of the types of the settings",
+                launch.offer
+            )));
+        }
         if launch.spot {
             let metadata = ("MUSTER_INSTANCE_METADATA".to_owned(), METADATA.to_owned());
             launch.variables.push(metadata);
@@ -55,7 +61,7 @@ impl Cloud {
         launch: &Launch,
         subnet: &str,
     ) -> Result<RunInstancesFluentBuilder, Failure> {
-        let settings = &self.settings;
+        let (settings, blueprint) = (&self.settings, self.blueprint().await?);
         let script = boot_script(launch, &settings.binary()).map_err(|e| invalid(e.to_string()))?;
         let metadata = InstanceMetadataOptionsRequest::builder()
             .http_tokens(HttpTokensState::Required)
@@ -66,7 +72,6 @@ impl Cloud {
             .min_count(1)
             .max_count(1)
             .instance_type(InstanceType::from(launch.offer.as_str()))
-            .subnet_id(subnet)
             .user_data(base64::encode(script))
             .metadata_options(metadata.build())
             // Its own end is the end of its costs.
@@ -77,12 +82,12 @@ impl Cloud {
             .set_launch_template(settings.launch_template.as_deref().map(template))
             .set_iam_instance_profile(settings.instance_profile.as_deref().map(profile))
             .set_instance_market_options(launch.spot.then(spot))
-            .set_block_device_mappings(self.root_volume().await?.map(|root| vec![root]));
-        let groups = &settings.security_groups;
-        Ok(if groups.is_empty() {
-            request
-        } else {
-            request.set_security_group_ids(Some(groups.clone()))
+            .set_block_device_mappings(blueprint.disks());
+        Ok(match blueprint.interfaces(subnet) {
+            None => request
+                .subnet_id(subnet)
+                .set_security_group_ids(settings.groups()),
+            interfaces => request.set_network_interfaces(interfaces),
         })
     }
 
@@ -102,39 +107,6 @@ impl Cloud {
         };
         vec![of(ResourceType::Instance), of(ResourceType::Volume)]
     }
-
-    /// The disk that the system is on, if the settings want another size than the image.
-    async fn root_volume(&self) -> Result<Option<BlockDeviceMapping>, Failure> {
-        let settings = &self.settings;
-        let Some(image) = settings.image.as_ref().filter(|_| settings.root_gib > 0) else {
-            return Ok(None);
-        };
-        let images = self.client.describe_images().image_ids(image).send().await;
-        let images = images.map_err(|e| failure(&e))?;
-        let name = images
-            .images()
-            .first()
-            .and_then(|image| image.root_device_name());
-        let disk = EbsBlockDevice::builder()
-            .volume_size(settings.root_gib)
-            .volume_type(VolumeType::Gp3)
-            .delete_on_termination(true);
-        let mapping = BlockDeviceMapping::builder()
-            .device_name(name.unwrap_or("/dev/sda1"))
-            .ebs(disk.build());
-        Ok(Some(mapping.build()))
-    }
-}
-
-/// By its id or its name, as its owner has set the default version.
-fn template(named: &str) -> LaunchTemplateSpecification {
-    let template = LaunchTemplateSpecification::builder();
-    let template = if named.starts_with("lt-") {
-        template.launch_template_id(named)
-    } else {
-        template.launch_template_name(named)
-    };
-    template.version("$Default").build()
 }
 
 fn profile(named: &str) -> IamInstanceProfileSpecification {
@@ -156,11 +128,4 @@ fn spot() -> InstanceMarketOptionsRequest {
         .market_type(MarketType::Spot)
         .spot_options(options.build())
         .build()
-}
-
-fn invalid(message: String) -> Failure {
-    Failure {
-        kind: FailureKind::Invalid,
-        message,
-    }
 }

@@ -1,6 +1,7 @@
 //! The provider for Amazon EC2: speaks the provider protocol on its standard input and output, and EC2's API to the cloud.
 //! Credentials are found as by every tool of Amazon's: variables, `~/.aws`, the role of the machine.
 
+mod blueprint;
 mod check;
 mod client;
 mod cloud;

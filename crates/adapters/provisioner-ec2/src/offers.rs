@@ -36,8 +36,8 @@ pub(crate) struct Kind {
 impl Cloud {
     pub(crate) async fn offers(&self) -> Result<Vec<Offer>, Failure> {
         let (subnets, kinds) = (self.subnets().await?, self.kinds().await?);
-        let spot = if self.settings.spot {
-            self.spot_prices().await?
+        let spot = if self.settings.spot && !kinds.is_empty() {
+            self.spot_prices(kinds).await?
         } else {
             BTreeMap::new()
         };
@@ -102,8 +102,11 @@ impl Cloud {
                 break;
             }
         }
-        let types = self.settings.types.iter();
-        let types = types.map(|name| InstanceType::from(name.as_str()));
+        // One type that the region lacks would fail the question for all, and none means all.
+        if zones.is_empty() {
+            return Ok(Vec::new());
+        }
+        let types = zones.keys().map(|name| InstanceType::from(name.as_str()));
         let described = self.client.describe_instance_types();
         let described = described
             .set_instance_types(Some(types.collect()))
@@ -115,10 +118,13 @@ impl Cloud {
     }
 
     /// What a spot machine costs now: (type, zone) → millionths of a dollar per hour.
-    async fn spot_prices(&self) -> Result<BTreeMap<(String, String), u64>, Failure> {
-        let types = self.settings.types.iter();
-        let types: Vec<_> = types
-            .map(|name| InstanceType::from(name.as_str()))
+    async fn spot_prices(
+        &self,
+        kinds: &[Kind],
+    ) -> Result<BTreeMap<(String, String), u64>, Failure> {
+        let types: Vec<_> = kinds
+            .iter()
+            .map(|kind| InstanceType::from(kind.name.as_str()))
             .collect();
         let mut newest = BTreeMap::new();
         let mut next = None;

@@ -19,6 +19,8 @@ pub(crate) struct Settings {
     pub(crate) subnets: Vec<String>,
     #[serde(default)]
     pub(crate) security_groups: Vec<String>,
+    /// None: as the launch template says, or the subnet.
+    pub(crate) public_address: Option<bool>,
     pub(crate) image: Option<String>,
     pub(crate) launch_template: Option<String>,
     pub(crate) instance_profile: Option<String>,
@@ -97,6 +99,11 @@ impl Settings {
         } else {
             None
         }
+    }
+
+    /// The security groups, if some are named.
+    pub(crate) fn groups(&self) -> Option<Vec<String>> {
+        Some(self.security_groups.clone()).filter(|groups| !groups.is_empty())
     }
 
     /// The program that machines run.

@@ -3,8 +3,12 @@
 
 use std::path::{Path, PathBuf};
 
+use futures::future::join_all;
+use tokio::process::Command;
+use types::JoinTokenText;
+
 use crate::Error;
-use crate::protocol::Launch;
+use crate::protocol::{Check, Launch};
 
 /// Clouds take so much user data: 16 KiB on EC2.
 const MAX_SCRIPT_BYTES: usize = 16 << 10;
@@ -29,7 +33,7 @@ pub enum BinarySource {
     Baked(PathBuf),
     /// An address, perhaps presigned.
     Url(String),
-    /// An address whose certificate nobody signed, as a node's own: with the hash of its public key, as `curl
+    /// The address of a node, which is shown the join token: with the hash of the public key of its certificate, as `curl
     /// --pinnedpubkey` wants it (`sha256//…`).
     Pinned {
         /// The address.
@@ -37,6 +41,68 @@ pub enum BinarySource {
         /// The hash.
         public_key: String,
     },
+}
+
+impl BootBinary {
+    /// Tries each source from here as a machine would, with `curl` and `sha256sum`, for 15 s at most: presigned addresses
+    /// expire, and hashes are forgotten when the program is renewed.
+    pub async fn check(&self) -> Vec<Check> {
+        let found = join_all(self.sources.iter().map(|source| self.try_source(source))).await;
+        found
+            .into_iter()
+            .map(|found| Check::new("program", found))
+            .collect()
+    }
+
+    async fn try_source(&self, source: &BinarySource) -> Result<String, String> {
+        match source {
+            BinarySource::Baked(file) => {
+                Ok(format!("not tried: {} is in the image", file.display()))
+            }
+            BinarySource::Url(url) => {
+                // Without its signature.
+                let place = url.split('?').next().unwrap_or(url);
+                let sum = fetch(&format!("-fL {} | sha256sum", quoted(url)), place).await?;
+                match sum.split(' ').next().unwrap_or_default() {
+                    sum if sum.eq_ignore_ascii_case(&self.sha256) => Ok(format!("{place} has it")),
+                    sum => Err(format!(
+                        "{place} has a file with the SHA-256 {sum}: put the program there, or mend `sha256`"
+                    )),
+                }
+            }
+            BinarySource::Pinned { url, public_key } => {
+                fetch(
+                    &format!("-kI --pinnedpubkey {} {}", quoted(public_key), quoted(url)),
+                    url,
+                )
+                .await?;
+                Ok(format!(
+                    "{url} answers with the pinned key; the hash of its program is not tried"
+                ))
+            }
+        }
+    }
+}
+
+/// What `curl` with these words of a shell prints.
+async fn fetch(words: &str, place: &str) -> Result<String, String> {
+    let mut shell = Command::new("sh");
+    shell
+        .args(["-c", &format!("curl -sS -m 15 {words}")])
+        .stdin(std::process::Stdio::null());
+    let done = shell
+        .output()
+        .await
+        .map_err(|error| format!("sh cannot be started: {error}"))?;
+    let said = String::from_utf8_lossy(&done.stderr);
+    // In a pipe its exit code is lost; other lines are warnings of the loader.
+    match said
+        .lines()
+        .find(|line| line.contains("curl: (") || line.ends_with("not found"))
+    {
+        None => Ok(String::from_utf8_lossy(&done.stdout).into_owned()),
+        Some(wrong) => Err(format!("{place} cannot be fetched from here: {wrong}")),
+    }
 }
 
 /// The script for a launch: `/bin/sh`, with `curl` or `wget`, `sha256sum` and `shutdown`.
@@ -60,8 +126,11 @@ pub fn boot_script(launch: &Launch, binary: &BootBinary) -> Result<String, Error
         .variables
         .iter()
         .map(|(name, value)| format!("export {name}={}", quoted(value)));
-    let sources = binary.sources.iter().map(source_line);
-    let script = SCRIPT
+    let sources = binary.sources.iter().map(|one| source_line(one, launch));
+    let code = SCRIPT.lines().filter(|line| !line.starts_with("# "));
+    let script = code
+        .flat_map(|line| [line, "\n"])
+        .collect::<String>()
         .replace("@SHA256@", &binary.sha256.to_ascii_lowercase())
         .replace("@SECONDS@", &seconds.to_string());
     // From the end to the start: what was filled in is never searched for marks.
@@ -87,20 +156,32 @@ fn join(parts: impl Iterator<Item = String>, between: &str) -> String {
     parts.collect::<Vec<_>>().join(between)
 }
 
-fn source_line(source: &BinarySource) -> String {
+fn source_line(source: &BinarySource, launch: &Launch) -> String {
     let path = |path: &Path| quoted(&path.display().to_string());
     match source {
         BinarySource::Baked(file) => format!("  try cp {} new", path(file)),
-        BinarySource::Url(url) => {
-            let url = quoted(url);
-            format!("  try curl -fsSL -m 600 -o new {url}\n  try wget -qO new {url}")
-        }
+        BinarySource::Url(url) => format!("  get {}", quoted(url)),
         BinarySource::Pinned { url, public_key } => format!(
-            "  try curl -fsSk -m 600 --pinnedpubkey {} -o new {}",
+            "  try curl -fsSk -m 600 --pinnedpubkey {} -H {} -o new {}",
             quoted(public_key),
+            quoted(&format!(
+                "Authorization: Bearer {}",
+                bearer(launch).unwrap_or_default()
+            )),
             quoted(url)
         ),
     }
+}
+
+/// The join token of a launch, as short as it can be: its addresses prove nothing.
+fn bearer(launch: &Launch) -> Option<String> {
+    let (_, token) = launch
+        .variables
+        .iter()
+        .find(|(name, _)| name == "MUSTER_JOIN")?;
+    let mut token: JoinTokenText = token.parse().ok()?; // The node says what is wrong with it.
+    token.addresses.truncate(1);
+    Some(token.to_string())
 }
 
 /// As one word of a shell.
@@ -131,7 +212,11 @@ mod tests {
     fn the_script_is_short_and_says_what_was_given() {
         let binary = BootBinary {
             sha256: "AB".repeat(32),
-            sources: vec![BinarySource::Url("https://example.org/muster".to_owned())],
+            // As long as one that was presigned with the credentials of a role.
+            sources: vec![BinarySource::Url(format!(
+                "https://example.org/muster?{}",
+                "s".repeat(1_400)
+            ))],
         };
         let token = format!("muster1.{}", "1".repeat(250));
         let script = boot_script(&launch(&["up", "--join", &token]), &binary).unwrap();

@@ -18,7 +18,10 @@ E
 cat >up <<'E'
 export HOME=/root MUSTER_SELF_END=@SECONDS@s MUSTER_SELF_END_FILE=/run/muster/end
 @VARIABLES@
-exec /usr/local/bin/muster @ARGUMENTS@
+# Started again from here, in the node's leaf: systemd before 254 cannot while attempts run.
+c=/sys/fs/cgroup$(sed -n 's/^0:://p' /proc/self/cgroup)
+case $c in */muster-up.service) [ -d $c ] && mkdir -p $c/node && echo $$ >$c/node/cgroup.procs; esac
+until /usr/local/bin/muster @ARGUMENTS@; do sleep 2; done
 E
 # start NAME RESTART: now, and at each boot.
 start() {
@@ -57,6 +60,7 @@ try() {
   "$@" && ok new && chmod 755 new && mkdir -p ${b%/*} && mv new $b && return
   echo "muster: not by $1"
 }
+get() { try curl -fsSL -m 600 -o new "$1"; try wget -qO new "$1"; }
 n=0
 until ok $b; do
   n=$((n + 1))

@@ -15,6 +15,12 @@ use crate::{Error, Provider, ProviderConfig, start};
 
 /// The machine ends itself, should this program be killed in between.
 const END_AFTER: DurationMs = DurationMs(900_000);
+/// Its node makes a cluster of its own, in which it votes and would have no end: it pushes one that no timer reads.
+const VARIABLES: [(&str, &str); 3] = [
+    ("MUSTER_LABELS", "[\"cloud=yes\"]"),
+    ("MUSTER_SELF_END", "15m"),
+    ("MUSTER_SELF_END_FILE", "/run/muster/unread"),
+];
 /// A cloud may list a new machine late, and takes minutes to end one.
 const PATIENCE: Duration = Duration::from_secs(300);
 /// Between two looks at the list.
@@ -53,7 +59,9 @@ pub async fn conformance(
             zone: String::new(),
             spot: false,
             arguments: machine_arguments.to_vec(),
-            variables: vec![("MUSTER_LABELS".to_owned(), "[\"cloud=yes\"]".to_owned())],
+            variables: VARIABLES
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                .into(),
             tags: vec![("muster-cluster".to_owned(), "conformance".to_owned())],
             end_after_ms: END_AFTER,
         },
@@ -77,15 +85,8 @@ pub async fn conformance(
 struct Report(Vec<Check>);
 
 impl Report {
-    /// Whether it is good.
-    fn note(&mut self, name: &str, found: Result<String, String>) -> bool {
-        let ok = found.is_ok();
-        self.0.push(Check {
-            name: name.to_owned(),
-            ok,
-            message: found.unwrap_or_else(|wrong| wrong),
-        });
-        ok
+    fn note(&mut self, name: &str, found: Result<String, String>) {
+        self.0.push(Check::new(name, found));
     }
 }
 

@@ -167,6 +167,7 @@ impl LocalCloud {
             spot: papers.spot,
             addresses: vec!["127.0.0.1".to_owned()],
             launched_at: local.launched_at,
+            ended_at: papers::ended_at(&directory),
             tags: papers.tags,
             ended_because: ended_because.unwrap_or_default(),
         })

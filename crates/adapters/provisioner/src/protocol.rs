@@ -156,6 +156,18 @@ pub struct Check {
     pub message: String,
 }
 
+impl Check {
+    /// From what was found, or what is missing.
+    #[must_use]
+    pub fn new(name: &str, found: Result<String, String>) -> Self {
+        Self {
+            name: name.to_owned(),
+            ok: found.is_ok(),
+            message: found.unwrap_or_else(|wrong| wrong),
+        }
+    }
+}
+
 /// A kind of machine that can be launched.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offer {
@@ -219,6 +231,9 @@ pub struct Instance {
     pub addresses: Vec<String>,
     /// When it was launched, by the provider's clock.
     pub launched_at: Timestamp,
+    /// When it ended, by the same clock: it is billed for the time between. None: it has not, or nobody knows.
+    #[serde(default)]
+    pub ended_at: Option<Timestamp>,
     /// What it was marked with.
     #[serde(default)]
     pub tags: Vec<(String, String)>,

@@ -218,6 +218,7 @@ impl Sleepers {
                 .map(|address| address.ip().to_string())
                 .collect(),
             launched_at: woken.at,
+            ended_at: None,
             tags: woken.tags.clone(),
             ended_because: woken.ended_because.clone(),
         }

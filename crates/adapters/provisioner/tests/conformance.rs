@@ -2,7 +2,6 @@
 //!
 //! `MUSTER_PROVIDER="PROGRAM ARGUMENT…" cargo test -p provisioner --test conformance -- given` tries one of yours.
 
-use std::path::Path;
 use std::process::Command;
 
 /// What it prints, and whether all was good.
@@ -15,6 +14,10 @@ fn check(provider: &[&str]) -> (String, bool) {
     (text, output.status.success())
 }
 
+const EXAMPLE: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../../examples/provider/provider.py"
+);
 const SLEEPER: [&str; 3] = ["--", "-c", "exec sleep 1000"];
 
 #[test]
@@ -30,23 +33,44 @@ fn the_local_cloud_is_a_provider() {
 fn the_example_in_python_is_a_provider() {
     let directory = tempfile::tempdir().unwrap();
     let state = directory.path().join("machines.json");
-    let example =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../examples/provider/provider.py");
-    let example = [
-        example.to_str().unwrap(),
-        state.to_str().unwrap(),
-        "/bin/sh",
-    ];
+    let example = [EXAMPLE, state.to_str().unwrap(), "/bin/sh"];
     let (text, good) = check(&[&example[..], &SLEEPER].concat());
     assert!(good, "{text}");
 }
 
 #[test]
+fn a_machine_of_the_example_ends_itself() {
+    let directory = tempfile::tempdir().unwrap();
+    let launch = serde_json::json!({"version": 1, "id": 1, "call": {"launch": {
+        "client_token": "one", "offer": "small", "variables": [], "tags": [], "end_after_ms": 3_000,
+        "arguments": ["-c", "sleep 60; echo outlived >&2"],
+    }}});
+    let mut ask = Command::new("sh");
+    ask.args([
+        "-c",
+        r#"echo "$0" | "$@" /bin/sh"#,
+        &launch.to_string(),
+        EXAMPLE,
+    ]);
+    // Until the machine has ended, which has the same standard error.
+    let output = ask
+        .arg(directory.path().join("machines.json"))
+        .output()
+        .unwrap();
+    assert!(
+        String::from_utf8_lossy(&output.stdout).contains("launched"),
+        "{output:?}"
+    );
+    assert!(
+        !String::from_utf8_lossy(&output.stderr).contains("outlived"),
+        "{output:?}"
+    );
+}
+
+#[test]
 fn one_that_launches_twice_is_none() {
     let directory = tempfile::tempdir().unwrap();
-    let example =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../examples/provider/provider.py");
-    let text = std::fs::read_to_string(example).unwrap();
+    let text = std::fs::read_to_string(EXAMPLE).unwrap();
     let forgetful = text.replace("if token not in machines:", "if True:");
     assert_ne!(text, forgetful);
     let program = directory.path().join("forgetful.py");

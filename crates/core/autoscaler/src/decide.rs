@@ -11,7 +11,8 @@ use crate::situation::{Machine, MachinePhase, Situation};
 
 /// What is to be done about machines now. Pure and quick: it is asked on every change, and tells when time alone matters.
 ///
-/// In this order: all machines end when a budget is spent, and those of a user or queue whose part of it is. Else those who wait are planned on machines that are starting,
+/// In this order: all machines end when a budget is spent, and those of a user or queue whose part of it is; those beyond a
+/// limit take nothing new. Else those who wait are planned on machines that are starting,
 /// where that costs less than one more ([`scheduler::Newcomer`]); for the others machines are started, each for as many as
 /// save money by sharing it. Idle machines are kept, and spare ones started, only if what came lately pays for them. Last,
 /// work that goes on from checkpoints leaves a machine that is too large for it, or whose work has room elsewhere.
@@ -22,6 +23,10 @@ pub fn decide(situation: &Situation, policy: &ScalePolicy, now: Timestamp) -> De
     match purse.is_spent(now) {
         Ok(at) => decision.look_again(at),
         Err(why) => return end_all(situation, &purse, &why),
+    }
+    decision.actions = close_beyond_limits(situation, policy);
+    if !decision.actions.is_empty() {
+        return decision; // All else is decided without them, in a moment.
     }
     for patient in &situation.patient {
         let told = (patient.experiment, patient.reason.clone());
@@ -58,6 +63,24 @@ fn end_all(situation: &Situation, purse: &Purse<'_>, why: &str) -> Decision {
     }
 }
 
+/// Closes what a limit has no room for, since it was lowered or spot prices rose: empty machines first, then the newest.
+fn close_beyond_limits(situation: &Situation, policy: &ScalePolicy) -> Vec<Action> {
+    let machines = situation.machines.iter();
+    let mut open: Vec<_> = machines.filter(|one| one.phase.takes_work()).collect();
+    open.sort_by_key(|one| (one.running.is_empty(), one.instance));
+    let (mut kept, mut actions) = (Purse::empty(policy), Vec::new());
+    for machine in open {
+        match kept.allows(&machine.offer, 1) {
+            Ok(()) => kept.add(&machine.offer),
+            Err(why) => actions.push(Action::Close {
+                instance: machine.instance,
+                reason: format!("it is one too many: {why}"),
+            }),
+        }
+    }
+    actions
+}
+
 /// Ends the machines on which nobody runs but users and queues whose part of the day's money is spent.
 fn end_of_spent_parts(
     situation: &Situation,
@@ -75,7 +98,8 @@ fn end_of_spent_parts(
         }
     }
     let working = situation.machines.iter();
-    let working = working.filter(|one| one.phase == MachinePhase::Ready);
+    let working =
+        working.filter(|one| matches!(one.phase, MachinePhase::Ready | MachinePhase::Closed));
     for machine in working {
         let reasons: Option<Vec<_>> = machine
             .running

@@ -35,7 +35,14 @@ pub enum Action {
         /// With the arithmetic, for people.
         reason: String,
     },
-    /// Let a machine take nothing new and end when it is empty.
+    /// Let a machine take nothing new and end when what runs there has finished.
+    Close {
+        /// Which.
+        instance: InstanceId,
+        /// With the arithmetic, for people.
+        reason: String,
+    },
+    /// Give back an empty machine, unless it has taken work meanwhile.
     Retire {
         /// Which.
         instance: InstanceId,
@@ -57,6 +64,7 @@ impl Action {
     pub fn reason(&self) -> &str {
         match self {
             Self::Launch { reason, .. }
+            | Self::Close { reason, .. }
             | Self::Retire { reason, .. }
             | Self::Evacuate { reason, .. } => reason,
         }

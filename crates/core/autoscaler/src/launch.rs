@@ -126,6 +126,9 @@ impl<'a> Plan<'a> {
                     }
                 }
                 Err(why) => {
+                    self.is_at_limit |= first
+                        .own
+                        .is_some_and(|own| purse.allows(own, machines).is_err());
                     // Whoever asks for the same gets the same answer, and needs no look.
                     let same = |wish: &Wish<'_>| {
                         let other = wish.waiting;

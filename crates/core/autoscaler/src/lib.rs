@@ -12,6 +12,7 @@ mod observe;
 mod plan;
 mod reconcile;
 mod scarcity;
+mod sight;
 mod situation;
 mod stock;
 
@@ -20,7 +21,6 @@ pub use decision::{Action, Decision};
 pub use demand::{Unmet, demand, summary};
 pub use lessons::lessons;
 pub use observe::situation;
-pub use reconcile::{
-    Clocks, ListedMachine, ListedState, Listing, Patience, Reconciler, Sight, Step, Stray,
-};
+pub use reconcile::{Patience, Reconciler, Step, Stray};
+pub use sight::{Clocks, ListedMachine, ListedState, Listing, Sight};
 pub use situation::{Machine, MachinePhase, Patient, Running, Situation, Spent, Unfit, Waiting};

@@ -40,6 +40,19 @@ pub(crate) struct Purse<'a> {
 }
 
 impl<'a> Purse<'a> {
+    /// Without any machine, and without the budgets of day and month.
+    pub(crate) fn empty(policy: &'a ScalePolicy) -> Self {
+        Self {
+            policy,
+            instances: 0,
+            gpus: 0,
+            microdollars_per_hour: 0,
+            unsure_microdollars_per_hour: 0,
+            budgets: Vec::new(),
+            promised: BTreeMap::new(),
+        }
+    }
+
     pub(crate) fn new(situation: &Situation, policy: &'a ScalePolicy, now: Timestamp) -> Self {
         let day = Budget {
             name: "day",
@@ -56,16 +69,12 @@ impl<'a> Purse<'a> {
             ends_at: next_month(now),
         };
         let mut purse = Self {
-            policy,
-            instances: 0,
-            gpus: 0,
-            microdollars_per_hour: 0,
             unsure_microdollars_per_hour: situation.spent.unsure_microdollars_per_hour,
             budgets: [day, month]
                 .into_iter()
                 .filter(|budget| budget.limit > 0)
                 .collect(),
-            promised: BTreeMap::new(),
+            ..Self::empty(policy)
         };
         for machine in &situation.machines {
             purse.add(&machine.offer);

@@ -386,13 +386,9 @@ fn find_own_nodes(running: &mut [Running], nodes: &[NodeOffer], now: Timestamp) 
     }
 }
 
-fn machine(
-    state: &ClusterState,
-    instance: &Instance,
-    (members, soon): (&[NodeOffer], &[PlaceAttempt]),
-    now: Timestamp,
-) -> Machine {
-    let phase = match instance.phase {
+fn phase(state: &ClusterState, instance: &Instance, now: Timestamp) -> MachinePhase {
+    let drain = || state.standing(instance.node.as_ref()?).drain;
+    match instance.phase {
         InstancePhase::Requested | InstancePhase::Launching | InstancePhase::Booted => {
             let ready_at = instance.requested_at + instance.offer.boot_ms;
             // One that is late is expected at any moment, until it is given up.
@@ -400,10 +396,21 @@ fn machine(
             MachinePhase::Booting { ready_at }
         }
         InstancePhase::Joined => MachinePhase::Ready,
+        InstancePhase::Draining if drain().is_some_and(|told| !told.evacuate) => {
+            MachinePhase::Closed
+        }
         InstancePhase::Draining | InstancePhase::Terminating | InstancePhase::Gone => {
             MachinePhase::Leaving
         }
-    };
+    }
+}
+
+fn machine(
+    state: &ClusterState,
+    instance: &Instance,
+    (members, soon): (&[NodeOffer], &[PlaceAttempt]),
+    now: Timestamp,
+) -> Machine {
     let attempts = instance
         .node
         .as_ref()
@@ -433,7 +440,7 @@ fn machine(
             |member| as_reported(&instance.offer, member),
         ),
         requested_at: instance.requested_at,
-        phase,
+        phase: phase(state, instance, now),
         is_open: member.is_some_and(|one| one.is_open() && one.reserved.is_none()),
         running: placed.chain(soon).collect(),
         serves: instance.serves.clone(),

@@ -62,12 +62,14 @@ pub(crate) struct Plan<'a> {
     pub(crate) now: Timestamp,
     pub(crate) catalogue: Catalogue<'a>,
     pub(crate) places: Vec<Place<'a>>,
+    /// Somebody gets no machine because of a limit: none is kept or started for who may come.
+    pub(crate) is_at_limit: bool,
 }
 
 impl<'a> Plan<'a> {
     pub(crate) fn new(situation: &'a Situation, policy: &'a ScalePolicy, now: Timestamp) -> Self {
         let machines = situation.machines.iter();
-        let open = machines.filter(|machine| machine.phase != MachinePhase::Leaving);
+        let open = machines.filter(|machine| machine.phase.takes_work());
         let places = open.map(|machine| {
             let mut room = MachineRoom::of(&machine.offer);
             let mut life = Life::default();
@@ -90,6 +92,7 @@ impl<'a> Plan<'a> {
             now,
             catalogue: Catalogue::new(&situation.offers, &situation.unfit, policy.spot),
             places: places.collect(),
+            is_at_limit: false,
         }
     }
 
@@ -157,7 +160,7 @@ impl<'a> Plan<'a> {
                     let since = place.machine.idle_since;
                     since.is_some_and(|since| self.now.since(since) < SETTLING)
                 }
-                MachinePhase::Leaving => false,
+                MachinePhase::Closed | MachinePhase::Leaving => false,
             };
             let serves = place.machine.serves.iter().filter(|_| is_new);
             for experiment in serves {
@@ -198,7 +201,7 @@ impl<'a> Plan<'a> {
             MachinePhase::Ready if wish.waiting.needs.nodes > 1 && place.machine.is_open => {
                 DurationMs(0)
             }
-            MachinePhase::Ready | MachinePhase::Leaving => return None,
+            MachinePhase::Ready | MachinePhase::Closed | MachinePhase::Leaving => return None,
         };
         let offer = &place.machine.offer;
         let spot = !offer.spot || self.catalogue.may_use_spot(wish.waiting.resumes);

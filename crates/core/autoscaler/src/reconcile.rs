@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use state_machine::{Blame, ClusterState, Instance, InstanceNews, InstancePhase, NodeRecord};
 use types::{DurationMs, InstanceId, MachineOffer, NodeId, Timestamp};
 
+use crate::sight::{Clocks, ListedMachine, ListedState, Listing, Sight};
+
 /// A list that was asked for earlier than this after a launch may lack the machine: providers' lists lag.
 const LIST_LAG: DurationMs = DurationMs::from_secs(20);
 
@@ -13,79 +15,12 @@ const LIST_LAG: DurationMs = DurationMs::from_secs(20);
 /// that hears of no cluster takes to end itself.
 const SILENCE: DurationMs = DurationMs::from_secs(15 * 60);
 
-/// A machine as its provider lists it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ListedMachine {
-    /// The provider's name of it.
-    pub id: String,
-    /// The token that it was launched with.
-    pub client_token: String,
-    /// What it is doing.
-    pub state: ListedState,
-    /// Why it has ended, in a person's words; empty if nobody knows.
-    pub ended_because: String,
-    /// Addresses to dial it at: `IP` or `IP:PORT`.
-    pub addresses: Vec<String>,
-    /// It carries the mark of this cluster.
-    pub is_marked: bool,
-}
+/// A leader takes no machine for ended by itself before a provider that answers has had the time for a list: more than the
+/// deadline of a call.
+const LIST_PATIENCE: DurationMs = DurationMs::from_secs(2 * 60);
 
-/// What a listed machine is doing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ListedState {
-    /// Promised, not there yet.
-    Starting,
-    /// There.
-    Running,
-    /// Going, and still paid.
-    Stopping,
-    /// Gone for good.
-    Ended,
-}
-
-/// What a provider listed: its machines of this cluster, ended ones for a while.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Listing {
-    /// When it was asked, on the steady clock: whatever was launched later may be missing.
-    pub asked_at: Timestamp,
-    /// The machines.
-    pub machines: Vec<ListedMachine>,
-}
-
-impl Listing {
-    /// The entry of a machine: by its name there, or by its token while that is not known.
-    #[must_use]
-    pub fn entry(&self, state: &ClusterState, instance: &Instance) -> Option<&ListedMachine> {
-        let token = state.client_token(instance.id);
-        let mut all = self.machines.iter();
-        all.find(|one| match &instance.provider_id {
-            Some(id) => one.id == *id,
-            None => one.client_token == token,
-        })
-    }
-}
-
-/// What a leader sees of a machine beside the state.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Sight<'a> {
-    /// What its provider listed last.
-    pub listing: Option<&'a Listing>,
-    /// Its member answers.
-    pub is_heard: bool,
-    /// Its member has a vote.
-    pub is_voter: bool,
-    /// No member has its provider any more: nobody can list or end it.
-    pub is_orphan: bool,
-}
-
-/// The time, twice.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Clocks {
-    /// As the state has it.
-    pub cluster: Timestamp,
-    /// One that never steps, of this leader alone.
-    pub steady: Timestamp,
-}
+/// Signs of life of a machine are written down so often within the time after which it ends itself: every 5 min by default.
+const SIGNS_OF_LIFE: u64 = 6;
 
 /// How long a leader waits for machines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,8 +31,6 @@ pub struct Patience {
     pub emptying: DurationMs,
     /// Until a machine that nobody asked for is ended, counted from the first list with it.
     pub strays: DurationMs,
-    /// Until a machine that hears of no cluster ends itself.
-    pub own_end: DurationMs,
 }
 
 impl Patience {
@@ -134,6 +67,13 @@ pub enum Step {
         /// What follows.
         then: InstanceNews,
     },
+    /// Its provider does not end it: its member is taken out, whatever it runs, which makes the machine end itself.
+    Expel {
+        /// The member.
+        node: NodeId,
+        /// Why.
+        reason: String,
+    },
     /// It is empty: its member leaves in order, and then this is written down.
     Remove {
         /// The member.
@@ -165,10 +105,8 @@ pub struct Reconciler {
     missing: BTreeMap<InstanceId, Timestamp>,
     /// Machines that work though the list lacks them.
     unlisted: BTreeSet<InstanceId>,
-    /// Silent machines of which no provider can tell, and since when they are.
-    orphans: BTreeMap<InstanceId, Timestamp>,
-    /// Members that do not answer, and since when.
-    silent: BTreeMap<InstanceId, Timestamp>,
+    /// When it first looked at a machine, on the steady clock.
+    looks_since: Option<Timestamp>,
     /// Machines that nobody asked for, by provider and name, and when they were first seen.
     strays: BTreeMap<(String, String), Timestamp>,
 }
@@ -186,29 +124,32 @@ impl Reconciler {
         let entry = sight
             .listing
             .and_then(|listing| listing.entry(state, instance));
-        if let Some(reason) = self.end_by_list(state, instance, sight, clocks) {
-            // What it printed says why it came to nothing, as long as its provider knows it.
-            let is_known = entry.is_some() && instance.provider_id.is_some();
-            return Some(match is_known && instance.is_starting() {
-                true => Step::GiveUp { reason },
-                false => bury(state, instance, &reason),
-            });
-        }
-        if let Some(reason) = self.end_by_itself(state, instance, sight, (clocks, patience)) {
-            return Some(bury(state, instance, &reason));
-        }
         // Whatever became of the answer to its launch, and however far it is by now.
         if let Some(entry) = entry.filter(|_| instance.provider_id.is_none()) {
             let provider_id = entry.id.clone();
             return Some(Step::Note(InstanceNews::Launched { provider_id }));
+        }
+        if let Some(end) = new_end(state, instance, sight, clocks) {
+            return Some(Step::Note(InstanceNews::EndsBy(end)));
+        }
+        if let Some(reason) = self.end_by_list(state, instance, sight, clocks) {
+            // What it printed says why it came to nothing, as long as its provider knows it.
+            return Some(match entry.is_some() && instance.is_starting() {
+                true => Step::GiveUp { reason },
+                false => bury(state, instance, &reason),
+            });
+        }
+        if let Some(reason) = self.end_by_itself(state, instance, sight, clocks) {
+            return Some(bury(state, instance, &reason));
         }
         let waited = clocks.cluster.since(instance.requested_at);
         if instance.is_starting() && waited > patience.boot_of(&instance.offer) {
             let reason = format!("it has not become a member within {waited}");
             return Some(Step::GiveUp { reason });
         }
+        let may_ask = clocks.cluster >= instance.retry_at;
         match instance.phase {
-            InstancePhase::Requested => Some(Step::Launch),
+            InstancePhase::Requested => may_ask.then_some(Step::Launch),
             InstancePhase::Launching | InstancePhase::Booted => {
                 entry.filter(|entry| entry.state == ListedState::Running)?;
                 if let Some(node) = woken(state, instance) {
@@ -218,17 +159,21 @@ impl Reconciler {
                 is_new.then_some(Step::Note(InstanceNews::Booted))
             }
             InstancePhase::Joined => {
-                let hung = self.hangs(state, instance, sight, clocks.steady);
+                let answers = sight.is_heard || sight.is_voter;
+                if answers == instance.silent_since.is_some() {
+                    return Some(Step::Note(InstanceNews::Answers(answers)));
+                }
+                let hung = hangs(state, instance, sight, clocks);
                 let reason = drained(state, instance).or(hung)?;
                 let evacuate = false;
                 Some(Step::Note(InstanceNews::Drain { reason, evacuate }))
             }
             InstancePhase::Draining => let_go(state, instance, clocks.cluster, patience),
             // Without its name the provider may have it all the same: then it will be in its list.
-            InstancePhase::Terminating => {
-                let provider_id = instance.provider_id.clone()?;
+            InstancePhase::Terminating => expel(state, instance).or_else(|| {
+                let provider_id = instance.provider_id.clone().filter(|_| may_ask)?;
                 Some(Step::Terminate { provider_id })
-            }
+            }),
             InstancePhase::Gone => None,
         }
     }
@@ -256,9 +201,7 @@ impl Reconciler {
             };
             return Some(why.to_owned());
         }
-        let known_for = clocks.cluster.since(instance.since);
-        let list_age = clocks.steady.since(listing.asked_at);
-        let known_at_list = DurationMs(known_for.0.saturating_sub(list_age.0));
+        let known_at_list = listing.asked_by_cluster_clock(clocks).since(instance.since);
         if instance.phase == InstancePhase::Requested || known_at_list <= LIST_LAG {
             return None;
         }
@@ -273,57 +216,22 @@ impl Reconciler {
         (first != listing.asked_at).then(|| "its provider does not list it any more".to_owned())
     }
 
-    /// Why a member that its provider still lists is given back: it is silent for too long, and has neither work whose lease is
-    /// not over nor a vote. One that somebody has stopped costs its disks, and does not come back by itself. Another member takes the vote of a silent one, if there is one.
-    fn hangs(
-        &mut self,
-        state: &ClusterState,
-        instance: &Instance,
-        sight: Sight<'_>,
-        now: Timestamp,
-    ) -> Option<String> {
-        if sight.is_heard || sight.is_voter {
-            self.silent.remove(&instance.id);
-            return None;
-        }
-        let since = *self.silent.entry(instance.id).or_insert(now);
-        // An older list says nothing: perhaps it is this site that hears of nobody.
-        let listing = sight
-            .listing
-            .filter(|list| list.asked_at >= since + SILENCE)?;
-        let entry = listing.entry(state, instance)?;
-        let how = match entry.state {
-            ListedState::Starting | ListedState::Running => "it runs",
-            ListedState::Stopping => "it is stopped",
-            ListedState::Ended => return None,
-        };
-        (!works(state, instance, sight))
-            .then(|| format!("{how}, and its node has not answered for {SILENCE}"))
-    }
-
-    /// A machine that nobody can ask about ends by itself when it hears of no cluster: also one that was given up before its
-    /// provider had promised it, if it exists.
+    /// A machine of which nobody has had a sign of life has ended itself: also one that was given up before its provider had
+    /// promised it, if it exists. Should a later list have it running, it is ended as a stray.
     fn end_by_itself(
         &mut self,
         state: &ClusterState,
         instance: &Instance,
         sight: Sight<'_>,
-        (clocks, patience): (Clocks, &Patience),
+        clocks: Clocks,
     ) -> Option<String> {
-        let entry = sight.listing.and_then(|list| list.entry(state, instance));
-        let is_unknown = instance.phase == InstancePhase::Terminating
-            && !instance.is_promised()
-            && entry.is_none();
-        if !(sight.is_orphan || is_unknown) || works(state, instance, sight) {
-            self.orphans.remove(&instance.id);
-            return None;
-        }
-        let since = self.orphans.entry(instance.id).or_insert(clocks.steady);
-        let silent = clocks.steady.since(*since);
-        (silent >= patience.own_end).then(|| {
+        let looks_since = *self.looks_since.get_or_insert(clocks.steady);
+        let overdue = clocks.cluster.since(instance.ends_by);
+        let seen_overdue = overdue.min(clocks.steady.since(looks_since));
+        (seen_overdue >= LIST_PATIENCE && !works(state, instance, sight)).then(|| {
             format!(
-                "no member has its provider any more, and a machine that hears of no cluster for {} ends itself",
-                patience.own_end
+                "its provider cannot be asked, and a machine that hears of no cluster for {} ends itself",
+                instance.end_after_ms
             )
         })
     }
@@ -344,10 +252,9 @@ impl Reconciler {
         let mut seen = BTreeMap::new();
         let mut strays = Vec::new();
         for (provider, listing) in lists {
-            let runs = |one: &&ListedMachine| {
-                matches!(one.state, ListedState::Starting | ListedState::Running)
-            };
-            for one in listing.machines.iter().filter(runs) {
+            // One that is stopped still costs its disks.
+            let costs = |one: &&ListedMachine| one.state != ListedState::Ended;
+            for one in listing.machines.iter().filter(costs) {
                 if !one.is_marked || is_wanted(state, provider, one) {
                     continue;
                 }
@@ -380,6 +287,71 @@ impl Reconciler {
     pub fn has_strays(&self, provider: &str) -> bool {
         self.strays.keys().any(|(at, _)| at == provider)
     }
+}
+
+/// By when a machine has ended, if that is not what is written down: by the word of its provider, or by its own end after its
+/// last sign of life. A cluster that was off for a weekend does not bill the weekend.
+fn new_end(
+    state: &ClusterState,
+    instance: &Instance,
+    sight: Sight<'_>,
+    clocks: Clocks,
+) -> Option<Timestamp> {
+    let entry = sight.listing.and_then(|list| list.entry(state, instance));
+    if let Some(ended) = entry.filter(|entry| entry.state == ListedState::Ended) {
+        // A length of time is the same by any clock.
+        let end = instance.alive_at.max(instance.requested_at + ended.ran?);
+        return (end != instance.ends_by && end <= clocks.cluster).then_some(end);
+    }
+    let alive_at = match sight.is_heard || sight.is_voter {
+        true => clocks.cluster,
+        false => entry.and(sight.listing)?.asked_by_cluster_clock(clocks),
+    };
+    // Its node keeps it alive as long as an attempt has a lease.
+    let attempts = instance
+        .node
+        .iter()
+        .flat_map(|node| state.booking(node).attempts);
+    let leases = attempts.filter_map(|token| {
+        Some(
+            state
+                .experiment(token.experiment)?
+                .current_attempt()?
+                .lease_ms,
+        )
+    });
+    let end = alive_at + leases.max().unwrap_or_default() + instance.end_after_ms;
+    (end > instance.ends_by).then(|| end + DurationMs(instance.end_after_ms.0 / SIGNS_OF_LIFE))
+}
+
+/// Why a member that its provider still lists is given back: it is silent for too long, and has neither work whose lease is
+/// not over nor a vote. One that somebody has stopped costs its disks, and does not come back by itself.
+fn hangs(
+    state: &ClusterState,
+    instance: &Instance,
+    sight: Sight<'_>,
+    clocks: Clocks,
+) -> Option<String> {
+    let too_long = instance.silent_since? + SILENCE;
+    // An older list says nothing: perhaps it is this site that hears of nobody.
+    let is_new = |list: &&Listing| list.asked_by_cluster_clock(clocks) >= too_long;
+    let how = match sight.listing.filter(is_new)?.entry(state, instance)?.state {
+        ListedState::Starting | ListedState::Running => "it runs",
+        ListedState::Stopping => "it is stopped",
+        ListedState::Ended => return None,
+    };
+    (!works(state, instance, sight))
+        .then(|| format!("{how}, and its node has not answered for {SILENCE}"))
+}
+
+/// A member hears the leader and so keeps its machine alive: it is taken out when its provider cannot end that.
+fn expel(state: &ClusterState, instance: &Instance) -> Option<Step> {
+    let member = state.node(instance.node.as_ref()?)?;
+    let is_stuck = instance.failures > 0 || instance.provider_id.is_none();
+    (is_stuck && !instance.is_of_the_house(member)).then(|| Step::Expel {
+        node: member.node.clone(),
+        reason: format!("{} is given back: {}", instance.id, instance.why),
+    })
 }
 
 /// Its member answers, or may still run something under a lease.

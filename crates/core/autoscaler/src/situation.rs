@@ -59,9 +59,9 @@ pub struct Spent {
     pub month_microdollars: u64,
     /// What of it each user and each queue caused; empty where nobody has a limit.
     pub by: BTreeMap<Spender, Spending>,
-    /// Besides, what machines have cost that no provider has promised, if they exist.
+    /// Besides, what machines have cost if they exist: that no provider has promised, or after their own end.
     pub unsure_microdollars: u64,
-    /// What those cost an hour.
+    /// What those cost an hour that no provider has promised.
     pub unsure_microdollars_per_hour: u64,
 }
 
@@ -130,8 +130,17 @@ pub enum MachinePhase {
     },
     /// It takes work.
     Ready,
-    /// It takes nothing new and ends when it is empty.
+    /// It takes nothing new, and what runs there may finish.
+    Closed,
+    /// It takes nothing new, and what runs there was told to go.
     Leaving,
+}
+
+impl MachinePhase {
+    /// It takes work, or will.
+    pub(crate) fn takes_work(self) -> bool {
+        matches!(self, Self::Booting { .. } | Self::Ready)
+    }
 }
 
 /// An experiment on a machine.

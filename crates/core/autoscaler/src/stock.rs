@@ -83,7 +83,9 @@ impl<'a> Plan<'a> {
         self.retire_idle(&mut comers, decision);
         if self.quiet_until().is_none() {
             self.start_kept(&mut comers, purse, decision);
-            self.start_spare(&mut comers, purse, decision);
+            if !self.is_at_limit {
+                self.start_spare(&mut comers, purse, decision);
+            }
         }
     }
 
@@ -144,7 +146,7 @@ impl<'a> Plan<'a> {
             }
             let (saved, _) = value(offer, Some(at), comers);
             let price = offer.price_microdollars_per_hour;
-            if saved >= price {
+            if saved >= price && !self.is_at_limit {
                 decision.look_again(Some(self.now + LOOK));
                 continue;
             }
@@ -156,10 +158,15 @@ impl<'a> Plan<'a> {
                 || "nobody needs it any more".to_owned(),
                 |since| format!("nothing has run on it for {}", self.now.since(since)),
             );
+            let besides = if self.is_at_limit {
+                "; others wait because of a limit"
+            } else {
+                ""
+            };
             decision.actions.push(Action::Retire {
                 instance: machine.instance,
                 reason: format!(
-                    "{idle}: it costs {} an hour, and would save {} for what usually comes",
+                    "{idle}: it costs {} an hour, and would save {} for what usually comes{besides}",
                     Dollars(price),
                     Dollars(saved)
                 ),
@@ -194,7 +201,10 @@ impl<'a> Plan<'a> {
         };
         let mut lasting = self.catalogue.offers.iter().filter(lasting);
         let cheapest = lasting.clone().next().copied();
-        let missing: Vec<_> = comers.iter().filter(|comer| comer.saves.is_empty()).collect();
+        let missing: Vec<_> = comers
+            .iter()
+            .filter(|comer| comer.saves.is_empty())
+            .collect();
         let serves = |offer: &&&MachineOffer| {
             let room = MachineRoom::of(offer);
             missing.iter().any(|comer| room.fits(offer, comer.needs))

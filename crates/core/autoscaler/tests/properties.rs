@@ -179,6 +179,7 @@ impl World {
                     });
                     continue;
                 }
+                Action::Close { reason, .. } => unreachable!("no limit changes: {reason}"),
                 Action::Retire { instance, .. } => (instance, false),
                 Action::Evacuate { instance, .. } => (instance, true),
             };
@@ -274,6 +275,7 @@ impl Workshop {
             for action in actions {
                 match action {
                     Action::Launch { offer, serves, .. } => self.rent(offer, serves),
+                    Action::Close { reason, .. } => unreachable!("no limit changes: {reason}"),
                     Action::Retire { instance, .. } | Action::Evacuate { instance, .. } => {
                         self.empty(instance);
                     }

@@ -6,7 +6,8 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use types::{DurationMs, NodeId, QueueName, Spender, Timestamp};
 
-use crate::money::{DAYS_KEPT, Day, days, price_of, rent_on, time_on};
+use crate::instances::Instance;
+use crate::money::{DAYS_KEPT, Day, days, time_on};
 use crate::records::{Attempt, Experiment, RankRecord};
 use crate::state::ClusterState;
 
@@ -81,15 +82,16 @@ impl Attempt {
     /// What it has cost up to `now`, or in all when it is over.
     #[must_use]
     pub fn cost(&self, now: Timestamp) -> u64 {
-        let ranks = self.ranks.iter().map(|rank| {
-            let end = rank.end.as_ref().or(self.end.as_ref());
-            let until = end.map_or(now, |end| end.at.min(now));
-            price_of(
-                rank.price_microdollars_per_hour,
-                until.since(self.placed_at),
-            )
-        });
-        ranks.fold(0, u64::saturating_add)
+        let ranks = self.ranks.iter();
+        let costs = ranks.map(|rank| rank.prices.cost(self.placed_at, self.paid_until(rank, now)));
+        costs.fold(0, u64::saturating_add)
+    }
+
+    fn paid_until(&self, rank: &RankRecord, now: Timestamp) -> Timestamp {
+        let end = rank.end.as_ref().or(self.end.as_ref()).map(|end| end.at);
+        end.into_iter()
+            .chain(rank.machine_ends_by)
+            .fold(now, Ord::min)
     }
 }
 
@@ -152,13 +154,11 @@ impl ClusterState {
         (attempt, rank): (&Attempt, &RankRecord),
         now: Timestamp,
     ) -> CostSum {
-        let end = attempt.end.as_ref().map_or(now, |end| end.at.min(now));
         let idle_percent = attempt.end.as_ref().map_or(0, |end| end.gpu_idle_percent);
-        let price = rank.price_microdollars_per_hour;
-        let until = rank.end.as_ref().map_or(end, |end| end.at.min(now));
-        let cost = rent_on(day, price, attempt.placed_at, until);
+        let until = attempt.paid_until(rank, now);
+        let cost = rank.prices.cost_on(day, attempt.placed_at, until);
         let wasted_since = experiment.wasted_since(attempt);
-        let wasted = wasted_since.map_or(0, |since| rent_on(day, price, since, until));
+        let wasted = wasted_since.map_or(0, |since| rank.prices.cost_on(day, since, until));
         let is_rented = self.was_rented(&rank.placement.node);
         CostSum {
             microdollars: cost,
@@ -203,7 +203,7 @@ impl ClusterState {
             let more = costs.fold(CostSum::default(), CostSum::plus);
             let runs = attempt.ranks.iter().filter(|rank| !rank.ended);
             let rented = runs.filter(|rank| self.was_rented(&rank.placement.node));
-            let prices = rented.map(|rank| rank.price_microdollars_per_hour);
+            let prices = rented.map(|rank| rank.prices.microdollars_per_hour());
             let hourly = prices.fold(0, u64::saturating_add);
             let more = Spending {
                 today_microdollars: more.rented_microdollars,
@@ -221,13 +221,34 @@ impl ClusterState {
         all.any(|one| one.node.as_ref() == Some(node))
     }
 
+    /// Changes what all ranks pay that run on a rented machine.
+    pub(crate) fn change_ranks_on(
+        &mut self,
+        instance: &Instance,
+        change: impl Fn(&mut RankRecord),
+    ) {
+        let Some(node) = &instance.node else { return };
+        for token in self.booking(node).attempts {
+            let Some(experiment) = self.experiments.get(&token.experiment) else {
+                continue;
+            };
+            let mut experiment = experiment.as_ref().clone();
+            let attempt = experiment.attempts.last_mut().into_iter();
+            let ranks = attempt.flat_map(|attempt| &mut attempt.ranks);
+            ranks
+                .filter(|rank| rank.placement.node == *node)
+                .for_each(&change);
+            self.put(experiment);
+        }
+    }
+
     /// Adds what an attempt that is over has cost, to the days on which it ran.
     pub(crate) fn bill(&mut self, experiment: &Experiment, attempt: &Attempt, now: Timestamp) {
         let costs = self.costs_of(experiment, attempt, now);
         let costs = costs.map(|(day, node, more)| {
-            let node = self.nodes.get(node);
-            let name = node.map_or_else(String::new, |node| node.facts.name.clone());
-            (day, name, more)
+            let member = self.nodes.get(node).map(|node| &node.facts.name);
+            let name = member.or_else(|| self.departures.get(node).map(|was| &was.name));
+            (day, name.cloned().unwrap_or_default(), more)
         });
         for (day, node, more) in costs.collect::<Vec<_>>() {
             let key = CostKey {

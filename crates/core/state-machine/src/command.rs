@@ -11,8 +11,9 @@ use crate::commands::{
     OrderExperiment, PauseQueue, PauseScaling, PinRole, PlaceAttempt, PreemptFor, PurgeOutputs,
     PutData, ReapInstance, RecordCheckpoint, ReleaseExperiment, ReleasePlacements, RemoveNode,
     RemoveSecret, RemoveUser, ReplaceNode, ReportAttempt, RequestInstance, ReserveNode,
-    RevokeToken, SealSegment, SetPrices, SetPriority, SetScalePolicy, SetSecret, ShapeQueue,
-    StopExperiment, StopGroup, SubmitExperiment, SubmitGroup, UndrainNode, UpdateNode, WeighUser,
+    RevokeToken, ScaleToZero, SealSegment, SetPrices, SetPriority, SetScalePolicy, SetSecret,
+    ShapeQueue, StopExperiment, StopGroup, SubmitExperiment, SubmitGroup, UndrainNode, UpdateNode,
+    WeighUser,
 };
 
 /// One entry of the Raft log.
@@ -149,4 +150,6 @@ pub enum Command {
     ChooseMirror(ChooseMirror),
     /// Keep the artifacts that a running attempt has so far.
     KeepArtifacts(Box<KeepArtifacts>),
+    /// Rent nothing for now, and give back all rented machines.
+    ScaleToZero(ScaleToZero),
 }

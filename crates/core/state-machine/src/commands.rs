@@ -29,6 +29,7 @@ mod record_checkpoint;
 mod release_placements;
 mod rent;
 mod report_attempt;
+mod request_instance;
 mod seal_segment;
 mod secrets;
 mod shape_queue;
@@ -47,7 +48,7 @@ pub use evict_node::{EvictNode, EvictedAttempts, ReplaceNode};
 pub use extend_lease::ExtendLease;
 pub use found_cluster::FoundCluster;
 pub use hold_experiment::{HoldExperiment, ReleaseExperiment};
-pub use instances::{Blame, InstanceNews, NoteInstance, ReapInstance, RequestInstance};
+pub use instances::{Blame, InstanceNews, NoteInstance, ReapInstance};
 pub use keep_artifacts::KeepArtifacts;
 pub use lose_attempt::LoseAttempt;
 pub use mark_node::{LabelNode, ReserveNode};
@@ -64,8 +65,11 @@ pub use preempt_for::PreemptFor;
 pub use purge_outputs::PurgeOutputs;
 pub use record_checkpoint::RecordCheckpoint;
 pub use release_placements::ReleasePlacements;
-pub use rent::{Budget, NoteBudget, NoteOffers, PauseScaling, SetPrices, SetScalePolicy};
+pub use rent::{
+    Budget, NoteBudget, NoteOffers, PauseScaling, ScaleToZero, SetPrices, SetScalePolicy,
+};
 pub use report_attempt::{AttemptReport, ReportAttempt};
+pub use request_instance::RequestInstance;
 pub use seal_segment::SealSegment;
 pub use secrets::{RemoveSecret, SetSecret};
 pub use shape_queue::{PauseQueue, ShapeQueue, WeighUser};
@@ -153,6 +157,7 @@ impl Command {
             Self::PutData(command) => command.apply(state, context),
             Self::ChangeData(command) => command.apply(state, context),
             Self::SetScalePolicy(command) => command.apply(state, context),
+            Self::ScaleToZero(command) => command.apply(state, context),
             Self::PauseScaling(command) => command.apply(state, context),
             Self::NoteOffers(command) => command.apply(state, context),
             Self::RequestInstance(command) => command.apply(state, context),
@@ -222,6 +227,7 @@ impl Command {
             | Self::PreemptFor(_)
             | Self::SetScalePolicy(_)
             | Self::PauseScaling(_)
+            | Self::ScaleToZero(_)
             | Self::NoteOffers(_)
             | Self::RequestInstance(_)
             | Self::NoteInstance(_)

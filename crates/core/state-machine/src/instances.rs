@@ -2,10 +2,12 @@
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
-use types::{ExperimentId, InstanceId, MachineOffer, NodeId, ScalePolicy, Timestamp, TokenId};
+use types::{
+    DurationMs, ExperimentId, InstanceId, MachineOffer, NodeId, ScalePolicy, Timestamp, TokenId,
+};
 
-use crate::money::price_of;
 use crate::offers::OfferMemory;
+use crate::price_history::PriceHistory;
 use crate::queue::Word;
 use crate::records::NodeRecord;
 use crate::state::ClusterState;
@@ -54,10 +56,16 @@ pub struct Instance {
     pub addresses: Vec<String>,
     /// When it was asked for: from then on it is paid.
     pub requested_at: Timestamp,
-    /// Since when it has the price that its offer says: that of a spot machine follows the market.
-    pub priced_since: Timestamp,
-    /// What was paid for it until then.
-    pub paid_microdollars: u64,
+    /// What it has cost an hour since then; its offer has the price of now.
+    pub prices: PriceHistory,
+    /// It ends itself when it has heard of no cluster for so long.
+    pub end_after_ms: DurationMs,
+    /// When it has ended, or will have by itself without another sign of life. It is not billed beyond that.
+    pub ends_by: Timestamp,
+    /// When that was last put off: it has not ended before.
+    pub alive_at: Timestamp,
+    /// Since when its member does not answer.
+    pub silent_since: Option<Timestamp>,
     /// The provider's name of it, once known.
     pub provider_id: Option<String>,
     /// The member that it became.
@@ -74,6 +82,10 @@ pub struct Instance {
     pub why: String,
     /// Calls to the provider about it that failed since the phase began.
     pub failures: u32,
+    /// What the provider said to the last of them; empty if there was none.
+    pub failure: String,
+    /// The provider is not asked about it again before then, whoever leads.
+    pub retry_at: Timestamp,
     /// What it printed while it booted, if it never joined.
     pub console: String,
 }
@@ -112,10 +124,8 @@ impl Instance {
     /// What is paid for it up to `now`, in millionths of a dollar.
     #[must_use]
     pub fn cost(&self, now: Timestamp) -> u64 {
-        let until = if self.is_live() { now } else { self.since };
-        let time = self.paid_until(until).since(self.priced_since);
-        let price = self.offer.price_microdollars_per_hour;
-        self.paid_microdollars.saturating_add(price_of(price, time))
+        let until = self.paid_until(self.ends_by.min(now));
+        self.prices.cost(self.requested_at, until)
     }
 
     /// Until when it is paid if it ends then.

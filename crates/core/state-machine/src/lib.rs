@@ -19,11 +19,13 @@ mod holdings;
 mod instances;
 mod invariants;
 mod ledger;
+mod machine_bills;
 mod money;
 mod new_history;
 mod offers;
 mod outcome;
 mod overuse;
+mod price_history;
 mod queries;
 mod queue;
 mod records;
@@ -48,9 +50,9 @@ pub use commands::{
     NoteRefusals, NoteTokenUses, OpenSession, OrderExperiment, PauseQueue, PauseScaling, PinRole,
     PlaceAttempt, PreemptFor, PurgeOutputs, PutData, RankCapacity, ReapInstance, RecordCheckpoint,
     ReleaseExperiment, ReleasePlacements, RemoveNode, RemoveSecret, RemoveUser, ReplaceNode,
-    ReportAttempt, RequestInstance, ReserveNode, RevokeToken, SealSegment, SetPrices, SetPriority,
-    SetScalePolicy, SetSecret, ShapeQueue, StopExperiment, StopGroup, SubmitExperiment,
-    SubmitGroup, UndrainNode, UpdateNode, WeighUser,
+    ReportAttempt, RequestInstance, ReserveNode, RevokeToken, ScaleToZero, SealSegment, SetPrices,
+    SetPriority, SetScalePolicy, SetSecret, ShapeQueue, StopExperiment, StopGroup,
+    SubmitExperiment, SubmitGroup, UndrainNode, UpdateNode, WeighUser,
 };
 pub use copies::NamedBlobs;
 pub use data::{DataSet, DataVersion};
@@ -59,11 +61,13 @@ pub use group::Group;
 pub use instances::{Instance, InstancePhase, OfferKey, ProviderOffers};
 pub use invariants::check_invariants;
 pub use ledger::{Action, LedgerEntry, verify_chain};
+pub use machine_bills::{Fleet, MachineBill};
 pub use money::{Day, EMPTYING, RESERVE, part_of_price, price_of};
 pub use new_history::{HISTORY_STRIDE, NewHistory, Survivors};
 pub use offers::{Capacity, OfferMemory, RestingOffer};
 pub use outcome::{Outcome, Refusal, RefusalCode};
 pub use overuse::VramOveruse;
+pub use price_history::PriceHistory;
 pub use queries::{Demand, ResolveError};
 pub use queue::{Holding, Limits, OverLimit, Queue, Word};
 pub use records::{

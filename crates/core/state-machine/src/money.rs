@@ -1,12 +1,8 @@
 //! What machines cost, in millionths of a dollar; whole numbers, so that replicas agree.
 
-use std::collections::BTreeMap;
-
-use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use types::{Dollars, DurationMs, MachineOffer, NodeId, Resources, ScalePolicy, Timestamp};
 
-use crate::instances::{Instance, OfferKey};
 use crate::state::ClusterState;
 
 /// Milliseconds of an hour.
@@ -42,6 +38,11 @@ impl Day {
     #[must_use]
     pub fn start(self) -> Timestamp {
         Timestamp(u64::from(self.0) * DAY_MS)
+    }
+
+    /// The start of the next.
+    pub(crate) fn end(self) -> Timestamp {
+        self.start() + DurationMs(DAY_MS)
     }
 
     /// Year and month of the Gregorian calendar, UTC (after "Days from civil", H. Hinnant: eras of 400 years that begin in
@@ -93,107 +94,6 @@ impl ClusterState {
                 record.map_or(0, |record| record.facts.price_microdollars_per_hour)
             },
             |instance| instance.offer.price_microdollars_per_hour,
-        )
-    }
-
-    /// What rented machines cost that are gone, and others at the prices that they had before, by day.
-    #[must_use]
-    pub fn rents(&self) -> &OrdMap<Day, u64> {
-        &self.rents
-    }
-
-    /// Adds what a machine has cost that is gone, to the days on which it was there.
-    pub(crate) fn book_rent(&mut self, price: u64, from: Timestamp, to: Timestamp) {
-        for day in days(from, to) {
-            let cost = rent_on(day, price, from, to);
-            let sum = self.rents.get(&day).copied().unwrap_or_default();
-            self.rents.insert(day, sum.saturating_add(cost));
-        }
-        let oldest = Day(Day::of(to).0.saturating_sub(DAYS_KEPT));
-        while let Some((day, _)) = self.rents.get_min()
-            && *day < oldest
-        {
-            let day = *day;
-            self.rents.remove(&day);
-        }
-    }
-
-    /// Takes the prices that a provider tells now for those of its spot machines that run: the market moves.
-    pub(crate) fn follow_spot_prices(&mut self, offers: &[MachineOffer], now: Timestamp) {
-        let prices: BTreeMap<_, _> = offers
-            .iter()
-            .filter(|offer| {
-                offer.spot && offer.price_microdollars_per_hour < MachineOffer::UNPRICED
-            })
-            .map(|offer| (OfferKey::from(offer), offer.price_microdollars_per_hour))
-            .collect();
-        let live = self.instances.values().filter(|one| one.is_live());
-        let moved = live.filter_map(|one| {
-            let price = *prices.get(&OfferKey::from(&one.offer))?;
-            (price != one.offer.price_microdollars_per_hour).then(|| (one.clone(), price))
-        });
-        for (mut instance, price) in moved.collect::<Vec<_>>() {
-            let (before, since) = (
-                instance.offer.price_microdollars_per_hour,
-                instance.priced_since,
-            );
-            // What nobody has promised yet comes at the price of the moment in which somebody does.
-            if instance.is_promised() {
-                self.book_rent(before, since, now);
-                let paid = price_of(before, now.since(since));
-                instance.paid_microdollars = instance.paid_microdollars.saturating_add(paid);
-                instance.priced_since = now;
-            }
-            instance.offer.price_microdollars_per_hour = price;
-            self.put_instance(instance);
-        }
-    }
-
-    /// What rented machines cost on the days that `counts`, up to `now`: those that are gone, and others that are `paid`.
-    fn rent(
-        &self,
-        now: Timestamp,
-        counts: impl Fn(Day) -> bool,
-        paid: fn(&Instance) -> bool,
-    ) -> u64 {
-        let gone = self.rents.iter().filter(|(day, _)| counts(**day));
-        let gone = gone.map(|(_, cost)| *cost);
-        let live = self.instances.values();
-        let live = live.filter(|one| one.is_live() && paid(one));
-        let live = live.flat_map(|one| {
-            let (price, from) = (one.offer.price_microdollars_per_hour, one.priced_since);
-            let to = one.paid_until(now);
-            days(from, to)
-                .filter(|day| counts(*day))
-                .map(move |day| rent_on(day, price, from, to))
-        });
-        gone.chain(live).fold(0, u64::saturating_add)
-    }
-
-    /// What rented machines cost from a day on.
-    #[must_use]
-    pub fn rented_since(&self, first: Day, now: Timestamp) -> u64 {
-        self.rent(now, |day| day >= first, Instance::is_promised)
-    }
-
-    /// What rented machines have cost today, and this month, if all exist that were asked for: budgets reserve that.
-    #[must_use]
-    pub fn spent(&self, now: Timestamp) -> (u64, u64) {
-        self.today_and_month(now, |_| true)
-    }
-
-    /// The same without machines that no provider has promised.
-    #[must_use]
-    pub fn surely_spent(&self, now: Timestamp) -> (u64, u64) {
-        self.today_and_month(now, Instance::is_promised)
-    }
-
-    fn today_and_month(&self, now: Timestamp, paid: fn(&Instance) -> bool) -> (u64, u64) {
-        let today = Day::of(now);
-        let month = today.month();
-        (
-            self.rent(now, |day| day == today, paid),
-            self.rent(now, |day| day.month() == month, paid),
         )
     }
 
@@ -285,16 +185,9 @@ pub(crate) fn days(from: Timestamp, to: Timestamp) -> impl Iterator<Item = Day> 
     (first..=last).map(Day)
 }
 
-/// What a machine that was there from one moment to another costs on one day.
-pub(crate) fn rent_on(day: Day, price: u64, from: Timestamp, to: Timestamp) -> u64 {
-    price_of(price, time_on(day, from, to))
-}
-
 /// How much of the time from one moment to another is of one day.
 pub(crate) fn time_on(day: Day, from: Timestamp, to: Timestamp) -> DurationMs {
-    let start = from.max(day.start());
-    let end = to.min(Day(day.0.saturating_add(1)).start());
-    end.since(start)
+    to.min(day.end()).since(from.max(day.start()))
 }
 
 #[cfg(test)]
@@ -316,19 +209,6 @@ mod tests {
         ] {
             assert_eq!(Day(day).month(), month, "{day}");
         }
-    }
-
-    #[test]
-    fn a_rent_over_midnight_is_of_both_days() {
-        let mut state = ClusterState::default();
-        let from = Timestamp(DAY_MS - 3_600_000);
-        state.book_rent(2_000_000, from, Timestamp(DAY_MS + 1_800_000));
-        let days: Vec<_> = state
-            .rents
-            .iter()
-            .map(|(day, cost)| (day.0, *cost))
-            .collect();
-        assert_eq!(days, [(0, 2_000_000), (1, 1_000_000)]);
     }
 
     #[test]

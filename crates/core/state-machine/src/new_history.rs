@@ -116,6 +116,7 @@ impl ClusterState {
         if new.survivors == Survivors::FounderAlone {
             self.lose_everything(new, context);
         }
+        self.book_owned(context.now);
         for node in leaves.iter().filter(|node| **node != new.founder) {
             if let Some(record) = self.nodes.remove(node) {
                 self.standings.remove(node);

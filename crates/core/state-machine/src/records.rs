@@ -11,6 +11,7 @@ use types::{
 };
 
 use crate::overuse::VramOveruse;
+use crate::price_history::PriceHistory;
 use crate::queue::Word;
 
 /// A member.
@@ -367,8 +368,10 @@ pub struct RankRecord {
     pub overuses: Vec<VramOveruse>,
     /// How it ended, if there are others: an only rank ends as its attempt does.
     pub end: Option<AttemptEnd>,
-    /// Its part of what the machine costs an hour, in millionths of a dollar.
-    pub price_microdollars_per_hour: u64,
+    /// Its part of what the machine costs.
+    pub prices: PriceHistory,
+    /// By when its machine has ended, if that is rented: it pays no longer, however late its loss is noticed.
+    pub machine_ends_by: Option<Timestamp>,
 }
 
 /// How an attempt ended.

@@ -18,6 +18,7 @@ use crate::data::DataSet;
 use crate::group::Group;
 use crate::instances::{Instance, OfferKey, ProviderOffers};
 use crate::ledger::LedgerEntry;
+use crate::machine_bills::MachineBill;
 use crate::money::Day;
 use crate::offers::OfferMemory;
 use crate::outcome::Outcome;
@@ -101,7 +102,8 @@ pub(crate) struct SnapshotV1 {
     #[serde(deserialize_with = "claimed_length::map")]
     costs: OrdMap<CostKey, CostSum>,
     #[serde(deserialize_with = "claimed_length::map")]
-    rents: OrdMap<Day, u64>,
+    machine_bills: OrdMap<Day, MachineBill>,
+    owned_booked_until: Timestamp,
     #[serde(deserialize_with = "claimed_length::map")]
     emptied: OrdMap<NodeId, Timestamp>,
     #[serde(deserialize_with = "claimed_length::map")]
@@ -156,7 +158,8 @@ impl From<ClusterState> for Snapshot {
             provider_offers: state.provider_offers,
             offer_memories: state.offer_memories,
             costs: state.costs,
-            rents: state.rents,
+            machine_bills: state.machine_bills,
+            owned_booked_until: state.owned_booked_until,
             emptied: state.emptied,
             prices: state.prices,
             budget_notes: state.budget_notes,
@@ -258,7 +261,8 @@ impl TryFrom<Snapshot> for ClusterState {
             provider_offers: stored.provider_offers,
             offer_memories: stored.offer_memories,
             costs: stored.costs,
-            rents: stored.rents,
+            machine_bills: stored.machine_bills,
+            owned_booked_until: stored.owned_booked_until,
             emptied: stored.emptied,
             prices: stored.prices,
             budget_notes: stored.budget_notes,

@@ -19,6 +19,7 @@ use crate::event::Event;
 use crate::group::Group;
 use crate::instances::{Instance, OfferKey, ProviderOffers};
 use crate::ledger::{Action, LedgerEntry};
+use crate::machine_bills::MachineBill;
 use crate::money::Day;
 use crate::offers::OfferMemory;
 use crate::outcome::Outcome;
@@ -88,7 +89,8 @@ pub struct ClusterState {
     pub(crate) provider_offers: OrdMap<String, ProviderOffers>,
     pub(crate) offer_memories: OrdMap<OfferKey, OfferMemory>,
     pub(crate) costs: OrdMap<CostKey, CostSum>,
-    pub(crate) rents: OrdMap<Day, u64>,
+    pub(crate) machine_bills: OrdMap<Day, MachineBill>,
+    pub(crate) owned_booked_until: Timestamp,
     /// Since when members run nothing that have run something.
     pub(crate) emptied: OrdMap<NodeId, Timestamp>,
     pub(crate) prices: OrdMap<String, u64>,

@@ -13,9 +13,9 @@ use bincode::Options as _;
 pub const FORMAT_VERSION: u8 = 1;
 /// Level of everything that is stored: one more whenever a stored enum gets a variant. A data directory remembers the
 /// highest level that used it, since an older program cannot tell a new variant from damage.
-pub const DATA_LEVEL: u32 = 6;
+pub const DATA_LEVEL: u32 = 7;
 /// The oldest level that this build reads: before the first release stored forms changed in place (decision 018).
-pub const OLDEST_LEVEL: u32 = 6;
+pub const OLDEST_LEVEL: u32 = 7;
 /// Bytes before the payload.
 pub const HEADER_BYTES: usize = 5;
 /// Largest message that any decoder accepts unless told less: what a Raft frame may hold.

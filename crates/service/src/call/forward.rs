@@ -9,13 +9,20 @@ use crate::author::Vouched;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::peer_message::{PeerMessage, PeerReply};
+use crate::rent::ScaleAsk;
 
 /// Time for one forwarded request; longer than any answer takes on a live node.
 pub(crate) const FORWARD_DEADLINE: Duration = Duration::from_secs(5);
 /// Of several tries each gets at least this.
 const SHORTEST_FORWARD: Duration = Duration::from_secs(1);
+/// Time for a request that waits for clouds: a little less than the command line has.
+const PROVIDERS_DEADLINE: Duration = Duration::from_secs(28);
 
 impl Request {
+    fn asks_providers(&self) -> bool {
+        matches!(self, Self::Scale(ask) if **ask == ScaleAsk::Check)
+    }
+
     /// A live leader answers it at once, and to ask twice is to ask once.
     fn is_quick(&self) -> bool {
         matches!(
@@ -28,6 +35,7 @@ impl Request {
                 | Self::Nodes(_)
                 | Self::Queues(_)
                 | Self::UserToken(_)
+                | Self::JoinTokenHolds(..)
         )
     }
 }
@@ -45,6 +53,7 @@ impl Handle {
             let one = match request.is_quick() {
                 // The leader that is known may just have died: then there is time left to ask the next one.
                 true => half.clamp(SHORTEST_FORWARD, FORWARD_DEADLINE),
+                false if request.asks_providers() => PROVIDERS_DEADLINE,
                 false => FORWARD_DEADLINE,
             };
             match self.forward_once(&vouched, &request, one).await {

@@ -1,6 +1,5 @@
 //! Each rented machine a step further, as [`Reconciler`](autoscaler::Reconciler) decides.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -8,21 +7,23 @@ use autoscaler::{ListedMachine, Sight, Step};
 use membership::Health;
 use provisioner::{Call, FailureKind, Reply};
 use state_machine::{
-    Blame, ClusterState, Command, Instance, InstanceNews, InstancePhase, RemoveNode,
+    Blame, ClusterState, Command, EvictedAttempts, Instance, InstanceNews, InstancePhase,
+    RemoveNode,
 };
 use tokio::time::Instant;
-use types::NodeId;
+use types::DurationMs;
 
 use super::Renting;
 use super::listing::order;
 use crate::error::ServiceError;
 use crate::handle::{Handle, lock, view_now};
 use crate::providers::ProviderError;
+use crate::removal::evict;
 
 /// The first pause before a provider is asked again about a machine; it doubles up to the longest.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const FIRST_PAUSE: DurationMs = DurationMs::from_secs(1);
 /// The longest.
-const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+const LONGEST_PAUSE: DurationMs = DurationMs::from_secs(60);
 /// How often a machine that starts is called.
 const DIAL_EVERY: Duration = Duration::from_secs(3);
 /// Where nodes listen for each other, if nothing else is said.
@@ -40,12 +41,7 @@ impl Handle {
     }
 
     /// Takes every machine that is not gone a step further.
-    pub(super) async fn advance_machines(
-        &self,
-        renting: &mut Renting,
-        state: &ClusterState,
-        hosts: &BTreeMap<String, Option<NodeId>>,
-    ) {
+    pub(super) async fn advance_machines(&self, renting: &mut Renting, state: &ClusterState) {
         let lists = lock(&renting.lists).clone();
         let (view, voters) = (self.view(), self.consensus().voters());
         for instance in state.instances().filter(|one| one.is_live()) {
@@ -56,7 +52,6 @@ impl Handle {
                 listing,
                 is_heard: node.is_some_and(|node| view.health(node, view_now()) == Health::Live),
                 is_voter: node.is_some_and(|node| voters.contains(node)),
-                is_orphan: !hosts.contains_key(provider),
             };
             let step =
                 renting
@@ -79,7 +74,7 @@ impl Handle {
 
     async fn take_step(
         &self,
-        renting: &mut Renting,
+        renting: &Renting,
         state: &ClusterState,
         instance: &Instance,
         step: Step,
@@ -95,8 +90,16 @@ impl Handle {
             }
             Step::Note(news) => news,
             Step::GiveUp { reason } => {
-                let console = self.console_of(instance).await;
-                InstanceNews::Terminate { reason, console }
+                let (handle, machine) = (self.clone(), instance.clone());
+                self.ask_aside(renting, instance, async move {
+                    let console = handle.console_of(&machine).await;
+                    Some(InstanceNews::Terminate { reason, console })
+                });
+                return Ok(());
+            }
+            Step::Expel { node, reason } => {
+                let expel = evict(&node, reason, EvictedAttempts::WhenLeasesEnd);
+                return self.propose_in_term(expel, renting.term).await.map(drop);
             }
             Step::Evict { node, reason, then } => {
                 self.evict_dead(&node, reason).await?;
@@ -142,87 +145,80 @@ impl Handle {
         }
     }
 
-    fn launch(&self, renting: &mut Renting, state: &ClusterState, instance: &Instance) {
-        let Some(asking) = may_ask(renting, instance) else {
-            return;
-        };
-        let launch = match self.launch_of(state, instance) {
-            Ok(launch) => launch,
+    fn launch(&self, renting: &Renting, state: &ClusterState, instance: &Instance) {
+        let call = match self.launch_of(state, instance) {
+            Ok(launch) => Call::Launch(launch),
             Err(error) => {
                 tracing::warn!(instance_id = %instance.id, %error, "machine cannot be asked for yet");
                 return;
             }
         };
-        let (handle, instance, order) = (self.clone(), instance.clone(), order(state));
-        let renting = renting.term_only();
-        tokio::spawn(async move {
-            let provider = &instance.offer.provider;
-            let call = Call::Launch(launch);
-            let answer = handle.ask_provider(provider, Some(order), call).await;
-            let news = match answer {
+        let (handle, order) = (self.clone(), Some(order(state)));
+        let (provider, failures) = (instance.offer.provider.clone(), instance.failures);
+        self.ask_aside(renting, instance, async move {
+            Some(match handle.ask_provider(&provider, order, call).await {
                 Ok(Reply::Launched(one)) => InstanceNews::Launched {
                     provider_id: one.id,
                 },
-                Ok(other) => InstanceNews::CallFailed {
-                    message: format!("{provider} answered {other:?}"),
+                Ok(other) => handle.call_failed(format!("{provider} answered {other:?}"), failures),
+                Err(error) => match blame(&error) {
+                    Some(blame) => InstanceNews::Gone {
+                        reason: error.to_string(),
+                        blame,
+                    },
+                    None => handle.call_failed(error.to_string(), failures),
                 },
-                Err(error) => failed_launch(&error),
-            };
-            let told = handle.tell_of(&renting, instance.id, news).await;
-            if let Err(error) = told {
-                tracing::debug!(%error, "answer of a provider not noted");
-            }
-            drop(asking);
-            handle.inner.provider_answered.notify_one();
+            })
         });
     }
 
-    fn terminate(
+    fn terminate(&self, renting: &Renting, state: &ClusterState, instance: &Instance, id: String) {
+        let (handle, order) = (self.clone(), Some(order(state)));
+        let (provider, failures) = (instance.offer.provider.clone(), instance.failures);
+        self.ask_aside(renting, instance, async move {
+            let call = Call::Terminate { instance: id };
+            let error = handle.ask_provider(&provider, order, call).await.err()?;
+            Some(handle.call_failed(format!("{provider} did not end it: {error}"), failures))
+        });
+    }
+
+    /// One more call has failed after so many. The pauses grow, and differ so that not all come back at once.
+    fn call_failed(&self, message: String, failures: u32) -> InstanceNews {
+        let most = (FIRST_PAUSE.0 << failures.min(6)).min(LONGEST_PAUSE.0);
+        let retry_at = self.cluster_time() + DurationMs(rand::random_range(most / 2..=most));
+        InstanceNews::CallFailed { message, retry_at }
+    }
+
+    /// Asks about a machine and writes down what is new, beside everything else: a provider may take minutes. Not while the
+    /// same is being asked.
+    fn ask_aside(
         &self,
-        renting: &mut Renting,
-        state: &ClusterState,
+        renting: &Renting,
         instance: &Instance,
-        id: String,
+        question: impl Future<Output = Option<InstanceNews>> + Send + 'static,
     ) {
-        let Some(asking) = may_ask(renting, instance) else {
+        let (id, phase) = (instance.id, instance.phase);
+        let Some(asking) = renting.busy.begin(format!("machine {id} {phase:?}")) else {
             return;
         };
-        let (handle, instance, order) = (self.clone(), instance.clone(), order(state));
-        let renting = renting.term_only();
+        let (handle, renting) = (self.clone(), renting.term_only());
         tokio::spawn(async move {
-            let call = Call::Terminate { instance: id };
-            let provider = &instance.offer.provider;
-            let answer = handle.ask_provider(provider, Some(order), call).await;
-            if let Err(error) = answer {
-                let message = format!("{provider} did not end it: {error}");
-                let news = InstanceNews::CallFailed { message };
-                if let Err(error) = handle.tell_of(&renting, instance.id, news).await {
-                    tracing::debug!(%error, "answer of a provider not noted");
+            let pause = match question.await {
+                Some(news) => {
+                    if let Err(error) = handle.tell_of(&renting, id, news).await {
+                        tracing::debug!(%error, "answer of a provider not noted");
+                    }
+                    // A look that is under way has the state of before.
+                    Duration::from(FIRST_PAUSE) / 2
                 }
-            }
+                // Its next list shows whether it was done.
+                None => handle.inner.config.rent.list_every,
+            };
+            tokio::time::sleep(pause).await;
             drop(asking);
             handle.inner.provider_answered.notify_one();
         });
     }
-}
-
-/// Whether the provider may be asked about a machine now: not while it is being asked, and after failures with pauses,
-/// which differ so that not all come back at once.
-fn may_ask(renting: &mut Renting, instance: &Instance) -> Option<super::Asking> {
-    let now = Instant::now();
-    if renting
-        .retry_at
-        .get(&instance.id)
-        .is_some_and(|at| now < *at)
-    {
-        return None;
-    }
-    let asking = renting.busy.begin(format!("machine {}", instance.id))?;
-    let pause = FIRST_PAUSE * 2_u32.pow(instance.failures.min(6));
-    let pause = pause.min(LONGEST_PAUSE);
-    let spread = pause.mul_f64(rand::random_range(0.5..1.0));
-    renting.retry_at.insert(instance.id, now + spread);
-    Some(asking)
 }
 
 impl Renting {
@@ -235,24 +231,15 @@ impl Renting {
     }
 }
 
-/// A refusal ends the intent, since the provider has not got it; after silence the same is asked again.
-fn failed_launch(error: &ProviderError) -> InstanceNews {
-    let message = error.to_string();
-    match error {
-        ProviderError::Refused(failure) => match failure.kind {
-            FailureKind::NoCapacity | FailureKind::Invalid | FailureKind::Unknown => {
-                InstanceNews::Gone {
-                    reason: message,
-                    blame: Blame::Kind,
-                }
-            }
-            FailureKind::OverQuota | FailureKind::Unauthorized => InstanceNews::Gone {
-                reason: message,
-                blame: Blame::Account,
-            },
-            FailureKind::Temporary => InstanceNews::CallFailed { message },
-        },
-        ProviderError::Unreachable(_) => InstanceNews::CallFailed { message },
+/// What is at fault if a launch was refused, which ends the intent; none: the provider may have got it, and is asked again.
+fn blame(error: &ProviderError) -> Option<Blame> {
+    let ProviderError::Refused(failure) = error else {
+        return None;
+    };
+    match failure.kind {
+        FailureKind::NoCapacity | FailureKind::Invalid | FailureKind::Unknown => Some(Blame::Kind),
+        FailureKind::OverQuota | FailureKind::Unauthorized => Some(Blame::Account),
+        FailureKind::Temporary => None,
     }
 }
 

@@ -127,10 +127,10 @@ fn find_refusals(
         .filter(|one| one.phase == InstancePhase::Terminating && one.failures >= END_TRIES);
     for one in ending {
         let text = format!(
-            "{} ({}) runs on and costs money: {}; end it by hand if this lasts",
+            "{} ({}) runs on and costs money, unless it has ended itself: {}; end it by hand if this lasts",
             one.id,
             one.provider_id.as_deref().unwrap_or("never promised"),
-            one.why
+            one.failure
         );
         alerts.insert(format!("end {}", one.id), text);
     }

@@ -35,6 +35,10 @@ impl Handle {
                     reason,
                 } if !paused => self.request_machine(renting, offer, serves, reason).await,
                 Action::Launch { .. } => continue,
+                Action::Close { instance, reason } => {
+                    self.tell_of(renting, instance, InstanceNews::Close { reason })
+                        .await
+                }
                 Action::Retire { instance, reason } => {
                     self.drain_machine(renting, instance, reason, false).await
                 }
@@ -67,6 +71,7 @@ impl Handle {
             verifier: text.verifier(),
             addresses: text.addresses,
             joins_until: Timestamp(now().0 + patience.0),
+            end_after_ms: self.inner.config.rent.end_after,
             offer,
             serves,
             reason,

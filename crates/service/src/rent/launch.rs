@@ -81,7 +81,7 @@ impl Handle {
             arguments: vec!["up".to_owned()],
             variables: variables.into_iter().map(owned).collect(),
             tags: tags.into_iter().map(owned).collect(),
-            end_after_ms: self.inner.config.rent.end_after,
+            end_after_ms: instance.end_after_ms,
         })
     }
 }

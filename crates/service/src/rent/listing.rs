@@ -166,12 +166,17 @@ impl Handle {
         let strays = renting
             .reconciler
             .strays(state, &lists, clocks, &self.patience());
+        renting.reaped.retain(|(provider, id)| {
+            strays
+                .iter()
+                .any(|one| one.provider == *provider && one.id == *id)
+        });
         for stray in strays {
             self.reap(renting, state, stray).await;
         }
     }
 
-    async fn reap(&self, renting: &Renting, state: &ClusterState, stray: Stray) {
+    async fn reap(&self, renting: &mut Renting, state: &ClusterState, stray: Stray) {
         let Stray {
             provider,
             id,
@@ -181,20 +186,21 @@ impl Handle {
         let Some(asking) = renting.busy.begin(format!("reap {provider} {id}")) else {
             return;
         };
-        let reaped = ReapInstance {
-            provider: provider.clone(),
-            provider_id: id.clone(),
-            client_token,
-            reason: reason.to_owned(),
-        };
-        let proposed = self
-            .propose_in_term(Command::ReapInstance(reaped), renting.term)
-            .await;
-        if let Err(error) = proposed {
-            tracing::debug!(%error, "stray machine not ended");
-            return;
+        let name = (provider.clone(), id.clone());
+        if !renting.reaped.contains(&name) {
+            let reap = Command::ReapInstance(ReapInstance {
+                provider: provider.clone(),
+                provider_id: id.clone(),
+                client_token,
+                reason: reason.to_owned(),
+            });
+            if let Err(error) = self.propose_in_term(reap, renting.term).await {
+                tracing::debug!(%error, "stray machine not ended");
+                return;
+            }
+            tracing::warn!(provider, id, reason, "stray machine is ended");
+            renting.reaped.insert(name);
         }
-        tracing::warn!(provider, id, reason, "stray machine is ended");
         let call = Call::Terminate { instance: id };
         let (handle, order) = (self.clone(), order(state));
         tokio::spawn(async move {
@@ -234,6 +240,7 @@ fn as_listed(one: provisioner::Instance, cluster: &str) -> Option<ListedMachine>
     if mark.is_some_and(|mark| mark != cluster) {
         return None;
     }
+    let ended_at = one.ended_at.filter(|end| *end > one.launched_at);
     Some(ListedMachine {
         is_marked: mark.is_some(),
         id: one.id,
@@ -244,6 +251,7 @@ fn as_listed(one: provisioner::Instance, cluster: &str) -> Option<ListedMachine>
             InstanceState::Stopping => ListedState::Stopping,
             InstanceState::Ended => ListedState::Ended,
         },
+        ran: ended_at.map(|end| end.since(one.launched_at)),
         ended_because: one.ended_because,
         addresses: one.addresses,
     })

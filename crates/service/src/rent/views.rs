@@ -6,7 +6,7 @@ use autoscaler::Action;
 use serde::{Deserialize, Serialize};
 use state_machine::{
     ClusterState, Command, Instance, InstanceNews, InstancePhase, NoteInstance, PauseScaling,
-    SetPrices, SetScalePolicy,
+    ScaleToZero, SetPrices, SetScalePolicy,
 };
 use types::{Author, DurationMs, QueueName, RequestId, Role, ScalePolicy, SpotUse};
 
@@ -20,7 +20,7 @@ use crate::submit::{invalid, unexpected};
 use crate::view::{
     Answer, CostView, EndInstanceRequest, InstanceView, PauseScalingRequest, PricesRequest,
     ProviderCheckView, ProviderView, ScaleActionView, ScaleHistoryView, ScalePlanView,
-    ScalePolicyView, ScaleView,
+    ScalePolicyView, ScaleToZeroRequest, ScaleView,
 };
 
 /// What a person asks or changes.
@@ -44,6 +44,8 @@ pub enum ScaleAsk {
     Prices(PricesRequest),
     /// End a rented machine: what runs there goes on elsewhere.
     End(String, EndInstanceRequest),
+    /// Rent nothing for now, and give back all machines.
+    ToZero(ScaleToZeroRequest),
 }
 
 /// The answers.
@@ -66,18 +68,24 @@ impl ScaleAsk {
     pub(crate) fn is_read(&self) -> bool {
         match self {
             Self::Show(_) | Self::Plan(_) | Self::History(_) | Self::Cost(..) => true,
-            Self::Check | Self::Policy(_) | Self::Pause(_) | Self::Prices(_) | Self::End(..) => {
-                false
-            }
+            Self::Check
+            | Self::Policy(_)
+            | Self::Pause(_)
+            | Self::Prices(_)
+            | Self::End(..)
+            | Self::ToZero(_) => false,
         }
     }
 
     pub(crate) fn needed_role(&self) -> Role {
         match self {
             Self::Show(_) | Self::Plan(_) | Self::History(_) | Self::Cost(..) => Role::Viewer,
-            Self::Check | Self::Policy(_) | Self::Pause(_) | Self::Prices(_) | Self::End(..) => {
-                Role::Admin
-            }
+            Self::Check
+            | Self::Policy(_)
+            | Self::Pause(_)
+            | Self::Prices(_)
+            | Self::End(..)
+            | Self::ToZero(_) => Role::Admin,
         }
     }
 }
@@ -105,27 +113,7 @@ impl Handle {
         request_id: RequestId,
         ask: ScaleAsk,
     ) -> Result<Answer<ScaleAnswer>, ServiceError> {
-        let state = self.consensus().state();
-        let change = match &ask {
-            ScaleAsk::Policy(change) => {
-                let policy = changed(state.scale_policy(), change)?;
-                Some(Command::SetScalePolicy(SetScalePolicy { policy }))
-            }
-            ScaleAsk::Pause(pause) => {
-                let reason = pause.reason.clone();
-                Some(Command::PauseScaling(PauseScaling { reason }))
-            }
-            ScaleAsk::Prices(table) => {
-                let prices = table.prices.clone();
-                Some(Command::SetPrices(SetPrices { prices }))
-            }
-            ScaleAsk::End(id, request) => Some(ending(&state, id, request)?),
-            ScaleAsk::Show(_)
-            | ScaleAsk::Plan(_)
-            | ScaleAsk::History(_)
-            | ScaleAsk::Cost(..)
-            | ScaleAsk::Check => None,
-        };
+        let change = change(&self.consensus().state(), &ask)?;
         if let Some(command) = change {
             self.propose(author, Some(request_id), command).await?;
         }
@@ -138,7 +126,8 @@ impl Handle {
             | ScaleAsk::Policy(_)
             | ScaleAsk::Pause(_)
             | ScaleAsk::Prices(_)
-            | ScaleAsk::End(..) => 0,
+            | ScaleAsk::End(..)
+            | ScaleAsk::ToZero(_) => 0,
         };
         let state = self.consensus().state();
         let body = match ask {
@@ -156,7 +145,8 @@ impl Handle {
             | ScaleAsk::Policy(_)
             | ScaleAsk::Pause(_)
             | ScaleAsk::Prices(_)
-            | ScaleAsk::End(..) => ScaleAnswer::Show(self.show_scale(&state)),
+            | ScaleAsk::End(..)
+            | ScaleAsk::ToZero(_) => ScaleAnswer::Show(self.show_scale(&state)),
         };
         Ok(Answer {
             index: state.applied().0,
@@ -278,6 +268,34 @@ impl Handle {
     }
 }
 
+/// What is to be written down; none: it is a question.
+fn change(state: &ClusterState, ask: &ScaleAsk) -> Result<Option<Command>, ServiceError> {
+    Ok(match ask {
+        ScaleAsk::Policy(change) => {
+            let policy = changed(state.scale_policy(), change)?;
+            Some(Command::SetScalePolicy(SetScalePolicy { policy }))
+        }
+        ScaleAsk::Pause(pause) => {
+            let reason = pause.reason.clone();
+            Some(Command::PauseScaling(PauseScaling { reason }))
+        }
+        ScaleAsk::Prices(table) => {
+            let prices = table.prices.clone();
+            Some(Command::SetPrices(SetPrices { prices }))
+        }
+        ScaleAsk::End(id, request) => Some(ending(state, id, request)?),
+        ScaleAsk::ToZero(request) => Some(Command::ScaleToZero(ScaleToZero {
+            reason: request.reason.clone(),
+            evacuate: request.now,
+        })),
+        ScaleAsk::Show(_)
+        | ScaleAsk::Plan(_)
+        | ScaleAsk::History(_)
+        | ScaleAsk::Cost(..)
+        | ScaleAsk::Check => None,
+    })
+}
+
 /// A person ends a machine: at once while it boots, else when what runs there goes on elsewhere.
 fn ending(
     state: &ClusterState,
@@ -308,6 +326,7 @@ fn ending(
 fn action_view(action: Action) -> ScaleActionView {
     let (action, what, reason) = match action {
         Action::Launch { offer, reason, .. } => ("launch", offer.name, reason),
+        Action::Close { instance, reason } => ("close", instance.to_string(), reason),
         Action::Retire { instance, reason } => ("retire", instance.to_string(), reason),
         Action::Evacuate { instance, reason } => ("evacuate", instance.to_string(), reason),
     };
@@ -424,7 +443,10 @@ fn instance_view(instance: &Instance, now: types::Timestamp) -> InstanceView {
         id: instance.id.to_string(),
         phase: phase.to_owned(),
         since: instance.since.0,
-        why: instance.why.clone(),
+        why: match instance.failure.as_str() {
+            "" => instance.why.clone(),
+            failure => format!("{}; {failure}", instance.why),
+        },
         provider: offer.provider.clone(),
         offer: offer.name.clone(),
         zone: offer.zone.clone(),

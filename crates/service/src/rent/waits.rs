@@ -133,7 +133,7 @@ impl Handle {
         }
         let is_for_it = |action: &Action| match action {
             Action::Launch { serves, .. } => serves.contains(&experiment),
-            Action::Retire { .. } | Action::Evacuate { .. } => false,
+            Action::Close { .. } | Action::Retire { .. } | Action::Evacuate { .. } => false,
         };
         match decision.actions.iter().find(|action| is_for_it(action)) {
             Some(action) => match state.scale_paused() {

@@ -128,7 +128,7 @@ pub struct ScalePlanView {
 /// One thing to do, or not to do.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ScaleActionView {
-    /// `launch`, `retire`, `move` or `wait`.
+    /// `launch`, `retire`, `close`, `evacuate` or `wait`.
     pub action: String,
     /// Kind of machine, id of a machine, or id of an experiment.
     pub what: String,
@@ -162,6 +162,16 @@ pub struct ProviderCheckView {
 pub struct PauseScalingRequest {
     /// Why; none: it goes on.
     pub reason: Option<String>,
+}
+
+/// Rents nothing for now, and gives back all rented machines.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct ScaleToZeroRequest {
+    /// Why, for the others.
+    pub reason: String,
+    /// What runs there saves its work and is queued again; else it may finish.
+    pub now: bool,
 }
 
 /// Ends a rented machine.

@@ -237,7 +237,7 @@ async fn dispatch(command: Command, session: &Session) -> Result<ExitCode, Error
         Command::Data(command) => data::run(&command, session).await?,
         Command::Secret(command) => secret::run(&command, session).await?,
         Command::Queue(command) => queue::run(&command, session).await?,
-        Command::Scale { command } => scale::run(command.as_ref(), session).await?,
+        Command::Scale { command } => return scale::run(command.as_ref(), session).await,
         Command::Cost(arguments) => cost::run(&arguments, session).await?,
         Command::Token(command) => token::run(&command, session).await?,
         Command::User(arguments) => user::run(&arguments, session).await?,
@@ -255,9 +255,13 @@ impl Session {
         what: &'static str,
         text: impl FnOnce(&T, &Look) -> String,
     ) -> Result<(), Error> {
+        self.print(&self.read(path).await?, what, text)
+    }
+
+    /// Gets an answer, also over an election.
+    async fn read(&self, path: &str) -> Result<Bytes, Error> {
         let get = async || self.client.get(path).await;
-        let bytes = while_unavailable(READ_WINDOW, &self.terminal, get).await?;
-        self.print(&bytes, what, text)
+        while_unavailable(READ_WINDOW, &self.terminal, get).await
     }
 
     /// Prints an answer: as it came with `--json`, else by `text`.

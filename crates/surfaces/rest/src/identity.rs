@@ -159,6 +159,24 @@ impl FromRequestParts<Arc<Api>> for Reporter {
     }
 }
 
+/// Somebody who is known, or a machine that is about to join, by its join token.
+pub(crate) struct KnownOrJoining;
+
+impl FromRequestParts<Arc<Api>> for KnownOrJoining {
+    type Rejection = Refusal;
+
+    async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, Refusal> {
+        let value = parts.headers.get(header::AUTHORIZATION);
+        if let Some(Ok(token)) = value.map(bearer).transpose()?.map(str::parse) {
+            let source = name_of(parts.extensions.get());
+            api.service.authenticate_joiner(&token, &source).await?;
+        } else {
+            Authenticated::from_request_parts(parts, api).await?;
+        }
+        Ok(Self)
+    }
+}
+
 /// Where bad tokens of a connection are counted.
 fn name_of(door: Option<&Door>) -> String {
     match door {

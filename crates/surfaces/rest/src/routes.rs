@@ -175,6 +175,7 @@ fn documented() -> OpenApiRouter<Arc<Api>> {
         .routes(routes!(scale::checks))
         .routes(routes!(scale::policy))
         .routes(routes!(scale::pause))
+        .routes(routes!(scale::to_zero))
         .routes(routes!(scale::prices))
         .routes(routes!(scale::end))
         .routes(routes!(scale::costs))
@@ -215,7 +216,7 @@ mod tests {
 
     use super::*;
 
-    const ROUTES: [&str; 88] = [
+    const ROUTES: [&str; 89] = [
         "POST /scale/instances/{id}/end",
         "GET /scale",
         "GET /scale/plan",
@@ -223,6 +224,7 @@ mod tests {
         "GET /scale/checks",
         "POST /scale/policy",
         "POST /scale/pause",
+        "POST /scale/to-zero",
         "POST /scale/prices",
         "GET /costs",
         "GET /health",

@@ -84,6 +84,12 @@ fn serve(mut caller: TcpStream, server: u16, memory: &Mutex<Memory>) -> std::io:
     if let Some(Fault::Refuse(status, code)) = fault {
         return caller.write_all(&refusal(status, code));
     }
+    let beside = ["&SubnetId=", "&SecurityGroupId."]
+        .iter()
+        .any(|name| body.contains(name));
+    if beside && body.contains("&NetworkInterface.") {
+        return caller.write_all(&refusal(400, "InvalidParameterCombination"));
+    }
     if let Some((asked, answer)) = known.filter(|_| action == "RunInstances") {
         return if asked == body {
             caller.write_all(&answer)

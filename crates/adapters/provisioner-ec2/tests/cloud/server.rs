@@ -94,12 +94,20 @@ impl Moto {
         within(&self.ask("DescribeSecurityGroups"), "groupId")
     }
 
-    /// An image of its own, with a plain name.
-    pub(crate) fn image(&self) -> String {
+    /// An image of its own.
+    pub(crate) fn image(&self, name: &str) -> String {
         within(
-            &self.ask("RegisterImage&Name=plain&Architecture=x86_64"),
+            &self.ask(&format!("RegisterImage&Name={name}&Architecture=x86_64")),
             "imageId",
         )
+    }
+
+    /// Makes the launch template `muster` with these fields.
+    pub(crate) fn template(&self, fields: &[&str]) {
+        let fields = fields.join("&LaunchTemplateData.");
+        let question =
+            format!("CreateLaunchTemplate&LaunchTemplateName=muster&LaunchTemplateData.{fields}");
+        within(&self.ask(&question), "launchTemplateId");
     }
 
     pub(crate) fn user_data(&self, instance: &str) -> String {

@@ -1,12 +1,12 @@
 //! What the cluster relies on, and what EC2 may answer instead.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use provisioner::{
     Check, Error, FailureKind, Instance, InstanceState, Launch, Order, Provider, ProviderConfig,
-    start,
+    conformance, start,
 };
 use tempfile::TempDir;
 use types::{DurationMs, Incarnation, LogIndex};
@@ -19,6 +19,8 @@ const ORDER: Order = Order {
     log_index: LogIndex(1),
 };
 
+const SHA256_OF_ABC: &str = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
+
 struct Lab {
     moto: Moto,
     proxy: Proxy,
@@ -28,15 +30,12 @@ struct Lab {
 
 impl Lab {
     fn new() -> Self {
-        Self::with("")
-    }
-
-    /// With more lines in the settings.
-    fn with(more: &str) -> Self {
         let moto = Moto::start();
         let proxy = Proxy::start(moto.port);
         let directory = tempfile::tempdir().unwrap();
-        let (subnet, image) = (moto.subnet("us-east-1a"), moto.image());
+        let (subnet, image) = (moto.subnet("us-east-1a"), moto.image("plain"));
+        let program = directory.path().join("muster");
+        fs::write(&program, "abc").unwrap();
         let group = moto.security_group();
         let settings = format!(
             r#"region = "us-east-1"
@@ -46,13 +45,12 @@ subnets = ["{subnet}"]
 security_groups = ["{group}"]
 image = "{image}"
 root_gib = 100
-{more}
 [binary]
-sha256 = "{}"
-urls = ["https://example.org/muster"]
+sha256 = "{SHA256_OF_ABC}"
+urls = ["file://{}"]
 "#,
             proxy.port,
-            "ab".repeat(32)
+            program.display()
         );
         let file = directory.path().join("ec2.toml");
         fs::write(&file, settings).unwrap();
@@ -62,6 +60,32 @@ urls = ["https://example.org/muster"]
             proxy,
             directory,
             provider,
+        }
+    }
+
+    /// Other settings: these lines, in place of those with these keys.
+    fn settings(&self, without: &[&str], lines: &str) -> PathBuf {
+        let text = fs::read_to_string(self.directory.path().join("ec2.toml")).unwrap();
+        let kept = text
+            .lines()
+            .filter(|line| !without.iter().any(|key| line.starts_with(key)));
+        let file = self.directory.path().join("other.toml");
+        fs::write(
+            &file,
+            [lines]
+                .into_iter()
+                .chain(kept)
+                .collect::<Vec<_>>()
+                .join("\n"),
+        )
+        .unwrap();
+        file
+    }
+
+    fn assert_sent(&self, fields: &[&str]) {
+        let sent = self.proxy.newest("RunInstances");
+        for needed in fields {
+            assert!(sent.contains(needed), "{needed} in {sent}");
         }
     }
 
@@ -142,19 +166,16 @@ async fn machines_are_offered_launched_listed_and_terminated() {
     assert!(listed[0].spot, "{listed:?}");
     let cluster = ("muster-cluster".to_owned(), "c1".to_owned());
     assert!(listed[0].tags.contains(&cluster), "{listed:?}");
-    let sent = lab.proxy.newest("RunInstances");
-    for needed in [
+    lab.assert_sent(&[
         "InstanceInitiatedShutdownBehavior=terminate",
         "MetadataOptions.HttpTokens=required",
         "InstanceMarketOptions.SpotOptions.SpotInstanceType=one-time",
         "BlockDeviceMapping.1.Ebs.VolumeSize=100",
         "ClientToken=i-1",
-    ] {
-        assert!(sent.contains(needed), "{needed} in {sent}");
-    }
+    ]);
     let script = lab.moto.user_data(&launched.id);
     assert!(
-        script.contains("exec /usr/local/bin/muster 'up' '--join' 'muster1.x'"),
+        script.contains("/usr/local/bin/muster 'up' '--join' 'muster1.x'"),
         "{script}"
     );
     assert!(
@@ -174,6 +195,7 @@ async fn machines_are_offered_launched_listed_and_terminated() {
     let ended = lab.provider.list().await.unwrap().remove(0);
     assert_eq!(ended.state, InstanceState::Ended);
     assert!(!ended.ended_because.is_empty(), "{ended:?}");
+    assert!(ended.ended_at >= Some(ended.launched_at), "{ended:?}");
     let unknown = lab
         .provider
         .terminate(ORDER, "i-0123456789abcdef0".to_owned())
@@ -284,6 +306,22 @@ async fn the_check_names_what_is_missing() {
         "nothing was started"
     );
 
+    // Rights over a machine are tried on one, and the program where it is.
+    lab.launch("i-1", false).await.unwrap();
+    lab.proxy.plan(
+        "TerminateInstances",
+        &[Fault::Refuse(403, "UnauthorizedOperation")],
+    );
+    let program = lab.directory.path().join("muster");
+    fs::write(&program, "newer").unwrap();
+    let checks = lab.provider.check().await.unwrap();
+    assert_missing(&checks, "may terminate", "UnauthorizedOperation");
+    assert_missing(&checks, "program", "mend `sha256`");
+    fs::remove_file(program).unwrap();
+    let checks = lab.provider.check().await.unwrap();
+    assert_missing(&checks, "program", "cannot be fetched");
+    assert!(found(&checks, "may terminate").ok, "{checks:?}");
+
     let nobody = provider(&lab.directory.path().join("ec2.toml"), "");
     let checks = nobody.check().await.unwrap();
     assert!(
@@ -292,20 +330,89 @@ async fn the_check_names_what_is_missing() {
     );
 }
 
+fn assert_missing(checks: &[Check], name: &str, words: &str) {
+    let check = found(checks, name);
+    println!("{check:?}");
+    assert!(!check.ok && check.message.contains(words), "{check:?}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn the_check_says_what_it_leaves_to_a_launch_template() {
+async fn a_launch_template_is_checked_and_launched_with_its_image_disks_and_interface() {
     let lab = Lab::new();
-    let text = fs::read_to_string(lab.directory.path().join("ec2.toml")).unwrap();
-    let lines = text.lines().map(|line| match line.starts_with("image = ") {
-        true => "launch_template = \"muster\"",
-        false => line,
-    });
-    let file = lab.directory.path().join("template.toml");
-    fs::write(&file, lines.collect::<Vec<_>>().join("\n")).unwrap();
-    let checks = provider(&file, "test").check().await.unwrap();
-    let image = found(&checks, "image");
-    assert!(image.ok, "{image:?}");
-    for left_out in ["launch template muster", "GPU driver", "root volume"] {
-        assert!(image.message.contains(left_out), "{image:?}");
-    }
+    lab.moto.template(&[
+        &format!("ImageId={}", lab.moto.image("with-nvidia")),
+        "BlockDeviceMapping.1.DeviceName=/dev/sda1",
+        "BlockDeviceMapping.1.Ebs.VolumeSize=20",
+        "BlockDeviceMapping.1.Ebs.DeleteOnTermination=false",
+        "NetworkInterface.1.DeviceIndex=0",
+        "NetworkInterface.1.AssociatePublicIpAddress=true",
+    ]);
+    let provider = provider(
+        &lab.settings(&["image"], "launch_template = 'muster'"),
+        "test",
+    );
+    let checks = provider.check().await.unwrap();
+    assert!(found(&checks, "GPU driver").ok, "{checks:?}");
+    assert_missing(&checks, "root volume", "20 GiB");
+    assert_missing(&checks, "disks end with machines", "/dev/sda1");
+    provider.launch(ORDER, launch("i-1", false)).await.unwrap();
+    lab.assert_sent(&[
+        "LaunchTemplate.LaunchTemplateName=muster",
+        "NetworkInterface.1.SubnetId=",
+        "NetworkInterface.1.SecurityGroupId.1=",
+        "NetworkInterface.1.AssociatePublicIpAddress=true",
+    ]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_zone_has_its_offers_and_a_type_that_the_region_lacks_takes_none_away() {
+    let lab = Lab::new();
+    let subnets = ["us-east-1a", "us-east-1b"].map(|zone| lab.moto.subnet(zone));
+    let lines = format!(
+        "subnets = {subnets:?}\ntypes = ['g4dn.xlarge', 'z9.huge']\nkey = 'ada'\npublic_address = true"
+    );
+    let provider = provider(
+        &lab.settings(&["subnets", "types", "root_gib"], &lines),
+        "test",
+    );
+    let offers = provider.offers().await.unwrap();
+    let zones = offers.iter().filter(|one| !one.spot).map(|one| &one.zone);
+    assert_eq!(zones.collect::<Vec<_>>(), ["us-east-1a", "us-east-1b"]);
+    assert_missing(&provider.check().await.unwrap(), "machines", "z9.huge");
+    let mut there = launch("i-1", false);
+    there.zone = "us-east-1b".to_owned();
+    let launched = provider.launch(ORDER, there).await.unwrap();
+    // The images of moto keep their disks.
+    lab.assert_sent(&[&subnets[1], "KeyName=ada", "Ebs.DeleteOnTermination=true"]);
+
+    lab.proxy.plan(
+        "GetConsoleOutput",
+        &[Fault::Refuse(400, "UnsupportedOperation")],
+    );
+    provider.console(launched.id.clone()).await.unwrap();
+    provider.console(launched.id).await.unwrap();
+    assert!(lab.proxy.newest("GetConsoleOutput").contains("Latest=true"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn it_is_a_provider_by_the_check_of_all_providers() {
+    let lab = Lab::new();
+    let settings = lab.settings(
+        &["image"],
+        &format!("image = '{}'", lab.moto.image("with-nvidia")),
+    );
+    let words = [
+        "AWS_ACCESS_KEY_ID=test",
+        "AWS_SECRET_ACCESS_KEY=test",
+        env!("CARGO_BIN_EXE_provisioner-ec2"),
+        settings.to_str().unwrap(),
+    ];
+    let (words, machine) = (words.map(str::to_owned), ["up".to_owned()]);
+    let checks = conformance("env".as_ref(), &words, &machine, lab.directory.path())
+        .await
+        .unwrap();
+    assert!(
+        checks.len() >= 15 && checks.iter().all(|one| one.ok),
+        "{checks:#?}"
+    );
 }

@@ -18,6 +18,8 @@ use crate::{Error, INSTANCE_VARIABLE};
 
 /// Variable with the time by which a node pushes the end of its machine forward.
 const SELF_END: &str = "MUSTER_SELF_END";
+/// Variable with the file in which it does.
+const SELF_END_FILE: &str = "MUSTER_SELF_END_FILE";
 /// Between two looks at the files of the machine.
 const LOOK: Duration = Duration::from_millis(100);
 /// Notice of a machine that is taken back where the file names none: that of EC2.
@@ -50,8 +52,10 @@ pub(super) async fn run(
         .args(arguments)
         .env("MUSTER_INSTANCE_METADATA", format!("http://{address}"));
     if let Some(lives) = lives {
-        command.env("MUSTER_SELF_END_FILE", &end_file);
-        // A launch may want its node to push by less than what the boot has.
+        // A launch may want its node to push by less than what the boot has, or not at all.
+        if std::env::var_os(SELF_END_FILE).is_none() {
+            command.env(SELF_END_FILE, &end_file);
+        }
         if std::env::var_os(SELF_END).is_none() {
             command.env(SELF_END, format!("{}s", lives.as_secs().max(1)));
         }

@@ -5,8 +5,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use types::DurationMs;
+use types::{DurationMs, Timestamp};
 
+use crate::local_process::now;
 use crate::protocol::Launch;
 use crate::{Error, state_file};
 
@@ -79,11 +80,21 @@ pub(super) fn end_reason(directory: &Path) -> Option<String> {
     fs::read_to_string(directory.join("ended")).ok() // not there: it goes on
 }
 
-/// Writes down why the machine ends; the first reason is kept.
+/// When that was written down.
+pub(super) fn ended_at(directory: &Path) -> Option<Timestamp> {
+    let text = fs::read_to_string(directory.join("ended-at")).ok()?; // not there: it goes on
+    text.parse().map(Timestamp).ok() // it is just being written
+}
+
+/// Writes down when and why the machine ends; the first reason is kept.
 pub(super) fn note_end(directory: &Path, reason: &str) -> Result<(), Error> {
     if end_reason(directory).is_some() {
         return Ok(());
     }
-    let path = directory.join("ended");
-    fs::write(&path, reason).map_err(|e| Error::write(&path, e))
+    let write = |name: &str, text: &str| {
+        let path = directory.join(name);
+        fs::write(&path, text).map_err(|e| Error::write(&path, e))
+    };
+    write("ended-at", &now().0.to_string())?;
+    write("ended", reason)
 }

@@ -83,7 +83,7 @@ fn launched(situation: &Situation, policy: &ScalePolicy) -> Vec<(String, usize)>
     let decision = decide(situation, policy, NOW);
     let launches = decision.actions.iter().filter_map(|action| match action {
         Action::Launch { offer, serves, .. } => Some((offer.name.clone(), serves.len())),
-        Action::Retire { .. } | Action::Evacuate { .. } => None,
+        Action::Close { .. } | Action::Retire { .. } | Action::Evacuate { .. } => None,
     });
     launches.collect()
 }
@@ -624,7 +624,7 @@ fn what_starts_for_a_user_or_queue_counts_before_it_has_cost_anything() {
         let actions = decide(situation, &limited, NOW).actions.into_iter();
         let served = actions.filter_map(|action| match action {
             Action::Launch { serves, .. } => Some(serves),
-            Action::Retire { .. } | Action::Evacuate { .. } => None,
+            Action::Close { .. } | Action::Retire { .. } | Action::Evacuate { .. } => None,
         });
         served.flatten().collect()
     };
@@ -713,4 +713,40 @@ fn what_may_have_been_spent_starts_no_machine_and_ends_none() {
     assert_eq!(decision.actions, []);
     let (_, why) = &decision.unserved[0];
     assert!(why.contains("of the day's $1.00 are left"), "{why}");
+}
+
+/// An idle machine with a GPU, after so many that need one came so many seconds apart, the last half an hour ago.
+fn idle_after(count: u64, apart: u64) -> Situation {
+    let came = |number| (NOW - DurationMs::from_secs(1_800 + number * apart), gpus(1));
+    Situation {
+        machines: vec![machine(1, offer("small", 4, 1, 526), MachinePhase::Ready)],
+        offers: offers(),
+        lately: (0..count).map(came).collect(),
+        ..Situation::default()
+    }
+}
+
+#[test]
+fn a_machine_is_kept_warm_for_those_who_come_one_by_one_and_not_after_a_sweep() {
+    assert_eq!(decide(&idle_after(8, 600), &policy(), NOW).actions, []);
+    let actions = decide(&idle_after(500, 0), &policy(), NOW).actions;
+    assert!(
+        matches!(actions[..], [Action::Retire { .. }]),
+        "{actions:?}"
+    );
+}
+
+#[test]
+fn no_machine_is_kept_warm_in_the_place_of_one_that_somebody_waits_for() {
+    let mut situation = idle_after(8, 600);
+    situation.waiting.push(waiting(1, gpus(4)));
+    let one = ScalePolicy {
+        max_instances: 1,
+        ..policy()
+    };
+    let actions = decide(&situation, &one, NOW).actions;
+    assert!(
+        matches!(actions[..], [Action::Retire { .. }]),
+        "{actions:?}"
+    );
 }

@@ -406,6 +406,7 @@ fn with_one_rented(microdollars_per_hour: u64, spot: bool) -> Leader {
         ticket: [0; 16],
         token: token.clone(),
         verifier: [0; 32],
+        end_after_ms: DurationMs::from_secs(1_800),
         joins_until: Timestamp(u64::MAX),
         addresses: Vec::new(),
     })));

@@ -95,6 +95,7 @@ pub(crate) fn take_out(
     reason: &str,
 ) {
     let node = record.node;
+    state.book_owned(context.now);
     state.nodes.remove(&node);
     state.standings.remove(&node);
     state.emptied.remove(&node);

@@ -1,11 +1,8 @@
-//! The life of a rented machine: asked for, promised, there, a member, leaving, gone.
+//! The life of a rented machine that was asked for: promised, there, a member, leaving, gone.
 
 use serde::{Deserialize, Serialize};
-use types::{
-    Dollars, DurationMs, ExperimentId, InstanceId, MachineOffer, NodeId, Timestamp, TokenId,
-};
+use types::{Dollars, DurationMs, ExperimentId, InstanceId, NodeId, Timestamp, TokenId};
 
-use crate::commands::CreateJoinToken;
 use crate::event::Event;
 use crate::instances::{Instance, InstancePhase, OfferKey};
 use crate::ledger::Action;
@@ -17,92 +14,6 @@ use crate::state::{ClusterState, Context};
 
 /// Longest text that is kept of what a machine printed, or a provider said.
 const MAX_TEXT_BYTES: usize = 2_000;
-
-/// Asks for a machine: written down before any provider hears of it (invariant 15).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RequestInstance {
-    /// Which kind.
-    pub offer: MachineOffer,
-    /// For whom.
-    pub serves: Vec<ExperimentId>,
-    /// Why, with the arithmetic.
-    pub reason: String,
-    /// From which its join secret is derived.
-    pub ticket: [u8; 16],
-    /// The token that it joins with, once.
-    pub token: TokenId,
-    /// Key that checks its proof.
-    pub verifier: [u8; 32],
-    /// Until when it may join.
-    pub joins_until: Timestamp,
-    /// Where it finds members.
-    pub addresses: Vec<String>,
-}
-
-impl RequestInstance {
-    pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
-        if let Some(paused) = &state.scale_paused {
-            let message = format!("no machines are rented for now: {} said so", paused.by);
-            return Outcome::refused(RefusalCode::OverBudget, message);
-        }
-        if let Some(why) = state.over_scale_limit(&self.offer, context.now) {
-            return Outcome::refused(RefusalCode::OverBudget, why);
-        }
-        if let Some((_, why)) = state.is_closed(&self.offer.provider, context.now) {
-            return Outcome::refused(RefusalCode::NotAllowed, why);
-        }
-        let token = CreateJoinToken {
-            id: self.token.clone(),
-            verifier: self.verifier,
-            uses: 1,
-            expires_at: self.joins_until,
-        };
-        let made = token.apply(state, context);
-        if matches!(made, Outcome::Refused(_)) {
-            return made;
-        }
-        let id = InstanceId(context.index.0);
-        let detail = format!(
-            "{id}: {} at {} an hour: {}",
-            describe(&self.offer),
-            Dollars(self.offer.price_microdollars_per_hour),
-            self.reason
-        );
-        state.put_instance(Instance {
-            id,
-            offer: self.offer.clone(),
-            reason: self.reason.clone(),
-            serves: self.serves.clone(),
-            ticket: self.ticket,
-            token: self.token.clone(),
-            addresses: self.addresses.clone(),
-            requested_at: context.now,
-            priced_since: context.now,
-            paid_microdollars: 0,
-            provider_id: None,
-            node: None,
-            node_name: String::new(),
-            joined_at: None,
-            phase: InstancePhase::Requested,
-            since: context.now,
-            why: self.reason.clone(),
-            failures: 0,
-            console: String::new(),
-        });
-        state.record(context, Action::InstanceRequested, None, detail);
-        context.events.push(Event::InstancesChanged);
-        Outcome::InstanceRequested(id)
-    }
-}
-
-/// An offer as people read it.
-fn describe(offer: &MachineOffer) -> String {
-    let mut text = format!("{} of {}", offer.name, offer.provider);
-    if !offer.zone.is_empty() {
-        text = format!("{text} in {}", offer.zone);
-    }
-    if offer.spot { text + ", spot" } else { text }
-}
 
 /// What is new about a rented machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -118,6 +29,8 @@ pub enum InstanceNews {
     CallFailed {
         /// In the provider's words.
         message: String,
+        /// When.
+        retry_at: Timestamp,
     },
     /// It takes nothing new and ends when it is empty.
     Drain {
@@ -149,6 +62,15 @@ pub enum InstanceNews {
     Measured(Capacity),
     /// It is there and empty, and could not take some for which it was started: others of its kind are not started for such.
     Unfit(Vec<ExperimentId>),
+    /// It takes nothing new, and ends when what runs there has finished.
+    Close {
+        /// Why, with the arithmetic.
+        reason: String,
+    },
+    /// It gave a sign of life and runs until then at most without another; or its provider says that it ended then.
+    EndsBy(Timestamp),
+    /// Its member answers again, or not any more.
+    Answers(bool),
 }
 
 /// What a machine that came to nothing says about others.
@@ -173,7 +95,7 @@ pub struct NoteInstance {
 
 impl NoteInstance {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
-        let Some(instance) = state.instances.get(&self.instance).cloned() else {
+        let Some(mut instance) = state.instances.get(&self.instance).cloned() else {
             let message = format!("there is no machine {}", self.instance);
             return Outcome::refused(RefusalCode::UnknownInstance, message);
         };
@@ -185,45 +107,42 @@ impl NoteInstance {
         context.events.push(Event::InstancesChanged);
         match &self.news {
             InstanceNews::Launched { provider_id } => {
-                let provider_id = Some(provider_id.clone());
-                let instance = Instance {
-                    provider_id,
-                    ..instance
-                };
+                instance.provider_id = Some(provider_id.clone());
                 state.go_on(context, instance, InstancePhase::Launching, "promised")
             }
             InstanceNews::Booted => {
                 state.go_on(context, instance, InstancePhase::Booted, "it runs")
             }
-            InstanceNews::CallFailed { message } => {
-                let failures = instance.failures.saturating_add(1);
-                let why = cut(message);
+            InstanceNews::CallFailed { message, retry_at } => {
                 state.put_instance(Instance {
-                    failures,
-                    why,
+                    failures: instance.failures.saturating_add(1),
+                    failure: cut(message),
+                    retry_at: *retry_at,
                     ..instance
                 });
                 Outcome::Done
             }
+            // The race of placement and scale-down: one that took an attempt meanwhile stays.
+            InstanceNews::Drain {
+                evacuate: false, ..
+            } if state.has_attempts(&instance) => {
+                let message = format!("{} runs something", instance.id);
+                Outcome::refused(RefusalCode::Stale, message)
+            }
             InstanceNews::Drain { reason, evacuate } => {
                 drain(state, context, instance, reason, *evacuate)
             }
-            InstanceNews::Terminate { .. } if state.is_in_use(&instance) => {
-                let id = instance.id;
-                let message = format!("{id} has become a member meanwhile: it is emptied first");
-                Outcome::refused(RefusalCode::Stale, message)
+            InstanceNews::Close { .. } if !instance.is_coming_or_there() => Outcome::Done,
+            InstanceNews::Close { reason } => drain(state, context, instance, reason, false),
+            InstanceNews::EndsBy(end) => move_end(state, context, instance, *end),
+            InstanceNews::Answers(answers) => {
+                let since = instance.silent_since.unwrap_or(context.now);
+                instance.silent_since = (!answers).then_some(since);
+                state.put_instance(instance);
+                Outcome::Done
             }
             InstanceNews::Terminate { reason, console } => {
-                let instance = Instance {
-                    console: cut(console),
-                    ..instance
-                };
-                // It never joins any more: who is late finds the door closed.
-                state.join_tokens.remove(&instance.token);
-                if instance.is_starting() && !console.is_empty() {
-                    state.never_joined(context, &instance, reason);
-                }
-                state.go_on(context, instance, InstancePhase::Terminating, reason)
+                terminate(state, context, instance, (reason, console))
             }
             InstanceNews::Gone { reason, blame } => {
                 bury(state, context, instance, (reason, *blame))
@@ -241,6 +160,45 @@ impl NoteInstance {
     }
 }
 
+/// Its end is asked for, unless it has just become a member.
+fn terminate(
+    state: &mut ClusterState,
+    context: &mut Context<'_>,
+    mut instance: Instance,
+    (reason, console): (&str, &str),
+) -> Outcome {
+    if state.is_in_use(&instance) {
+        let id = instance.id;
+        let message = format!("{id} has become a member meanwhile: it is emptied first");
+        return Outcome::refused(RefusalCode::Stale, message);
+    }
+    instance.console = cut(console);
+    // It never joins any more: who is late finds the door closed.
+    state.join_tokens.remove(&instance.token);
+    if instance.is_starting() && !console.is_empty() {
+        state.never_joined(context, &instance, reason);
+    }
+    state.go_on(context, instance, InstancePhase::Terminating, reason)
+}
+
+/// It and what runs there are billed until then at most; a bill that is made stays.
+fn move_end(
+    state: &mut ClusterState,
+    context: &Context<'_>,
+    mut instance: Instance,
+    end: Timestamp,
+) -> Outcome {
+    if instance.is_live() {
+        if end > instance.ends_by {
+            instance.alive_at = context.now.min(end);
+        }
+        instance.ends_by = end;
+        state.change_ranks_on(&instance, |rank| rank.machine_ends_by = Some(end));
+        state.put_instance(instance);
+    }
+    Outcome::Done
+}
+
 /// A member that slept is back.
 fn wake(
     state: &mut ClusterState,
@@ -252,6 +210,7 @@ fn wake(
         let message = format!("{node} is no member");
         return Outcome::refused(RefusalCode::UnknownNode, message);
     };
+    state.book_owned(context.now);
     state.instance_is(context, instance, node, &record.facts.name);
     Outcome::Done
 }
@@ -260,7 +219,7 @@ fn wake(
 fn bury(
     state: &mut ClusterState,
     context: &mut Context<'_>,
-    instance: Instance,
+    mut instance: Instance,
     (reason, blame): (&str, Blame),
 ) -> Outcome {
     if instance.phase == InstancePhase::Gone {
@@ -273,17 +232,15 @@ fn bury(
         let times = (instance.requested_at, context.now);
         memory.fail(&cut(reason), blame, times);
     }
-    if instance.provider_id.is_some() {
-        let (price, until) = (
-            instance.offer.price_microdollars_per_hour,
-            instance.paid_until(context.now),
-        );
-        state.book_rent(price, instance.priced_since, until);
+    instance.ends_by = instance.ends_by.min(context.now);
+    if instance.is_promised() {
+        state.book_owned(context.now);
+        state.book_rented(&instance, context.now);
     }
     state.go_on(context, instance, InstancePhase::Gone, reason)
 }
 
-/// Lets it get empty. Without `evacuate` one that took an attempt meanwhile stays: the race of placement and scale-down.
+/// Lets it get empty. With `evacuate` what runs there is told to go.
 fn drain(
     state: &mut ClusterState,
     context: &mut Context<'_>,
@@ -295,27 +252,22 @@ fn drain(
         .node
         .as_ref()
         .and_then(|node| state.nodes.get(node));
-    if let Some(record) = record.cloned() {
-        let running = state.booking(&record.node).attempts.len();
-        if running > 0 && !evacuate {
-            let message = format!("{} runs {running} attempts", record.facts.name);
-            return Outcome::refused(RefusalCode::Stale, message);
-        }
-        // One of the house stays in use until it sleeps, which is its own affair.
-        if !instance.is_of_the_house(&record) {
-            let mut standing = state.standing(&record.node);
-            standing.drain = Some(Drain {
-                by: context.author.to_string(),
-                at: context.now,
-                reason: reason.to_owned(),
-                evacuate,
-            });
-            let attempts = state.booking(&record.node).attempts;
-            let changed = attempts.iter().map(|token| Event::AttemptChanged(*token));
-            context.events.extend(changed);
-            let draining = true;
-            state.stand(context, NodeRecord { draining, ..record }, standing);
-        }
+    // One of the house stays in use until it sleeps, which is its own affair.
+    if let Some(record) = record.filter(|one| !instance.is_of_the_house(one)).cloned() {
+        let mut standing = state.standing(&record.node);
+        // Who was told to go, as when a spot machine is taken back, is not told to stay.
+        let evacuate = evacuate || standing.drain.is_some_and(|told| told.evacuate);
+        standing.drain = Some(Drain {
+            by: context.author.to_string(),
+            at: context.now,
+            reason: reason.to_owned(),
+            evacuate,
+        });
+        let attempts = state.booking(&record.node).attempts;
+        let changed = attempts.iter().map(|token| Event::AttemptChanged(*token));
+        context.events.extend(changed);
+        let draining = true;
+        state.stand(context, NodeRecord { draining, ..record }, standing);
     }
     state.go_on(context, instance, InstancePhase::Draining, reason)
 }
@@ -368,6 +320,14 @@ impl ClusterState {
             || instance.phase == InstancePhase::Draining && (!evacuate || evacuates())
     }
 
+    fn has_attempts(&self, instance: &Instance) -> bool {
+        let member = instance
+            .node
+            .as_ref()
+            .filter(|node| self.nodes.contains_key(*node));
+        member.is_some_and(|node| self.bookings.contains_key(node))
+    }
+
     /// It is a member that nobody has told to get empty: attempts may be on it, or on their way.
     fn is_in_use(&self, instance: &Instance) -> bool {
         let node = instance.node.as_ref();
@@ -397,7 +357,7 @@ impl ClusterState {
         };
         if let Some(action) = action {
             let mut detail = format!("{}: {why}", instance.id);
-            if phase == InstancePhase::Gone && instance.provider_id.is_some() {
+            if phase == InstancePhase::Gone && instance.is_promised() {
                 detail = format!("{detail}; it cost {}", Dollars(instance.cost(context.now)));
             }
             self.record(context, action, None, detail);
@@ -407,6 +367,8 @@ impl ClusterState {
             since: context.now,
             why: cut(why),
             failures: 0,
+            failure: String::new(),
+            retry_at: Timestamp(0),
             ..instance
         });
         Outcome::Done

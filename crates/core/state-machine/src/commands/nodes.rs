@@ -137,6 +137,7 @@ impl RemoveNode {
 }
 
 fn store(state: &mut ClusterState, context: &mut Context<'_>, node: NodeRecord) -> Outcome {
+    state.book_owned(context.now);
     state.nodes.insert(node.node.clone(), node);
     state.members_version = context.index.0;
     context.events.push(Event::MembersChanged);

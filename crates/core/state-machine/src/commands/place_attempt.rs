@@ -14,6 +14,7 @@ use crate::holdings::book_kept;
 use crate::ledger::Action;
 use crate::money::part_of_price;
 use crate::outcome::{Outcome, RefusalCode};
+use crate::price_history::PriceHistory;
 use crate::queue::Holding;
 use crate::records::{Attempt, Booking, Experiment, ExperimentPhase, NodeRecord, RankRecord};
 use crate::state::{ClusterState, Context};
@@ -115,8 +116,10 @@ impl PlaceAttempt {
     fn rank_records(&self, state: &ClusterState) -> Vec<RankRecord> {
         let begun = |(rank, capacity): &(RankPlacement, RankCapacity)| {
             let price = state.hourly_price(&rank.node);
+            let part = part_of_price(price, &rank.resources, &capacity.total);
             RankRecord {
-                price_microdollars_per_hour: part_of_price(price, &rank.resources, &capacity.total),
+                prices: PriceHistory::new(part, state.time),
+                machine_ends_by: state.instance_of(&rank.node).map(|one| one.ends_by),
                 placement: rank.clone(),
                 started_at: None,
                 facts: None,

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use types::{Dollars, MachineOffer, ScalePolicy, Timestamp};
 
+use crate::commands::{InstanceNews, NoteInstance};
 use crate::event::Event;
 use crate::instances::{OfferKey, ProviderOffers};
 use crate::ledger::Action;
@@ -100,6 +101,40 @@ impl PauseScaling {
         state.record(context, action, None, detail);
         context.events.push(Event::InstancesChanged);
         Outcome::Done
+    }
+}
+
+/// Pauses renting, and gives back all rented machines.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScaleToZero {
+    /// Why; may be empty.
+    pub reason: String,
+    /// What runs on them is told to go; else it may finish.
+    pub evacuate: bool,
+}
+
+impl ScaleToZero {
+    pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
+        let reason = match self.reason.as_str() {
+            "" => "scaled to zero".to_owned(),
+            why => format!("scaled to zero: {why}"),
+        };
+        let pause = PauseScaling {
+            reason: Some(reason.clone()),
+        };
+        let news = match self.evacuate {
+            true => InstanceNews::Drain {
+                reason,
+                evacuate: true,
+            },
+            false => InstanceNews::Close { reason },
+        };
+        let live = state.instances().filter(|one| one.is_live());
+        for instance in live.map(|one| one.id).collect::<Vec<_>>() {
+            let news = news.clone();
+            NoteInstance { instance, news }.apply(state, context); // Neither is ever refused.
+        }
+        pause.apply(state, context)
     }
 }
 
@@ -232,11 +267,21 @@ pub enum Budget {
 pub struct NoteBudget {
     /// Which.
     pub budget: Budget,
-    /// How much of it, in percent.
+    /// How much of it, in percent, or [`Self::IN_THE_END`].
     pub percent: u32,
 }
 
 impl ClusterState {
+    /// Millionths of a dollar that are spent of a budget, and its limit; 0: it has none.
+    #[must_use]
+    pub fn use_of_budget(&self, budget: Budget, now: Timestamp) -> (u64, u64) {
+        let (today, month) = self.surely_spent(now);
+        match budget {
+            Budget::Day => (today, self.scale_policy.max_microdollars_per_day),
+            Budget::Month => (month, self.scale_policy.max_microdollars_per_month),
+        }
+    }
+
     /// That so many percent of a budget are spent was written down on this day, or in this month.
     #[must_use]
     pub fn is_budget_noted(&self, budget: Budget, percent: u32, now: Timestamp) -> bool {
@@ -251,32 +296,38 @@ impl ClusterState {
 }
 
 impl NoteBudget {
+    /// Stands for what a budget that was passed has come to, now that no machine runs any more.
+    pub const IN_THE_END: u32 = u32::MAX;
+
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
         if state.is_budget_noted(self.budget, self.percent, context.now) {
             return Outcome::refused(RefusalCode::Stale, "it was said already");
         }
         let noted = (Day::of(context.now), self.percent);
         state.budget_notes.insert(self.budget, noted);
-        let (day, month) = state.spent(context.now);
-        let (spent, limit, of) = match self.budget {
-            Budget::Day => (day, state.scale_policy.max_microdollars_per_day, "today"),
-            Budget::Month => (
-                month,
-                state.scale_policy.max_microdollars_per_month,
-                "this month",
-            ),
-        };
-        let over = spent.saturating_sub(limit);
-        let mut detail = format!(
-            "{} % of the budget: rented machines cost {} {of} of {}",
-            self.percent,
-            Dollars(spent),
-            Dollars(limit)
-        );
-        if limit > 0 && over > 0 {
-            detail = format!("{detail}, {} too much", Dollars(over));
-        }
+        let detail = self.text(state, context.now);
         state.record(context, Action::BudgetAlert, None, detail);
         Outcome::Done
+    }
+
+    /// For people, with the sums.
+    #[must_use]
+    pub fn text(&self, state: &ClusterState, now: Timestamp) -> String {
+        let name = match self.budget {
+            Budget::Day => "day",
+            Budget::Month => "month",
+        };
+        let (spent, limit) = state.use_of_budget(self.budget, now);
+        let sums = format!("{} of {}", Dollars(spent), Dollars(limit));
+        let text = match self.percent {
+            Self::IN_THE_END => format!(
+                "all machines have ended, and the {name}'s budget for them is passed: {sums}"
+            ),
+            percent => format!("{percent} % of the {name}'s budget for machines is spent: {sums}"),
+        };
+        match spent.saturating_sub(limit) {
+            0 => text,
+            over => format!("{text}, {} too much", Dollars(over)),
+        }
     }
 }

@@ -239,7 +239,13 @@ fn a_provider_that_does_not_answer_is_asked_for_no_more_machines() {
     let id = ask(&mut cluster, &small, 1);
     for left in [2, 2, 0] {
         let message = "no answer".to_owned();
-        cluster.accept(news(id, InstanceNews::CallFailed { message }));
+        cluster.accept(news(
+            id,
+            InstanceNews::CallFailed {
+                message,
+                retry_at: cluster.state.time(),
+            },
+        ));
         assert_eq!(open_names(&cluster, 0).len(), left);
     }
     let given_up = InstanceNews::Terminate {

@@ -6,6 +6,8 @@ mod admission;
 #[cfg(test)]
 mod archives;
 #[cfg(test)]
+mod bills;
+#[cfg(test)]
 mod clocks;
 #[cfg(test)]
 mod commands;

@@ -3,7 +3,7 @@
 use state_machine::{
     AdmitNode, AttemptReport, Blame, Budget, Command, Day, EndOverCost, InstanceNews,
     InstancePhase, NoteBudget, NoteInstance, NoteOffers, Outcome, PauseScaling, ReapInstance,
-    RefusalCode, RequestInstance, SetPrices, SetScalePolicy, UndrainNode,
+    RefusalCode, RequestInstance, ScaleToZero, SetPrices, SetScalePolicy, UndrainNode,
 };
 use types::{
     CauseKind, DurationMs, ExperimentId, InstanceId, MachineOffer, ScalePolicy, Timestamp,
@@ -38,6 +38,7 @@ pub(crate) fn request(offer: MachineOffer, number: u8) -> Command {
         ticket: [number; 16],
         token: token_id(&format!("t-r{number}")),
         verifier: [number; 32],
+        end_after_ms: DurationMs::from_secs(1_800),
         joins_until: Timestamp(u64::MAX / 2),
         addresses: vec!["/ip4/127.0.0.1/tcp/4001".to_owned()],
     }))
@@ -102,6 +103,13 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
             Command::NoteBudget(NoteBudget {
                 budget: Budget::Day,
                 percent: 80,
+            }),
+        ),
+        (
+            "scale-to-zero",
+            Command::ScaleToZero(ScaleToZero {
+                reason: "holidays".to_owned(),
+                evacuate: true,
             }),
         ),
         (
@@ -483,7 +491,13 @@ fn what_no_provider_has_promised_is_reserved_and_not_spent() {
     cluster.pass(DurationMs(10 * MINUTE));
     let now = cluster.state.time();
     assert_eq!(cluster.state.surely_spent(now), (0, 0));
-    assert_eq!(cluster.state.rented_since(Day::of(now), now), 0);
+    assert_eq!(
+        cluster
+            .state
+            .machine_bill(Day::of(now), now)
+            .rented_microdollars,
+        0
+    );
     // Ten minutes of it, and seven to end it, may be gone.
     assert_eq!(cluster.state.budget_left(now), Some(300_000));
     let provider_id = "vm-1".to_owned();

@@ -7,9 +7,8 @@ use rest::wire::DoctorView;
 use crate::client::{encode, parse};
 use crate::error::Error;
 use crate::output;
-use crate::retry::while_unavailable;
 
-use super::{READ_WINDOW, Session};
+use super::Session;
 
 /// Options of `muster doctor`.
 #[derive(Debug, clap::Args)]
@@ -26,8 +25,7 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<Exit
         true => "/doctor".to_owned(),
         false => format!("/doctor?node={}", names.join(",")),
     };
-    let get = async || session.client.get(&path).await;
-    let bytes = while_unavailable(READ_WINDOW, &session.terminal, get).await?;
+    let bytes = session.read(&path).await?;
     let view: DoctorView = parse(&bytes, "a list of checks")?;
     session.print(&bytes, "a list of checks", output::doctor)?;
     let mut checks = view.machines.iter().flat_map(|machine| &machine.checks);

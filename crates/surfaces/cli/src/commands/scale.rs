@@ -1,15 +1,16 @@
 //! `muster scale`.
 
 use std::path::PathBuf;
+use std::process::ExitCode;
 
 use rest::wire::{
     EndInstanceRequest, PauseScalingRequest, PricesRequest, ProviderCheckView, ScalePolicyView,
-    ScaleView,
+    ScaleToZeroRequest, ScaleView,
 };
 use types::{DurationMs, parse_dollars, parse_duration};
 
 use super::Session;
-use crate::client::{Request, encode};
+use crate::client::{Request, encode, parse};
 use crate::error::Error;
 use crate::output;
 
@@ -26,6 +27,15 @@ pub enum Command {
     Policy(Policy),
     /// Rent no machines for now; what runs goes on, and ends when it is empty
     Pause {
+        /// Why, for the others
+        #[arg(long, default_value = "")]
+        reason: String,
+    },
+    /// Pause, and give back all rented machines, each when what runs there has finished
+    ToZero {
+        /// Do not wait: what runs there saves its work and is queued again
+        #[arg(long)]
+        now: bool,
         /// Why, for the others
         #[arg(long, default_value = "")]
         reason: String,
@@ -116,8 +126,8 @@ fn hours(text: &str) -> Result<(u8, u8), String> {
     both.ok_or_else(|| "write two hours of the day, UTC: 20-6".to_owned())
 }
 
-pub(super) async fn run(command: Option<&Command>, session: &Session) -> Result<(), Error> {
-    match command {
+pub(super) async fn run(command: Option<&Command>, session: &Session) -> Result<ExitCode, Error> {
+    let done = match command {
         None | Some(Command::Show) => {
             session
                 .show("/scale", "rented machines", output::scale)
@@ -139,6 +149,15 @@ pub(super) async fn run(command: Option<&Command>, session: &Session) -> Result<
             let reason = Some(reason.clone());
             change(session, "/scale/pause", &PauseScalingRequest { reason }).await
         }
+        Some(Command::ToZero { now, reason }) => {
+            let (now, reason) = (*now, reason.clone());
+            change(
+                session,
+                "/scale/to-zero",
+                &ScaleToZeroRequest { reason, now },
+            )
+            .await
+        }
         Some(Command::Resume) => {
             change(session, "/scale/pause", &PauseScalingRequest::default()).await
         }
@@ -147,11 +166,7 @@ pub(super) async fn run(command: Option<&Command>, session: &Session) -> Result<
             let reason = reason.clone();
             change(session, &path, &EndInstanceRequest { reason }).await
         }
-        Some(Command::Doctor) => {
-            let text =
-                |checks: &Vec<ProviderCheckView>, look: &_| output::scale_checks(checks, look);
-            session.show("/scale/checks", "checks", text).await
-        }
+        Some(Command::Doctor) => return doctor(session).await,
         Some(Command::Prices(Prices::Import { file })) => {
             let bad = |why: String| Error::Prices {
                 path: file.clone(),
@@ -164,7 +179,18 @@ pub(super) async fn run(command: Option<&Command>, session: &Session) -> Result<
         Some(Command::Prices(Prices::Clear)) => {
             change(session, "/scale/prices", &PricesRequest::default()).await
         }
-    }
+    };
+    done.map(|()| ExitCode::SUCCESS)
+}
+
+/// Fails when something is missing.
+async fn doctor(session: &Session) -> Result<ExitCode, Error> {
+    let bytes = session.read("/scale/checks").await?;
+    let checks: Vec<ProviderCheckView> = parse(&bytes, "checks")?;
+    session.print(&bytes, "checks", |checks: &Vec<_>, look| {
+        output::scale_checks(checks, look)
+    })?;
+    Ok(ExitCode::from(u8::from(checks.iter().any(|one| !one.ok))))
 }
 
 async fn change(session: &Session, path: &str, body: &impl serde::Serialize) -> Result<(), Error> {
@@ -195,13 +221,10 @@ impl Policy {
 
 /// Names and prices of a table with a line of heads.
 fn prices_of(text: &str) -> Result<Vec<(String, u64)>, String> {
+    // As spreadsheets save it.
+    let text = text.trim_start_matches('\u{feff}');
     let mut lines = text.lines().filter(|line| !line.trim().is_empty());
-    let heads: Vec<_> = lines
-        .next()
-        .unwrap_or_default()
-        .split(',')
-        .map(str::trim)
-        .collect();
+    let heads = fields(lines.next().unwrap_or_default());
     let column = |fits: &dyn Fn(&str) -> bool| heads.iter().position(|head| fits(head));
     let name = column(&|head| matches!(head, "instance_type" | "name" | "type"));
     let price = column(&|head| head.starts_with("ondemand") || head.starts_with("price"));
@@ -213,7 +236,13 @@ fn prices_of(text: &str) -> Result<Vec<(String, u64)>, String> {
     };
     let mut prices = Vec::new();
     for (number, line) in lines.enumerate() {
-        let fields: Vec<_> = line.split(',').map(str::trim).collect();
+        let fields = fields(line);
+        if fields.len() > heads.len() {
+            return Err(format!(
+                "line {} has a comma too many (write 1.5 for one and a half): {line:?}",
+                number + 2
+            ));
+        }
         let (Some(name), Some(price)) = (fields.get(name), fields.get(price)) else {
             return Err(format!("line {} has too few columns: {line:?}", number + 2));
         };
@@ -224,7 +253,18 @@ fn prices_of(text: &str) -> Result<Vec<(String, u64)>, String> {
             parse_dollars(price).map_err(|error| format!("line {}: {error}", number + 2))?;
         prices.push(((*name).to_owned(), price));
     }
+    if prices.is_empty() {
+        return Err(
+            "it has no price: `muster scale prices clear` forgets those that are known".to_owned(),
+        );
+    }
     Ok(prices)
+}
+
+fn fields(line: &str) -> Vec<&str> {
+    line.split(',')
+        .map(|field| field.trim().trim_matches('"'))
+        .collect()
 }
 
 #[cfg(test)]
@@ -243,6 +283,11 @@ mod tests {
                 .unwrap_err()
                 .contains("instance_type")
         );
+        let saved = prices_of("\u{feff}\"name\",\"price\"\r\n\"x\",\"0.5\"\r\n");
+        assert_eq!(saved, Ok(vec![("x".to_owned(), 500_000)]));
+        // Not a machine for nothing.
+        assert!(prices_of("name,price\nx,0,526\n").is_err());
+        assert!(prices_of("name,price\n").is_err());
         let bad = prices_of("name,price\nx,cheap\n").unwrap_err();
         assert!(bad.contains("line 2") && bad.contains("cheap"), "{bad}");
     }

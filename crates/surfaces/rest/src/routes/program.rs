@@ -10,10 +10,11 @@ use tokio::sync::Semaphore;
 use tokio_util::io::ReaderStream;
 
 use crate::error::Refusal;
+use crate::identity::KnownOrJoining;
 
 /// This process's program, also after the file was replaced by a newer one.
 const ITSELF: &str = "/proc/self/exe";
-/// Sent at the same time: whoever asks needs no token, and gets some ten megabytes.
+/// Sent at the same time: each is some ten megabytes.
 const MOST_SENT: usize = 4;
 
 /// Read at a time: each read is a turn of another thread.
@@ -21,10 +22,10 @@ const PART_BYTES: usize = 512 << 10;
 
 static SENDING: Semaphore = Semaphore::const_new(MOST_SENT);
 
-/// Sends the program that this node runs; whoever fetches it checks its hash.
-#[utoipa::path(get, path = "/api/v1/program", tag = "program", security(()),
+/// Sends the program that this node runs, also to the bearer of a join token; whoever fetches it checks its hash.
+#[utoipa::path(get, path = "/api/v1/program", tag = "program",
     responses((status = 200, description = "The program", content_type = "application/octet-stream")))]
-pub(super) async fn get() -> Result<Response, Refusal> {
+pub(super) async fn get(_asker: KnownOrJoining) -> Result<Response, Refusal> {
     let Ok(turn) = SENDING.try_acquire() else {
         return Err(Refusal::too_many_connections());
     };

@@ -12,7 +12,7 @@ use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use service::view::{
     Answer, CostView, EndInstanceRequest, PauseScalingRequest, PricesRequest, ProviderCheckView,
-    ScaleHistoryView, ScalePlanView, ScalePolicyView, ScaleView,
+    ScaleHistoryView, ScalePlanView, ScalePolicyView, ScaleToZeroRequest, ScaleView,
 };
 use service::{CostRequest, ScaleAnswer, ScaleAsk};
 use utoipa::IntoParams;
@@ -123,6 +123,18 @@ pub(super) async fn pause(
     Json(request): Json<PauseScalingRequest>,
 ) -> Result<Response, Refusal> {
     let change = ScaleAsk::Pause(request);
+    ask(&api, &caller, change, Consistency::Linearizable).await
+}
+
+/// Rents no machines for now, and gives back all that are rented.
+#[utoipa::path(post, path = "/api/v1/scale/to-zero", tag = "scale", operation_id = "scale_to_zero", request_body = ScaleToZeroRequest,
+    responses((status = 200, description = "What holds now", body = ScaleView)))]
+pub(super) async fn to_zero(
+    State(api): State<Arc<Api>>,
+    caller: Authenticated,
+    Json(request): Json<ScaleToZeroRequest>,
+) -> Result<Response, Refusal> {
+    let change = ScaleAsk::ToZero(request);
     ask(&api, &caller, change, Consistency::Linearizable).await
 }
 

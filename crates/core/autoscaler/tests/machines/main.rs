@@ -1,5 +1,7 @@
 //! What machines teach, and when one that its provider does not list is gone: over a real state.
 
+mod budgets;
+
 use autoscaler::{
     Action, Clocks, Decision, ListedMachine, ListedState, Listing, Patience, Reconciler, Sight,
     Step, lessons, situation,
@@ -22,7 +24,6 @@ const PATIENCE: Patience = Patience {
     boot: DurationMs(10 * MINUTE),
     emptying: DurationMs(2 * MINUTE),
     strays: DurationMs(10 * MINUTE),
-    own_end: DurationMs(30 * MINUTE),
 };
 
 fn node(name: &str) -> NodeId {
@@ -69,11 +70,12 @@ struct Lab {
 }
 
 impl Lab {
-    fn new() -> Self {
+    /// Before anything is rented.
+    fn founded(now: Timestamp) -> Self {
         let mut lab = Self {
             state: ClusterState::default(),
             view: View::default(),
-            now: Timestamp(MINUTE),
+            now,
             instance: InstanceId(0),
         };
         lab.apply(Command::FoundCluster(FoundCluster {
@@ -83,6 +85,11 @@ impl Lab {
             facts: facts("house"),
             timing: "lan".to_owned(),
         }));
+        lab
+    }
+
+    fn new() -> Self {
+        let mut lab = Self::founded(Timestamp(MINUTE));
         let policy = ScalePolicy {
             max_instances: 3,
             ..ScalePolicy::default()
@@ -114,7 +121,8 @@ impl Lab {
             ticket: [1; 16],
             token: token.clone(),
             verifier: [1; 32],
-            joins_until: Timestamp(u64::MAX / 2),
+            end_after_ms: DurationMs::from_secs(1_800),
+            joins_until: self.now + PATIENCE.boot,
             addresses: Vec::new(),
         })));
         let Outcome::InstanceRequested(instance) = asked else {
@@ -208,22 +216,21 @@ impl Lab {
         decision.unserved[0].1.clone()
     }
 
-    fn step(&self, reconciler: &mut Reconciler, is_orphan: bool) -> Option<Step> {
+    fn step(&mut self, reconciler: &mut Reconciler, is_down: bool) -> Option<Step> {
         // Without any machine.
         let listing = Listing {
             asked_at: self.now,
             machines: Vec::new(),
         };
         let sight = Sight {
-            listing: (!is_orphan).then_some(&listing),
-            is_orphan,
+            listing: (!is_down).then_some(&listing),
             ..Sight::default()
         };
         self.look(reconciler, sight)
     }
 
-    /// The next step of the machine, whose member is heard or not as the view has it.
-    fn look(&self, reconciler: &mut Reconciler, sight: Sight<'_>) -> Option<Step> {
+    /// The next step of the machine, whose member is heard or not as the view has it; signs of life are written down.
+    fn look(&mut self, reconciler: &mut Reconciler, sight: Sight<'_>) -> Option<Step> {
         let health = self.view.health(&node("nodeb"), self.now);
         let sight = Sight {
             is_heard: health == membership::Health::Live,
@@ -234,7 +241,13 @@ impl Lab {
             steady: self.now,
         };
         let instance = self.state.instance(self.instance).expect("it is known");
-        reconciler.step(&self.state, instance, sight, clocks, &PATIENCE)
+        match reconciler.step(&self.state, instance, sight, clocks, &PATIENCE) {
+            Some(Step::Note(news @ (InstanceNews::EndsBy(_) | InstanceNews::Answers(_)))) => {
+                self.note(news);
+                self.look(reconciler, sight)
+            }
+            step => step,
+        }
     }
 }
 
@@ -307,13 +320,14 @@ fn a_silent_machine_whose_provider_left_is_closed_when_it_has_ended_itself() {
     assert_eq!(lab.step(&mut reconciler, true), None);
     lab.now = lab.now + DurationMs(MINUTE);
     assert_eq!(lab.step(&mut reconciler, true), None, "silent from now on");
-    lab.now = lab.now + DurationMs(29 * MINUTE);
+    // It had ten minutes to boot, lives for thirty more, and its provider has two to say otherwise.
+    lab.now = lab.now + DurationMs(39 * MINUTE);
     assert_eq!(lab.step(&mut reconciler, true), None);
     lab.now = lab.now + DurationMs(MINUTE);
     let Some(Step::Evict { reason, .. }) = lab.step(&mut reconciler, true) else {
         panic!("its bill is closed")
     };
-    assert!(reason.contains("no member has its provider"), "{reason}");
+    assert!(reason.contains("its provider cannot be asked"), "{reason}");
 }
 
 #[test]
@@ -333,6 +347,7 @@ fn check_silent(listed_as: ListedState) {
             client_token: lab.state.client_token(lab.instance),
             state: listed_as,
             ended_because: String::new(),
+            ran: None,
             addresses: Vec::new(),
             is_marked: true,
         };
@@ -356,7 +371,8 @@ fn check_silent(listed_as: ListedState) {
         "from now on"
     );
     assert_eq!(look(&mut lab, &mut reconciler, 14, false), None);
-    let step = look(&mut lab, &mut reconciler, 1, false);
+    // Another leader goes on counting.
+    let step = look(&mut lab, &mut Reconciler::default(), 1, false);
     let Some(Step::Note(InstanceNews::Drain { reason, evacuate })) = step else {
         unreachable!("{step:?}")
     };
@@ -409,7 +425,7 @@ fn a_machine_that_was_never_promised_is_forgotten_when_it_would_have_ended_itsel
     let console = "its provider never promised it".to_owned();
     lab.note(InstanceNews::Terminate { reason, console });
     assert_eq!(look(&mut lab, 0), None);
-    assert_eq!(look(&mut lab, 29), None, "it may exist");
+    assert_eq!(look(&mut lab, 30), None, "it may exist");
     let step = look(&mut lab, 1);
     assert!(
         matches!(step, Some(Step::Note(InstanceNews::Gone { .. }))),
@@ -474,4 +490,47 @@ fn what_goes_on_from_checkpoints_leaves_a_rented_machine_for_room_in_the_house()
     // Somebody who comes to the house goes first.
     lab.submit(32 << 30);
     assert_eq!(lab.decide().actions, []);
+}
+
+/// EC2 forgets a machine an hour after its end.
+#[test]
+fn a_weekend_without_a_cluster_is_billed_neither_to_a_machine_nor_to_what_ran_there() {
+    let mut lab = Lab::new();
+    lab.report(16 << 30, false);
+    let placement =
+        place_next(&lab.state, &lab.view, lab.now, &SchedulerConfig::default()).remove(0);
+    let experiment = placement.experiment;
+    lab.apply(Command::PlaceAttempt(placement));
+    for _ in 0..120 {
+        lab.now = lab.now + DurationMs(MINUTE);
+        lab.report(16 << 30, false);
+        assert_eq!(lab.step(&mut Reconciler::default(), true), None);
+    }
+    let costs = |lab: &Lab| {
+        [
+            lab.state.surely_spent(lab.now).1,
+            lab.state.experiment(experiment).unwrap().cost(lab.now),
+        ]
+    };
+    let minute = offer().price_microdollars_per_hour / 60;
+    assert_eq!(costs(&lab), [120 * minute; 2]);
+    lab.now = lab.now + DurationMs(60 * 60 * MINUTE);
+    lab.step(&mut Reconciler::default(), false);
+    for cost in costs(&lab) {
+        assert!((150..=156).contains(&(cost / minute)), "{cost}");
+    }
+}
+
+#[test]
+fn the_pause_after_a_failed_call_outlasts_its_leader() {
+    let mut lab = Lab::new();
+    lab.ask("t-r2", offer(), Vec::new());
+    let (message, retry_at) = ("slow down".to_owned(), lab.now + DurationMs(MINUTE));
+    lab.note(InstanceNews::CallFailed { message, retry_at });
+    assert_eq!(lab.step(&mut Reconciler::default(), true), None);
+    lab.now = retry_at;
+    assert_eq!(
+        lab.step(&mut Reconciler::default(), true),
+        Some(Step::Launch)
+    );
 }
