@@ -65,7 +65,7 @@ pub(super) async fn show(cluster: &mut Cluster) -> anyhow::Result<()> {
     ])
     .await?;
     say("muster scale policy --max-instances 4 --max-per-day 5 --spot always")?;
-    let ids = submit(&client, &directory).await?;
+    let mut ids = fill_queue(&client, &directory).await?;
     let asked = until("a machine to be asked for", STEP, || async {
         let machines = machines(&client, &directory).await?;
         Ok(machines.first().cloned())
@@ -77,6 +77,15 @@ pub(super) async fn show(cluster: &mut Cluster) -> anyhow::Result<()> {
     ))?;
 
     cluster.kill_and_restart_the_leader().await?;
+    // However long that took, one more is to run on a rented machine.
+    ids.push(
+        submit(
+            &client,
+            &directory,
+            "--name rented --constraint provider=cloud",
+        )
+        .await?,
+    );
     let spot = until("a rented spot machine to work", STEP, || async {
         let machines = machines(&client, &directory).await?;
         let all = ask(&["ls"]).await?;
@@ -114,40 +123,28 @@ pub(super) async fn show(cluster: &mut Cluster) -> anyhow::Result<()> {
 }
 
 /// More experiments than the nodes have room for.
-async fn submit(client: &Client, directory: &Path) -> anyhow::Result<Vec<String>> {
+async fn fill_queue(client: &Client, directory: &Path) -> anyhow::Result<Vec<String>> {
     let mut ids = Vec::new();
     for number in 1..=EXPERIMENTS {
-        let name = format!("count{number}");
-        let run = [
-            "run",
-            "--no-source",
-            "--name",
-            &name,
-            "--cpus",
-            "1",
-            "--memory",
-            "256MiB",
-            "--checkpoint",
-            "saved",
-            "--retries-node-lost",
-            "9",
-            "--",
-            "sh",
-            "-c",
-            COUNT,
-        ];
-        let reply = client.json(&run, directory).await?;
-        ids.push(
-            reply["id"]
-                .as_str()
-                .context("no id in the answer")?
-                .to_owned(),
-        );
+        ids.push(submit(client, directory, &format!("--name count{number}")).await?);
     }
     say(&format!(
         "{EXPERIMENTS} experiments are submitted; the three nodes have room for 3 at a time"
     ))?;
     Ok(ids)
+}
+
+/// Submits one that counts; gives its id.
+async fn submit(client: &Client, directory: &Path, options: &str) -> anyhow::Result<String> {
+    let run = format!(
+        "run --no-source {options} --cpus 1 --memory 256MiB --checkpoint saved --retries-node-lost 9 -- sh -c"
+    );
+    let run: Vec<_> = run.split(' ').chain([COUNT]).collect();
+    let reply = client.json(&run, directory).await?;
+    Ok(reply["id"]
+        .as_str()
+        .context("no id in the answer")?
+        .to_owned())
 }
 
 /// All rented machines, also those that are gone.
@@ -174,7 +171,7 @@ async fn wait_for_all(client: &Client, directory: &Path, ids: &[String]) -> anyh
         anew += usize::from(printed.matches("count=1 ").count() > 1);
     }
     say(&format!(
-        "all {EXPERIMENTS} have finished: {moved} went on elsewhere, and {anew} began anew"
+        "all have finished: {moved} went on elsewhere, and {anew} began anew"
     ))
 }
 

@@ -65,7 +65,8 @@ pub(crate) fn wait_until<T>(
 
 /// Lets time pass until a moment that the test has chosen for what it does next.
 pub(crate) fn wait_moment(moment: Instant) {
-    wait_until(PATIENCE, "the moment comes", || {
+    let left = moment.saturating_duration_since(Instant::now());
+    wait_until(left + PATIENCE, "the moment comes", || {
         (Instant::now() >= moment).then_some(())
     });
 }

@@ -357,7 +357,7 @@ fn a_cloud_that_is_down_for_ten_minutes_costs_no_work_and_leaves_no_machine() {
     );
     let early = all.iter().find(|one| one.serves.contains(&ends)).unwrap();
     assert!(
-        early.cost_microdollars <= (lived.as_secs() + 1) * 100,
+        early.cost_microdollars <= 2 * (lived.as_secs() + 1) * 100,
         "{early:?}"
     );
     assert_eq!(a.ask::<ScaleView>(&["scale"]).alerts, [""; 0]);

@@ -73,6 +73,8 @@ fn a_machine_that_ended_while_the_cluster_was_off_is_billed_until_its_end() {
     let a = renter(&lab, &offers(&[("small", 360, false, 10)]), "", "1");
     let asked = Instant::now();
     let (id, _) = submit_until(&a);
+    // Its life is counted from the answer of the cloud, which came within this time.
+    let unsure = asked.elapsed();
     a.muster(&["scale", "pause"]).success();
     a.kill();
     let papers = entries(&cloud_of(&lab));
@@ -81,8 +83,8 @@ fn a_machine_that_ended_while_the_cluster_was_off_is_billed_until_its_end() {
     fs::write(machine.join("notice"), "0").unwrap();
     fs::rename(machine.join("notice"), machine.join("reclaim")).unwrap();
     wait_until(PATIENCE, "it ends", || (running(&lab) == 0).then_some(()));
-    let most = u64::try_from(asked.elapsed().as_millis()).unwrap();
-    wait_moment(Instant::now() + Duration::from_secs(2));
+    let most = u64::try_from((asked.elapsed() + unsure).as_millis()).unwrap();
+    wait_moment(Instant::now() + unsure + Duration::from_secs(2));
 
     a.up(&[]);
     wait_history(&a, "it is known to be gone", all_gone);

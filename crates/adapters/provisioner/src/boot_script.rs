@@ -72,7 +72,11 @@ impl BootBinary {
             }
             BinarySource::Pinned { url, public_key } => {
                 fetch(
-                    &format!("-kI --pinnedpubkey {} {}", quoted(public_key), quoted(url)),
+                    &format!(
+                        "-kI --proto =https --pinnedpubkey {} {}",
+                        quoted(public_key),
+                        quoted(url)
+                    ),
                     url,
                 )
                 .await?;
@@ -162,7 +166,7 @@ fn source_line(source: &BinarySource, launch: &Launch) -> String {
         BinarySource::Baked(file) => format!("  try cp {} new", path(file)),
         BinarySource::Url(url) => format!("  get {}", quoted(url)),
         BinarySource::Pinned { url, public_key } => format!(
-            "  try curl -fsSk -m 600 --pinnedpubkey {} -H {} -o new {}",
+            "  try curl -fsSk -m 600 --proto =https --pinnedpubkey {} -H {} -o new {}",
             quoted(public_key),
             quoted(&format!(
                 "Authorization: Bearer {}",

@@ -21,7 +21,8 @@ export HOME=/root MUSTER_SELF_END=@SECONDS@s MUSTER_SELF_END_FILE=/run/muster/en
 # Started again from here, in the node's leaf: systemd before 254 cannot while attempts run.
 c=/sys/fs/cgroup$(sed -n 's/^0:://p' /proc/self/cgroup)
 case $c in */muster-up.service) [ -d $c ] && mkdir -p $c/node && echo $$ >$c/node/cgroup.procs; esac
-until /usr/local/bin/muster @ARGUMENTS@; do sleep 2; done
+trap 'kill $!; wait; exit 0' TERM
+until /usr/local/bin/muster @ARGUMENTS@ & wait $!; do sleep 2; done
 E
 # start NAME RESTART: now, and at each boot.
 start() {

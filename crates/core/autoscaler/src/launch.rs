@@ -126,9 +126,11 @@ impl<'a> Plan<'a> {
                     }
                 }
                 Err(why) => {
-                    self.is_at_limit |= first
-                        .own
-                        .is_some_and(|own| purse.allows(own, machines).is_err());
+                    // Only where other machines are what stands in its way.
+                    self.is_at_limit |= first.own.is_some_and(|own| {
+                        purse.allows(own, machines).err().as_ref() == Some(&why)
+                            && Purse::empty(self.policy).allows(own, machines).is_ok()
+                    });
                     // Whoever asks for the same gets the same answer, and needs no look.
                     let same = |wish: &Wish<'_>| {
                         let other = wish.waiting;

@@ -21,6 +21,6 @@ pub use decision::{Action, Decision};
 pub use demand::{Unmet, demand, summary};
 pub use lessons::lessons;
 pub use observe::situation;
-pub use reconcile::{Patience, Reconciler, Step, Stray};
+pub use reconcile::{END_TRIES, Patience, Reconciler, Step, Stray};
 pub use sight::{Clocks, ListedMachine, ListedState, Listing, Sight};
 pub use situation::{Machine, MachinePhase, Patient, Running, Situation, Spent, Unfit, Waiting};

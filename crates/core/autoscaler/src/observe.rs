@@ -387,7 +387,7 @@ fn find_own_nodes(running: &mut [Running], nodes: &[NodeOffer], now: Timestamp) 
 }
 
 fn phase(state: &ClusterState, instance: &Instance, now: Timestamp) -> MachinePhase {
-    let drain = || state.standing(instance.node.as_ref()?).drain;
+    let drain = || state.standing(&state.rented_member(instance)?.node).drain;
     match instance.phase {
         InstancePhase::Requested | InstancePhase::Launching | InstancePhase::Booted => {
             let ready_at = instance.requested_at + instance.offer.boot_ms;

@@ -15,9 +15,12 @@ const LIST_LAG: DurationMs = DurationMs::from_secs(20);
 /// that hears of no cluster takes to end itself.
 const SILENCE: DurationMs = DurationMs::from_secs(15 * 60);
 
-/// A leader takes no machine for ended by itself before a provider that answers has had the time for a list: more than the
+/// A leader holds its silence against no machine before that and its provider have had the time to answer: more than the
 /// deadline of a call.
 const LIST_PATIENCE: DurationMs = DurationMs::from_secs(2 * 60);
+
+/// A provider may fail to end a machine so many times before more is done about it: calls are lost now and then.
+pub const END_TRIES: u32 = 3;
 
 /// Signs of life of a machine are written down so often within the time after which it ends itself: every 5 min by default.
 const SIGNS_OF_LIFE: u64 = 6;
@@ -139,7 +142,9 @@ impl Reconciler {
                 false => bury(state, instance, &reason),
             });
         }
-        if let Some(reason) = self.end_by_itself(state, instance, sight, clocks) {
+        let looks_since = *self.looks_since.get_or_insert(clocks.steady);
+        let has_listened = clocks.steady.since(looks_since) >= LIST_PATIENCE;
+        if has_listened && let Some(reason) = end_by_itself(state, instance, sight, clocks) {
             return Some(bury(state, instance, &reason));
         }
         let waited = clocks.cluster.since(instance.requested_at);
@@ -163,7 +168,7 @@ impl Reconciler {
                 if answers == instance.silent_since.is_some() {
                     return Some(Step::Note(InstanceNews::Answers(answers)));
                 }
-                let hung = hangs(state, instance, sight, clocks);
+                let hung = hangs(state, instance, sight, clocks).filter(|_| has_listened);
                 let reason = drained(state, instance).or(hung)?;
                 let evacuate = false;
                 Some(Step::Note(InstanceNews::Drain { reason, evacuate }))
@@ -214,26 +219,6 @@ impl Reconciler {
         let first = self.missing.entry(instance.id);
         let first = *first.or_insert(listing.asked_at);
         (first != listing.asked_at).then(|| "its provider does not list it any more".to_owned())
-    }
-
-    /// A machine of which nobody has had a sign of life has ended itself: also one that was given up before its provider had
-    /// promised it, if it exists. Should a later list have it running, it is ended as a stray.
-    fn end_by_itself(
-        &mut self,
-        state: &ClusterState,
-        instance: &Instance,
-        sight: Sight<'_>,
-        clocks: Clocks,
-    ) -> Option<String> {
-        let looks_since = *self.looks_since.get_or_insert(clocks.steady);
-        let overdue = clocks.cluster.since(instance.ends_by);
-        let seen_overdue = overdue.min(clocks.steady.since(looks_since));
-        (seen_overdue >= LIST_PATIENCE && !works(state, instance, sight)).then(|| {
-            format!(
-                "its provider cannot be asked, and a machine that hears of no cluster for {} ends itself",
-                instance.end_after_ms
-            )
-        })
     }
 
     /// Members that answer though their provider does not list their machines.
@@ -300,7 +285,7 @@ fn new_end(
     let entry = sight.listing.and_then(|list| list.entry(state, instance));
     if let Some(ended) = entry.filter(|entry| entry.state == ListedState::Ended) {
         // A length of time is the same by any clock.
-        let end = instance.alive_at.max(instance.requested_at + ended.ran?);
+        let end = instance.alive_at.max(instance.promised_at? + ended.ran?);
         return (end != instance.ends_by && end <= clocks.cluster).then_some(end);
     }
     let alive_at = match sight.is_heard || sight.is_voter {
@@ -322,6 +307,23 @@ fn new_end(
     });
     let end = alive_at + leases.max().unwrap_or_default() + instance.end_after_ms;
     (end > instance.ends_by).then(|| end + DurationMs(instance.end_after_ms.0 / SIGNS_OF_LIFE))
+}
+
+/// A machine of which nobody has had a sign of life has ended itself: also one that was given up before its provider had
+/// promised it, if it exists. Should a later list have it running, it is ended as a stray.
+fn end_by_itself(
+    state: &ClusterState,
+    instance: &Instance,
+    sight: Sight<'_>,
+    clocks: Clocks,
+) -> Option<String> {
+    let overdue = clocks.cluster.since(instance.ends_by);
+    (overdue >= LIST_PATIENCE && !works(state, instance, sight)).then(|| {
+            format!(
+                "its provider cannot be asked, and a machine that hears of no cluster for {} ends itself",
+                instance.end_after_ms
+            )
+        })
 }
 
 /// Why a member that its provider still lists is given back: it is silent for too long, and has neither work whose lease is
@@ -346,9 +348,9 @@ fn hangs(
 
 /// A member hears the leader and so keeps its machine alive: it is taken out when its provider cannot end that.
 fn expel(state: &ClusterState, instance: &Instance) -> Option<Step> {
-    let member = state.node(instance.node.as_ref()?)?;
-    let is_stuck = instance.failures > 0 || instance.provider_id.is_none();
-    (is_stuck && !instance.is_of_the_house(member)).then(|| Step::Expel {
+    let member = state.rented_member(instance)?;
+    let is_stuck = instance.failures >= END_TRIES || instance.provider_id.is_none();
+    is_stuck.then(|| Step::Expel {
         node: member.node.clone(),
         reason: format!("{} is given back: {}", instance.id, instance.why),
     })
@@ -375,8 +377,7 @@ fn bury(state: &ClusterState, instance: &Instance, told: &str) -> Step {
         _ => Blame::Nobody,
     };
     let then = InstanceNews::Gone { reason, blame };
-    let member = instance.node.as_ref().and_then(|node| state.node(node));
-    match member.filter(|member| !instance.is_of_the_house(member)) {
+    match state.rented_member(instance) {
         Some(member) => Step::Evict {
             node: member.node.clone(),
             reason: format!("its rented machine {} is gone: {told}", instance.id),

@@ -18,7 +18,7 @@ use crate::plan::Plan;
 pub(crate) const LATELY: DurationMs = DurationMs::from_secs(2 * 3_600);
 const JUST_NOW: DurationMs = DurationMs::from_secs(20 * 60);
 /// Those of a kind that come within this time count once: of a sweep a spare machine serves the first alone.
-const TOGETHER: DurationMs = DurationMs::from_secs(30);
+const TOGETHER: DurationMs = DurationMs::from_secs(60);
 /// A spare machine is started only if it pays so many times for itself: it costs its start as well, and what was so lately
 /// may be over.
 const SURE: u64 = 2;

@@ -56,7 +56,9 @@ pub struct Instance {
     pub addresses: Vec<String>,
     /// When it was asked for: from then on it is paid.
     pub requested_at: Timestamp,
-    /// What it has cost an hour since then; its offer has the price of now.
+    /// When it was first known to exist: it was launched no later.
+    pub promised_at: Option<Timestamp>,
+    /// What it has cost an hour; its offer has the price of now.
     pub prices: PriceHistory,
     /// It ends itself when it has heard of no cluster for so long.
     pub end_after_ms: DurationMs,
@@ -100,7 +102,7 @@ impl Instance {
     /// It exists, or has existed: its provider has named it, or it became a member. Of others nobody knows that.
     #[must_use]
     pub fn is_promised(&self) -> bool {
-        self.provider_id.is_some() || self.node.is_some()
+        self.promised_at.is_some()
     }
 
     /// The member was there before it was asked for: one that slept, and stays a member when it is not needed.
@@ -209,6 +211,13 @@ impl ClusterState {
     pub fn instance_of(&self, node: &NodeId) -> Option<&Instance> {
         let mut live = self.instances.values().filter(|one| one.is_live());
         live.find(|one| one.node.as_ref() == Some(node))
+    }
+
+    /// The member that a machine is, unless that is one of the house, which stays when the machine is given back.
+    #[must_use]
+    pub fn rented_member(&self, instance: &Instance) -> Option<&NodeRecord> {
+        let member = self.nodes.get(instance.node.as_ref()?);
+        member.filter(|member| !instance.is_of_the_house(member))
     }
 
     /// Since when a member runs nothing; none: it runs something, or is no member.

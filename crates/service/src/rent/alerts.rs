@@ -2,14 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use autoscaler::END_TRIES;
 use state_machine::{ClusterState, InstancePhase};
 use types::{Dollars, DurationMs};
 
 use super::Renting;
 use crate::handle::Handle;
 
-/// A provider may fail to end a machine so many times before people are told: calls are lost now and then.
-const END_TRIES: u32 = 3;
 /// So much of what a machine printed is in an alert.
 const MAX_TAIL_BYTES: usize = 300;
 /// What an account lacks is told for so long after it was last met.

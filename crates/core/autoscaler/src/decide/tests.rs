@@ -749,4 +749,7 @@ fn no_machine_is_kept_warm_in_the_place_of_one_that_somebody_waits_for() {
         matches!(actions[..], [Action::Retire { .. }]),
         "{actions:?}"
     );
+    // Who would get none anyway takes none away: it would be started again, and given back again.
+    situation.waiting[0].cost_left_microdollars = Some(1);
+    assert_eq!(decide(&situation, &one, NOW).actions, []);
 }

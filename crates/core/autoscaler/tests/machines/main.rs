@@ -370,9 +370,16 @@ fn check_silent(listed_as: ListedState) {
         None,
         "from now on"
     );
-    assert_eq!(look(&mut lab, &mut reconciler, 14, false), None);
     // Another leader goes on counting.
-    let step = look(&mut lab, &mut Reconciler::default(), 1, false);
+    let mut reconciler = Reconciler::default();
+    assert_eq!(look(&mut lab, &mut reconciler, 12, false), None);
+    assert_eq!(look(&mut lab, &mut reconciler, 2, false), None);
+    let step = look(&mut lab, &mut reconciler, 1, false);
+    assert_eq!(
+        look(&mut lab, &mut Reconciler::default(), 0, false),
+        None,
+        "one that has not listened yet"
+    );
     let Some(Step::Note(InstanceNews::Drain { reason, evacuate })) = step else {
         unreachable!("{step:?}")
     };

@@ -108,6 +108,7 @@ impl NoteInstance {
         match &self.news {
             InstanceNews::Launched { provider_id } => {
                 instance.provider_id = Some(provider_id.clone());
+                instance.promised_at.get_or_insert(context.now);
                 state.go_on(context, instance, InstancePhase::Launching, "promised")
             }
             InstanceNews::Booted => {
@@ -232,6 +233,10 @@ fn bury(
         let times = (instance.requested_at, context.now);
         memory.fail(&cut(reason), blame, times);
     }
+    if state.has_attempts(&instance) {
+        // One of the house that was taken for asleep: what runs there goes on, and pays.
+        state.change_ranks_on(&instance, |rank| rank.machine_ends_by = None);
+    }
     instance.ends_by = instance.ends_by.min(context.now);
     if instance.is_promised() {
         state.book_owned(context.now);
@@ -248,12 +253,8 @@ fn drain(
     reason: &str,
     evacuate: bool,
 ) -> Outcome {
-    let record = instance
-        .node
-        .as_ref()
-        .and_then(|node| state.nodes.get(node));
     // One of the house stays in use until it sleeps, which is its own affair.
-    if let Some(record) = record.filter(|one| !instance.is_of_the_house(one)).cloned() {
+    if let Some(record) = state.rented_member(&instance).cloned() {
         let mut standing = state.standing(&record.node);
         // Who was told to go, as when a spot machine is taken back, is not told to stay.
         let evacuate = evacuate || standing.drain.is_some_and(|told| told.evacuate);
@@ -440,6 +441,7 @@ impl ClusterState {
             node: Some(node.clone()),
             node_name: name.to_owned(),
             joined_at: Some(context.now),
+            promised_at: instance.promised_at.or(Some(context.now)),
             ..instance
         };
         self.go_on(context, instance, InstancePhase::Joined, &why);

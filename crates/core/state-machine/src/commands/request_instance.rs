@@ -77,6 +77,7 @@ impl RequestInstance {
             ends_by: self.joins_until.max(context.now) + self.end_after_ms,
             alive_at: context.now,
             silent_since: None,
+            promised_at: None,
             provider_id: None,
             node: None,
             node_name: String::new(),
