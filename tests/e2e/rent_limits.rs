@@ -146,3 +146,23 @@ done"#;
         "{said:?}"
     );
 }
+
+#[test]
+fn the_doctor_says_why_a_provider_does_not_run() {
+    let lab = Lab::new();
+    let a = lab.machine("a");
+    let ends = script(&lab, "ends", "echo missing field region >&2; exit 1");
+    provide_by(
+        &a,
+        &lab,
+        (&ends, ""),
+        "",
+        "[providers.typo]\nprogram = '/no/such'",
+    );
+    a.up(&["--new"]);
+    wait_until(PATIENCE, "both have been tried", || {
+        let said = a.muster(&["scale", "doctor"]).out;
+        println!("{said}");
+        (said.contains("missing field region") && said.contains("No such file")).then_some(())
+    });
+}

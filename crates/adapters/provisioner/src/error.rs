@@ -121,8 +121,19 @@ pub enum Error {
         newest: Order,
     },
     /// The provider process ended or its connection is unusable.
-    #[error("the provider process has ended: start it again")]
+    #[error("the provider process has ended")]
     Ended,
+    /// The provider process ended by itself.
+    #[error("it has ended, and said last: {0:?}")]
+    Exited(String),
+    /// The provider process is not there, and is started again in a moment.
+    #[error("the provider {program} does not run: {why}")]
+    Down {
+        /// The program.
+        program: String,
+        /// How it ended, or why it did not start.
+        why: String,
+    },
     /// The provider process failed to talk.
     #[error("the connection to the provider process failed")]
     Connection(#[source] io::Error),
@@ -210,6 +221,16 @@ pub enum Error {
 }
 
 impl Error {
+    /// In one line with all its causes.
+    pub(crate) fn with_causes(&self) -> String {
+        let first: &dyn std::error::Error = self;
+        let chain = std::iter::successors(Some(first), |error| error.source());
+        chain
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(": ")
+    }
+
     pub(crate) fn read(path: &Path, source: io::Error) -> Self {
         Self::Read {
             path: path.to_path_buf(),

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use crate::Error;
 use crate::provider::{MAX_QUEUED, Provider, ProviderConfig, Question, start};
 
 /// Pause before a process that ended is started again: one that ends at once is not started all the time.
@@ -21,7 +22,7 @@ pub fn keep(config: ProviderConfig) -> (Provider, impl Future<Output = ()> + Sen
 async fn run(config: ProviderConfig, mut asked: mpsc::Receiver<Question>) {
     loop {
         let program = config.program.display().to_string();
-        match start(config.clone()) {
+        let error = match start(config.clone()) {
             Ok((inner, conversation)) => {
                 let passing = async {
                     while let Some(question) = asked.recv().await {
@@ -33,20 +34,19 @@ async fn run(config: ProviderConfig, mut asked: mpsc::Receiver<Question>) {
                 };
                 tokio::select! {
                     () = passing => return,
-                    ended = conversation => match ended {
-                        Ok(()) => tracing::warn!(program, "provider has ended"),
-                        Err(error) => tracing::warn!(program, %error, "provider has ended"),
-                    },
+                    ended = conversation => ended.err().unwrap_or(Error::Ended),
                 }
             }
-            Err(error) => tracing::error!(program, %error, "provider cannot be started"),
-        }
+            Err(error) => error,
+        };
+        let why = error.with_causes();
+        tracing::warn!(program, error = why, "provider does not run");
         let again = Instant::now() + PAUSE;
-        // Questions of the pause are dropped, so that their askers need not wait for a deadline.
+        // Who asks in the pause need not wait for a deadline, and learns what is wrong.
         while let Ok(question) = tokio::time::timeout_at(again, asked.recv()).await {
-            if question.is_none() {
-                return;
-            }
+            let Some(question) = question else { return };
+            let (program, why) = (program.clone(), why.clone());
+            drop(question.answer.send(Err(Error::Down { program, why }))); // The asker may have given up.
         }
     }
 }

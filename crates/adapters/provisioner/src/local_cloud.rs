@@ -229,12 +229,7 @@ fn failure(error: &Error) -> Failure {
         Error::TooMany { .. } => FailureKind::OverQuota,
         _ => FailureKind::Temporary,
     };
-    let mut message = error.to_string();
-    let mut source = std::error::Error::source(error);
-    while let Some(cause) = source {
-        message = format!("{message}: {cause}");
-        source = cause.source();
-    }
+    let message = error.with_causes();
     Failure { kind, message }
 }
 

@@ -1,6 +1,6 @@
 //! The client: a provider process, spoken to in JSON lines.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
@@ -23,6 +23,10 @@ use crate::serve::connection;
 pub(crate) const MAX_QUEUED: usize = 64;
 /// Longest line of the provider's own log that is kept.
 const MAX_LOG_LINE_BYTES: usize = 8 << 10;
+/// Lines of its log that are told when it ends: enough for what a parser says of settings.
+const LAST_LINES: usize = 8;
+/// They are waited for so long: what it has started may keep its log open.
+const LAST_WORDS_PATIENCE: Duration = Duration::from_millis(500);
 
 /// The provider process.
 #[derive(Clone, Debug)]
@@ -55,7 +59,7 @@ pub struct Provider {
 pub(crate) struct Question {
     order: Option<Order>,
     call: Call,
-    answer: oneshot::Sender<Result<Reply, Error>>,
+    pub(crate) answer: oneshot::Sender<Result<Reply, Error>>,
 }
 
 /// Starts the provider process and returns the loop that talks to it. The process is killed when the loop is
@@ -90,6 +94,7 @@ pub fn start(
         requests: FramedWrite::new(stdin, LinesCodec::new()),
         responses: FramedRead::new(stdout, LinesCodec::new_with_max_length(MAX_LINE_BYTES)),
         log: FramedRead::new(stderr, LinesCodec::new_with_max_length(MAX_LOG_LINE_BYTES)),
+        last_lines: VecDeque::new(),
         asked,
         open: BTreeMap::new(),
         next_id: 1,
@@ -217,6 +222,7 @@ struct Conversation {
     requests: FramedWrite<ChildStdin, LinesCodec>,
     responses: FramedRead<ChildStdout, LinesCodec>,
     log: FramedRead<ChildStderr, LinesCodec>,
+    last_lines: VecDeque<String>,
     asked: mpsc::Receiver<Question>,
     /// Questions without an answer yet. Their askers give up at the deadline, so that few are open.
     open: BTreeMap<u64, oneshot::Sender<Result<Reply, Error>>>,
@@ -228,19 +234,50 @@ struct Conversation {
 
 impl Conversation {
     async fn run(mut self) -> Result<(), Error> {
+        match self.talk().await {
+            Ok(()) => self.close().await,
+            Err(Error::Ended | Error::Connection(_)) => Err(Error::Exited(self.last_words().await)),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn last_words(&mut self) -> String {
+        let until = tokio::time::Instant::now() + LAST_WORDS_PATIENCE;
+        while let Ok(Some(line)) = tokio::time::timeout_at(until, self.log.next()).await {
+            self.log(line);
+        }
+        self.last_lines.make_contiguous().join(" ")
+    }
+
+    /// Passes a line of the provider's log on.
+    fn log(&mut self, line: Result<String, tokio_util::codec::LinesCodecError>) {
+        match line {
+            Ok(line) => {
+                tracing::info!(line, "provider says");
+                self.last_lines.push_back(line.trim().to_owned());
+                if self.last_lines.len() > LAST_LINES {
+                    self.last_lines.pop_front();
+                }
+            }
+            Err(error) => tracing::warn!(%error, "line of the provider's log was dropped"),
+        }
+    }
+
+    /// Until nobody asks any more.
+    async fn talk(&mut self) -> Result<(), Error> {
         let mut log_ended = false;
         loop {
             tokio::select! {
                 question = self.asked.recv() => match question {
                     Some(question) => self.ask(question).await?,
-                    None => return self.close().await,
+                    None => return Ok(()),
                 },
                 line = self.responses.next() => match line {
                     Some(line) => self.hear(&line.map_err(Error::Line)?)?,
                     None => return Err(Error::Ended),
                 },
                 line = self.log.next(), if !log_ended => match line {
-                    Some(line) => log(line),
+                    Some(line) => self.log(line),
                     None => log_ended = true,
                 },
             }
@@ -331,13 +368,5 @@ impl Conversation {
             Err(_elapsed) => child.kill().await,
         }
         .map_err(Error::Connection)
-    }
-}
-
-/// Passes a line of the provider's log on.
-fn log(line: Result<String, tokio_util::codec::LinesCodecError>) {
-    match line {
-        Ok(line) => tracing::info!(line, "provider says"),
-        Err(error) => tracing::warn!(%error, "line of the provider's log was dropped"),
     }
 }

@@ -118,7 +118,10 @@ async fn provider_that_lies_is_dropped_and_the_asker_is_told() {
     let cases: [(&str, Expected); 5] = [
         ("echo garbage", |e| matches!(e, Error::Answer { .. })),
         (endless, |e| matches!(e, Error::Line(_))),
-        ("exit 1", |e| matches!(e, Error::Ended)),
+        (
+            "exit 1",
+            |e| matches!(e, Error::Exited(said) if said == "log"),
+        ),
         (
             r#"echo '{"version":9,"id":1,"outcome":{"ok":"terminated"}}'"#,
             |e| matches!(e, Error::ProtocolVersion { found: 9, .. }),

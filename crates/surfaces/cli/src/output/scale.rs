@@ -45,6 +45,9 @@ pub(crate) fn scale(view: &ScaleView, look: &Look) -> String {
             plain(host),
             provider.offers
         );
+        if provider.offers == 0 {
+            text += "  `muster scale doctor` says what it lacks\n";
+        }
         for blocked in &provider.blocked {
             text += &format!("  {}\n", plain(blocked));
         }
