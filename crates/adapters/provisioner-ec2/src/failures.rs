@@ -20,7 +20,11 @@ where
                 message.unwrap_or("no more than that")
             ),
         },
-        (None, _) => unanswered(&DisplayErrorContext(error).to_string()),
+        (None, _) => {
+            // The kit says it twice, the second time for programmers.
+            let text = DisplayErrorContext(error).to_string();
+            unanswered(&text, text.trim_end_matches(&format!(" ({error:?})")))
+        }
     }
 }
 
@@ -33,7 +37,7 @@ pub(crate) fn invalid(message: String) -> Failure {
 }
 
 /// No answer of EC2: nobody was reached, or there was nothing to sign with.
-fn unanswered(text: &str) -> Failure {
+fn unanswered(text: &str, for_people: &str) -> Failure {
     let has_none = text.contains("CredentialsNotLoaded") || text.contains("no providers in chain");
     if has_none {
         return Failure {
@@ -43,7 +47,7 @@ fn unanswered(text: &str) -> Failure {
     }
     Failure {
         kind: FailureKind::Temporary,
-        message: format!("EC2 did not answer: {text}"),
+        message: format!("EC2 did not answer: {for_people}"),
     }
 }
 

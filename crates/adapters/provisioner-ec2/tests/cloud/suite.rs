@@ -265,6 +265,12 @@ async fn each_refusal_says_what_helps() {
     lab.proxy.plan("RunInstances", &[throttled; 4]);
     assert_eq!(lab.refused("i-2").await, FailureKind::Temporary);
     assert_eq!(lab.provider.list().await.unwrap().len(), 1);
+    lab.proxy.plan("DescribeInstances", &[Fault::LoseAnswer; 4]);
+    let said = lab.provider.list().await.unwrap_err().to_string();
+    assert!(
+        said.contains("did not answer") && !said.contains('{'),
+        "{said}"
+    );
 }
 
 fn found<'a>(checks: &'a [Check], name: &str) -> &'a Check {
