@@ -293,18 +293,10 @@ fn new_end(
         false => entry.and(sight.listing)?.asked_by_cluster_clock(clocks),
     };
     // Its node keeps it alive as long as an attempt has a lease.
-    let attempts = instance
-        .node
-        .iter()
-        .flat_map(|node| state.booking(node).attempts);
-    let leases = attempts.filter_map(|token| {
-        Some(
-            state
-                .experiment(token.experiment)?
-                .current_attempt()?
-                .lease_ms,
-        )
-    });
+    let node = instance.node.iter();
+    let tokens = node.flat_map(|node| state.booking(node).attempts);
+    let attempts = tokens.filter_map(|token| state.experiment(token.experiment)?.current_attempt());
+    let leases = attempts.map(|attempt| attempt.lease_ms);
     let end = alive_at + leases.max().unwrap_or_default() + instance.end_after_ms;
     (end > instance.ends_by).then(|| end + DurationMs(instance.end_after_ms.0 / SIGNS_OF_LIFE))
 }
@@ -319,11 +311,9 @@ fn end_by_itself(
 ) -> Option<String> {
     let overdue = clocks.cluster.since(instance.ends_by);
     (overdue >= LIST_PATIENCE && !works(state, instance, sight)).then(|| {
-            format!(
-                "its provider cannot be asked, and a machine that hears of no cluster for {} ends itself",
-                instance.end_after_ms
-            )
-        })
+        let time = instance.end_after_ms;
+        format!("its provider cannot be asked, and a machine that hears of no cluster for {time} ends itself")
+    })
 }
 
 /// Why a member that its provider still lists is given back: it is silent for too long, and has neither work whose lease is
