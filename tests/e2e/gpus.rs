@@ -315,6 +315,7 @@ fn told_of(node: &Node, id: &str, kind: &str, patience: Duration) {
 }
 
 #[test]
+#[ignore = "over two minutes: .ci/run slow"]
 fn a_gpu_that_waits_for_data_is_told_while_it_runs() {
     let lab = Lab::new();
     let mut world = World::named("8xh100").unwrap();
@@ -343,7 +344,7 @@ fn a_gpu_that_waits_for_data_is_told_while_it_runs() {
 
 /// `cargo test --test e2e -- --ignored what_wastes_a_gpu`
 #[test]
-#[ignore = "twelve minutes; .ci/run has it beside other tests"]
+#[ignore = "twelve minutes: .ci/run slow"]
 fn what_wastes_a_gpu_is_told_while_it_runs() {
     let lab = Lab::new();
     let world = World::named("8xh100").unwrap();

@@ -40,8 +40,10 @@ pub(crate) use trace::{Trace, can_trace};
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 /// Time between two looks at a condition.
 const LOOK: Duration = Duration::from_millis(20);
-/// Clusters that run at the same time: three nodes in a debug build keep a core busy while they start.
-const MOST_LABS: usize = 2;
+/// Longest time between two polls of an expensive condition.
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Clusters that run at the same time.
+const MOST_LABS: usize = crate::CONCURRENT_CLUSTERS;
 /// Lines of each log that a failed test prints.
 const TAIL_LINES: usize = 60;
 /// Looks until `condition` gives something.
@@ -52,6 +54,7 @@ pub(crate) fn wait_until<T>(
 ) -> T {
     let deadline = Instant::now() + patience;
     loop {
+        let polled = Instant::now();
         if let Some(found) = condition() {
             return found;
         }
@@ -59,7 +62,8 @@ pub(crate) fn wait_until<T>(
             Instant::now() < deadline,
             "waited {patience:?} in vain: {what}"
         );
-        pause();
+        // A poll that starts a process is expensive: leave most of the CPU time to the nodes.
+        sleep((polled.elapsed() * 4).clamp(LOOK, MAX_POLL_INTERVAL));
     }
 }
 
@@ -71,12 +75,16 @@ pub(crate) fn wait_moment(moment: Instant) {
     });
 }
 
+fn pause() {
+    sleep(LOOK);
+}
+
 #[expect(
     clippy::disallowed_methods,
     reason = "the test's own thread has nothing else to do, and no runtime"
 )]
-fn pause() {
-    std::thread::sleep(LOOK);
+fn sleep(time: Duration) {
+    std::thread::sleep(time);
 }
 
 /// The right to run so many of [`MOST_LABS`].

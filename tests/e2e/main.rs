@@ -105,3 +105,7 @@ mod top;
 mod usage;
 #[cfg(test)]
 mod verify;
+
+/// These tests mostly wait for timers, so several share a core.
+#[cfg(test)]
+const CONCURRENT_CLUSTERS: usize = 8;

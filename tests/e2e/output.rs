@@ -71,6 +71,7 @@ fn a_node_killed_twice_under_fast_output_loses_no_line() {
 }
 
 #[test]
+#[ignore = "needs an idle machine: .ci/run load"]
 fn a_flood_of_output_is_cut_and_marked_and_costs_no_election() {
     let lab = Lab::new();
     // An election means a silence that the flood made, not a machine that does other things too.

@@ -140,13 +140,14 @@ fn nobody_is_suspected(time: Duration) {
 }
 
 #[test]
+#[ignore = "needs an idle machine: .ci/run load"]
 fn nobody_is_suspected_under_four_times_the_load() {
     nobody_is_suspected(Duration::from_secs(20));
 }
 
 /// `cargo test --test e2e -- --ignored nobody_is_suspected_for_ten_minutes`
 #[test]
-#[ignore = "ten minutes of all processors"]
+#[ignore = "ten minutes of all processors: .ci/run soak"]
 fn nobody_is_suspected_for_ten_minutes() {
     nobody_is_suspected(Duration::from_secs(600));
 }

@@ -292,7 +292,7 @@ fn a_machine_over_the_budget_ends_without_its_cloud_and_the_ledger_has_the_sum()
 /// First it answers nothing, then the leader dies, then it refuses everything. One machine works all the time, one is given
 /// back at the beginning, and one is asked for.
 #[test]
-#[ignore = "twelve minutes; .ci/run has it beside other tests"]
+#[ignore = "twelve minutes: .ci/run slow"]
 fn a_cloud_that_is_down_for_ten_minutes_costs_no_work_and_leaves_no_machine() {
     let lab = Lab::new();
     let machines = ["a", "b", "c"].map(|name| lab.machine(name));

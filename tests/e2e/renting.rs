@@ -289,6 +289,7 @@ done | MUSTER "$@" | while read -r line; do
 done"#;
 
 #[test]
+#[ignore = "over two minutes: .ci/run slow"]
 fn no_machine_is_lost_or_doubled_when_leaders_die_between_wish_and_answer() {
     let kills = std::env::var("MUSTER_RENT_KILLS").map_or(KILLS, |text| text.parse().unwrap());
     let lab = Lab::new();

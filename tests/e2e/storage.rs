@@ -329,6 +329,7 @@ fn a_lone_node_with_a_full_log_disk_refuses_new_work_and_lets_the_old_end() {
 }
 
 #[test]
+#[ignore = "needs an idle machine: .ci/run load"]
 fn a_leader_with_a_slow_disk_hands_over_and_the_others_set_the_pace() {
     if !can_trace() {
         return;

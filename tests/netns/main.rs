@@ -81,3 +81,7 @@ mod traffic;
 mod verdict;
 #[cfg(test)]
 mod weather;
+
+/// A test has up to seven nodes and their clients.
+#[cfg(test)]
+const CONCURRENT_CLUSTERS: usize = 2;

@@ -26,6 +26,8 @@ pub(crate) struct Node {
     /// `HOME` of all its processes.
     pub(crate) home: PathBuf,
     pub(crate) socket: PathBuf,
+    /// The build of muster that is installed there.
+    pub(crate) binary: PathBuf,
     /// Address for its peers.
     pub(crate) listen: String,
     /// Port of its API.
@@ -52,6 +54,7 @@ impl Node {
             socket: home.with_extension("sock"),
             home,
             listen: "127.0.0.1:0".to_owned(),
+            binary: env!("CARGO_BIN_EXE_muster").into(),
             port: 0,
             namespace: None,
             mdns: false,
@@ -91,23 +94,25 @@ memory = \"4GiB\"
 
     /// The program with the environment of this machine.
     pub(crate) fn program(&self) -> Command {
-        self.with_environment(Command::new(env!("CARGO_BIN_EXE_muster")))
+        self.with_environment(Command::new(&self.binary))
     }
 
     /// The same inside the machine's network. nsenter becomes the program: no process in between.
     fn program_inside(&self) -> Command {
-        if let Some((program, arguments)) = self.wrapper.split_first() {
-            let mut command = Command::new(program);
-            command.args(arguments).arg(env!("CARGO_BIN_EXE_muster"));
-            return self.with_environment(command);
+        // Linux divides CPU time between sessions first. In one session, the nodes of all tests together would get the
+        // share of a single job, and miss their leases beside any job that is busy.
+        let mut command = Command::new("setsid");
+        if std::thread::current().name().is_some() {
+            // Ctrl-C does not reach another session: end with the test's thread. Helper threads have no name.
+            command.args(["setpriv", "--pdeathsig", "KILL"]);
         }
-        let Some(namespace) = &self.namespace else {
-            return self.program();
-        };
-        let mut command = Command::new("nsenter");
-        command
-            .arg(format!("--net={}", namespace.display()))
-            .arg(env!("CARGO_BIN_EXE_muster"));
+        command.args(&self.wrapper);
+        if let Some(namespace) = self.namespace.as_ref().filter(|_| self.wrapper.is_empty()) {
+            command
+                .arg("nsenter")
+                .arg(format!("--net={}", namespace.display()));
+        }
+        command.arg(&self.binary);
         self.with_environment(command)
     }
 
