@@ -6,6 +6,8 @@ mod config;
 mod data_directory;
 mod demo;
 mod executing;
+#[cfg(test)]
+mod interface_snapshot;
 mod joining;
 mod limits;
 mod logging;

@@ -76,6 +76,8 @@ mod packages;
 #[cfg(test)]
 mod recovery;
 #[cfg(test)]
+mod released_data;
+#[cfg(test)]
 mod rent_faults;
 #[cfg(test)]
 mod rent_limits;

@@ -1,0 +1,169 @@
+//! What release 0.1.0 stored opens whole. See `tests/fixtures/level-7/README.md`.
+
+use std::fs;
+use std::process::Command;
+
+use serde_json::Value;
+use service::view::SubmitReply;
+
+use crate::harness::{Lab, Node, run};
+
+const MODEL: &str = "1,2,3\nlr=0.1\n";
+
+/// A machine whose home holds the fixture.
+fn unpacked(lab: &Lab) -> Node {
+    let node = lab.machine("a");
+    let mut tar = Command::new("tar");
+    tar.args([
+        "--no-same-owner",
+        "-xf",
+        "tests/fixtures/level-7/node.tar.xz",
+        "-C",
+    ]);
+    run(tar.arg(&node.home), "tar").success();
+    node
+}
+
+fn path(home: &Node, name: &str) -> String {
+    home.home.join(name).display().to_string()
+}
+
+/// What the released build printed.
+fn expected(home: &Node, name: &str) -> Value {
+    serde_json::from_slice(&fs::read(path(home, &format!("expected/{name}.json"))).unwrap())
+        .unwrap()
+}
+
+/// Later builds may add fields; every other value must be equal.
+fn assert_contains(now: &Value, released: &Value, at: &str) {
+    match (now, released) {
+        (Value::Object(now), Value::Object(released)) => {
+            for (name, value) in released {
+                let found = now
+                    .get(name)
+                    .unwrap_or_else(|| panic!("{at}.{name} is gone"));
+                assert_contains(found, value, &format!("{at}.{name}"));
+            }
+        }
+        (Value::Array(now), Value::Array(released)) if now.len() == released.len() => {
+            for (now, released) in now.iter().zip(released) {
+                assert_contains(now, released, at);
+            }
+        }
+        _ => assert_eq!(now, released, "{at}"),
+    }
+}
+
+fn id(home: &Node, name: &str) -> String {
+    expected(home, name)["summary"]["id"]
+        .as_str()
+        .unwrap()
+        .to_owned()
+}
+
+fn output(node: &Node, id: &str, file: &str) -> String {
+    node.muster(&["get", id, file, "--to", "-"]).success()
+}
+
+/// Reads the archived experiments and reruns them, which needs their code, secret, data set and checkpoint.
+fn check_archived(node: &Node, home: &Node) {
+    let archived = id(home, "archived");
+    assert_contains(
+        &node.ask(&["metrics", &archived]),
+        &expected(home, "metrics"),
+        "metrics",
+    );
+    assert!(node.logs(&archived).ends_with("1999\n2000\n"));
+    assert_eq!(output(node, &archived, "model.txt"), MODEL);
+    let rerun: SubmitReply = node.ask(&["rerun", &archived]);
+    assert_eq!(node.wait_end(&rerun.id).summary.state, "finished");
+    assert_eq!(output(node, &rerun.id, "model.txt"), MODEL);
+    let resumed: SubmitReply = node.ask(&["rerun", &id(home, "resumable"), "--from-checkpoint"]);
+    node.wait_end(&resumed.id);
+    assert!(node.logs(&resumed.id).ends_with("41\n"));
+}
+
+#[test]
+fn a_released_data_directory_opens_whole() {
+    let lab = Lab::new();
+    let a = unpacked(&lab);
+    a.up(&[]);
+    for name in ["archived", "resumable", "snapshotted", "logged", "waiting"] {
+        assert_contains(&a.ask(&["show", &id(&a, name)]), &expected(&a, name), name);
+    }
+    assert_contains(&a.ask(&["data", "ls"]), &expected(&a, "data"), "data");
+    assert_contains(
+        &a.ask(&["secret", "ls"]),
+        &expected(&a, "secrets"),
+        "secrets",
+    );
+
+    let unreported = a.wait_end("unreported");
+    assert_eq!(
+        (&*unreported.summary.state, unreported.attempts.len()),
+        ("finished", 1)
+    );
+    assert_eq!(a.logs("unreported"), "before\nafter\n");
+    assert_eq!(output(&a, "unreported", "late.txt"), "kept\n");
+    check_archived(&a, &a);
+
+    // The hash of this record covers all before it, including those that this build replayed from the log.
+    let export = path(&a, "now.jsonl");
+    a.muster(&["audit", "export", &export]).success();
+    a.muster(&["audit", "verify", &export]).success();
+    let last = expected(&a, "last-record");
+    assert!(
+        fs::read_to_string(export)
+            .unwrap()
+            .contains(last["record"]["hash"].as_str().unwrap())
+    );
+}
+
+#[test]
+fn a_released_backup_restores_whole() {
+    let lab = Lab::new();
+    let (home, b) = (unpacked(&lab), lab.machine("b"));
+    let (backup, key) = (
+        path(&home, "cluster.backup"),
+        path(&home, "data/cluster.key"),
+    );
+    b.muster(&["backup", "verify", &backup]).success();
+    b.muster(&[
+        "restore",
+        &backup,
+        "--with-blobs",
+        "--same-cluster",
+        "--cluster-key",
+        &key,
+        "--data-dir",
+        &path(&b, "data"),
+    ])
+    .success();
+    b.up(&[]);
+    assert_eq!(output(&b, "snapshotted", "model.txt"), MODEL);
+    check_archived(&b, &home);
+    b.muster(&["audit", "verify"]).success();
+}
+
+#[test]
+fn released_signed_exports_verify_and_edits_are_detected() {
+    let lab = Lab::new();
+    let a = unpacked(&lab);
+    for (command, file) in [
+        (["audit", "verify"], "audit.jsonl"),
+        (["verify", "--check"], "verification.json"),
+        (["verify", "--check"], "verification.html"),
+    ] {
+        let file = path(&a, file);
+        let check = || a.muster(&[command[0], command[1], &file]);
+        check().success();
+        fs::write(
+            &file,
+            fs::read_to_string(&file)
+                .unwrap()
+                .replace("archived", "tampered"),
+        )
+        .unwrap();
+        assert_ne!(check().code, 0, "{file}");
+    }
+}
