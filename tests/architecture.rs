@@ -13,7 +13,9 @@ use serde_json::Value;
 const ALLOWED: &[(&str, &[&str])] = &[
     // core decides
     ("types", &[]),
-    ("state-machine", &["types"]),
+    ("signature", &["types"]),
+    ("ledger", &["types"]),
+    ("state-machine", &["types", "ledger"]),
     ("membership", &["types", "state-machine"]),
     ("agent", &["types", "state-machine"]),
     ("scheduler", &["types", "state-machine", "membership"]),
@@ -22,8 +24,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &["types", "state-machine", "membership", "scheduler"],
     ),
     ("diagnosis", &["types"]),
+    // shared by server and client
+    ("api", &["types", "ledger", "signature"]),
     // adapters do; only consensus knows the state machine, because it applies it
-    ("network", &["types"]),
+    ("network", &["types", "signature"]),
     ("consensus", &["types", "state-machine"]),
     ("blobs", &["types"]),
     // its own crate: another outside technology, and another place than the members' disks
@@ -31,7 +35,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // the holder says why it ended: nobody else has all the facts
     ("executor", &["types", "diagnosis"]),
     // what XID events mean is told in one place
-    ("telemetry", &["types", "diagnosis", "fake-nvml"]),
+    ("telemetry", &["types", "api", "diagnosis", "fake-nvml"]),
     ("provisioner", &["types"]),
     // a process of its own; the protocol that it speaks is provisioner's
     ("provisioner-ec2", &["types", "provisioner"]),
@@ -40,6 +44,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "service",
         &[
             "types",
+            "api",
+            "signature",
             "state-machine",
             "membership",
             "agent",
@@ -55,8 +61,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "provisioner",
         ],
     ),
-    ("rest", &["types", "service"]),
-    ("cli", &["types", "rest"]),
+    ("rest", &["types", "api", "signature", "service"]),
+    ("cli", &["types", "api", "signature"]),
     // the binary connects everything
     (
         "muster",
@@ -115,6 +121,8 @@ const PURE: &[&str] = &[
     "blake3",
     "crc32fast",
     "imbl",
+    "libp2p-identity",
+    "sha2",
     "thiserror",
 ];
 /// What the tests of core crates may use besides.
@@ -139,9 +147,9 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("aho-corasick", &["executor"]),
     ("base64", &["executor"]),
     // Packages are named by it; certificates are shown by it.
-    ("sha2", &["rest", "service"]),
-    // The wire model is declared where the use cases are, and only described there.
-    ("utoipa", &["rest", "service", "telemetry"]),
+    ("sha2", &["signature", "service"]),
+    ("libp2p-identity", &["signature"]),
+    ("utoipa", &["api", "rest"]),
     ("bincode", &["types"]),
     ("imbl", &["state-machine"]),
     // Lower bounds of what a cloud costs.
@@ -301,15 +309,15 @@ fn the_table_itself_keeps_the_rooms_apart() {
             }
         };
         match room(name).as_str() {
-            "core" => may(&["core"]),
+            "core" | "api" => may(&["core"]),
             // Other programs that speak its protocol.
             "adapters" if name.starts_with("provisioner-") => {
                 assert_eq!(*allowed, ["types", "provisioner"]);
             }
-            "adapters" => may(&["core", "tests"]),
-            "service" => may(&["core", "adapters"]),
-            "surfaces" if *name == "cli" => assert_eq!(*allowed, ["types", "rest"]),
-            "surfaces" => may(&["core", "service"]),
+            "adapters" => may(&["core", "api", "tests"]),
+            "service" => may(&["core", "api", "adapters"]),
+            "surfaces" if *name == "cli" => assert_eq!(*allowed, ["types", "api", "signature"]),
+            "surfaces" => may(&["core", "api", "service"]),
             "patched" | "tests" => may(&[]),
             _ if *name == "simulations" => may(&["core"]),
             _ => assert_eq!(*name, "muster", "an unknown room"),

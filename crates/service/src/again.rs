@@ -1,5 +1,6 @@
 //! An experiment once more: with changes, or exactly as it was.
 
+use api::{CloneRequest, DataRequest, RerunRequest, ResourcesView, SubmitReply};
 use scheduler::{NODE_LABEL, wants_gpus};
 use serde::{Deserialize, Serialize};
 use state_machine::{Command, Experiment, Outcome, SubmitExperiment};
@@ -18,7 +19,6 @@ use crate::places::{unknown_places, useless_parameters};
 use crate::spec_request::spec_of;
 use crate::spec_views::request_of;
 use crate::submit::{REPLICATION_PATIENCE, key_reused, unexpected};
-use crate::view::{CloneRequest, DataRequest, RerunRequest, ResourcesView, SubmitReply};
 
 /// Files of a source that are named when they are gone.
 const NAMED_FILES: usize = 3;
@@ -413,7 +413,7 @@ fn gone(original: &Experiment, what: &str) -> ServiceError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::view::SubmitRequest;
+    use api::SubmitRequest;
 
     #[test]
     fn what_is_gone_is_named_and_the_rest_counted() {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api::{ArtifactAbout, ArtifactAccepted, OutputView};
 use executor::ARTIFACT_ABOUT;
 use tokio::io::AsyncRead;
 use types::{AttemptToken, BlobHash, NodeId, Role, validate_tree_path};
@@ -13,7 +14,6 @@ use crate::handle::Handle;
 use crate::outputs::KINDS;
 use crate::peer_message::{BulkMessage, BulkReply};
 use crate::points::{Job, place_of};
-use crate::view::{ArtifactAbout, ArtifactAccepted, OutputView};
 
 /// Time for the node that runs it to fetch one and to store it.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -45,7 +45,7 @@ impl Handle {
         check_name(name)?;
         let (hash, bytes) = self.store_artifact(content).await?;
         self.add_artifact_here(job.token(), name, hash).await?;
-        if let Some(about) = artifact.about.encoded()? {
+        if let Some(about) = encode_about(artifact.about)? {
             let (about, _) = self.store_artifact(about.as_slice()).await?;
             self.add_artifact_here(job.token(), &about_name(name), about)
                 .await?;
@@ -78,7 +78,7 @@ impl Handle {
         let token = attempt.token;
         let (hash, bytes) = self.store_artifact(content).await?;
         self.give_artifact((&token, node), name, hash).await?;
-        if let Some(about) = about.encoded()? {
+        if let Some(about) = encode_about(about)? {
             let (about, _) = self.store_artifact(about.as_slice()).await?;
             let name = about_name(name);
             self.give_artifact((&token, node), &name, about).await?;
@@ -161,33 +161,30 @@ fn about_name(name: &str) -> String {
     format!("{name}{ARTIFACT_ABOUT}")
 }
 
-impl ArtifactAbout {
-    /// None if nothing is said.
-    fn encoded(&self) -> Result<Option<Vec<u8>>, ServiceError> {
-        if *self == Self::default() {
-            return Ok(None);
-        }
-        let is_known = self
-            .holds
-            .as_ref()
-            .is_none_or(|kind| KINDS.contains(&kind.as_str()));
-        if !is_known || self.caption.len() > MAX_CAPTION_BYTES {
-            let message = format!(
-                "an artifact is one of {}, and its caption has at most {MAX_CAPTION_BYTES} bytes",
-                KINDS.join(", ")
-            );
-            return Err(ServiceError::new(
-                ErrorKind::Invalid,
-                "bad-artifact",
-                message,
-            ));
-        }
-        let encoded = serde_json::to_vec(self);
-        let encoded = encoded.map_err(|error| {
-            ServiceError::new(ErrorKind::Internal, "artifact", error.to_string())
-        })?;
-        Ok(Some(encoded))
+/// None if nothing is said.
+fn encode_about(about: &ArtifactAbout) -> Result<Option<Vec<u8>>, ServiceError> {
+    if *about == ArtifactAbout::default() {
+        return Ok(None);
     }
+    let is_known = about
+        .holds
+        .as_ref()
+        .is_none_or(|kind| KINDS.contains(&kind.as_str()));
+    if !is_known || about.caption.len() > MAX_CAPTION_BYTES {
+        let message = format!(
+            "an artifact is one of {}, and its caption has at most {MAX_CAPTION_BYTES} bytes",
+            KINDS.join(", ")
+        );
+        return Err(ServiceError::new(
+            ErrorKind::Invalid,
+            "bad-artifact",
+            message,
+        ));
+    }
+    let encoded = serde_json::to_vec(about);
+    let encoded = encoded
+        .map_err(|error| ServiceError::new(ErrorKind::Internal, "artifact", error.to_string()))?;
+    Ok(Some(encoded))
 }
 
 impl Handle {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use api::InstalledView;
 use bytes::Bytes;
 use executor::{BookedGpu, Phase};
 use state_machine::{Attempt, Experiment};
@@ -14,7 +15,6 @@ use crate::blobs::blob_error;
 use crate::call::ReadOptions;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
-use crate::view::InstalledView;
 
 /// Variables that are recorded unless the settings name others: what numeric libraries, CUDA and Python choose their
 /// algorithms by, where model hubs keep their files, and language and time. None of them holds a password.

@@ -2,6 +2,13 @@
 
 mod forward;
 
+use api::{
+    Answer, CreateJoinTokenRequest, CreateQueueRequest, CreateUserTokenRequest, DataView,
+    ExperimentDetail, ExperimentFilter, ExperimentList, ExperimentSummary, JoinTokenView,
+    LedgerEntryView, LedgerFilter, LedgerHead, LedgerPage, NodeChangeView, NodesView, QueueView,
+    SecretView, SessionRequest, SessionView, SubmitReply, SubmitRequest, TokenCreated,
+    UserTokenView, WhyView,
+};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use state_machine::Experiment;
@@ -18,13 +25,6 @@ use crate::members::NodeChange;
 use crate::rent::{ScaleAnswer, ScaleAsk};
 use crate::secrets::SecretAsk;
 use crate::steer::{QueueChange, Steer};
-use crate::view::{
-    Answer, CreateJoinTokenRequest, CreateQueueRequest, CreateUserTokenRequest, DataView,
-    ExperimentDetail, ExperimentFilter, ExperimentList, ExperimentSummary, JoinTokenView,
-    LedgerEntryView, LedgerFilter, LedgerHead, LedgerPage, NodeChangeView, NodesView, QueueView,
-    SecretView, SessionRequest, SessionView, SubmitReply, SubmitRequest, TokenCreated,
-    UserTokenView, WhyView,
-};
 
 pub(crate) use forward::FORWARD_DEADLINE;
 

@@ -4,6 +4,7 @@ mod changes;
 mod diff;
 mod trees;
 
+use api::{CompareView, ComparedView, NodeRefView, SourceDifference};
 use state_machine::{Attempt, Experiment, ExperimentPhase};
 use types::Environment;
 
@@ -15,7 +16,6 @@ use crate::experiment_views::{first_facts, reason, state_word};
 use crate::handle::{Handle, now};
 use crate::metrics::Metrics;
 use crate::spec_views::{origin_view, source_view};
-use crate::view::{CompareView, ComparedView, NodeRefView, SourceDifference};
 
 /// Most experiments in one comparison: as many columns as a wide screen has room for.
 const MAX_COMPARED: usize = 8;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use api::{CostLine, CostView};
 use serde::{Deserialize, Serialize};
 use state_machine::{ClusterState, CostSum, Day, MachineBill, price_of};
 use types::{Dollars, Timestamp};
@@ -10,7 +11,6 @@ use crate::error::ServiceError;
 use crate::experiment_views::node_ref;
 use crate::handle::Handle;
 use crate::submit::invalid;
-use crate::view::{CostLine, CostView};
 
 /// What a bill is made for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

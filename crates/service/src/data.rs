@@ -1,5 +1,8 @@
 //! Data sets: put, listed, changed, named by experiments, and brought to the nodes that run them.
 
+use api::{
+    Answer, DataRequest, DataVersionView, DataView, OutputView, OutputsView, PutDataRequest,
+};
 use executor::Data;
 use serde::{Deserialize, Serialize};
 use state_machine::{ChangeData, ClusterState, Command, DataChange, DataSet, DataVersion, PutData};
@@ -15,9 +18,6 @@ use crate::experiment_views::with_names;
 use crate::handle::Handle;
 use crate::outputs::output_view;
 use crate::submit::{REPLICATION_PATIENCE, invalid, unexpected};
-use crate::view::{
-    Answer, DataRequest, DataVersionView, DataView, OutputView, OutputsView, PutDataRequest,
-};
 
 /// What a person does to data sets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api::{Answer, CheckView, CheckedMachine, DoctorView, NodeView};
 use executor::CheckState;
 use futures::StreamExt as _;
 use types::{Bytes, NodeId, Timestamp};
@@ -12,7 +13,6 @@ use crate::error::ServiceError;
 use crate::handle::{Handle, now};
 use crate::machines::choose;
 use crate::peer_message::{PeerMessage, PeerReply};
-use crate::view::{Answer, CheckView, CheckedMachine, DoctorView, NodeView};
 
 /// Machines asked at the same time.
 const ASKED_AT_ONCE: usize = 64;

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use api::{EnvironmentView, SubmitRequest};
 use types::{BlobHash, Environment, EnvironmentRef, EnvironmentSpec, IdError, codec};
 
 use crate::blobs::blob_error;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, now};
 use crate::submit::{REPLICATION_PATIENCE, invalid};
-use crate::view::{EnvironmentView, SubmitRequest};
 
 impl Handle {
     /// A description of an environment, from this node or from another.

@@ -1,5 +1,9 @@
 //! What the state holds of an experiment, as people see it.
 
+use api::{
+    AttemptView, CauseView, CheckpointView, FactsView, FindingView, LedgerEntryView, NodeRefView,
+    RankView,
+};
 use state_machine::{
     Attempt, AttemptEnd, ClusterState, Experiment, ExperimentPhase, Holding, LedgerEntry,
     RankRecord,
@@ -8,10 +12,6 @@ use types::{Cause, CauseKind, Checkpoint, Finding, NodeId, Timestamp};
 
 use crate::outputs::kept_views;
 use crate::overuse;
-use crate::view::{
-    AttemptView, CauseView, CheckpointView, FactsView, FindingView, LedgerEntryView, NodeRefView,
-    RankView,
-};
 
 /// Where an experiment stands, in one word.
 pub(crate) fn state_word(experiment: &Experiment) -> &'static str {

@@ -1,5 +1,9 @@
 //! Experiments as people see them.
 
+use api::{
+    Answer, ExperimentDetail, ExperimentFilter, ExperimentList, ExperimentSummary, NodeRefView,
+    WhyNodeView, WhyView,
+};
 use state_machine::{
     Attempt, ClusterState, Experiment, ExperimentPhase, RankRecord, decode_archive,
 };
@@ -19,10 +23,6 @@ use crate::overuse;
 use crate::secrets::secret_request;
 use crate::spec_views::{data_request, mount_texts, origin_view, resources_view, source_view};
 use crate::submit::unexpected;
-use crate::view::{
-    Answer, ExperimentDetail, ExperimentFilter, ExperimentList, ExperimentSummary, NodeRefView,
-    WhyNodeView, WhyView,
-};
 
 /// Experiments in one list unless told otherwise.
 const DEFAULT_LIST: u64 = 100;

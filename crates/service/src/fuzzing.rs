@@ -1,9 +1,9 @@
 //! Doors for the fuzz targets: what a peer or a client could send. Only `cargo fuzz` builds this.
 
+use api::SubmitRequest;
 use types::{SourceTree, codec};
 
 use crate::call::{Reply, Request};
-use crate::view::SubmitRequest;
 use crate::{BulkMessage, BulkReply, PeerMessage, PeerReply};
 
 /// A message of another node on either plane.

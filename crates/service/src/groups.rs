@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use api::{Answer, GroupMemberView, GroupReply, GroupRequest, GroupSummary, GroupView, StateCount};
 use serde::{Deserialize, Serialize};
 use state_machine::{
     Attempt, ClusterState, Command, Experiment, ExperimentPhase, Group, MAX_GROUP_MEMBERS, Outcome,
@@ -18,9 +19,6 @@ use crate::metrics::Metrics;
 use crate::places::unknown_places;
 use crate::submit::{REPLICATION_PATIENCE, invalid, unexpected};
 use crate::sweep::{Choice, choose, parse};
-use crate::view::{
-    Answer, GroupMemberView, GroupReply, GroupRequest, GroupSummary, GroupView, StateCount,
-};
 
 /// Groups in one list, newest first: a screen or two.
 const MAX_GROUPS: usize = 100;

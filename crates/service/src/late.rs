@@ -1,5 +1,6 @@
 //! A person takes a late success for the result of an experiment.
 
+use api::{Answer, ExperimentSummary};
 use state_machine::{AcceptLate, Command, Experiment};
 use types::{Author, RequestId};
 
@@ -8,7 +9,6 @@ use crate::call::{Reply, Request};
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::submit::unexpected;
-use crate::view::{Answer, ExperimentSummary};
 
 impl Handle {
     /// Ends an experiment as finished by the success of an attempt that had been given up; without a number, by that of

@@ -1,9 +1,8 @@
 //! Amounts that nobody stated, learned from earlier runs of the same source and command.
 
+use api::SubmitRequest;
 use state_machine::{ClusterState, Lesson};
 use types::{DurationMs, ExperimentSpec, Policy, ResourceRequest};
-
-use crate::view::SubmitRequest;
 
 /// Added to what earlier runs took, in percent: runs differ.
 const MARGIN_PERCENT: u64 = 25;

@@ -6,9 +6,11 @@ mod text;
 use std::pin::Pin;
 use std::sync::Mutex;
 
+use api::LogItem;
 use futures::Stream;
 use futures::future::try_join_all;
 use state_machine::{Attempt, Experiment, ExperimentPhase};
+use text::Texts;
 use tokio::sync::mpsc;
 use types::{Record, RecordBody};
 
@@ -19,8 +21,6 @@ use crate::error::{ErrorKind, ServiceError};
 use crate::experiment_views::{cause_view, state_word};
 use crate::handle::{Handle, lock};
 use crate::submit::unexpected;
-use crate::view::LogItem;
-use text::Texts;
 
 /// Which records to show.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

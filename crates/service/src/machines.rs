@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use api::{Answer, MachineSample, MachineView, MachinesView, NodeView};
 use futures::StreamExt as _;
 use types::{CauseKind, GpuShare, NodeId, Resources};
 
@@ -11,7 +12,6 @@ use crate::call::ReadOptions;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, lock};
 use crate::peer_message::{PeerMessage, PeerReply};
-use crate::view::{Answer, MachineSample, MachineView, MachinesView, NodeView};
 
 /// Machines asked at the same time.
 const ASKED_AT_ONCE: usize = 64;

@@ -1,5 +1,9 @@
 //! What admins do with machines: drained, in use again, given a role, taken out.
 
+use api::{
+    Answer, DrainRequest, LabelRequest, NodeChangeView, PinRequest, RemoveNodeRequest,
+    ReserveRequest,
+};
 use serde::{Deserialize, Serialize};
 use state_machine::{
     ClusterState, Command, DrainNode, LabelNode, PinRole, PinnedRole, ReserveNode,
@@ -14,10 +18,6 @@ use crate::experiment_views::{node_ref, with_names};
 use crate::handle::{Handle, now};
 use crate::steer::small;
 use crate::submit::{invalid, unexpected};
-use crate::view::{
-    Answer, DrainRequest, LabelRequest, NodeChangeView, PinRequest, RemoveNodeRequest,
-    ReserveRequest,
-};
 
 /// Longest reason that is kept, in bytes: a line.
 const MAX_REASON_BYTES: usize = 200;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::MetricView;
 use futures::{FutureExt as _, StreamExt as _};
 use state_machine::{Attempt, Experiment};
 use tokio::time::Instant;
@@ -12,7 +13,6 @@ use types::{AttemptToken, Record, RecordBody, decode_frames};
 use crate::attempt_records::{RecordReader, segment_bytes};
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, lock};
-use crate::view::MetricView;
 
 /// Sealed segments that are looked through from the end, 16 MiB each: what has printed no metric for so long prints none.
 const MAX_SEGMENTS: usize = 4;

@@ -1,5 +1,6 @@
 //! A running experiment goes on elsewhere: only where it can, and only if it does not lose its work unasked.
 
+use api::{Answer, ExperimentSummary, MigrateRequest};
 use scheduler::{NodeExplanation, Shortfall, Verdict, explain};
 use state_machine::{Attempt, Command, Experiment, MigrateExperiment};
 use types::{ExperimentId, NodeId};
@@ -8,7 +9,6 @@ use crate::author::Caller;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, view_now};
 use crate::steer::Steer;
-use crate::view::{Answer, ExperimentSummary, MigrateRequest};
 
 impl Handle {
     /// Has a running experiment go on on other nodes.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api::{Answer, ClusterView, GpuView, NodeRefView, NodeView, NodesView};
 use membership::{Candidate, Health, Replicas, VoterPlan};
 use state_machine::{Booking, ClusterState, Drain, NodeRecord, Pin, PinnedRole};
 use types::{GpuIndex, NodeId};
@@ -14,7 +15,6 @@ use crate::handle::{Handle, view_now};
 use crate::members::reserved_text;
 use crate::overuse;
 use crate::submit::unexpected;
-use crate::view::{Answer, ClusterView, GpuView, NodeRefView, NodeView, NodesView};
 
 impl Handle {
     /// All nodes with what they give and do.
@@ -40,7 +40,7 @@ impl Handle {
         &self,
         caller: &Caller,
         read: ReadOptions,
-    ) -> Result<Answer<Vec<crate::view::QueueView>>, ServiceError> {
+    ) -> Result<Answer<Vec<api::QueueView>>, ServiceError> {
         match self.call(caller, Request::Queues(read), None).await? {
             Reply::Queues(answer) => Ok(answer),
             other => Err(unexpected(&other)),

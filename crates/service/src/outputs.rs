@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::{KeptView, OutputView, OutputsView};
 use bytes::Bytes;
 use executor::{Left, LeftEntry, LeftKind};
 use state_machine::{Attempt, Experiment};
@@ -12,7 +13,6 @@ use crate::author::Caller;
 use crate::call::ReadOptions;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
-use crate::view::{KeptView, OutputView, OutputsView};
 
 /// Files up to this size are stored many at a time, with few syncs.
 const SMALL_BYTES: u64 = 64 << 10;

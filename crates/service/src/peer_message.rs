@@ -1,5 +1,6 @@
 //! What nodes say to each other: stored nowhere, sent between versions; variants are appended.
 
+use api::CheckView;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use state_machine::{Command, Outcome};
@@ -13,7 +14,6 @@ use crate::backup::session::BackupSource;
 use crate::copies::{NamedOnCluster, StoredBlobs};
 use crate::error::ServiceError;
 use crate::packages::KeptPackage;
-use crate::view::CheckView;
 
 /// A control-plane request. Appended only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

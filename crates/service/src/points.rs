@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api::{PointInput, PointsAccepted, PointsRequest};
 use state_machine::{Attempt, Experiment};
 use types::{AttemptToken, MetricPoint, NodeId, Role, WantedAttempt};
 
@@ -10,7 +11,6 @@ use crate::call::ReadOptions;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::peer_message::{BulkMessage, BulkReply};
-use crate::view::{PointInput, PointsAccepted, PointsRequest};
 
 /// Points of one request: a second of a fast training, and well within a JSON body.
 const MAX_POINTS: usize = 5_000;

@@ -1,5 +1,6 @@
 //! What is known of an experiment before it is submitted: what earlier runs teach, and whether anything can run it.
 
+use api::SubmitRequest;
 use state_machine::ClusterState;
 use types::{ExperimentSpec, RequestId, ResourceRequest};
 
@@ -8,7 +9,6 @@ use crate::handle::{Handle, view_now};
 use crate::learning::Unstated;
 use crate::rent::is_rentable;
 use crate::spec_request::spec_of;
-use crate::view::SubmitRequest;
 
 impl Handle {
     /// What a request asks for, with what earlier runs teach about the rest, and that in words.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api::{Answer, NodeChangeView, NodeRefView, RemoveNodeRequest};
 use membership::Health;
 use state_machine::{
     ClusterState, Command, Departure, DrainNode, EvictNode, EvictedAttempts, NodeRecord, Outcome,
@@ -13,7 +14,6 @@ use types::{Author, LogIndex, NodeId, RequestId};
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, view_now};
 use crate::members::line;
-use crate::view::{Answer, NodeChangeView, NodeRefView, RemoveNodeRequest};
 
 /// How long a removal waits for the node's vote to be given back: some elections, and less than a forwarded request has.
 const VOTE_PATIENCE: Duration = Duration::from_secs(4);

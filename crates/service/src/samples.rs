@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::{FindingView, RequestedView, SamplesView, WhyView};
 use diagnosis::{Course, Request, findings};
 use futures::future::join_all;
 use state_machine::{Attempt, Experiment, RankRecord};
@@ -18,7 +19,6 @@ use crate::call::ReadOptions;
 use crate::error::{ErrorKind, ServiceError};
 use crate::experiment_views::finding_view;
 use crate::handle::{Handle, lock};
-use crate::view::{FindingView, RequestedView, SamplesView, WhyView};
 
 /// Points of an answer that asks for no number: about the width of a chart.
 const DEFAULT_POINTS: u32 = 200;

@@ -1,10 +1,10 @@
 //! What a submission wants of its machine: directories, and an image to run in.
 
+use api::SubmitRequest;
 use types::{HostMount, HostMountError, Sandbox};
 
 use crate::error::ServiceError;
 use crate::submit::invalid;
-use crate::view::SubmitRequest;
 
 /// Most directories of one experiment.
 const MAX_MOUNTS: usize = 32;

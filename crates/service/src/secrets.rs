@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api::{Answer, SecretRequest, SecretView, SetSecretRequest};
 use serde::{Deserialize, Serialize};
 use state_machine::{ClusterState, Command, RemoveSecret, Secret, SecretPlace, SetSecret};
 use tokio::time::Instant;
@@ -17,7 +18,6 @@ use crate::experiment_views::with_names;
 use crate::handle::{Handle, lock};
 use crate::peer_message::{PeerMessage, PeerReply};
 use crate::submit::{invalid, unexpected};
-use crate::view::{Answer, SecretRequest, SecretView, SetSecretRequest};
 
 /// Code of the error that says that a secret is not to be had: no other node would get it either.
 pub(crate) const SECRET_MISSING: &str = "secret-missing";

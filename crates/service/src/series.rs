@@ -4,6 +4,7 @@ mod buckets;
 
 use std::collections::BTreeMap;
 
+use api::{MetricSummary, MetricsView, PointsView, SeriesView};
 use state_machine::{Attempt, Experiment};
 use types::{Record, RecordBody};
 
@@ -14,7 +15,6 @@ use crate::call::ReadOptions;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::samples::find_attempt;
-use crate::view::{MetricSummary, MetricsView, PointsView, SeriesView};
 
 pub use self::buckets::Axis;
 pub(crate) use self::buckets::Point;

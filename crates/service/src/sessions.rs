@@ -4,6 +4,8 @@
 mod entering;
 mod said;
 
+use api::{SessionRequest, SessionView, TerminalView};
+use entering::SignedTicket;
 use state_machine::{Command, Experiment, ExperimentPhase, OpenSession, RankRecord};
 use types::{
     AttemptToken, Author, ExperimentId, RequestId, SessionKind, SessionTerminal, SessionTicket,
@@ -15,8 +17,6 @@ use crate::call::{ReadOptions, Reply, Request};
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, lock};
 use crate::submit::{invalid, unexpected};
-use crate::view::{SessionRequest, SessionView, TerminalView};
-use entering::SignedTicket;
 
 pub use entering::Entered;
 pub(crate) use entering::UsedTickets;

@@ -1,5 +1,6 @@
 //! What a request asks for, as an experiment is written down: defaults and checks that need no state.
 
+use api::{ResourcesView, SubmitRequest};
 use types::{
     BlobHash, CheckpointRequest, DurationMs, ExperimentSpec, Outputs, Policy, QueueName,
     ResourceRequest, Sandbox, SourceTreeRef, validate_tree_path,
@@ -10,7 +11,6 @@ use crate::error::ServiceError;
 use crate::sandbox::sandbox_of;
 use crate::secrets::secret_uses;
 use crate::submit::invalid;
-use crate::view::{ResourcesView, SubmitRequest};
 
 /// Longest lease that a submitter gets: a machine that is lost late in the evening is given up the next day.
 const LONGEST_LEASE: DurationMs = DurationMs::from_secs(24 * 3_600);

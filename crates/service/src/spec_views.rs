@@ -1,10 +1,10 @@
 //! What a person asked for, in the form in which it was asked.
 
+use api::{DataRequest, OriginView, ResourcesView, SourceView, SubmitRequest};
 use types::{DataUse, ExperimentSpec, Origin, ResourceRequest, Sandbox, SourceTreeRef};
 
 use crate::environment::environment_view;
 use crate::secrets::secret_request;
-use crate::view::{DataRequest, OriginView, ResourcesView, SourceView, SubmitRequest};
 
 /// Directories of the machine, as `--mount` has them.
 pub(crate) fn mount_texts(sandbox: &Sandbox) -> Vec<String> {

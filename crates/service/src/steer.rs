@@ -1,5 +1,9 @@
 //! What people do with what waits: held, reordered, of another priority; queues paused, resumed and limited.
 
+use api::{
+    Answer, ExperimentSummary, HoldRequest, LimitsView, MigrateRequest, OrderRequest, PauseRequest,
+    PriorityRequest, QueueView, ShapeQueueRequest,
+};
 use serde::{Deserialize, Serialize};
 use state_machine::{
     Command, HoldExperiment, Limits, LinePlace, OrderExperiment, PauseQueue, PurgeOutputs,
@@ -13,10 +17,6 @@ use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::members::line;
 use crate::submit::{invalid, unexpected};
-use crate::view::{
-    Answer, ExperimentSummary, HoldRequest, LimitsView, MigrateRequest, OrderRequest, PauseRequest,
-    PriorityRequest, QueueView, ShapeQueueRequest,
-};
 
 /// Most bytes of what people say of queues, users and machines, 32 long labels among them: more is a slip, and must not get
 /// into the log.

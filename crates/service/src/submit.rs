@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api::{Answer, ExperimentSummary, SubmitReply, SubmitRequest};
 use state_machine::{Command, MoveExperiment, Outcome, StopExperiment, SubmitExperiment};
 use types::{Author, ExperimentId, LogIndex, NodeId, QueueName, RequestId, Role};
 
@@ -10,7 +11,6 @@ use crate::call::{Reply, Request};
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::places::unknown_places;
-use crate::view::{Answer, ExperimentSummary, SubmitReply, SubmitRequest};
 
 /// Longest wait for copies of a source tree on other storage nodes.
 pub(crate) const REPLICATION_PATIENCE: Duration = Duration::from_secs(600);

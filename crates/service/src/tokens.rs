@@ -1,5 +1,8 @@
 //! Queues and tokens: made, listed, ended.
 
+use api::{
+    Answer, CreateJoinTokenRequest, CreateQueueRequest, JoinTokenView, QueueView, TokenCreated,
+};
 use state_machine::{Command, CreateJoinToken, CreateQueue, JoinToken, RevokeToken};
 use types::{Author, DurationMs, JoinTokenText, LogIndex, QueueName, RequestId, TokenId};
 
@@ -11,9 +14,6 @@ use crate::experiment_views::with_names;
 use crate::handle::{Handle, now};
 use crate::steer::limits_view;
 use crate::submit::{invalid, unexpected};
-use crate::view::{
-    Answer, CreateJoinTokenRequest, CreateQueueRequest, JoinTokenView, QueueView, TokenCreated,
-};
 
 /// Life of a join token unless told otherwise.
 const DEFAULT_TOKEN_LIFE: DurationMs = DurationMs::from_secs(3_600);

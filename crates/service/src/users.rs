@@ -1,5 +1,6 @@
 //! People: their tokens made, listed, ended; and who somebody is.
 
+use api::{Answer, CallerView, CreateUserTokenRequest, TokenCreated, UserTokenView};
 use state_machine::{Command, IssueUserToken, RemoveUser};
 use types::{Author, DurationMs, RequestId, Role, TokenId};
 
@@ -10,7 +11,6 @@ use crate::error::ServiceError;
 use crate::handle::{Handle, now};
 use crate::submit::{invalid, unexpected};
 use crate::tokens::random_token_id;
-use crate::view::{Answer, CallerView, CreateUserTokenRequest, TokenCreated, UserTokenView};
 
 /// Life of a user token unless told otherwise: a forgotten one ends within a season.
 const DEFAULT_LIFE: DurationMs = DurationMs::from_secs(90 * 86_400);

@@ -5,11 +5,13 @@ mod judge;
 
 use std::collections::BTreeMap;
 
+use api::verification::{VERSION, signed_bytes};
+use api::{Attestation, Difference, FactsView, SignedVerification, Verification, VerifiedRun};
+use signature::to_hex;
 use state_machine::{Attempt, Experiment, ExperimentPhase};
-use types::{Environment, NodeId, codec};
+use types::{Environment, NodeId};
 
 use self::judge::{Key, Limits, Points, metrics, outputs, verdict};
-use crate::audit::{from_hex, to_hex};
 use crate::author::Caller;
 use crate::call::ReadOptions;
 use crate::error::{ErrorKind, ServiceError};
@@ -17,14 +19,9 @@ use crate::experiment_views::{first_facts, with_names};
 use crate::handle::{Handle, now};
 use crate::outputs::OutputOptions;
 use crate::series::Point;
-use crate::view::{
-    Attestation, Difference, FactsView, SignedVerification, Verification, VerifiedRun,
-};
 
-/// What a node signs begins with this, so that no other signature of its key can be taken for it.
-const PURPOSE: &str = "muster verification 1";
-/// Version of the form.
-const VERSION: u32 = 1;
+pub use api::verification::{Forged, check};
+
 /// Most points of one run that are held for the comparison: 64 MB of steps and values.
 const MAX_POINTS: usize = 4_000_000;
 
@@ -37,46 +34,6 @@ pub struct VerificationOptions {
     pub tolerances: Vec<(String, f64)>,
     /// Metrics and paths of outputs that are not judged; a `*` at the end stands for any end.
     pub ignored: Vec<String>,
-}
-
-/// Why a signed verification is not to be believed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Forged {
-    /// It is of another version of this program.
-    #[error("it has form {0}, and this version of muster knows form {VERSION}")]
-    Version(u32),
-    /// The signature is not of this content by this node.
-    #[error(
-        "the signature is not of this content: it was changed after {0} signed it, or {0} did not sign it"
-    )]
-    Signature(String),
-}
-
-/// Checks that the content is what the named node signed. Whether that node is to be trusted is for the reader to know.
-///
-/// # Errors
-/// It is not, or the form is unknown.
-pub fn check(signed: &SignedVerification) -> Result<(), Forged> {
-    let verification = &signed.verification;
-    if verification.version != VERSION {
-        return Err(Forged::Version(verification.version));
-    }
-    let signature = &signed.signature;
-    let node = signature.node.parse::<NodeId>();
-    let bytes = from_hex(&signature.signature);
-    let is_signed = match (node, bytes) {
-        (Ok(node), Some(bytes)) => network::verify(&node, &signed_bytes(verification), &bytes),
-        _ => false,
-    };
-    match is_signed {
-        true => Ok(()),
-        false => Err(Forged::Signature(signature.name.clone())),
-    }
-}
-
-fn signed_bytes(verification: &Verification) -> Vec<u8> {
-    let json = serde_json::to_vec(verification).expect("it has text keys only");
-    codec::encode(&(PURPOSE, json))
 }
 
 impl Handle {

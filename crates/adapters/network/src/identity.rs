@@ -3,13 +3,11 @@
 use std::path::Path;
 
 use libp2p::PeerId;
-use libp2p::identity::{Keypair, PublicKey};
+use libp2p::identity::Keypair;
+pub use signature::verify;
 use types::NodeId;
 
 use crate::{Error, key_file};
-
-/// Multihash code of "the bytes themselves": an ed25519 `PeerId` holds its whole public key.
-const IDENTITY_MULTIHASH: u64 = 0;
 
 /// The ed25519 key of a node. Debug prints the id only.
 #[derive(Clone)]
@@ -58,19 +56,6 @@ impl std::fmt::Debug for Identity {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_tuple("Identity").field(&self.node_id).finish()
     }
-}
-
-/// Whether `node` signed `bytes`: its public key is inside its id.
-#[must_use]
-pub fn verify(node: &NodeId, bytes: &[u8], signature: &[u8]) -> bool {
-    let Some(peer) = peer_id(node) else {
-        return false;
-    };
-    if peer.as_ref().code() != IDENTITY_MULTIHASH {
-        return false;
-    }
-    PublicKey::try_decode_protobuf(peer.as_ref().digest())
-        .is_ok_and(|key| key.verify(bytes, signature))
 }
 
 pub(crate) fn node_id(peer: &PeerId) -> NodeId {

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use imbl::Vector;
+use ledger::LedgerEntry;
 use serde::{Deserialize, Serialize};
 use types::{BlobHash, ExperimentId, codec};
 
 use crate::ClusterState;
-use crate::ledger::LedgerEntry;
 use crate::records::Experiment;
 
 /// Ledger entries in one archive file.

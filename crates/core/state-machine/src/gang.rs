@@ -6,11 +6,11 @@
 
 use std::cmp::Reverse;
 
+use ledger::Action;
 use types::{Cause, CauseKind, DurationMs, Finding, NodeId, Timestamp};
 
 use crate::commands::with_evidence;
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::records::{Attempt, AttemptEnd, Experiment, RankRecord};
 use crate::state::{ClusterState, Context};
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use imbl::OrdMap;
+use ledger::verify_chain;
 
-use crate::ledger::verify_chain;
 use crate::records::{Attempt, Booking, ExperimentPhase, RankRecord};
 use crate::state::ClusterState;
 

@@ -18,7 +18,6 @@ mod group;
 mod holdings;
 mod instances;
 mod invariants;
-mod ledger;
 mod machine_bills;
 mod money;
 mod new_history;

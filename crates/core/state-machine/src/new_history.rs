@@ -6,13 +6,13 @@
 
 use std::collections::BTreeSet;
 
+use ledger::Action;
 use types::{
     Author, Cause, CauseKind, ClusterId, DurationMs, Incarnation, LogIndex, NodeFacts, NodeId,
     Timestamp,
 };
 
 use crate::archive::{self, ArchiveFile};
-use crate::ledger::Action;
 use crate::records::{AttemptEnd, Experiment, NodeRecord, PlacementHold};
 use crate::standing::Departure;
 use crate::state::{ClusterState, Context};

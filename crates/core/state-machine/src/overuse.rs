@@ -1,10 +1,10 @@
 //! An attempt that holds more of a GPU's memory than it was given: what its node has seen.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{AttemptToken, Bytes, GpuIndex, Timestamp};
 
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::records::{Attempt, Experiment, RankRecord};
 use crate::state::{ClusterState, Context};

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use ledger::LedgerEntry;
 use types::{
     ClusterId, DurationMs, ExperimentId, ExperimentSpec, Incarnation, LogIndex, Member, MemberList,
     NodeId, QueueName, RequestId, ResourceRequest, Timestamp, TokenId, WantedAttempt, WantedSet,
 };
 
 use crate::archive::ArchiveRef;
-use crate::ledger::LedgerEntry;
 use crate::outcome::Outcome;
 use crate::queue::Queue;
 use crate::records::{

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::{OrdMap, Vector};
+use ledger::LedgerEntry;
 use serde::{Deserialize, Serialize};
 use types::{
     AttemptToken, ClusterId, ExperimentId, GroupId, Incarnation, InstanceId, LogIndex, NodeId,
@@ -17,7 +18,6 @@ use crate::commands::Budget;
 use crate::data::DataSet;
 use crate::group::Group;
 use crate::instances::{Instance, OfferKey, ProviderOffers};
-use crate::ledger::LedgerEntry;
 use crate::machine_bills::MachineBill;
 use crate::money::Day;
 use crate::offers::OfferMemory;

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet, Vector};
+use ledger::{Action, LedgerEntry};
 use serde::{Deserialize, Serialize};
 use types::{
     AttemptToken, Author, BlobHash, ClusterId, ExperimentId, GroupId, Incarnation, InstanceId,
@@ -18,7 +19,6 @@ use crate::data::DataSet;
 use crate::event::Event;
 use crate::group::Group;
 use crate::instances::{Instance, OfferKey, ProviderOffers};
-use crate::ledger::{Action, LedgerEntry};
 use crate::machine_bills::MachineBill;
 use crate::money::Day;
 use crate::offers::OfferMemory;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use api::{RepositoryView, SourceChanges};
 use tokio::io::AsyncReadExt as _;
 use types::{BlobHash, SourceTree};
 
@@ -10,7 +11,6 @@ use crate::author::Caller;
 use crate::call::ReadOptions;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
-use crate::view::{RepositoryView, SourceChanges};
 
 /// Most of a difference that is answered: more is data, not changes that a person reads.
 const MAX_DIFF_BYTES: u64 = 4 << 20;

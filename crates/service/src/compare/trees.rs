@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use api::FileDifference;
 use types::{BlobHash, SourceTree, TreeEntryKind};
 
 use super::diff::unified;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
-use crate::view::FileDifference;
 
 /// Files that are listed; more are counted.
 const MAX_FILES: usize = 200;

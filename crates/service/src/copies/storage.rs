@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use api::{BlobsView, StorageView};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use types::{BlobHash, NodeId, Role};
@@ -13,7 +14,6 @@ use crate::call::ReadOptions;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, now};
 use crate::peer_message::{BulkMessage, BulkReply};
-use crate::view::{BlobsView, StorageView};
 
 /// Time for a machine to look through its blobs.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -54,7 +54,7 @@ impl Handle {
                 Ok(stored) => (stored, String::new()),
                 Err(error) => (StoredBlobs::default(), error.message),
             };
-            crate::view::NodeStorageView {
+            api::NodeStorageView {
                 node: node.name,
                 named: stored.named,
                 fresh: stored.fresh,

@@ -1,9 +1,9 @@
 //! Records as items for readers, with whole characters.
 
+use api::LogItem;
 use types::{ConsoleStream, Record, RecordBody};
 
 use super::Part;
-use crate::view::LogItem;
 
 /// Text of standard output, standard error, muster's own lines and those of a build, of one rank.
 #[derive(Default)]

@@ -2,6 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use api::{
+    Answer, CostView, EndInstanceRequest, InstanceView, PauseScalingRequest, PricesRequest,
+    ProviderCheckView, ProviderView, ScaleActionView, ScaleHistoryView, ScalePlanView,
+    ScalePolicyView, ScaleToZeroRequest, ScaleView,
+};
 use autoscaler::Action;
 use serde::{Deserialize, Serialize};
 use state_machine::{
@@ -17,11 +22,6 @@ use crate::error::{ErrorKind, ServiceError};
 use crate::experiment_views::node_ref;
 use crate::handle::{Handle, view_now};
 use crate::submit::{invalid, unexpected};
-use crate::view::{
-    Answer, CostView, EndInstanceRequest, InstanceView, PauseScalingRequest, PricesRequest,
-    ProviderCheckView, ProviderView, ScaleActionView, ScaleHistoryView, ScalePlanView,
-    ScalePolicyView, ScaleToZeroRequest, ScaleView,
-};
 
 /// What a person asks or changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,5 +1,6 @@
 //! What renting means for an experiment that waits.
 
+use api::WhyView;
 use autoscaler::Action;
 use scheduler::MachineRoom;
 use state_machine::{ClusterState, Experiment, Instance};
@@ -7,7 +8,6 @@ use types::{ExperimentId, MachineOffer, ResourceRequest};
 
 use crate::experiment_views::{not_before, with_names};
 use crate::handle::{Handle, view_now};
-use crate::view::WhyView;
 
 /// Whether the cluster may rent machines that could run it.
 pub(crate) fn is_rentable(state: &ClusterState, request: &ResourceRequest) -> bool {

@@ -1,9 +1,9 @@
 //! Few points out of many samples. Pure.
 
+use api::{RequestedView, UsagePoint, UsageSummary};
 use types::{AttemptSample, NetworkOf};
 
 use super::Taken;
-use crate::view::{RequestedView, UsagePoint, UsageSummary};
 
 /// Over this time a step of 10 ms is one part in fifty.
 const SHORTEST_FOR_CPU_MS: u64 = 500;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::view::{Difference, Tolerances, VerifiedMetric, VerifiedOutput};
+use api::{Difference, Tolerances, VerifiedMetric, VerifiedOutput};
 
 /// Rank and name of a metric, or rank and path of an output.
 pub(crate) type Key = (u32, String);

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{BufRead as _, BufReader, BufWriter, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
-use rest::wire::{LedgerHead, LedgerRecord};
+use api::{LedgerHead, LedgerRecord};
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;

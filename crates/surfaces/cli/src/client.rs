@@ -9,6 +9,7 @@ mod tls;
 use std::pin::Pin;
 use std::time::Duration;
 
+use api::ErrorView;
 use hyper::body::{Body as _, Bytes, Incoming};
 use hyper::header::{
     AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST, HeaderName, HeaderValue, UPGRADE,
@@ -16,9 +17,9 @@ use hyper::header::{
 use hyper::upgrade::Upgraded;
 use hyper::{Method, Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use rest::wire::ErrorView;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tls::Trust;
 use tokio::net::{TcpStream, UnixStream};
 
 use crate::error::Error;
@@ -29,7 +30,6 @@ pub(crate) use lines::LineBuffer;
 pub(crate) use locate::Address;
 pub(crate) use payload::Payload;
 pub(crate) use stream::{EventReader, LineReader};
-use tls::Trust;
 
 /// Root of the interface.
 const BASE: &str = "/api/v1";

@@ -5,7 +5,7 @@ mod hint;
 use std::io;
 use std::path::PathBuf;
 
-use rest::wire::{ErrorView, SamplesView};
+use api::{ErrorView, SamplesView};
 
 use crate::output::amounts::bytes;
 
@@ -336,7 +336,7 @@ pub enum Error {
         what: String,
         /// Where it breaks.
         #[source]
-        source: rest::audit::Broken,
+        source: api::audit::Broken,
     },
     /// The value of a secret was on the command line.
     #[error(

@@ -1,6 +1,6 @@
 //! A door for the fuzz targets: bytes as somebody could give them to the command line. Only `cargo fuzz` builds this.
 
-use rest::audit::ChainCheck;
+use api::audit::ChainCheck;
 
 use crate::audit_file::AuditFile;
 

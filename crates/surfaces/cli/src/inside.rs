@@ -4,9 +4,9 @@ mod keys;
 mod talk;
 mod terminal;
 
+use api::{EnterRequest, SessionRequest, SessionView};
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
-use rest::wire::{EnterRequest, SessionRequest, SessionView};
 
 use crate::client::{Client, Request, encode, parse};
 use crate::error::Error;

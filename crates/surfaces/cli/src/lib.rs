@@ -1,6 +1,6 @@
 //! The client half of the `muster` binary: it finds a node, speaks its REST interface and prints what comes back.
 //!
-//! Nothing here knows the cluster but through [`rest::wire`], the wire model.
+//! Nothing here knows the cluster but through [`api`], the wire model.
 
 mod audit_file;
 mod backup_file;

@@ -3,8 +3,8 @@
 mod follower;
 mod printer;
 
+use api::LogItem;
 use hyper::Method;
-use rest::wire::LogItem;
 
 use crate::client::{Client, LineReader, Payload, Request, encode, parse};
 use crate::error::Error;

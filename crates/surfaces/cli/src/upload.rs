@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::BlobHashes;
 use bytes::Bytes;
 use hyper::Method;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
-use rest::wire::BlobHashes;
 use tokio::sync::mpsc;
 use types::BlobHash;
 

@@ -2,8 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use rest::verification;
-use rest::wire::SignedVerification;
+use api::{SignedVerification, verification};
 
 use crate::error::Error;
 use crate::output::{VERIFICATION_MARK, verification_page};

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use api::Answer;
 use axum::extract::{FromRequestParts, Query};
 use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue, StatusCode};
@@ -9,7 +10,6 @@ use axum::response::{IntoResponse, Response};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use service::ReadOptions;
-use service::view::Answer;
 use utoipa::{IntoParams, ToSchema};
 
 use crate::error::Refusal;

@@ -181,8 +181,8 @@ async fn collect(body: Body, declared_bytes: usize, limit_bytes: usize) -> Resul
 
 #[cfg(test)]
 mod tests {
+    use api::CreateQueueRequest;
     use axum::response::IntoResponse;
-    use service::view::CreateQueueRequest;
 
     use super::*;
 

@@ -4,9 +4,9 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use api::ErrorView;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use service::view::ErrorView;
 use service::{ErrorKind, ServiceError};
 
 use crate::bind::PortHolder;

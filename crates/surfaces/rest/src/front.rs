@@ -148,7 +148,7 @@ mod tests {
             let body = axum::body::to_bytes(response.into_body(), 10_000)
                 .await
                 .unwrap();
-            let view: service::view::ErrorView = serde_json::from_slice(&body).unwrap();
+            let view: api::ErrorView = serde_json::from_slice(&body).unwrap();
             assert!(
                 !view.code.is_empty() && !view.message.is_empty(),
                 "{view:?}"

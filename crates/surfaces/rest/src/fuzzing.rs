@@ -1,9 +1,8 @@
 //! A door for the fuzz targets: bytes as a client could send them. Only `cargo fuzz` builds this.
 
+use api::{DrainRequest, PinRequest, RemoveNodeRequest};
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
-
-use service::view::{DrainRequest, PinRequest, RemoveNodeRequest};
 
 use crate::wire::{
     BlobHashes, CreateJoinTokenRequest, CreateQueueRequest, CreateUserTokenRequest, MoveRequest,

@@ -26,6 +26,7 @@ mod serve;
 mod sources;
 mod tls;
 
+pub use api as wire;
 pub use bind::{Bound, PortHolder, bind};
 pub use config::{Config, DEFAULT_PORT};
 pub use error::Error;
@@ -34,5 +35,5 @@ pub use routes::openapi;
 pub use serve::serve;
 pub use service::audit;
 pub use service::verification;
-pub use service::view as wire;
-pub use tls::{TlsFiles, fingerprint};
+pub use signature::fingerprint;
+pub use tls::TlsFiles;

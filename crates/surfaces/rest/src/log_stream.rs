@@ -6,11 +6,11 @@ use std::fmt;
 use std::io::Write;
 use std::time::Duration;
 
+use api::LogItem;
 use bytes::Bytes;
 use futures::stream::{BoxStream, ReadyChunks};
 use futures::{Stream, StreamExt};
 use service::ServiceError;
-use service::view::LogItem;
 use types::ResourceRequest;
 
 use crate::error::error_view;
@@ -202,8 +202,8 @@ pub(crate) fn lines(items: Items) -> impl Stream<Item = Result<Bytes, ServiceErr
 
 #[cfg(test)]
 mod tests {
+    use api::CauseView;
     use service::ErrorKind;
-    use service::view::CauseView;
 
     use super::*;
 

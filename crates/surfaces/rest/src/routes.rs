@@ -27,9 +27,9 @@ mod users;
 
 use std::sync::Arc;
 
+use api::ErrorView;
 use axum::Router;
 use axum::http::Uri;
-use service::view::ErrorView;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use utoipa::OpenApi as _;

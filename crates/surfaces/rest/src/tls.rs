@@ -6,7 +6,7 @@ use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use sha2::{Digest as _, Sha256};
+use signature::fingerprint;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
@@ -40,14 +40,6 @@ impl std::fmt::Debug for Tls {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Tls({})", self.fingerprint)
     }
-}
-
-/// SHA-256 of a certificate (DER) as people compare it: `sha256:` and 64 hexadecimal digits.
-#[must_use]
-pub fn fingerprint(certificate: &[u8]) -> String {
-    let digits = Sha256::digest(certificate);
-    let digits: String = digits.iter().map(|byte| format!("{byte:02x}")).collect();
-    format!("sha256:{digits}")
 }
 
 /// Reads the files, after making them if that is wanted and neither is there.

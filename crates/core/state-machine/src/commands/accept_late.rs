@@ -1,11 +1,11 @@
 //! A person takes a success that came after its attempt was given up for the result of the experiment.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{Cause, ExperimentId};
 
 use crate::commands::{may_steer, unknown_experiment};
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::records::{Experiment, ExperimentPhase};
 use crate::state::{ClusterState, Context};

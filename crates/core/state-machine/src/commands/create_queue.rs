@@ -1,10 +1,10 @@
 //! Queues.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::QueueName;
 
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::queue::Queue;
 use crate::state::{ClusterState, Context};

@@ -1,10 +1,10 @@
 //! Tokens: to join as a node, to act as a person; and their end.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{DurationMs, Role, Timestamp, TokenId};
 
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::records::{JoinToken, UserToken};
 use crate::state::{ClusterState, Context};

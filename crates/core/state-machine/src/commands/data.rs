@@ -1,10 +1,10 @@
 //! Data sets: versions are added, pinned and removed.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{BlobHash, Role, check_data_name};
 
 use crate::data::{DataSet, DataVersion};
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::state::{ClusterState, Context};
 

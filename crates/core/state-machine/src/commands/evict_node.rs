@@ -1,11 +1,11 @@
 //! The ways out of the cluster for a node that runs something, is dead, or comes back under a new key.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{AttemptToken, Cause, CauseKind, NodeId, SegmentRef};
 
 use crate::commands::nodes::{AdmitNode, unknown};
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::records::{AttemptEnd, NodeRecord};
 use crate::standing::Departure;

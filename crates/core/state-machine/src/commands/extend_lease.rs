@@ -1,11 +1,11 @@
 //! Another length of lease for an attempt (invariant 11).
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{AttemptToken, DurationMs};
 
 use crate::commands::{current, stale};
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::state::{ClusterState, Context};
 

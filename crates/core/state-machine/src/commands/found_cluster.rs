@@ -1,10 +1,10 @@
 //! The first entry of a cluster.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{ClusterId, Incarnation, NodeFacts, NodeId, QueueName};
 
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::queue::Queue;
 use crate::records::NodeRecord;

@@ -1,11 +1,11 @@
 //! A person wants an experiment to wait, or lets it go on.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::ExperimentId;
 
 use crate::commands::waiting_of;
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::outcome::Outcome;
 use crate::queue::Word;
 use crate::state::{ClusterState, Context};

@@ -1,11 +1,11 @@
 //! The life of a rented machine that was asked for: promised, there, a member, leaving, gone.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{Dollars, DurationMs, ExperimentId, InstanceId, NodeId, Timestamp, TokenId};
 
 use crate::event::Event;
 use crate::instances::{Instance, InstancePhase, OfferKey};
-use crate::ledger::Action;
 use crate::offers::{Capacity, OfferMemory};
 use crate::outcome::{Outcome, RefusalCode};
 use crate::records::NodeRecord;

@@ -1,12 +1,12 @@
 //! Reports of attempts that are not current: refused, kept as history, and counted only while nothing has come after.
 
+use ledger::Action;
 use types::{AttemptToken, Cause, CauseKind};
 
 use crate::commands::report_attempt::{
     AttemptReport, ReportAttempt, most_inline, too_many_inline, with_evidence,
 };
 use crate::commands::stale;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::records::{Attempt, AttemptEnd, Experiment, ExperimentPhase};
 use crate::state::{ClusterState, Context};

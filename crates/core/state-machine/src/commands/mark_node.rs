@@ -1,11 +1,11 @@
 //! What people say about a machine: labels, and whose it is for a time.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{NodeId, Timestamp};
 
 use crate::commands::nodes::unknown;
 use crate::commands::shape_queue::refuse_user;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::records::NodeRecord;
 use crate::standing::Reserved;

@@ -1,12 +1,12 @@
 //! A person wants a running experiment to go on elsewhere.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{ExperimentId, NodeId};
 
 use crate::commands::place_attempt::open;
 use crate::commands::{may_steer, unknown_experiment};
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::records::{ExperimentPhase, Moving};
 use crate::state::{ClusterState, Context};

@@ -1,12 +1,12 @@
 //! Another queue for a waiting experiment.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{ExperimentId, QueueName};
 
 use crate::commands::shape_queue::unknown_queue;
 use crate::commands::waiting_of;
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::outcome::Outcome;
 use crate::state::{ClusterState, Context};
 

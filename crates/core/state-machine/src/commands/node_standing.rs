@@ -1,11 +1,11 @@
 //! What people decide about a member: drained, in use again, given a role.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{Cause, CauseKind, NodeId};
 
 use crate::commands::nodes::unknown;
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::records::{Attempt, Experiment, NodeRecord};
 use crate::standing::{Drain, NodeStanding, Pin, PinnedRole, fleeting_label};

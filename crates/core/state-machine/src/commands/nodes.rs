@@ -1,11 +1,11 @@
 //! Members: in, changed, out.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{NodeFacts, NodeId, TokenId};
 
 use crate::commands::evict_node::{refuse_last, take_out};
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::records::NodeRecord;
 use crate::state::{ClusterState, Context};

@@ -1,9 +1,9 @@
 //! Somebody takes a copy of everything.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::NodeId;
 
-use crate::ledger::Action;
 use crate::outcome::Outcome;
 use crate::state::{ClusterState, Context};
 

@@ -1,8 +1,8 @@
 //! A node tells the cluster that somebody tries to get in.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::state::{ClusterState, Context};
 

@@ -1,10 +1,10 @@
 //! Somebody wants to go inside a running experiment: run a command there, sit at its terminal, reach its port.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::AttemptToken;
 
 use crate::commands::{may_steer, unknown_experiment};
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::state::{ClusterState, Context};
 

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{ExperimentId, Role};
 
 use crate::commands::waiting_of;
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::records::Experiment;
 use crate::state::{ClusterState, Context};

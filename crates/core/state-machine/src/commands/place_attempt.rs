@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{
     AttemptToken, DurationMs, ExperimentId, LogIndex, NodeId, RankPlacement, Resources, Timestamp,
@@ -11,7 +12,6 @@ use types::{
 use crate::commands::unknown_experiment;
 use crate::event::Event;
 use crate::holdings::book_kept;
-use crate::ledger::Action;
 use crate::money::part_of_price;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::price_history::PriceHistory;

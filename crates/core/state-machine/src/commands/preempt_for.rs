@@ -1,12 +1,12 @@
 //! The leader's decision that running attempts make room for an experiment.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{AttemptToken, DurationMs, ExperimentId, LogIndex, RankPlacement};
 
 use crate::commands::place_attempt::open;
 use crate::commands::unknown_experiment;
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::queue::Holding;
 use crate::records::{Experiment, ExperimentPhase, KeptPlace, Yield};

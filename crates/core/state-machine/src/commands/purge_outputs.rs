@@ -1,10 +1,10 @@
 //! A person has what an experiment left deleted.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{ExperimentId, Role};
 
 use crate::commands::{may_steer, unknown_experiment};
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::queue::Word;
 use crate::state::{ClusterState, Context};

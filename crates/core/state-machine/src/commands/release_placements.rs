@@ -1,10 +1,10 @@
 //! The end of the hold after a new history began.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::Incarnation;
 
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::state::{ClusterState, Context};
 

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{Dollars, MachineOffer, ScalePolicy, Timestamp};
 
 use crate::commands::{InstanceNews, NoteInstance};
 use crate::event::Event;
 use crate::instances::{OfferKey, ProviderOffers};
-use crate::ledger::Action;
 use crate::money::Day;
 use crate::offers::OfferMemory;
 use crate::outcome::{Outcome, RefusalCode};

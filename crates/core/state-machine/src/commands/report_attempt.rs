@@ -1,12 +1,12 @@
 //! What a node says of an attempt that it runs.
 
 use bytes::Bytes;
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{AttemptStart, AttemptToken, Cause, CauseKind, NodeId, SegmentRef};
 
 use crate::commands::current;
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::overuse::{self, VramOveruse};
 use crate::records::{Attempt, AttemptEnd, Experiment, ExperimentPhase};

@@ -1,12 +1,12 @@
 //! The wish for a rented machine.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{Dollars, DurationMs, ExperimentId, InstanceId, MachineOffer, Timestamp, TokenId};
 
 use crate::commands::CreateJoinToken;
 use crate::event::Event;
 use crate::instances::{Instance, InstancePhase};
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::price_history::PriceHistory;
 use crate::state::{ClusterState, Context};

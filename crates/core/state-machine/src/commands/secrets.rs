@@ -1,9 +1,9 @@
 //! Secrets: set and removed. Only sealed values come here, and the ledger has none at all.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{Role, SealedSecret, SecretValue, check_secret_name};
 
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::secret::{Secret, SecretPlace};
 use crate::state::{ClusterState, Context};

@@ -1,10 +1,10 @@
 //! What people decide about a queue: paused, its part, its limits.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::QueueName;
 
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::queue::{Limits, Queue, Word};
 use crate::state::{ClusterState, Context};

@@ -1,11 +1,11 @@
 //! A person wants an experiment to end.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{Cause, CauseKind, Dollars, ExperimentId};
 
 use crate::commands::{may_steer, unknown_experiment};
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::records::{Experiment, ExperimentPhase, StopRequest};
 use crate::state::{ClusterState, Context};

@@ -1,10 +1,10 @@
 //! A person wants a group of experiments to end.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{GroupId, Role};
 
 use crate::commands::StopExperiment;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::state::{ClusterState, Context};
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{
     DurationMs, ExperimentId, ExperimentSpec, ResourceRequest, check_parameters, check_secret_uses,
@@ -11,7 +12,6 @@ use types::{
 use crate::commands::order_experiment::refuse_high;
 use crate::commands::shape_queue::unknown_queue;
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::records::{Experiment, ExperimentPhase, GroupPlace};
 use crate::state::{ClusterState, Context};

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{ExperimentSpec, GroupId, codec};
 
@@ -9,7 +10,6 @@ use crate::commands::order_experiment::refuse_high;
 use crate::commands::shape_queue::unknown_queue;
 use crate::commands::submit_experiment::{check, free_id, queue};
 use crate::group::Group;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::records::GroupPlace;
 use crate::state::{ClusterState, Context};

@@ -1,11 +1,11 @@
 //! Tokens of people: made with an end, noted when used, ended with their user.
 
+use ledger::Action;
 use serde::{Deserialize, Serialize};
 use types::{DurationMs, Role, Timestamp, TokenId};
 
 use crate::commands::secrets::forget_secrets_of;
 use crate::event::Event;
-use crate::ledger::Action;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::records::{UserToken, UserTokenTerms};
 use crate::state::{ClusterState, Context};

@@ -115,7 +115,7 @@ impl ServerCertVerifier for Pinned {
         _ocsp_response: &[u8],
         _now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        let found = rest::fingerprint(end_entity);
+        let found = signature::fingerprint(end_entity);
         if found == self.pin {
             return Ok(ServerCertVerified::assertion());
         }

@@ -1,13 +1,12 @@
 //! `muster accept`.
 
+use api::ExperimentSummary;
 use hyper::Method;
-use rest::wire::ExperimentSummary;
 
+use super::Session;
 use crate::client::{Payload, Request, encode};
 use crate::error::Error;
 use crate::output::amounts::plain;
-
-use super::Session;
 
 /// Options of `muster accept`.
 #[derive(Debug, clap::Args)]

@@ -3,18 +3,17 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use rest::wire::{CloneRequest, DataRequest, RerunRequest, SecretRequest};
+use api::{CloneRequest, DataRequest, RerunRequest, SecretRequest};
 use serde::Serialize;
 use types::{DurationMs, StopRule, parse_duration};
 
+use super::data::data_request;
+use super::run::{self, Needs, pair, parameters, resources};
+use super::secret::secret_request;
+use super::{IDEMPOTENCY_KEY, Session, WRITE_WINDOW};
 use crate::client::{Request, encode, header_value, parse};
 use crate::error::Error;
 use crate::retry::while_unavailable;
-
-use super::data::data_request;
-use super::run::{Needs, pair, parameters, resources};
-use super::secret::secret_request;
-use super::{IDEMPOTENCY_KEY, Session, WRITE_WINDOW, run};
 
 /// What both have.
 #[derive(Debug, clap::Args)]

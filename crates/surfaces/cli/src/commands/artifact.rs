@@ -4,16 +4,15 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
+use api::ArtifactAccepted;
 use bytes::Bytes;
 use hyper::Method;
-use rest::wire::ArtifactAccepted;
 use tokio::sync::mpsc;
 
+use super::Session;
 use crate::client::{Payload, Request, encode, parse};
 use crate::error::Error;
 use crate::output::amounts::bytes;
-
-use super::Session;
 
 /// Bytes read at a time.
 const PIECE_BYTES: usize = 256 << 10;

@@ -3,18 +3,17 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
+use api::{SessionRequest, WhyView};
 use hyper::Method;
-use rest::wire::{SessionRequest, WhyView};
 use tokio::time::Instant;
 
+use super::exec::HUNG_UP;
+use super::{INTERRUPTED, READ_WINDOW, Session, exit_code};
 use crate::client::{Payload, Request, encode, parse};
 use crate::error::Error;
 use crate::inside::{Signals, Talked, Typed, enter, need_terminal, open, talk, terminal_view};
 use crate::output::amounts::plain;
 use crate::retry::{Patience, while_unavailable};
-
-use super::exec::HUNG_UP;
-use super::{INTERRUPTED, READ_WINDOW, Session, exit_code};
 
 /// Between two looks whether it runs: not felt after a wait.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);

@@ -2,20 +2,19 @@
 
 use std::path::{Path, PathBuf};
 
+use api::audit::ChainCheck;
+use api::{LedgerEntryView, LedgerHead, LedgerPage};
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
-use rest::audit::ChainCheck;
-use rest::wire::{LedgerEntryView, LedgerHead, LedgerPage};
 
+use super::{READ_WINDOW, Session};
 use crate::audit_file::{AuditFile, AuditWriter};
 use crate::client::{encode, parse};
 use crate::error::Error;
 use crate::output;
 use crate::output::amounts::plain;
 use crate::retry::while_unavailable;
-
-use super::{READ_WINDOW, Session};
 
 /// What to do with the history.
 #[derive(Debug, clap::Subcommand)]

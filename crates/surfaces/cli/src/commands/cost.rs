@@ -1,6 +1,6 @@
 //! `muster cost`.
 
-use rest::wire::CostView;
+use api::CostView;
 use types::DurationMs;
 
 use super::Session;

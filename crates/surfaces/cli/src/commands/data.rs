@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 
+use api::{DataRequest, DataView, OutputsView, PutDataRequest};
 use hyper::Method;
-use rest::wire::{DataRequest, DataView, OutputsView, PutDataRequest};
 use types::{check_data_name, parse_bytes};
 
+use super::{READ_WINDOW, Session, get};
 use crate::capture::{Capture, CaptureOptions, capture_plain};
 use crate::client::{Payload, Request, encode, parse};
 use crate::error::Error;
@@ -13,8 +14,6 @@ use crate::output;
 use crate::output::amounts::{bytes, plain};
 use crate::retry::while_unavailable;
 use crate::upload::upload;
-
-use super::{READ_WINDOW, Session, get};
 
 /// A file of a data set may be large: a shard of a few hundred GiB is still one.
 const MAX_FILE: &str = "512GiB";

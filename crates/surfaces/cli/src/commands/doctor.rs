@@ -2,13 +2,12 @@
 
 use std::process::ExitCode;
 
-use rest::wire::DoctorView;
+use api::DoctorView;
 
+use super::Session;
 use crate::client::{encode, parse};
 use crate::error::Error;
 use crate::output;
-
-use super::Session;
 
 /// Options of `muster doctor`.
 #[derive(Debug, clap::Args)]

@@ -2,13 +2,12 @@
 
 use std::process::ExitCode;
 
-use rest::wire::SessionRequest;
+use api::SessionRequest;
 
+use super::{READ_WINDOW, Session, exit_code};
 use crate::error::Error;
 use crate::inside::{Signals, Talked, Typed, enter, need_terminal, open, talk, terminal_view};
 use crate::retry::while_unavailable;
-
-use super::{READ_WINDOW, Session, exit_code};
 
 /// What a shell returns for a program that SIGHUP ended.
 pub(super) const HUNG_UP: u8 = 128 + 1;

@@ -5,19 +5,18 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::{SessionRequest, SessionView, WhyView};
 use hyper::Method;
-use rest::wire::{SessionRequest, SessionView, WhyView};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc};
 
+use super::{INTERRUPTED, READ_WINDOW, Session};
 use crate::client::{Client, Payload, Request, encode, parse};
 use crate::error::Error;
 use crate::inside::{enter, open};
 use crate::output::amounts::plain;
 use crate::retry::while_unavailable;
-
-use super::{INTERRUPTED, READ_WINDOW, Session};
 
 /// Connections at once: what one attempt takes.
 const MAX_CONNECTIONS: usize = 128;

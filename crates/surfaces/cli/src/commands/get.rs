@@ -4,18 +4,17 @@ use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
+use api::{OutputView, OutputsView};
 use hyper::Method;
-use rest::wire::{OutputView, OutputsView};
 use types::{link_stays_inside, validate_tree_path};
 
+use super::{READ_WINDOW, Session};
 use crate::client::{Payload, Request, encode, next_piece, parse};
 use crate::download::{Download, make_link, place};
 use crate::error::Error;
 use crate::output;
 use crate::output::amounts::bytes;
 use crate::retry::while_unavailable;
-
-use super::{READ_WINDOW, Session};
 
 /// Options of `muster get`.
 #[derive(Debug, clap::Args)]

@@ -2,13 +2,12 @@
 
 use std::process::ExitCode;
 
-use rest::wire::LogItem;
+use api::LogItem;
 
+use super::{INTERRUPTED, READ_WINDOW, Session, exit_code};
 use crate::error::Error;
 use crate::logs::{Follower, LogPrinter, LogQuery, LogReader};
 use crate::retry::while_unavailable;
-
-use super::{INTERRUPTED, READ_WINDOW, Session, exit_code};
 
 /// Options of `muster logs`.
 #[derive(Debug, clap::Args)]

@@ -1,13 +1,12 @@
 //! `muster metrics`.
 
-use rest::wire::{MetricsView, SeriesView};
+use api::{MetricsView, SeriesView};
 
+use super::{READ_WINDOW, Session};
 use crate::client::{encode, parse};
 use crate::error::Error;
 use crate::output;
 use crate::retry::while_unavailable;
-
-use super::{READ_WINDOW, Session};
 
 /// Rows of a series that a person gets: as many as fit on a screen with the rest.
 const ROWS: u32 = 20;

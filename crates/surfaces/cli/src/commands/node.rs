@@ -2,20 +2,19 @@
 
 use std::time::Duration;
 
-use hyper::Method;
-use rest::wire::{
+use api::{
     DrainRequest, LabelRequest, NodeChangeView, NodeView, NodesView, PinRequest, RemoveNodeRequest,
     ReserveRequest,
 };
+use hyper::Method;
 use serde::Serialize;
 use types::{DurationMs, parse_duration};
 
+use super::{READ_WINDOW, Session};
 use crate::client::{Payload, Request, encode, parse};
 use crate::error::Error;
 use crate::output::amounts::plain;
 use crate::retry::while_unavailable;
-
-use super::{READ_WINDOW, Session};
 
 /// Time between two looks at a node that gets empty.
 const LOOK: Duration = Duration::from_millis(500);

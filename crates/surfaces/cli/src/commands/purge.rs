@@ -1,13 +1,12 @@
 //! `muster purge`.
 
+use api::ExperimentSummary;
 use hyper::Method;
-use rest::wire::ExperimentSummary;
 
+use super::Session;
 use crate::client::{Payload, Request, encode};
 use crate::error::Error;
 use crate::output::amounts::plain;
-
-use super::Session;
 
 /// Options of `muster purge`.
 #[derive(Debug, clap::Args)]

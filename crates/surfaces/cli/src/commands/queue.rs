@@ -1,21 +1,19 @@
 //! `muster queue`.
 
-use hyper::Method;
-use rest::wire::{
+use api::{
     CreateQueueRequest, ExperimentSummary, LimitsView, MoveRequest, OrderRequest, PauseRequest,
     QueueView, ShapeQueueRequest,
 };
+use hyper::Method;
 use serde::Serialize;
 use types::{parse_bytes, parse_cpus, parse_gpus};
 
+use super::{READ_WINDOW, Session};
 use crate::client::{Payload, Request, encode, parse};
 use crate::error::Error;
 use crate::output;
 use crate::output::amounts::plain;
-
 use crate::retry::while_unavailable;
-
-use super::{READ_WINDOW, Session};
 
 /// What to do with queues.
 #[derive(Debug, clap::Subcommand)]

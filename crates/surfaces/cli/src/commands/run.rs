@@ -10,10 +10,11 @@ mod sweep;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use api::{SubmitReply, SubmitRequest};
 use bytes::Bytes;
 use hyper::header::HeaderValue;
-use rest::wire::{SubmitReply, SubmitRequest};
 
+use super::{IDEMPOTENCY_KEY, Session, WRITE_WINDOW, attach};
 use crate::capture::{Capture, CaptureOptions, Content, capture};
 use crate::client::{Client, Request, header_value, parse};
 use crate::environment::{
@@ -25,8 +26,6 @@ use crate::output::amounts::plain;
 use crate::retry::while_unavailable;
 use crate::terminal::Terminal;
 use crate::upload::upload;
-
-use super::{IDEMPOTENCY_KEY, Session, WRITE_WINDOW, attach};
 
 pub(super) use arguments::{Arguments, Needs, pair};
 pub(super) use follow::follow;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use rest::wire::{
+use api::{
     EndInstanceRequest, PauseScalingRequest, PricesRequest, ProviderCheckView, ScalePolicyView,
     ScaleToZeroRequest, ScaleView,
 };

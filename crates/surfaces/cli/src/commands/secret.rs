@@ -2,15 +2,14 @@
 
 use std::path::PathBuf;
 
+use api::{SecretRequest, SecretView, SetSecretRequest};
 use hyper::Method;
-use rest::wire::{SecretRequest, SecretView, SetSecretRequest};
 use types::{SecretValue, check_secret_name};
 
+use super::Session;
 use crate::client::{Payload, Request, encode};
 use crate::error::Error;
 use crate::{output, secret_input};
-
-use super::Session;
 
 /// What to do with secrets, which experiments use by `run --secret`.
 #[derive(Debug, clap::Subcommand)]

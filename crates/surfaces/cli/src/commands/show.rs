@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use rest::wire::{ExperimentDetail, GroupView, InstalledView, SamplesView, SourceChanges};
+use api::{ExperimentDetail, GroupView, InstalledView, SamplesView, SourceChanges};
 
+use super::{GROUP_PREFIX, READ_WINDOW, Session};
 use crate::client::{encode, parse};
 use crate::error::Error;
 use crate::output;
 use crate::output::amounts::plain;
 use crate::retry::while_unavailable;
-
-use super::{GROUP_PREFIX, READ_WINDOW, Session};
 
 /// How long the page waits for what was used: it is wanted at once, and `muster usage` has the patience.
 const USED_PATIENCE: Duration = Duration::from_secs(3);

@@ -1,13 +1,12 @@
 //! `muster hold`, `muster release`, `muster priority`, `muster migrate`.
 
+use api::{ExperimentSummary, HoldRequest, MigrateRequest, PriorityRequest};
 use hyper::Method;
-use rest::wire::{ExperimentSummary, HoldRequest, MigrateRequest, PriorityRequest};
 
+use super::Session;
 use crate::client::{Payload, Request, encode};
 use crate::error::Error;
 use crate::output::amounts::plain;
-
-use super::Session;
 
 /// Options of `muster hold`.
 #[derive(Debug, clap::Args)]

@@ -2,15 +2,14 @@
 
 use std::process::ExitCode;
 
+use api::ExperimentSummary;
 use hyper::Method;
-use rest::wire::ExperimentSummary;
 
+use super::{GROUP_PREFIX, Session};
 use crate::client::{Payload, Request, encode};
 use crate::error::Error;
 use crate::output;
 use crate::output::amounts::plain;
-
-use super::{GROUP_PREFIX, Session};
 
 /// Options of `muster stop`.
 #[derive(Debug, clap::Args)]

@@ -1,16 +1,15 @@
 //! `muster token`.
 
+use api::{CreateJoinTokenRequest, JoinTokenView, TokenCreated};
 use hyper::Method;
-use rest::wire::{CreateJoinTokenRequest, JoinTokenView, TokenCreated};
 use types::{DurationMs, parse_duration};
 
+use super::Session;
 use crate::client::{Payload, Request, encode, parse};
 use crate::error::Error;
 use crate::output;
 use crate::output::amounts::{plain, span};
 use crate::terminal::now_ms;
-
-use super::Session;
 
 /// The answer took a moment: an hour is said to be an hour.
 const ROUNDING_MS: u64 = 1_000;

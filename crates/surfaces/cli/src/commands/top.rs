@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use rest::wire::MachinesView;
+use api::MachinesView;
 
+use super::{READ_WINDOW, Session};
 use crate::client::{encode, parse};
 use crate::error::Error;
 use crate::output;
 use crate::retry::while_unavailable;
-
-use super::{READ_WINDOW, Session};
 
 /// Time between two looks: machines take a sample each second.
 const LOOK: Duration = Duration::from_secs(2);

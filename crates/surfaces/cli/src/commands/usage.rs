@@ -1,13 +1,12 @@
 //! `muster usage`.
 
-use rest::wire::SamplesView;
+use api::SamplesView;
 
+use super::{READ_WINDOW, Session};
 use crate::client::{encode, parse};
 use crate::error::Error;
 use crate::output::{self, Look};
 use crate::retry::while_unavailable;
-
-use super::{READ_WINDOW, Session};
 
 /// Options of `muster usage`.
 #[derive(Debug, clap::Args)]

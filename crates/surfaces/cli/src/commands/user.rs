@@ -1,17 +1,16 @@
 //! `muster user`.
 
+use api::{CallerView, CreateUserTokenRequest, TokenCreated, UserTokenView, WeightRequest};
 use clap::ValueEnum;
 use hyper::Method;
-use rest::wire::{CallerView, CreateUserTokenRequest, TokenCreated, UserTokenView, WeightRequest};
 use types::{DurationMs, parse_duration};
 
+use super::Session;
+use super::token::life;
 use crate::client::{Payload, Request, encode, parse};
 use crate::error::Error;
 use crate::output;
 use crate::output::amounts::plain;
-
-use super::Session;
-use super::token::life;
 
 /// Without a command: who you are, and whose tokens you may see.
 #[derive(Debug, clap::Args)]

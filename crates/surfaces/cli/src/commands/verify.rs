@@ -4,16 +4,14 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use rest::wire::{ExperimentDetail, RerunRequest, SignedVerification, SubmitReply};
-
-use crate::client::{Request, encode, parse};
-use crate::error::Error;
-use crate::output;
-use crate::output::amounts::plain;
-use crate::retry::while_unavailable;
-use crate::verification_file;
+use api::{ExperimentDetail, RerunRequest, SignedVerification, SubmitReply};
 
 use super::{READ_WINDOW, Session};
+use crate::client::{Request, encode, parse};
+use crate::error::Error;
+use crate::output::amounts::plain;
+use crate::retry::while_unavailable;
+use crate::{output, verification_file};
 
 /// Between two looks at a repetition: a person waits for hours, or for seconds.
 const LOOK: Duration = Duration::from_millis(500);

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use rest::wire::SamplesView;
+use api::SamplesView;
 use types::MAX_TREE_ENTRIES;
 
 use super::Error;
@@ -47,7 +47,7 @@ pub(super) fn hint(error: &Error) -> String {
             | Error::GitOutput { .. } => source_hint(error),
             Error::NoTerminal | Error::Terminal(_) | Error::Listen { .. } | Error::Session(_) | Error::SessionLost => inside_hint(error),
             Error::AuditFile { .. } => "export it again with `muster audit export FILE`, or use the original".to_owned(),
-            Error::LedgerBroken { source: rest::audit::Broken::Unsigned, .. } => {
+            Error::LedgerBroken { source: api::audit::Broken::Unsigned, .. } => {
                 "nothing of it can be trusted; export it again while a voter of the cluster can be reached, or compare with an earlier export".to_owned()
             }
             Error::LedgerBroken { .. } => {

@@ -2,7 +2,7 @@
 
 use std::io::{self, IsTerminal as _};
 
-use rest::wire::TerminalView;
+use api::TerminalView;
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetwinsize, tcsetattr};
 use types::TerminalSize;
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use api::LogItem;
 use hyper::Method;
 use hyper::header::{ACCEPT, HeaderName, HeaderValue};
-use rest::wire::LogItem;
 
 use super::{LogQuery, ReadItem};
 use crate::client::{Client, EventReader, Payload, Request, header_value, parse};

@@ -1,6 +1,6 @@
 //! Output as text: which stream a piece goes to and how it looks there.
 
-use rest::wire::LogItem;
+use api::LogItem;
 use tokio::io::AsyncWriteExt as _;
 
 use super::ReadItem;
@@ -175,7 +175,7 @@ impl Column {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rest::wire::CauseView;
+    use api::CauseView;
 
     fn printer(json: bool, timestamps: bool, states: bool) -> LogPrinter {
         LogPrinter {

@@ -1,6 +1,6 @@
 //! `muster show --diff`: where code was taken from, and how it differed from there.
 
-use rest::wire::{FileDifference, SourceChanges};
+use api::{FileDifference, SourceChanges};
 
 use super::amounts::plain;
 use super::look::{Look, Mood};

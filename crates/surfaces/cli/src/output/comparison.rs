@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rest::wire::{CompareView, ComparedView, FactsView, SourceDifference, SourceView};
+use api::{CompareView, ComparedView, FactsView, SourceDifference, SourceView};
 use types::Dollars;
 
 use super::amounts::{bytes, command_line, plain, span};
@@ -288,7 +288,7 @@ fn code(text: &mut String, first: &str, source: &SourceDifference, (diffs, look)
 
 #[cfg(test)]
 mod tests {
-    use rest::wire::{FileDifference, MetricView};
+    use api::{FileDifference, MetricView};
 
     use super::*;
 

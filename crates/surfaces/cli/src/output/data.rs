@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rest::wire::{BlobsView, DataView, OutputView, OutputsView, StorageView};
+use api::{BlobsView, DataView, OutputView, OutputsView, StorageView};
 
 use super::amounts::{ago, bytes, plain};
 use super::look::Look;

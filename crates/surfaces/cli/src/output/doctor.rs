@@ -1,6 +1,6 @@
 //! `muster doctor`.
 
-use rest::wire::{CheckedMachine, DoctorView};
+use api::{CheckedMachine, DoctorView};
 
 use super::amounts::plain;
 use super::look::{Look, Mood};
@@ -40,7 +40,7 @@ fn page(machine: &CheckedMachine, look: &Look) -> String {
 
 #[cfg(test)]
 mod tests {
-    use rest::wire::CheckView;
+    use api::CheckView;
 
     use super::*;
 

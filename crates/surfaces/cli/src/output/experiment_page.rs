@@ -1,10 +1,9 @@
 //! `muster show`: a page about one experiment.
 
-use rest::wire::{
+use api::{
     AttemptView, CauseView, CheckpointView, ExperimentDetail, KeptView, RankView, ResourcesView,
     SourceView,
 };
-
 use types::Dollars;
 
 use super::amounts::{ago, bytes, command_line, plain, span};

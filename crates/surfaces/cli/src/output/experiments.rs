@@ -1,6 +1,6 @@
 //! `muster ls`.
 
-use rest::wire::{ExperimentList, ExperimentSummary};
+use api::{ExperimentList, ExperimentSummary};
 
 use super::amounts::{ago, span};
 use super::look::Look;
@@ -90,7 +90,7 @@ fn ran(experiment: &ExperimentSummary, look: &Look) -> String {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use rest::wire::NodeRefView;
+    use api::NodeRefView;
 
     fn node(name: &str) -> NodeRefView {
         NodeRefView {

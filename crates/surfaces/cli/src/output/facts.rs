@@ -1,6 +1,6 @@
 //! What an attempt ran on and with, in lines; its variables are for the caller.
 
-use rest::wire::{FactsView, GpuFactView};
+use api::{FactsView, GpuFactView};
 
 /// Name and value of each line; what is not known has an empty value.
 pub(crate) fn lines(facts: &FactsView) -> Vec<(&'static str, String)> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rest::wire::{GroupMemberView, GroupSummary, GroupView, StateCount};
+use api::{GroupMemberView, GroupSummary, GroupView, StateCount};
 
 use super::amounts::{ago, plain, span};
 use super::look::Look;
@@ -165,7 +165,7 @@ pub(super) fn number(value: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use rest::wire::{MetricView, NodeRefView};
+    use api::{MetricView, NodeRefView};
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! `muster audit`, and the history of `muster show`.
 
-use rest::wire::{LedgerEntryView, LedgerHead};
+use api::{LedgerEntryView, LedgerHead};
 
 use super::amounts::{ago, plain};
 use super::look::Look;

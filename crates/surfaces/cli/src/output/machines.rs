@@ -1,9 +1,7 @@
 //! `muster top`.
 
+use api::{GpuDetail, GpuView, HostDetail, MachineSample, MachineView, MachinesView, NodeView};
 use comfy_table::Cell;
-use rest::wire::{
-    GpuDetail, GpuView, HostDetail, MachineSample, MachineView, MachinesView, NodeView,
-};
 
 use super::amounts::{bytes, bytes_of, milli, plain};
 use super::look::{Look, Mood};
@@ -119,7 +117,7 @@ fn waits(host: &HostDetail) -> String {
 }
 
 fn disks(host: &HostDetail) -> String {
-    let sum = |rate: fn(&rest::wire::DiskDetail) -> u64| total(host.disks.iter().map(rate));
+    let sum = |rate: fn(&api::DiskDetail) -> u64| total(host.disks.iter().map(rate));
     let read = sum(|disk| disk.read_bytes_per_second);
     let written = sum(|disk| disk.written_bytes_per_second);
     format!("{}/s read, {}/s written", bytes(read), bytes(written))

@@ -1,6 +1,6 @@
 //! `muster metrics`: what an experiment reported of itself.
 
-use rest::wire::{MetricsView, PointsView, SeriesView};
+use api::{MetricsView, PointsView, SeriesView};
 
 use super::amounts::{moment, plain};
 use super::groups::number;
@@ -138,7 +138,7 @@ fn quoted(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rest::wire::MetricSummary;
+    use api::MetricSummary;
 
     fn points(first_step: i64, last_step: i64) -> PointsView {
         PointsView {

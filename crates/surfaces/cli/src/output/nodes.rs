@@ -1,6 +1,6 @@
 //! `muster nodes`.
 
-use rest::wire::{GpuView, NodeView, NodesView};
+use api::{GpuView, NodeView, NodesView};
 
 use super::amounts::{bytes_of, milli, plain};
 use super::look::{Look, Mood};

@@ -1,6 +1,6 @@
 //! `muster get --list`: what an attempt left.
 
-use rest::wire::{KeptView, OutputView, OutputsView};
+use api::{KeptView, OutputView, OutputsView};
 
 use super::amounts::{bytes, plain};
 use super::look::{Look, Mood};

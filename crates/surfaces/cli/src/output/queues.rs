@@ -1,6 +1,6 @@
 //! `muster queue ls`.
 
-use rest::wire::{LimitsView, QueueView};
+use api::{LimitsView, QueueView};
 
 use super::amounts::{bytes, milli};
 use super::look::Look;

@@ -1,6 +1,6 @@
 //! `muster scale` and `muster cost`.
 
-use rest::wire::{
+use api::{
     CostView, InstanceView, ProviderCheckView, ScaleHistoryView, ScalePlanView, ScalePolicyView,
     ScaleView,
 };

@@ -1,6 +1,6 @@
 //! `muster secret ls`.
 
-use rest::wire::SecretView;
+use api::SecretView;
 
 use super::amounts::ago;
 use super::look::Look;

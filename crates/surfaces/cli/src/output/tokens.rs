@@ -1,6 +1,6 @@
 //! `muster user` and `muster token ls`.
 
-use rest::wire::{CallerView, JoinTokenView, UserTokenView};
+use api::{CallerView, JoinTokenView, UserTokenView};
 
 use super::amounts::{ago, plain, span};
 use super::look::Look;

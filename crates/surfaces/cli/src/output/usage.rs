@@ -1,6 +1,6 @@
 //! `muster usage`: what an attempt used, in numbers and as a chart in characters.
 
-use rest::wire::{SamplesView, UsagePoint, UsageSummary};
+use api::{SamplesView, UsagePoint, UsageSummary};
 
 use super::amounts::{bytes, milli, plain, span};
 use super::look::{Look, Mood};

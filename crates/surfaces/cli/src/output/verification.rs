@@ -2,7 +2,7 @@
 
 mod page;
 
-use rest::wire::{SignedVerification, Verification, VerifiedMetric, VerifiedRun};
+use api::{SignedVerification, Verification, VerifiedMetric, VerifiedRun};
 
 use super::amounts::{moment, plain};
 use super::look::{Look, Mood};

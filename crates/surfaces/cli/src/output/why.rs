@@ -1,6 +1,6 @@
 //! `muster why`.
 
-use rest::wire::WhyView;
+use api::WhyView;
 
 use super::amounts::plain;
 use super::look::{Look, Mood};
@@ -65,7 +65,7 @@ pub(crate) fn why(view: &WhyView, look: &Look) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rest::wire::{CauseView, FindingView, NodeRefView, WhyNodeView};
+    use api::{CauseView, FindingView, NodeRefView, WhyNodeView};
 
     #[test]
     fn each_node_says_what_it_lacks() {

@@ -7,15 +7,15 @@
 
 use std::sync::Arc;
 
+use api::{
+    CloneRequest, CompareView, InstalledView, RerunRequest, SignedVerification, SourceChanges,
+    SubmitReply,
+};
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use serde::Deserialize;
 use service::verification::VerificationOptions;
-use service::view::{
-    CloneRequest, CompareView, InstalledView, RerunRequest, SignedVerification, SourceChanges,
-    SubmitReply,
-};
 use service::{ErrorKind, ServiceError};
 use utoipa::IntoParams;
 

@@ -8,11 +8,11 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use api::{ArtifactAbout, ArtifactAccepted};
 use axum::extract::{Path, Request, State};
 use axum::response::{IntoResponse as _, Response};
 use serde::Deserialize;
 use service::ArtifactName;
-use service::view::{ArtifactAbout, ArtifactAccepted};
 use tokio_util::io::StreamReader;
 use utoipa::IntoParams;
 

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use api::BlobHashes;
 use axum::body::Body;
 use axum::extract::{Path, Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use service::view::BlobHashes;
 use tokio_util::io::{ReaderStream, StreamReader};
 use types::BlobHash;
 

@@ -2,11 +2,11 @@
 
 use std::sync::{Arc, LazyLock};
 
+use api::{ClusterView, NodesView};
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use service::view::{ClusterView, NodesView};
 
 use super::Api;
 use crate::answer::{self, Parameters, ReadQuery, SeenIndex};

@@ -7,11 +7,11 @@
 
 use std::sync::Arc;
 
+use api::{Answer, DataView, OutputsView, PutDataRequest, StorageView};
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use serde::Deserialize;
-use service::view::{Answer, DataView, OutputsView, PutDataRequest, StorageView};
 use service::{DataChange, ReadOptions};
 use utoipa::IntoParams;
 

@@ -7,14 +7,14 @@
 
 use std::sync::Arc;
 
+use api::{
+    ExperimentDetail, ExperimentFilter, ExperimentList, ExperimentSummary, MoveRequest,
+    SubmitReply, SubmitRequest, WhyView,
+};
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use serde::Deserialize;
-use service::view::{
-    ExperimentDetail, ExperimentFilter, ExperimentList, ExperimentSummary, MoveRequest,
-    SubmitReply, SubmitRequest, WhyView,
-};
 use utoipa::IntoParams;
 
 use super::Api;

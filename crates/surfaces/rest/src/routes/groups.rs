@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use api::{GroupReply, GroupRequest, GroupSummary, GroupView};
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
-use service::view::{GroupReply, GroupRequest, GroupSummary, GroupView};
 
 use super::Api;
 use super::experiments::idempotency_key;

@@ -7,10 +7,10 @@
 
 use std::sync::Arc;
 
+use api::{LedgerEntryView, LedgerFilter, LedgerHead, LedgerPage};
 use axum::extract::State;
 use axum::response::Response;
 use serde::Deserialize;
-use service::view::{LedgerEntryView, LedgerFilter, LedgerHead, LedgerPage};
 use utoipa::IntoParams;
 
 use super::Api;

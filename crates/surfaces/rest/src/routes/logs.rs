@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use api::LogItem;
 use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, header};
@@ -14,7 +15,6 @@ use axum::response::{IntoResponse, Response};
 use futures::StreamExt;
 use serde::Deserialize;
 use service::LogOptions;
-use service::view::LogItem;
 use types::ResourceRequest;
 use utoipa::IntoParams;
 

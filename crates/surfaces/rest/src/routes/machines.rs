@@ -7,10 +7,10 @@
 
 use std::sync::Arc;
 
+use api::{DoctorView, MachinesView};
 use axum::extract::State;
 use axum::response::Response;
 use serde::Deserialize;
-use service::view::{DoctorView, MachinesView};
 use utoipa::IntoParams;
 
 use super::Api;

@@ -7,10 +7,10 @@
 
 use std::sync::Arc;
 
+use api::{MetricsView, PointsAccepted, PointsRequest, SeriesView};
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
 use serde::Deserialize;
-use service::view::{MetricsView, PointsAccepted, PointsRequest, SeriesView};
 use service::{Axis, SeriesOptions};
 use utoipa::{IntoParams, ToSchema};
 

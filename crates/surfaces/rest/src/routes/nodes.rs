@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use axum::extract::{Path, State};
-use axum::http::{HeaderMap, StatusCode};
-use axum::response::Response;
-use service::view::{
+use api::{
     Answer, DrainRequest, LabelRequest, NodeChangeView, PinRequest, RemoveNodeRequest,
     ReserveRequest,
 };
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::Response;
 
 use super::Api;
 use super::experiments::idempotency_key;

@@ -7,12 +7,12 @@
 
 use std::sync::Arc;
 
+use api::{ExperimentSummary, OutputsView};
 use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use serde::Deserialize;
-use service::view::{ExperimentSummary, OutputsView};
 use service::{ErrorKind, OutputFile, OutputOptions, ServiceError};
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
 use tokio_util::io::ReaderStream;

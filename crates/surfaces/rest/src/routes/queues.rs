@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use api::{CreateQueueRequest, PauseRequest, QueueView, ShapeQueueRequest};
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use service::view::{CreateQueueRequest, PauseRequest, QueueView, ShapeQueueRequest};
 
 use super::Api;
 use crate::answer::{self, Parameters, ReadQuery, SeenIndex};

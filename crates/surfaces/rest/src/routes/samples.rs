@@ -7,11 +7,11 @@
 
 use std::sync::Arc;
 
+use api::SamplesView;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
 use serde::Deserialize;
 use service::SampleOptions;
-use service::view::SamplesView;
 use utoipa::IntoParams;
 
 use super::Api;

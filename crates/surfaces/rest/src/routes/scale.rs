@@ -7,13 +7,13 @@
 
 use std::sync::Arc;
 
-use axum::extract::{Path, State};
-use axum::response::Response;
-use serde::{Deserialize, Serialize};
-use service::view::{
+use api::{
     Answer, CostView, EndInstanceRequest, PauseScalingRequest, PricesRequest, ProviderCheckView,
     ScaleHistoryView, ScalePlanView, ScalePolicyView, ScaleToZeroRequest, ScaleView,
 };
+use axum::extract::{Path, State};
+use axum::response::Response;
+use serde::{Deserialize, Serialize};
 use service::{CostRequest, ScaleAnswer, ScaleAsk};
 use utoipa::IntoParams;
 

@@ -7,11 +7,11 @@
 
 use std::sync::Arc;
 
+use api::{SecretView, SetSecretRequest};
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use serde::Deserialize;
-use service::view::{SecretView, SetSecretRequest};
 use utoipa::IntoParams;
 
 use super::Api;

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use api::{EnterRequest, SessionRequest, SessionView};
 use axum::body::Body;
 use axum::extract::{Path, Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
-use service::view::{EnterRequest, SessionRequest, SessionView};
 
 use super::Api;
 use crate::body::{Json, read_json};

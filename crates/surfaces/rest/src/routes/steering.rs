@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use axum::extract::{Path, State};
-use axum::http::StatusCode;
-use axum::response::Response;
-use service::view::{
+use api::{
     Answer, ExperimentSummary, HoldRequest, MigrateRequest, OrderRequest, PriorityRequest,
     WeightRequest,
 };
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use axum::response::Response;
 
 use super::Api;
 use crate::answer;

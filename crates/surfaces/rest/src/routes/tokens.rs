@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use api::{CreateJoinTokenRequest, JoinTokenView, TokenCreated};
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use service::view::{CreateJoinTokenRequest, JoinTokenView, TokenCreated};
 
 use super::Api;
 use crate::answer::{self, Parameters, ReadQuery, SeenIndex};

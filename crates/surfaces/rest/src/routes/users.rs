@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use api::{CallerView, CreateUserTokenRequest, TokenCreated, UserTokenView};
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use service::view::{CallerView, CreateUserTokenRequest, TokenCreated, UserTokenView};
 
 use super::Api;
 use crate::answer::{self, Parameters, ReadQuery, SeenIndex};

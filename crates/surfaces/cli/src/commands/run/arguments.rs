@@ -2,14 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::commands::data::data_request;
-use crate::commands::secret::secret_request;
-use crate::environment::Mode;
-use rest::wire::{DataRequest, SecretRequest};
+use api::{DataRequest, SecretRequest};
 use types::{
     CheckpointRequest, DurationMs, HostMount, StopRule, parse_bytes, parse_cpus, parse_duration,
     parse_gpus,
 };
+
+use crate::commands::data::data_request;
+use crate::commands::secret::secret_request;
+use crate::environment::Mode;
 
 /// Options of `muster run`.
 #[derive(Debug, clap::Args)]

@@ -2,14 +2,13 @@
 
 use std::process::ExitCode;
 
-use rest::wire::SubmitReply;
-
-use crate::error::Error;
-use crate::logs::{Follower, LogPrinter, LogQuery};
-use crate::output::amounts::plain;
+use api::SubmitReply;
 
 use super::super::logs::followed;
 use super::super::{INTERRUPTED, Session};
+use crate::error::Error;
+use crate::logs::{Follower, LogPrinter, LogQuery};
+use crate::output::amounts::plain;
 
 /// Prints the output until the end and gives the experiment's exit code. Ctrl-C leaves it running.
 pub(in crate::commands) async fn follow(

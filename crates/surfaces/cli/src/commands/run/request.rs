@@ -1,6 +1,6 @@
 //! The submission as it is sent.
 
-use rest::wire::{EnvironmentView, ResourcesView, SourceView, SubmitRequest};
+use api::{EnvironmentView, ResourcesView, SourceView, SubmitRequest};
 
 use super::arguments::{Arguments, Needs};
 use crate::capture::Capture;

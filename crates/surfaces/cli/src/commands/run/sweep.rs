@@ -1,15 +1,14 @@
 //! `muster run --sweep`.
 
+use api::{GroupReply, GroupRequest, SubmitRequest};
 use hyper::header::HeaderValue;
-use rest::wire::{GroupReply, GroupRequest, SubmitRequest};
 
+use super::super::{IDEMPOTENCY_KEY, Session, WRITE_WINDOW};
+use super::arguments::Sweep;
 use crate::client::{Request, parse};
 use crate::error::Error;
 use crate::output::amounts::plain;
 use crate::retry::while_unavailable;
-
-use super::super::{IDEMPOTENCY_KEY, Session, WRITE_WINDOW};
-use super::arguments::Sweep;
 
 /// Submits one experiment for each combination, and prints the id of the group.
 pub(super) async fn submit(

@@ -1,8 +1,9 @@
-use super::*;
-use crate::output::experiments::tests::summary;
-use rest::wire::{
+use api::{
     CheckpointView, EnvironmentView, FactsView, FindingView, KeptView, LedgerEntryView, NodeRefView,
 };
+
+use super::*;
+use crate::output::experiments::tests::summary;
 
 fn node(name: &str) -> NodeRefView {
     NodeRefView {

@@ -1,5 +1,6 @@
+use api::RequestedView;
+
 use super::*;
-use rest::wire::RequestedView;
 
 const GIB: u64 = 1 << 30;
 

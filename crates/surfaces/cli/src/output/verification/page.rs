@@ -1,7 +1,7 @@
 //! The report as one page without anything from outside. The signed JSON is inside, and the same JSON always makes the same
 //! bytes, so that a page can be checked by making it again.
 
-use rest::wire::{SignedVerification, Verification, VerifiedRun};
+use api::{SignedVerification, Verification, VerifiedRun};
 
 use super::{greatest, moment, or_none, points, ranked};
 

@@ -1,5 +1,6 @@
+use api::{Attestation, Difference, VerifiedOutput};
+
 use super::*;
-use rest::wire::{Attestation, Difference, VerifiedOutput};
 
 fn run(id: &str, node: &str) -> VerifiedRun {
     VerifiedRun {

@@ -1,4 +1,4 @@
-//! The wire model: what every surface shows, as JSON. `rest` re-exports it as its own model.
+//! The wire model: what every surface shows, as JSON.
 //!
 //! Times are milliseconds since the Unix epoch (UTC), sizes are bytes, shares are thousandths.
 

@@ -1,7 +1,12 @@
-use network::Identity;
-use state_machine::Action;
+//! Audit exports signed with real node keys are verified, and every edit is detected.
+#![cfg(test)]
 
-use super::*;
+use api::audit::{Broken, ChainCheck, head_bytes, record_of};
+use api::{Attestation, LedgerHead, LedgerRecord};
+use network::Identity;
+use signature::to_hex;
+use state_machine::{Action, LedgerEntry};
+use types::{BlobHash, ClusterId, ExperimentId, LogIndex, Timestamp};
 
 const CLUSTER: ClusterId = ClusterId([7; 32]);
 

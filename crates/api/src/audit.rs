@@ -3,9 +3,8 @@
 //! Each entry's hash covers its predecessor's, so one edit breaks the chain from there on. What a chain cannot show is
 //! a cut at its end or a second, equally consistent history; for that each replica signs the head that it has itself.
 
-mod read;
-
-use state_machine::LedgerEntry;
+use ledger::LedgerEntry;
+use signature::from_hex;
 use types::{BlobHash, ClusterId, ExperimentId, LogIndex, NodeId, Timestamp, codec};
 
 use crate::view::{Attestation, LedgerHead, LedgerRecord};
@@ -144,7 +143,7 @@ fn is_signed(head: &LedgerHead, attestation: &Attestation) -> bool {
     ) else {
         return false;
     };
-    network::verify(
+    signature::verify(
         &node,
         &head_bytes(cluster, head.length, &hash.0),
         &signature,
@@ -152,11 +151,14 @@ fn is_signed(head: &LedgerHead, attestation: &Attestation) -> bool {
 }
 
 /// What a replica signs.
-pub(crate) fn head_bytes(cluster: ClusterId, length: u64, hash: &[u8; 32]) -> Vec<u8> {
+#[must_use]
+pub fn head_bytes(cluster: ClusterId, length: u64, hash: &[u8; 32]) -> Vec<u8> {
     codec::encode(&(HEAD_PURPOSE, cluster, length, hash))
 }
 
-pub(crate) fn record_of(entry: &LedgerEntry) -> LedgerRecord {
+/// The exported form of an entry.
+#[must_use]
+pub fn record_of(entry: &LedgerEntry) -> LedgerRecord {
     LedgerRecord {
         sequence: entry.sequence,
         index: entry.index.0,
@@ -190,24 +192,3 @@ fn entry_of(record: &LedgerRecord) -> Result<LedgerEntry, String> {
             .0,
     })
 }
-
-pub(crate) fn to_hex(bytes: &[u8]) -> String {
-    use std::fmt::Write as _;
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("a String takes everything");
-        text
-    })
-}
-
-pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
-    if !text.is_ascii() || !text.len().is_multiple_of(2) {
-        return None;
-    }
-    (0..text.len())
-        .step_by(2)
-        .map(|at| u8::from_str_radix(&text[at..at + 2], 16).ok())
-        .collect()
-}
-
-#[cfg(test)]
-mod tests;

@@ -2,13 +2,17 @@
 
 use std::time::Duration;
 
+use api::audit::{head_bytes, record_of};
+use api::{
+    Answer, Attestation, LedgerEntryView, LedgerFilter, LedgerHead, LedgerPage, SilentReplica,
+};
 use futures::future::join_all;
+use signature::to_hex;
 use state_machine::{
     ARCHIVE_ENTRIES, ArchiveContent, ArchiveRef, ClusterState, LedgerEntry, decode_archive,
 };
 use types::{BlobHash, ClusterId, ExperimentId, NodeId};
 
-use super::{head_bytes, record_of, to_hex};
 use crate::author::Caller;
 use crate::call::{ReadOptions, Reply, Request};
 use crate::error::{ErrorKind, ServiceError};
@@ -16,9 +20,6 @@ use crate::experiment_views::{ledger_view, node_ref};
 use crate::handle::Handle;
 use crate::peer_message::{PeerMessage, PeerReply};
 use crate::submit::unexpected;
-use crate::view::{
-    Answer, Attestation, LedgerEntryView, LedgerFilter, LedgerHead, LedgerPage, SilentReplica,
-};
 
 /// Lines when the client names no number: a few screens.
 const DEFAULT_LINES: u64 = 100;
