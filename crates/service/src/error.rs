@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use types::CauseKind;
 
-use crate::checkpoints::CHECKPOINT_MISSING;
-use crate::secrets::SECRET_MISSING;
+use crate::auth::secrets::SECRET_MISSING;
+use crate::worker::checkpoints::CHECKPOINT_MISSING;
 
 /// Kind of an error; each surface maps it to its own status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,7 +3,7 @@
 use api::SubmitRequest;
 use types::{SourceTree, codec};
 
-use crate::call::{Reply, Request};
+use crate::rpc::call::{Reply, Request};
 use crate::{BulkMessage, BulkReply, PeerMessage, PeerReply};
 
 /// A message of another node on either plane.
@@ -27,7 +27,7 @@ pub fn peer_message(bytes: &[u8]) {
 
 /// A submission: refused, or a specification that the log can hold and give back.
 pub fn submit(request: SubmitRequest) {
-    if let Ok(spec) = crate::spec_request::fuzz(request) {
+    if let Ok(spec) = crate::experiments::spec_request::fuzz(request) {
         let bytes = codec::encode(&spec);
         let again: types::ExperimentSpec =
             codec::decode(&bytes, codec::MAX_MESSAGE_BYTES).expect("what was encoded");
@@ -37,13 +37,13 @@ pub fn submit(request: SubmitRequest) {
 
 /// A sweep.
 pub fn sweep(text: &str) {
-    crate::sweep::fuzz(text);
+    crate::experiments::sweep::fuzz(text);
 }
 
 /// A blob that may be a source tree: the files that it names, each once.
 pub fn source_tree(bytes: &[u8]) {
     if let Ok(tree) = codec::decode::<SourceTree>(bytes, codec::MAX_MESSAGE_BYTES) {
-        let files = crate::blobs::tree_blobs(&tree);
+        let files = crate::storage::blobs::tree_blobs(&tree);
         assert!(files.is_sorted_by(|one, next| one < next));
     }
 }

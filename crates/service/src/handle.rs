@@ -5,14 +5,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::backup::session::Sessions;
-use crate::copies::{CopyTimes, NameCache};
-use crate::doorkeeper::Doorkeeper;
-use crate::liveness::Liveness;
-use crate::metrics::MetricCache;
-use crate::packages::Packages;
-use crate::placing::Learned;
-use crate::samples::SampleCache;
+use crate::admin::backup::session::Sessions;
+use crate::auth::doorkeeper::Doorkeeper;
+use crate::cluster::liveness::Liveness;
+use crate::records::metrics::MetricCache;
+use crate::records::samples::SampleCache;
+use crate::scheduling::placing::Learned;
+use crate::storage::copies::{CopyTimes, NameCache};
+use crate::storage::packages::Packages;
 use agent::leases::LeaseTable;
 use membership::View;
 use serde::Serialize;
@@ -50,9 +50,9 @@ pub struct Config {
     /// Where it is remembered which packages are kept: `<data dir>/packages`. Made with the first.
     pub packages_directory: std::path::PathBuf,
     /// A bucket for what must outlive the cluster.
-    pub far_store: Option<crate::far::FarStore>,
+    pub far_store: Option<crate::storage::far::FarStore>,
     /// How long a leader waits for machines and providers.
-    pub rent: crate::rent::RentTimes,
+    pub rent: crate::cloud::rent::RentTimes,
 }
 
 /// The use cases over the adapters' handles. Cloneable.
@@ -81,20 +81,20 @@ pub(crate) struct Inner {
     pub(crate) leases_changed: Notify,
     pub(crate) wanted: tokio::sync::watch::Sender<Option<(WantedSet, bool)>>,
     pub(crate) replicated_trees: Mutex<BTreeMap<BlobHash, u64>>,
-    pub(crate) copies_under_way: Arc<crate::safe_trees::CopiesUnderWay>,
+    pub(crate) copies_under_way: Arc<crate::storage::safe_trees::CopiesUnderWay>,
     /// Large blobs that were read again before their use, with the day.
     pub(crate) sound_blobs: Mutex<BTreeMap<BlobHash, u64>>,
     pub(crate) members_pushed: Notify,
     /// Version of the member list that the network acts on.
     pub(crate) members_in_force: tokio::sync::watch::Sender<u64>,
-    pub(crate) told_replicas: Mutex<crate::reach::ToldReplicas>,
+    pub(crate) told_replicas: Mutex<crate::rpc::reach::ToldReplicas>,
     pub(crate) keep_cluster_key: KeepClusterKey,
     pub(crate) backups: Sessions,
     pub(crate) archived_names: NameCache,
     pub(crate) samples: Mutex<SampleCache>,
     pub(crate) experience: Mutex<Option<Learned>>,
     pub(crate) metrics: Mutex<MetricCache>,
-    pub(crate) checkpoints: Mutex<crate::checkpoints::WatchedCheckpoints>,
+    pub(crate) checkpoints: Mutex<crate::worker::checkpoints::WatchedCheckpoints>,
     pub(crate) started_at: tokio::time::Instant,
     pub(crate) liveness: Mutex<Liveness>,
     pub(crate) speak_up: Notify,
@@ -108,13 +108,13 @@ pub(crate) struct Inner {
     /// Where the interface of this node is, for its jobs.
     pub(crate) api_url: std::sync::OnceLock<String>,
     pub(crate) packages: Packages,
-    pub(crate) far: Option<crate::far::FarStore>,
-    pub(crate) far_copies: Mutex<crate::far::FarCopies>,
-    pub(crate) providers: crate::providers::Providers,
+    pub(crate) far: Option<crate::storage::far::FarStore>,
+    pub(crate) far_copies: Mutex<crate::storage::far::FarCopies>,
+    pub(crate) providers: crate::cloud::providers::Providers,
     pub(crate) provider_answered: Notify,
     /// What a person has to see to, for who carries it out of the cluster.
     pub(crate) alerts: tokio::sync::broadcast::Sender<Alert>,
-    pub(crate) used_tickets: Mutex<crate::sessions::UsedTickets>,
+    pub(crate) used_tickets: Mutex<crate::worker::sessions::UsedTickets>,
 }
 
 impl std::fmt::Debug for Inner {
@@ -146,7 +146,7 @@ pub struct Adapters {
     /// Stores a cluster key that the leader handed over, durably and readable by the node alone.
     pub keep_cluster_key: KeepClusterKey,
     /// Who starts machines for the cluster.
-    pub providers: crate::providers::Providers,
+    pub providers: crate::cloud::providers::Providers,
 }
 
 impl std::fmt::Debug for Adapters {

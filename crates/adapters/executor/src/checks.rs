@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::accounts::person;
-use crate::containers::Containers;
 use crate::node::Config;
-use crate::protection::{JobUser, Protection};
+use crate::os::accounts::person;
+use crate::sandbox::containers::Containers;
+use crate::sandbox::protection::{JobUser, Protection};
 
 /// A sync that takes longer than this delays records and, on the disk of the log, elections.
 const SLOW_SYNC: Duration = Duration::from_millis(100);

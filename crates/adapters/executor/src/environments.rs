@@ -27,9 +27,9 @@ use tokio::sync::{OnceCell, mpsc, watch};
 use types::{EnvironmentSpec, GivenSecret, codec};
 
 use crate::checks::Check;
-use crate::hidden::Hidden;
 use crate::hold::Program;
-use crate::protection::Confinement;
+use crate::sandbox::protection::Confinement;
+use crate::secrets::hidden::Hidden;
 use flight::{Flight, Journal};
 use python::Python;
 use shelf::Shelf;

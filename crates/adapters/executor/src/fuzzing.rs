@@ -4,7 +4,7 @@ use bytes::BytesMut;
 use diagnosis::{Course, Exit, Facts, LossWatch, Memory, Request, Said, diagnose};
 use types::{ConsoleStream, DurationMs, SessionFrame, SessionKind, SourceTree, codec};
 
-use crate::protocol::{MAX_SESSION_ORDER_BYTES, NoticeReader, take_request};
+use crate::attempt::protocol::{MAX_SESSION_ORDER_BYTES, NoticeReader, take_request};
 
 /// Both directions between a node and a holder, and what a person sends into an attempt.
 pub fn holder_messages(bytes: &[u8]) {
@@ -73,14 +73,14 @@ pub fn records(bytes: &[u8]) {
         }
         assert_eq!(again.len(), used);
     }
-    crate::process_tree::fuzz(&String::from_utf8_lossy(bytes));
-    crate::process_use::fuzz(&String::from_utf8_lossy(bytes));
-    crate::attempt_directory::parse_directory_name(&String::from_utf8_lossy(bytes));
+    crate::os::process_tree::fuzz(&String::from_utf8_lossy(bytes));
+    crate::os::process_use::fuzz(&String::from_utf8_lossy(bytes));
+    crate::attempt::attempt_directory::parse_directory_name(&String::from_utf8_lossy(bytes));
 }
 
 /// The files of an attempt's directory besides records.
 pub fn stored(bytes: &[u8]) {
-    crate::stored::fuzz(bytes);
+    crate::attempt::stored::fuzz(bytes);
 }
 
 /// A source tree, which a client has made: refused, or laid out without a way out of it.
@@ -88,6 +88,6 @@ pub fn source_tree(bytes: &[u8]) {
     if let Ok(tree) = codec::decode::<SourceTree>(bytes, codec::MAX_MESSAGE_BYTES) {
         let again = codec::encode(&tree);
         assert_eq!(again[codec::HEADER_BYTES..], bytes[codec::HEADER_BYTES..]);
-        crate::layout::fuzz(tree);
+        crate::workspace::layout::fuzz(tree);
     }
 }

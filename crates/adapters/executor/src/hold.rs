@@ -39,11 +39,11 @@ use types::GivenSecret;
 pub(crate) use container::{ContainerOrder, remove as remove_container};
 pub(crate) use probe::{Depth, Program, can_hide, can_limit_writes};
 
-use crate::attempt_directory::AttemptDirectory;
-use crate::clock::boottime_ms;
-use crate::hidden::Hidden;
-use crate::secrets;
-use crate::stored::WholeOrder;
+use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::attempt::stored::WholeOrder;
+use crate::os::clock::boottime_ms;
+use crate::secrets::delivery;
+use crate::secrets::hidden::Hidden;
 
 /// Set for the process that becomes the job: the same program, started again by the holder.
 pub(crate) const ROLE_VARIABLE: &str = "MUSTER_HOLD_ROLE";
@@ -178,7 +178,7 @@ fn take_order(directory: &AttemptDirectory) -> Result<(WholeOrder, File), HoldEr
 fn take_secrets() -> io::Result<Vec<GivenSecret>> {
     let stream = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     stream.set_read_timeout(Some(SECRETS_PATIENCE))?;
-    let secrets = secrets::read(&mut &stream)?;
+    let secrets = delivery::read(&mut &stream)?;
     stream.set_read_timeout(None)?;
     match secrets.is_empty() {
         true => Err(io::Error::other("it is gone")),

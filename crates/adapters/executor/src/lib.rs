@@ -7,44 +7,23 @@
 //!
 //! Linux only: holders need pidfds, `CLOCK_BOOTTIME` timers, child subreapers and, where there are some, cgroups.
 
-mod accounts;
-mod artifacts;
-mod attempt_directory;
-mod cgroup;
-mod checkpoints;
+mod attempt;
 mod checks;
-mod clock;
-mod containers;
-mod data;
-mod durable_file;
 mod environments;
 mod error;
 #[cfg(fuzzing)]
 pub mod fuzzing;
-mod hidden;
 mod hold;
-mod layout;
-mod listeners;
-pub mod mirror;
 mod node;
-mod outputs;
-mod process_tree;
-mod process_use;
-mod protection;
-mod protocol;
-mod python;
-mod remove_tree;
+mod os;
+mod records;
+mod sandbox;
 mod secrets;
-mod segment;
-mod stored;
-mod tail;
+mod workspace;
 
-pub use artifacts::ARTIFACT_ABOUT;
-pub use checkpoints::{CheckpointLook, FileStamp, Restored};
+pub use attempt::protocol::StopReason;
+pub use attempt::stored::{BookedGpu, Ended, GpuTerms, Usage};
 pub use checks::{Check, CheckState};
-pub use clock::{boot_id, boottime_ms};
-pub use containers::{ContainerKind, ContainerNameError, ContainerProgram, Containers};
-pub use data::Data;
 pub use environments::{EnvironmentConfig, IndexError, OfferedFile, PackageIndex};
 pub use error::Error;
 pub use hold::hold;
@@ -52,9 +31,13 @@ pub use node::{
     AttemptStatus, Config, Event, GpuTenant, Handle, Inside, Phase, Runner, StartAttempt,
     Surroundings, UnsealedRead, protections, start,
 };
-pub use outputs::{Left, LeftEntry, LeftKind};
-pub use protection::{JOB_ACCOUNT, JobUser, People};
-pub use protocol::StopReason;
-pub use segment::SealedSegment;
-pub use stored::{BookedGpu, Ended, GpuTerms, Usage};
-pub use tail::TailRead;
+pub use os::clock::{boot_id, boottime_ms};
+pub use records::mirror;
+pub use records::segment::SealedSegment;
+pub use records::tail::TailRead;
+pub use sandbox::containers::{ContainerKind, ContainerNameError, ContainerProgram, Containers};
+pub use sandbox::protection::{JOB_ACCOUNT, JobUser, People};
+pub use workspace::artifacts::ARTIFACT_ABOUT;
+pub use workspace::checkpoints::{CheckpointLook, FileStamp, Restored};
+pub use workspace::data::Data;
+pub use workspace::outputs::{Left, LeftEntry, LeftKind};

@@ -24,19 +24,19 @@ use types::{
     SourceTree, Timestamp, WantedAttempt,
 };
 
-use crate::accounts::make_passable;
-use crate::cgroup::CgroupPlan;
-use crate::checkpoints::Restored;
+use crate::attempt::stored::{BookedGpu, Ended, GpuTerms, Usage};
 use crate::checks::Check;
-use crate::clock::boot_id;
-use crate::containers::Containers;
-use crate::data::Data;
 use crate::environments::{EnvironmentConfig, Environments};
 use crate::error::Error;
 use crate::hold::Program;
-use crate::protection::{JobUser, People, Protection, Wish};
-use crate::segment::SealedSegment;
-use crate::stored::{BookedGpu, Ended, GpuTerms, Usage};
+use crate::os::accounts::make_passable;
+use crate::os::clock::boot_id;
+use crate::records::segment::SealedSegment;
+use crate::sandbox::cgroup::CgroupPlan;
+use crate::sandbox::containers::Containers;
+use crate::sandbox::protection::{JobUser, People, Protection, Wish};
+use crate::workspace::checkpoints::Restored;
+use crate::workspace::data::Data;
 use attempt::Attempt;
 
 pub use handle::{Handle, UnsealedRead};

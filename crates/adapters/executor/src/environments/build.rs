@@ -23,13 +23,13 @@ use super::plan::{self, Builder, Places};
 use super::python::Python;
 use super::shelf::{self, Built};
 use super::{Environments, conda, index, proxied};
-use crate::accounts::{give, make_passable};
-use crate::durable_file;
-use crate::hidden::{Hidden, HiddenStream};
 use crate::hold::{ROLE_BUILD, ROLE_VARIABLE};
-use crate::protection::Confinement;
-use crate::remove_tree::remove_tree;
-use crate::secrets;
+use crate::os::accounts::{give, make_passable};
+use crate::os::durable_file;
+use crate::os::remove_tree::remove_tree;
+use crate::sandbox::protection::Confinement;
+use crate::secrets::delivery;
+use crate::secrets::hidden::{Hidden, HiddenStream};
 
 /// Lines that wait for the journal: it only copies them.
 const LINES_WAITING: usize = 256;
@@ -273,7 +273,7 @@ async fn run(
     // Letting go of it ends the build: also when this process dies.
     let mut leash = child.stdin.take();
     if let Some(stdin) = &mut leash {
-        let secrets = secrets::framed(&job.secrets);
+        let secrets = delivery::framed(&job.secrets);
         stdin.write_all(&secrets).await.map_err(failed)?;
     }
     let (sender, mut lines) = mpsc::channel(LINES_WAITING);

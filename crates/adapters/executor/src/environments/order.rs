@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use types::codec;
 
-use crate::protection::Confinement;
+use crate::sandbox::protection::Confinement;
 
 /// Largest order that is read.
 const MAX_ORDER_BYTES: usize = 1 << 20;

@@ -7,7 +7,7 @@ use types::{EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1};
 
 use super::python::Python;
 use super::{conda, own};
-use crate::durable_file;
+use crate::os::durable_file;
 
 /// Writes the dependencies of a `pyproject.toml` as requirements: pip reads no such file itself.
 const PROJECT_DEPENDENCIES: &str = "import sys, tomllib; project = tomllib.load(open(sys.argv[1], 'rb')).get('project', {}); open(sys.argv[2], 'w').write('\\n'.join(project.get('dependencies', [])) + '\\n')";

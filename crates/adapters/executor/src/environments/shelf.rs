@@ -12,8 +12,8 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 use types::codec;
 
-use crate::durable_file;
-use crate::remove_tree::remove_tree;
+use crate::os::durable_file;
+use crate::os::remove_tree::remove_tree;
 
 /// Largest record: 2,000 packages of 100 bytes fit five times.
 const MAX_RECORD_BYTES: usize = 1 << 20;

@@ -9,7 +9,7 @@ use tokio::process::Command;
 use tokio::sync::Mutex;
 
 use super::python::{self, Python, on_path};
-use crate::remove_tree::remove_tree;
+use crate::os::remove_tree::remove_tree;
 
 /// Longest time for its download: 20 MB.
 const PATIENCE: Duration = Duration::from_secs(180);

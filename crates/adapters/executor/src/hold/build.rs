@@ -16,8 +16,8 @@ use super::isolation::Own;
 use super::launch::{HOLDER_VARIABLE, give_up_rights};
 use super::{ROLE_BUILD_STEPS, ROLE_VARIABLE};
 use crate::environments::BuildOrder;
-use crate::process_tree;
-use crate::secrets;
+use crate::os::process_tree;
+use crate::secrets::delivery;
 
 /// Most rounds of killing: each kills all that it finds.
 const MAX_KILL_ROUNDS: u32 = 100;
@@ -38,12 +38,12 @@ fn watched() -> io::Result<u8> {
     // The node leaves them first, also when there are none; from then on its end alone is waited for.
     let stdin = io::stdin();
     let mut node = File::from(stdin.as_fd().try_clone_to_owned()?);
-    let secrets = secrets::read(&mut node)?;
+    let secrets = delivery::read(&mut node)?;
     let mut child = Command::new("/proc/self/exe")
         .args(std::env::args_os().skip(1))
         .env(ROLE_VARIABLE, ROLE_BUILD_STEPS)
         .env(HOLDER_VARIABLE, std::process::id().to_string())
-        .stdin(Stdio::from(secrets::in_memory(&secrets)?))
+        .stdin(Stdio::from(delivery::in_memory(&secrets)?))
         .spawn()?;
     drop(secrets);
     let pidfd = pidfd_open(Pid::from_child(&child), PidfdFlags::empty())?;
@@ -104,7 +104,7 @@ pub(super) fn run_steps(directory: &Path) -> ExitCode {
 
 fn stepped(directory: &Path) -> io::Result<u8> {
     let order = BuildOrder::read(directory)?;
-    let secrets = secrets::read(&mut io::stdin().lock())?;
+    let secrets = delivery::read(&mut io::stdin().lock())?;
     rustix::process::setsid()?;
     let writes: Vec<PathBuf> = order.writes.iter().map(PathBuf::from).collect();
     let own = Own {
@@ -123,7 +123,7 @@ fn stepped(directory: &Path) -> io::Result<u8> {
             .args(arguments)
             .env_clear()
             .envs(order.variables.iter().map(|(name, value)| (name, value)))
-            .envs(secrets::build_variables(&secrets))
+            .envs(delivery::build_variables(&secrets))
             .current_dir(&order.working_directory)
             .stdin(Stdio::null())
             .process_group(0)

@@ -18,8 +18,8 @@ use super::metric::{RecordLines, Told};
 use super::points::{self, PointQuota};
 use super::recorder::Recorder;
 use super::screen::Screen;
-use crate::clock::boottime_ms;
-use crate::hidden::{Hidden, HiddenStream};
+use crate::os::clock::boottime_ms;
+use crate::secrets::hidden::{Hidden, HiddenStream};
 
 /// Largest console record; also what one read takes off a pipe.
 const MAX_CONSOLE_BYTES: usize = 64 << 10;

@@ -27,12 +27,12 @@ pub(super) use apptainer::{APPTAINER_INIT, OLD_APPTAINER_INIT, first_inside};
 use super::ROLE_VARIABLE;
 use super::init::{News, ToHolder};
 use super::launch::{LaunchError, become_user, input};
-use crate::attempt_directory::AttemptDirectory;
-use crate::containers::{ContainerKind, ContainerProgram};
-use crate::durable_file;
-use crate::protection::Confinement;
-use crate::secrets;
-use crate::stored::OrderV1;
+use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::attempt::stored::OrderV1;
+use crate::os::durable_file;
+use crate::sandbox::containers::{ContainerKind, ContainerProgram};
+use crate::sandbox::protection::Confinement;
+use crate::secrets::delivery;
 
 /// Between two looks whether the command runs.
 const LOOK: Timespec = Timespec {
@@ -299,7 +299,7 @@ impl Setting<'_> {
                 durable_file::create(&self.directory.container_variables(), text.as_bytes());
             return written.map(|_| None).map_err(failed);
         }
-        let memory = secrets::text_in_memory(&text).map_err(failed)?;
+        let memory = delivery::text_in_memory(&text).map_err(failed)?;
         self.variables = format!("/proc/{}/fd/{}", std::process::id(), memory.as_raw_fd());
         Ok(Some(memory))
     }
@@ -308,7 +308,7 @@ impl Setting<'_> {
     fn all_variables(&self) -> impl Iterator<Item = (&str, &str)> {
         let own = self.order.variables.iter();
         let own = own.map(|(name, value)| (name.as_str(), value.as_str()));
-        own.chain(secrets::variables(self.secrets))
+        own.chain(delivery::variables(self.secrets))
     }
 
     /// Makes the container, with its image if that is not there yet; what the program says of that goes into the records.

@@ -4,10 +4,10 @@ use diagnosis::{Disk, LaunchFailure};
 use types::{Cause, CauseKind};
 
 use super::launch::LaunchError;
-use crate::attempt_directory::AttemptDirectory;
-use crate::clock::wall_clock;
-use crate::protocol::StopReason;
-use crate::stored::{Ended, OrderV1};
+use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::attempt::protocol::StopReason;
+use crate::attempt::stored::{Ended, OrderV1};
+use crate::os::clock::wall_clock;
 
 /// The cause that a stop makes.
 pub(super) fn kind_of(reason: &StopReason) -> CauseKind {

@@ -18,7 +18,7 @@ use rustix::thread::{
 };
 use sys_mount::{Mount, MountFlags, PropagationType};
 
-use crate::protection::Confinement;
+use crate::sandbox::protection::Confinement;
 
 /// Room for the cover: some directory names.
 const COVER_OPTIONS: &str = "size=64k,mode=0755";

@@ -16,10 +16,10 @@ use super::launch::HOLDER_VARIABLE;
 use super::screen::{Screen, open_terminal};
 use super::strays::Strays;
 use super::{ROLE_LAUNCH, ROLE_VARIABLE};
-use crate::clock::{boottime_ms, wall_clock};
-use crate::process_tree::{self, Process};
-use crate::protection::Confinement;
-use crate::secrets;
+use crate::os::clock::{boottime_ms, wall_clock};
+use crate::os::process_tree::{self, Process};
+use crate::sandbox::protection::Confinement;
+use crate::secrets::delivery;
 
 /// First processes that podman, docker and apptainer put into containers.
 const CONTAINER_INITS: [&str; 6] = [
@@ -77,7 +77,7 @@ impl Job {
     ) -> io::Result<Self> {
         let stdin = match secrets.is_empty() || confinement.has_helper() {
             true => Stdio::null(),
-            false => Stdio::from(secrets::in_memory(secrets)?),
+            false => Stdio::from(delivery::in_memory(secrets)?),
         };
         let started_at = wall_clock();
         let started_boottime_ms = boottime_ms();
@@ -241,7 +241,7 @@ fn spawn_helper(
     // Its end of the pair must be the only one: it tells whether anybody is there.
     command.stdin(Stdio::null());
     // Also when there are none: it waits for this word. One that has ended already tells by its exit.
-    if let Err(error) = ours.write_all(&secrets::framed(secrets))
+    if let Err(error) = ours.write_all(&delivery::framed(secrets))
         && error.kind() != io::ErrorKind::BrokenPipe
     {
         return Err(error);

@@ -7,9 +7,9 @@ use std::sync::mpsc::{Receiver, Sender, SyncSender, TrySendError, channel, sync_
 use std::thread::{Builder, JoinHandle};
 
 use super::printed::Printed;
-use crate::artifacts::{self, ARTIFACT_ABOUT};
-use crate::attempt_directory::AttemptDirectory;
-use crate::outputs;
+use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::workspace::artifacts::{self, ARTIFACT_ABOUT};
+use crate::workspace::outputs;
 
 /// Artifacts that wait for their copy; more are left out, with a word.
 const MAX_WAITING: usize = 256;

@@ -16,12 +16,12 @@ use super::container;
 use super::init::{self, ToHolder};
 use super::isolation::{self, Own};
 use super::{ROLE_FIRST, ROLE_VARIABLE, chain, log, writes};
-use crate::accounts::Account;
-use crate::attempt_directory::AttemptDirectory;
-use crate::durable_file;
-use crate::protection::Confinement;
-use crate::secrets;
-use crate::stored::{MAX_STORED_BYTES, OrderV1};
+use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::attempt::stored::{MAX_STORED_BYTES, OrderV1};
+use crate::os::accounts::Account;
+use crate::os::durable_file;
+use crate::sandbox::protection::Confinement;
+use crate::secrets::delivery;
 
 /// Exit code of a job process that never became the command, as shells have it.
 pub(super) const NOT_LAUNCHED: u8 = 127;
@@ -77,7 +77,7 @@ pub(super) fn launch(directory: &AttemptDirectory) -> ExitCode {
             return ExitCode::from(NOT_LAUNCHED);
         }
     };
-    let secrets = match secrets::read(&mut io::stdin().lock()) {
+    let secrets = match delivery::read(&mut io::stdin().lock()) {
         Ok(secrets) => secrets,
         Err(error) => return fail(report, &preparation(&format!("its secrets: {error}"))),
     };
@@ -177,7 +177,7 @@ fn become_job(
         .envs(order.variables.iter().map(|(name, value)| (name, value)))
         .current_dir(working_directory);
     command.stdin(input(order).map_err(|error| failed(&error))?);
-    command.envs(secrets::variables(secrets));
+    command.envs(delivery::variables(secrets));
     let error = match &mut holder {
         None => command.exec(),
         Some(holder) => match init::run(&mut command, holder) {

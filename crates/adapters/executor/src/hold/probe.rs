@@ -6,7 +6,7 @@ use std::process::{Command, ExitCode, Stdio};
 
 use super::isolation::{self, Own};
 use super::{ROLE_VARIABLE, chain, log, writes};
-use crate::protection::Confinement;
+use crate::sandbox::protection::Confinement;
 
 /// How a holder is started: the program and its arguments before the directory.
 #[derive(Clone, Debug)]

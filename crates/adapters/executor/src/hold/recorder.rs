@@ -14,10 +14,10 @@ use types::{Record, RecordBody, encode_frame};
 use self::desk::Desk;
 use self::writing::Writing;
 use super::log;
-use crate::attempt_directory::AttemptDirectory;
-use crate::clock::wall_clock;
-use crate::segment::{self, SegmentLimits};
-use crate::stored::Status;
+use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::attempt::stored::Status;
+use crate::os::clock::wall_clock;
+use crate::records::segment::{self, SegmentLimits};
 
 /// Up to where the records are in files, durable or not.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -153,7 +153,7 @@ fn dead_thread() -> io::Error {
 mod tests {
     use super::*;
     use crate::hold::console::say;
-    use crate::segment;
+    use crate::records::segment;
 
     const LIMITS: SegmentLimits = SegmentLimits {
         max_bytes: 1 << 20,

@@ -10,10 +10,10 @@ use types::{AttemptSample, GpuUse, NetworkOf, RecordBody};
 
 use self::interval::Interval;
 use self::look::Look;
-use crate::cgroup::JobCgroups;
-use crate::clock::thread_cpu_us;
-use crate::process_use::NetworkCounters;
-use crate::stored::Usage;
+use crate::attempt::stored::Usage;
+use crate::os::clock::thread_cpu_us;
+use crate::os::process_use::NetworkCounters;
+use crate::sandbox::cgroup::JobCgroups;
 
 /// Between two looks: what a person would call a peak lasts longer.
 const LOOK_INTERVAL_MS: u64 = 1_000;

@@ -195,7 +195,7 @@ impl Drop for Seat {
         if state.is_at(&self.pipe) {
             state.viewer = None;
             state.unshown.clear();
-            state.away_since_ms = crate::clock::boottime_ms();
+            state.away_since_ms = crate::os::clock::boottime_ms();
         }
     }
 }

@@ -21,8 +21,8 @@ use super::job::Job;
 use super::log;
 use super::screen::Screen;
 use super::strays::Strays;
-use crate::clock::boottime_ms;
-use crate::protocol::MAX_SESSION_ORDER_BYTES;
+use crate::attempt::protocol::MAX_SESSION_ORDER_BYTES;
+use crate::os::clock::boottime_ms;
 use pump::Pump;
 
 /// Sessions of one attempt at once: each has a thread and at most some hundred KiB.

@@ -3,7 +3,7 @@
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::net::{UnixListener, UnixStream};
 
-use crate::protocol::{MAX_MESSAGE_BYTES, Notice, Request, frame, take_request};
+use crate::attempt::protocol::{MAX_MESSAGE_BYTES, Notice, Request, frame, take_request};
 
 /// Connections at once: a node process, its successor, and room for a person who looks.
 const MAX_SUBSCRIBERS: usize = 8;

@@ -21,15 +21,15 @@ use super::sampler::Sampler;
 use super::screen::Screen;
 use super::sessions::Sessions;
 use super::subscribers::Subscribers;
-use crate::attempt_directory::AttemptDirectory;
-use crate::cgroup::{CgroupLimits, JobCgroups};
-use crate::clock::boottime_ms;
-use crate::process_tree::{self, Process};
-use crate::protection::Confinement;
-use crate::protocol::{Notice, Request, StopReason};
-use crate::python;
-use crate::segment::SegmentLimits;
-use crate::stored::{GpuTerms, OrderV1, Status, WholeOrder};
+use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::attempt::protocol::{Notice, Request, StopReason};
+use crate::attempt::stored::{GpuTerms, OrderV1, Status, WholeOrder};
+use crate::os::clock::boottime_ms;
+use crate::os::process_tree::{self, Process};
+use crate::os::python;
+use crate::records::segment::SegmentLimits;
+use crate::sandbox::cgroup::{CgroupLimits, JobCgroups};
+use crate::sandbox::protection::Confinement;
 use stopping::Stopping;
 
 /// Followers are told of new records at most this often: below what a person sees, above what a flood costs.

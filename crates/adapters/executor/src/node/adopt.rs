@@ -13,16 +13,16 @@ use super::environment::MACHINE_NAME_VARIABLE;
 use super::prepare::never_ran;
 use super::surroundings::Recorded;
 use super::{GpuTenant, Phase, Shared, build};
-use crate::attempt_directory::{AttemptDirectory, parse_directory_name};
-use crate::cgroup::JobCgroups;
-use crate::clock::wall_clock;
-use crate::durable_file;
+use crate::attempt::attempt_directory::{AttemptDirectory, parse_directory_name};
+use crate::attempt::protocol::Request;
+use crate::attempt::stored::{Ended, OrderV1, Status};
 use crate::error::Error;
 use crate::hold::remove_container;
-use crate::process_tree;
-use crate::protocol::Request;
-use crate::segment;
-use crate::stored::{Ended, OrderV1, Status};
+use crate::os::clock::wall_clock;
+use crate::os::durable_file;
+use crate::os::process_tree;
+use crate::records::segment;
+use crate::sandbox::cgroup::JobCgroups;
 
 /// Between two tries to connect to a living holder that does not listen yet.
 const CONNECT_INTERVAL: Duration = Duration::from_millis(5);

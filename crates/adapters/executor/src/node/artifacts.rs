@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use types::AttemptToken;
 
 use super::handle::Handle;
-use crate::artifacts;
-use crate::checkpoints::{self, CheckpointLook};
 use crate::error::Error;
+use crate::workspace::artifacts;
+use crate::workspace::checkpoints::{self, CheckpointLook};
 
 impl Handle {
     /// Keeps a copy of the file at `content` as an artifact of a running attempt; one of the same name is replaced.

@@ -15,13 +15,13 @@ use super::prepare::{PrepareError, make_directories, never_ran, prepare};
 use super::sessions::MAX_CONNECTIONS;
 use super::surroundings::Recorded;
 use super::{AttemptStatus, Event, GpuTenant, Phase, Shared, StartAttempt, adopt, build};
-use crate::attempt_directory::AttemptDirectory;
+use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::attempt::protocol::{Notice, NoticeReader, Request, StopReason, frame};
+use crate::attempt::stored::{Ended, Usage};
 use crate::environments::Pin;
 use crate::error::Error;
-use crate::protocol::{Notice, NoticeReader, Request, StopReason, frame};
-use crate::segment::{self, SealedSegment};
-use crate::stored::{Ended, Usage};
-use crate::tail::TailReader;
+use crate::records::segment::{self, SealedSegment};
+use crate::records::tail::TailReader;
 
 /// Requests that may wait for one holder: it answers in microseconds.
 const REQUEST_CAPACITY: usize = 16;

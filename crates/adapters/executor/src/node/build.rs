@@ -10,12 +10,12 @@ use types::{EnvironmentKind, EnvironmentSpec, GivenSecret, Record, RecordBody, e
 use super::attempt::Attempt;
 use super::prepare::{PrepareError, make_directories};
 use super::{Event, Shared, StartAttempt};
-use crate::accounts::open_path;
-use crate::clock::{boottime_ms, wall_clock};
+use crate::attempt::protocol::Request;
 use crate::environments::{Line, Provided};
-use crate::protection::Confinement;
-use crate::protocol::Request;
-use crate::segment::{SegmentFile, SegmentLimits, SegmentWriter};
+use crate::os::accounts::open_path;
+use crate::os::clock::{boottime_ms, wall_clock};
+use crate::records::segment::{SegmentFile, SegmentLimits, SegmentWriter};
+use crate::sandbox::protection::Confinement;
 
 /// Names the environment for programs in it, and for the node that finds the attempt again.
 pub(super) const VARIABLE: &str = "VIRTUAL_ENV";

@@ -8,8 +8,8 @@ use types::{GpuShare, HostMount};
 
 use super::StartAttempt;
 use super::build::Packages;
-use crate::accounts::{Account, open_path};
-use crate::python;
+use crate::os::accounts::{Account, open_path};
+use crate::os::python;
 
 /// What is passed on from the node's own environment, besides `LC_*`.
 const INHERITED: [&str; 4] = ["PATH", "HOME", "USER", "LANG"];

@@ -12,15 +12,15 @@ use super::attempt::Attempt;
 use super::runner::Launch;
 use super::surroundings::Surroundings;
 use super::{AttemptStatus, GpuTenant, Phase, Shared, StartAttempt};
-use crate::artifacts;
-use crate::checkpoints::{self, CheckpointLook};
+use crate::attempt::protocol::{Request, StopReason};
 use crate::checks::{self, Check};
 use crate::error::Error;
-use crate::outputs::{self, Left};
-use crate::protocol::{Request, StopReason};
-use crate::remove_tree::remove_tree;
-use crate::segment::{self, SealedSegment};
-use crate::tail::{MAX_READ_BYTES, TailRead};
+use crate::os::remove_tree::remove_tree;
+use crate::records::segment::{self, SealedSegment};
+use crate::records::tail::{MAX_READ_BYTES, TailRead};
+use crate::workspace::artifacts;
+use crate::workspace::checkpoints::{self, CheckpointLook};
+use crate::workspace::outputs::{self, Left};
 
 /// Asks the executor. Clones share it.
 #[derive(Clone, Debug)]

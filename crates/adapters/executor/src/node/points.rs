@@ -11,9 +11,9 @@ use types::{AttemptToken, MetricPoint};
 
 use super::attempt::Attempt;
 use super::handle::{Handle, send};
-use crate::clock::boottime_ms;
+use crate::attempt::protocol::Request;
 use crate::error::Error;
-use crate::protocol::Request;
+use crate::os::clock::boottime_ms;
 
 /// Points in one message: with the longest names half of the largest message.
 const LOT: usize = 200;

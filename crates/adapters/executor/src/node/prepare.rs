@@ -17,21 +17,21 @@ use super::build::Packages;
 use super::environment::{mps_mounts, variables};
 use super::surroundings::Recorded;
 use super::{Shared, StartAttempt, mounts};
-use crate::accounts::{Account, closed_to, give, make_passable};
-use crate::attempt_directory::AttemptDirectory;
-use crate::checkpoints;
-use crate::clock::{boottime_ms, wall_clock};
-use crate::containers::ContainerKind;
-use crate::data;
-use crate::durable_file;
+use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::attempt::protocol::StopReason;
+use crate::attempt::stored::{Ended, Order, OrderV1};
 use crate::environments::Failure;
 use crate::hold::ContainerOrder;
-use crate::layout::{LayoutError, lay_out};
-use crate::protection::Confinement;
-use crate::protocol::StopReason;
-use crate::python;
-use crate::secrets;
-use crate::stored::{Ended, Order, OrderV1};
+use crate::os::accounts::{Account, closed_to, give, make_passable};
+use crate::os::clock::{boottime_ms, wall_clock};
+use crate::os::durable_file;
+use crate::os::python;
+use crate::sandbox::containers::ContainerKind;
+use crate::sandbox::protection::Confinement;
+use crate::secrets::delivery;
+use crate::workspace::checkpoints;
+use crate::workspace::data;
+use crate::workspace::layout::{LayoutError, lay_out};
 
 /// Time for a holder to read its secrets: they fit into the socket, so it need not even run.
 const SECRETS_PATIENCE: Duration = Duration::from_secs(10);
@@ -40,7 +40,7 @@ const SECRETS_PATIENCE: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(super) struct Started {
     pub(super) child: Child,
-    /// The node's end of the holder's standard input: it talks [`crate::protocol`].
+    /// The node's end of the holder's standard input: it talks [`crate::attempt::protocol`].
     pub(super) stream: UnixStream,
 }
 
@@ -370,7 +370,7 @@ fn start_holder(
     if !secrets.is_empty() {
         // The holder reads them before anything else; if it died, its end says why.
         stream.set_write_timeout(Some(SECRETS_PATIENCE))?;
-        if let Err(error) = (&stream).write_all(&secrets::framed(secrets)) {
+        if let Err(error) = (&stream).write_all(&delivery::framed(secrets)) {
             tracing::warn!(%error, "the holder did not take its secrets");
         }
     }

@@ -10,7 +10,7 @@ use super::adopt::Found;
 use super::attempt::{Attempt, finish, launch, supervise};
 use super::surroundings::host_python;
 use super::{Shared, StartAttempt};
-use crate::protocol::Request;
+use crate::attempt::protocol::Request;
 
 /// An accepted start on its way to its task.
 #[derive(Debug)]

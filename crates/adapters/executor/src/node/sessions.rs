@@ -11,9 +11,9 @@ use types::{AttemptToken, SessionKind};
 use super::Phase;
 use super::attempt::Attempt;
 use super::handle::Handle;
+use crate::attempt::protocol::frame;
 use crate::error::Error;
-use crate::listeners::{self, Listener};
-use crate::protocol::frame;
+use crate::os::listeners::{self, Listener};
 
 /// Connections to what one attempt serves, at once: several browsers with a notebook each.
 pub(super) const MAX_CONNECTIONS: usize = 128;

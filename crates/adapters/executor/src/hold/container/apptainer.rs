@@ -9,7 +9,7 @@ use std::process::Command;
 
 use super::{Setting, text, wait_for};
 use crate::hold::init::{News, ToHolder};
-use crate::process_tree::{self, Process};
+use crate::os::process_tree::{self, Process};
 
 /// The first process inside of what apptainer runs, as it is called.
 pub(in crate::hold) const APPTAINER_INIT: &str = "appinit";

@@ -8,8 +8,8 @@ use std::time::Duration;
 use rustix::event::{EventfdFlags, eventfd};
 
 use super::Written;
-use crate::clock::boottime_ms;
 use crate::hold::log;
+use crate::os::clock::boottime_ms;
 
 /// Once so many bytes wait, the pipes are left alone until they are taken, and the job waits for its own output. What people
 /// print in a second, so that a sync of usual length holds up nobody.

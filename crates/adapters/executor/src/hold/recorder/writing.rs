@@ -7,12 +7,12 @@ use types::codec;
 
 use super::Written;
 use super::desk::{Batch, Desk};
-use crate::attempt_directory::AttemptDirectory;
-use crate::clock::boottime_ms;
-use crate::durable_file;
+use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::attempt::stored::Status;
 use crate::hold::log;
-use crate::segment::{SegmentFile, SegmentLimits, SegmentWriter};
-use crate::stored::Status;
+use crate::os::clock::boottime_ms;
+use crate::os::durable_file;
+use crate::records::segment::{SegmentFile, SegmentLimits, SegmentWriter};
 
 #[derive(Debug)]
 pub(super) struct Writing {

@@ -3,7 +3,7 @@
 use types::{AttemptSample, DiskUse, DurationMs, GpuUse, NetworkOf, NetworkUse};
 
 use super::look::Look;
-use crate::process_use::Transferred;
+use crate::os::process_use::Transferred;
 
 /// Sums and peaks since the last record.
 #[derive(Clone, Debug, Default)]

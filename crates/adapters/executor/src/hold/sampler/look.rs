@@ -2,11 +2,11 @@
 
 use std::io;
 
-use crate::cgroup::JobCgroups;
-use crate::process_tree::{self, Process};
-use crate::process_use::{
+use crate::os::process_tree::{self, Process};
+use crate::os::process_use::{
     NetworkCounters, Transferred, disk_bytes, network_bytes, reaped_disk_bytes,
 };
+use crate::sandbox::cgroup::JobCgroups;
 
 /// What a look found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 use types::{DiskUse, DurationMs, NetworkUse};
 
 use super::*;
-use crate::process_use::Transferred;
+use crate::os::process_use::Transferred;
 
 const MIB: u64 = 1 << 20;
 

@@ -13,10 +13,10 @@ use types::{SessionFrame, SessionTerminal};
 use super::Inside;
 use super::enter::{JOB_VARIABLE, SEPARATOR, TERMINAL_VARIABLE};
 use super::pump::{Gesture, Pump};
-use crate::clock::boottime_ms;
 use crate::hold::launch::HOLDER_VARIABLE;
 use crate::hold::screen::{open_terminal, resize};
 use crate::hold::{ROLE_ENTER, ROLE_VARIABLE};
+use crate::os::clock::boottime_ms;
 
 /// Between SIGHUP and SIGKILL when the person is gone.
 const LEFT_GRACE_MS: u64 = 5_000;

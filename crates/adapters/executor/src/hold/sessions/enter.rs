@@ -15,17 +15,17 @@ use rustix::fs::{Mode, OFlags};
 use rustix::process::{Signal, chroot, fchdir};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
-use crate::attempt_directory::AttemptDirectory;
-use crate::cgroup::JobCgroups;
-use crate::containers::ContainerKind;
+use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::attempt::stored::OrderV1;
 use crate::hold::ROLE_VARIABLE;
 use crate::hold::container::{first_inside, inside};
 use crate::hold::launch::{
     HOLDER_VARIABLE, NOT_LAUNCHED, become_user, stay_without_rights, working_directory,
 };
-use crate::process_tree;
-use crate::protection::Confinement;
-use crate::stored::OrderV1;
+use crate::os::process_tree;
+use crate::sandbox::cgroup::JobCgroups;
+use crate::sandbox::containers::ContainerKind;
+use crate::sandbox::protection::Confinement;
 
 /// Process id of the attempt's own command.
 pub(super) const JOB_VARIABLE: &str = "MUSTER_HOLD_JOB";

@@ -10,7 +10,7 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use types::{SessionFrame, TerminalSize};
 
-use crate::clock::boottime_ms;
+use crate::os::clock::boottime_ms;
 
 /// Read at once; so much waits in each direction, and what was read before that was noticed.
 const CHUNK_BYTES: usize = 64 << 10;

@@ -4,10 +4,10 @@ use rustix::process::Signal;
 use types::DurationMs;
 
 use super::Supervisor;
+use crate::attempt::protocol::StopReason;
 use crate::hold::HoldError;
 use crate::hold::console::say;
 use crate::hold::job::ending_code;
-use crate::protocol::StopReason;
 
 /// Who ended it, for its cause.
 const LEFT: &str = "its terminal, where nobody is any more";

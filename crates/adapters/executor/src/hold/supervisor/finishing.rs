@@ -4,14 +4,14 @@ use diagnosis::{Exit, Facts, Memory, Request, Said, diagnose};
 use types::DurationMs;
 
 use super::Supervisor;
-use crate::clock::{boottime_ms, wall_clock};
+use crate::attempt::protocol::Notice;
+use crate::attempt::stored::Ended;
 use crate::hold::console::say;
 use crate::hold::container::remove;
 use crate::hold::ending;
 use crate::hold::launch::read_launch_error;
 use crate::hold::{HoldError, log};
-use crate::protocol::Notice;
-use crate::stored::Ended;
+use crate::os::clock::{boottime_ms, wall_clock};
 
 impl Supervisor {
     pub(super) fn finish(mut self) -> Result<(), HoldError> {

@@ -4,15 +4,15 @@ use rustix::process::Signal;
 use types::{CheckpointRequest, DurationMs};
 
 use super::Supervisor;
-use crate::checkpoints;
-use crate::clock::boottime_ms;
+use crate::attempt::protocol::StopReason;
+use crate::attempt::stored::OrderV1;
 use crate::hold::HoldError;
 use crate::hold::console::say;
 use crate::hold::job::Job;
-use crate::process_tree::{self, Process};
-use crate::protocol::StopReason;
-use crate::python;
-use crate::stored::OrderV1;
+use crate::os::clock::boottime_ms;
+use crate::os::process_tree::{self, Process};
+use crate::os::python;
+use crate::workspace::checkpoints;
 
 /// Processes that outlive the command get this long to end by themselves, such as a `tee` that still
 /// writes the last lines.

@@ -6,9 +6,9 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::time::{Itimerspec, TimerfdTimerFlags, Timespec, timerfd_settime};
 
 use super::{DRAIN_LIMIT_MS, Supervisor, TELL_INTERVAL_MS};
-use crate::clock::boottime_ms;
 use crate::hold::HoldError;
 use crate::hold::screen::Screen;
+use crate::os::clock::boottime_ms;
 
 impl Supervisor {
     pub(super) fn wait(&mut self) -> Result<(), HoldError> {

@@ -1,7 +1,7 @@
 use super::*;
-use crate::cgroup::CgroupPlan;
+use crate::attempt::stored::Order;
 use crate::node::{Config, Event, start};
-use crate::stored::Order;
+use crate::sandbox::cgroup::CgroupPlan;
 use tokio_util::sync::CancellationToken;
 use types::{ExperimentId, Incarnation, LogIndex, codec};
 
@@ -123,7 +123,7 @@ async fn an_attempt_whose_lock_a_late_holder_has_is_not_over() {
     let directory = tempfile::tempdir().unwrap();
     let attempt = AttemptDirectory::new(directory.path(), &token());
     std::fs::create_dir_all(&attempt.root).unwrap();
-    let order = order(token(), crate::clock::boot_id());
+    let order = order(token(), crate::os::clock::boot_id());
     std::fs::write(attempt.order(), codec::encode(&order)).unwrap();
     let holder = attempt.try_lock().unwrap().unwrap();
     let shared = Config::new(directory.path().to_owned(), "/nonexistent".into());
@@ -143,7 +143,7 @@ async fn an_attempt_whose_processes_cannot_be_killed_is_not_over() {
     let stubborn = directory.path().join("stubborn");
     let name = "muster-test-of-a-stubborn-cgroup";
     std::fs::create_dir_all(stubborn.join(name).join("cgroup.kill")).unwrap();
-    let Order::V1(mut inner) = order(token(), crate::clock::boot_id()) else {
+    let Order::V1(mut inner) = order(token(), crate::os::clock::boot_id()) else {
         unreachable!()
     };
     inner.cgroups.unified = Some(stubborn.to_str().unwrap().to_owned());

@@ -1,0 +1,5 @@
+//! Isolation of jobs: accounts, cgroups and container runtimes.
+
+pub(crate) mod cgroup;
+pub(crate) mod containers;
+pub(crate) mod protection;

@@ -1,0 +1,7 @@
+//! The files of a job: code, data sets, checkpoints, outputs and artifacts.
+
+pub(crate) mod artifacts;
+pub(crate) mod checkpoints;
+pub(crate) mod data;
+pub(crate) mod layout;
+pub(crate) mod outputs;

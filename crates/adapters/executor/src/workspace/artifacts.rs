@@ -1,0 +1,165 @@
+//! Artifacts: files that an attempt is given while it runs, beside its own directory, and kept with its outputs.
+
+use std::fs::{self, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use types::{Outputs, validate_tree_path};
+
+use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::workspace::checkpoints::{self, CheckpointLook};
+use crate::workspace::outputs::{self, Left};
+
+/// What their paths begin with among the outputs.
+const DIRECTORY: &str = "artifacts";
+/// What the name of a file that describes an artifact ends with: it lies beside the artifact, and is none itself.
+pub const ARTIFACT_ABOUT: &str = ".about.json";
+
+/// Two that come at one time do not write the same file.
+static NEXT_DRAFT: AtomicU64 = AtomicU64::new(0);
+
+/// Keeps what `content` has as an artifact; one of the same name is replaced.
+///
+/// # Errors
+/// Why not: the name leaves the directory or is that of a directory, there are too many, or the copy cannot be made.
+pub(crate) fn add(directory: &AttemptDirectory, name: &str, content: File) -> Result<(), String> {
+    let text = |error: io::Error| error.to_string();
+    validate_tree_path(name).map_err(|error| error.to_string())?;
+    let root = directory.artifacts();
+    let (count, bytes) = size_of(&root).map_err(text)?;
+    let more = content.metadata().map_err(text)?.len();
+    if count >= Outputs::MAX_FILES || bytes.saturating_add(more) > Outputs::DEFAULT_MAX_BYTES {
+        let (most, size) = (Outputs::MAX_FILES, types::Bytes(Outputs::DEFAULT_MAX_BYTES));
+        return Err(format!(
+            "an attempt has at most {most} artifacts of {size} in all"
+        ));
+    }
+    copy(&root, name, content).map_err(text)
+}
+
+/// Whole or not at all, also if this process is killed meanwhile.
+fn copy(root: &Path, name: &str, mut content: impl io::Read) -> io::Result<()> {
+    let path = root.join(name);
+    if let Some(parent) = path.parent() {
+        fs::create_dir_all(parent)?;
+    }
+    if path.is_dir() {
+        return Err(io::Error::other("there is a directory of that name"));
+    }
+    // Beside them, so that it is never taken for one.
+    let number = NEXT_DRAFT.fetch_add(1, Ordering::Relaxed);
+    let draft = root.with_extension(format!("draft-{}-{number}", std::process::id()));
+    let mut to = OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(&draft)?;
+    io::copy(&mut content, &mut to)?;
+    to.sync_all()?;
+    fs::rename(&draft, &path)
+}
+
+/// Files below a directory and their bytes.
+fn size_of(directory: &Path) -> io::Result<(usize, u64)> {
+    let entries = match fs::read_dir(directory) {
+        Ok(entries) => entries,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok((0, 0)),
+        Err(error) => return Err(error),
+    };
+    let (mut count, mut bytes) = (0_usize, 0_u64);
+    for entry in entries {
+        let entry = entry?;
+        let facts = entry.metadata()?;
+        let (more, size) = match facts.is_dir() {
+            true => size_of(&entry.path())?,
+            false => (1, facts.len()),
+        };
+        count += more;
+        bytes = bytes.saturating_add(size);
+    }
+    Ok((count, bytes))
+}
+
+/// What there is now. Nobody writes to them: each comes whole.
+pub(crate) fn look(directory: &AttemptDirectory) -> CheckpointLook {
+    checkpoints::look((&directory.root, ""), DIRECTORY, None)
+}
+
+/// Adds the artifacts of an attempt to what it left.
+pub(crate) fn add_to(left: Option<Left>, directory: &AttemptDirectory) -> Option<Left> {
+    let found = outputs::find(
+        (&directory.root, ""),
+        &Outputs {
+            paths: vec![DIRECTORY.to_owned()],
+            max_bytes: 0,
+            ..Outputs::default()
+        },
+    );
+    if found.entries.is_empty() {
+        return left;
+    }
+    let mut left = left.unwrap_or_default();
+    for entry in found.entries {
+        let before = left.entries.len();
+        left.entries.retain(|known| known.path != entry.path);
+        if left.entries.len() < before {
+            let line = format!("{} (there is an artifact of that name)", entry.path);
+            left.left_out.push(line);
+        }
+        left.entries.push(entry);
+    }
+    left.entries.sort_by(|a, b| a.path.cmp(&b.path));
+    Some(left)
+}
+
+/// Opens an artifact by its path among the outputs; none if it is none.
+pub(crate) fn open(directory: &AttemptDirectory, path: &str) -> Option<File> {
+    let inside = path.strip_prefix(DIRECTORY)?;
+    inside.strip_prefix('/')?;
+    outputs::open((&directory.root, ""), path).ok() // Then it is one of the job's own directory.
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read as _;
+
+    use super::*;
+    use crate::workspace::outputs::{LeftEntry, LeftKind};
+
+    #[test]
+    fn an_artifact_is_replaced_whole_and_goes_before_an_output_of_its_name() {
+        let root = tempfile::tempdir().unwrap();
+        let directory = AttemptDirectory {
+            root: root.path().to_owned(),
+        };
+        for text in ["the first, which is longer", "second"] {
+            copy(&directory.artifacts(), "plots/a.png", text.as_bytes()).unwrap();
+        }
+        assert!(copy(&directory.artifacts(), "plots", &b""[..]).is_err());
+        assert_eq!(size_of(&directory.artifacts()).unwrap(), (1, 6));
+        let output = LeftEntry {
+            path: "artifacts/plots/a.png".to_owned(),
+            kind: LeftKind::Directory,
+        };
+        let left = Left {
+            lacks_files: false,
+            entries: vec![output],
+            left_out: Vec::new(),
+        };
+        let left = add_to(Some(left), &directory).unwrap();
+        assert_eq!((left.entries.len(), left.left_out.len()), (1, 1));
+        let kind = &left.entries[0].kind;
+        assert!(matches!(kind, LeftKind::File { bytes: 6, .. }), "{kind:?}");
+        let mut text = String::new();
+        let mut file = open(&directory, "artifacts/plots/a.png").unwrap();
+        file.read_to_string(&mut text).unwrap();
+        assert_eq!(text, "second");
+        assert!(open(&directory, "content").is_none());
+        let nothing = tempfile::tempdir().unwrap();
+        let root = nothing.path().to_owned();
+        assert_eq!(add_to(None, &AttemptDirectory { root }), None);
+    }
+}

@@ -1,0 +1,293 @@
+//! Checkpoints of a job: looked at while it may be writing them, and laid out again for the attempt after it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, OpenOptions};
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::OFlags;
+use types::{BlobHash, Outputs, SourceTree};
+
+use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::node::StartAttempt;
+use crate::os::process_tree;
+use crate::os::remove_tree::remove_tree;
+use crate::workspace::layout::{LayoutError, lay_out};
+use crate::workspace::outputs::{self, Left, LeftKind};
+
+/// Most bytes of one checkpoint: weights and optimizer of a model with ten thousand million parameters.
+const MAX_BYTES: u64 = 160 << 30;
+/// Access mode in the flags of `/proc/<pid>/fdinfo`: anything but reading (`O_ACCMODE`).
+const ACCESS_MODE: u32 = 0o3;
+
+/// A checkpoint that an attempt goes on from.
+#[derive(Clone, Debug)]
+pub struct Restored {
+    /// Its files, by paths from the directory in which the command starts.
+    pub tree: SourceTree,
+    /// Files with their content.
+    pub files: BTreeMap<BlobHash, PathBuf>,
+    /// Number of the attempt that left it.
+    pub attempt: u32,
+}
+
+/// What names a file and its content without reading it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FileStamp {
+    /// From the directory in which the command starts.
+    pub path: String,
+    /// Bytes.
+    pub bytes: u64,
+    /// When it was written last, nanoseconds since the epoch.
+    pub written_ns: i128,
+    /// Device and number of the file on it.
+    pub inode: (u64, u64),
+}
+
+impl FileStamp {
+    /// Of a link, whose target is in the path.
+    fn of_link(path: &str, target: &str) -> Self {
+        Self {
+            path: format!("{path} -> {target}"),
+            bytes: 0,
+            written_ns: 0,
+            inode: (0, 0),
+        }
+    }
+
+    /// Whether it is of a link, which alone is no checkpoint.
+    #[must_use]
+    pub fn is_link(&self) -> bool {
+        self.inode == (0, 0)
+    }
+}
+
+/// What a job has saved at one moment.
+#[derive(Clone, Debug, Default)]
+pub struct CheckpointLook {
+    /// Its files, links and empty directories.
+    pub left: Left,
+    /// Of each file and link.
+    pub stamps: Vec<FileStamp>,
+    /// Paths of files that a process of the job has open for writing, and whether it can only append to them.
+    pub open: BTreeMap<String, bool>,
+}
+
+/// Looks below the directory in which the command started; `holder` is the process whose tree the job is.
+pub(crate) fn look(at: (&Path, &str), directory: &str, holder: Option<u32>) -> CheckpointLook {
+    let wanted = Outputs {
+        paths: vec![directory.to_owned()],
+        max_bytes: MAX_BYTES,
+        ..Outputs::default()
+    };
+    look_for(at, &wanted, holder)
+}
+
+/// The same for several paths, within a limit of their own.
+pub(crate) fn look_for(
+    (work, below): (&Path, &str),
+    wanted: &Outputs,
+    holder: Option<u32>,
+) -> CheckpointLook {
+    let left = outputs::find((work, below), wanted);
+    let files = left.entries.iter().filter_map(|entry| match entry.kind {
+        LeftKind::File { .. } => Some(&entry.path),
+        LeftKind::Symlink { .. } | LeftKind::Directory => None,
+    });
+    let mut stamps: Vec<_> = files
+        .filter_map(|path| stamp((work, below), path).ok()) // gone since: another look will tell
+        .collect();
+    let inodes: BTreeSet<_> = stamps.iter().map(|stamp| stamp.inode).collect();
+    let open = holder.map_or_else(BTreeMap::new, |holder| open_for_writing(holder, &inodes));
+    let open = stamps.iter().filter_map(|stamp| {
+        let appends = open.get(&stamp.inode)?;
+        Some((stamp.path.clone(), *appends))
+    });
+    let open = open.collect();
+    // A link that leads elsewhere since is news too.
+    stamps.extend(left.entries.iter().filter_map(|entry| match &entry.kind {
+        LeftKind::Symlink { target } => Some(FileStamp::of_link(&entry.path, target)),
+        LeftKind::File { .. } | LeftKind::Directory => None,
+    }));
+    CheckpointLook { open, left, stamps }
+}
+
+fn stamp(at: (&Path, &str), path: &str) -> io::Result<FileStamp> {
+    let facts = outputs::open(at, path)?.metadata()?;
+    Ok(FileStamp {
+        path: path.to_owned(),
+        bytes: facts.len(),
+        written_ns: i128::from(facts.mtime()) * 1_000_000_000 + i128::from(facts.mtime_nsec()),
+        inode: (facts.dev(), facts.ino()),
+    })
+}
+
+/// Which of these files processes below `holder` have open for writing, and whether all of them can only append. Files are
+/// known by their numbers: a process in a mount namespace of its own has other names for them.
+fn open_for_writing(holder: u32, inodes: &BTreeSet<(u64, u64)>) -> BTreeMap<(u64, u64), bool> {
+    let mut open = BTreeMap::new();
+    let tree = process_tree::descendants(holder).unwrap_or_default(); // not readable: nobody is known to write
+    for process in tree {
+        let files = fs::read_dir(format!("/proc/{}/fd", process.pid));
+        // Not readable means gone, here and below.
+        for entry in files.into_iter().flatten().flatten() {
+            let Ok(facts) = fs::metadata(entry.path()) else {
+                continue;
+            };
+            let inode = (facts.dev(), facts.ino());
+            if !inodes.contains(&inode) {
+                continue;
+            }
+            let flags = flags_of(process.pid, &entry.file_name().to_string_lossy());
+            if flags & ACCESS_MODE != 0 {
+                *open.entry(inode).or_insert(true) &= flags & OFlags::APPEND.bits() != 0;
+            }
+        }
+    }
+    open
+}
+
+/// With which flags a descriptor was opened.
+fn flags_of(pid: u32, descriptor: &str) -> u32 {
+    let info = fs::read_to_string(format!("/proc/{pid}/fdinfo/{descriptor}")).unwrap_or_default();
+    let flags = info.lines().find_map(|line| line.strip_prefix("flags:"));
+    let flags = flags.and_then(|flags| u32::from_str_radix(flags.trim(), 8).ok()); // the kernel writes octal
+    flags.unwrap_or(0)
+}
+
+/// Where a job looks whether it is asked for a checkpoint.
+fn request_file(directory: &AttemptDirectory) -> PathBuf {
+    directory.temporary().join("checkpoint-request")
+}
+
+/// Makes that file, never through a link that the job has put there.
+pub(crate) fn request(directory: &AttemptDirectory) -> io::Result<()> {
+    let mut options = OpenOptions::new();
+    match options
+        .write(true)
+        .create_new(true)
+        .open(request_file(directory))
+    {
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
+/// The directory that the submitter named, if it is one of the attempt's own: an absolute one is elsewhere, on storage that
+/// all machines share.
+fn own_directory(start: &StartAttempt) -> Option<&str> {
+    let named = start.wanted.spec.policy.checkpoint_directory.as_str();
+    (!named.is_empty() && !named.starts_with('/')).then_some(named)
+}
+
+fn start_directory(start: &StartAttempt, directory: &AttemptDirectory) -> PathBuf {
+    directory.work().join(&start.wanted.spec.working_directory)
+}
+
+/// Makes the directory of checkpoints, with what the attempt goes on from. What the source tree has there goes: it is of
+/// another time.
+pub(crate) fn prepare(
+    start: &StartAttempt,
+    directory: &AttemptDirectory,
+) -> Result<(), LayoutError> {
+    let Some(named) = own_directory(start) else {
+        return Ok(());
+    };
+    let root = start_directory(start, directory);
+    let place = root.join(named);
+    let failed = |source| LayoutError::Make {
+        path: named.to_owned(),
+        source,
+    };
+    if let Some(restored) = &start.restored {
+        remove_tree(&place).map_err(failed)?;
+        lay_out(&restored.tree, &restored.files, &root)?;
+    }
+    fs::create_dir_all(&place).map_err(failed)
+}
+
+/// What tells a job where to save its work and what it goes on from.
+pub(crate) fn variables(
+    start: &StartAttempt,
+    directory: &AttemptDirectory,
+) -> Vec<(String, String)> {
+    let named = &start.wanted.spec.policy.checkpoint_directory;
+    if named.is_empty() {
+        return Vec::new();
+    }
+    let text = |path: PathBuf| path.to_string_lossy().into_owned(); // the data directory is text
+    let own = |name: &str, value: String| (name.to_owned(), value);
+    // Joining an absolute path gives just that.
+    let place = start_directory(start, directory).join(named);
+    let mut variables = vec![
+        own("MUSTER_CHECKPOINT_DIR", text(place)),
+        own("MUSTER_CHECKPOINT_REQUEST", text(request_file(directory))),
+    ];
+    let restored = start.restored.as_ref();
+    variables.extend(restored.map(|from| own("MUSTER_RESTORED_FROM", from.attempt.to_string())));
+    variables
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use super::*;
+
+    #[test]
+    fn files_are_stamped_and_those_that_are_written_are_found() {
+        let root = tempfile::tempdir().unwrap();
+        let at = (root.path(), "");
+        fs::create_dir_all(root.path().join("ckpt/deep")).unwrap();
+        fs::write(root.path().join("ckpt/deep/a.pt"), b"weights").unwrap();
+        fs::write(root.path().join("ckpt/log"), b"begun\n").unwrap();
+        let first = look(at, "ckpt", Some(std::process::id()));
+        assert_eq!(first.stamps.len(), 2);
+        assert!(first.open.is_empty());
+        // A child holds them open for writing; this process is not below itself.
+        let mut child = std::process::Command::new("sh")
+            .args([
+                "-c",
+                "exec 3<>ckpt/deep/a.pt 4>>ckpt/log; echo open; read line",
+            ])
+            .current_dir(root.path())
+            .stdin(std::process::Stdio::piped())
+            .stdout(std::process::Stdio::piped())
+            .spawn()
+            .unwrap();
+        let mut said = [0; 5];
+        let mut out = child.stdout.take().unwrap();
+        io::Read::read_exact(&mut out, &mut said).unwrap();
+        let open = look(at, "ckpt", Some(std::process::id())).open;
+        let open: Vec<_> = open
+            .iter()
+            .map(|(path, appends)| (path.as_str(), *appends))
+            .collect();
+        assert_eq!(open, [("ckpt/deep/a.pt", false), ("ckpt/log", true)]);
+        child.stdin.take().unwrap().write_all(b"\n").unwrap();
+        child.wait().unwrap();
+        assert!(look(at, "ckpt", Some(std::process::id())).open.is_empty());
+        fs::write(root.path().join("ckpt/deep/a.pt"), b"weight2").unwrap();
+        assert_ne!(look(at, "ckpt", None).stamps, first.stamps);
+        assert!(look(at, "none", None).stamps.is_empty());
+    }
+
+    #[test]
+    fn a_request_never_follows_a_link_of_the_job() {
+        let root = tempfile::tempdir().unwrap();
+        let directory = AttemptDirectory {
+            root: root.path().to_owned(),
+        };
+        fs::create_dir(directory.temporary()).unwrap();
+        let victim = root.path().join("victim");
+        fs::write(&victim, b"precious").unwrap();
+        std::os::unix::fs::symlink(&victim, request_file(&directory)).unwrap();
+        request(&directory).unwrap();
+        assert_eq!(fs::read(&victim).unwrap(), b"precious");
+        fs::remove_file(request_file(&directory)).unwrap();
+        request(&directory).unwrap();
+        request(&directory).unwrap();
+        assert!(request_file(&directory).is_file());
+    }
+}

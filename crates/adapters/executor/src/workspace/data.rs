@@ -1,0 +1,215 @@
+//! Data sets beside the work of an attempt: files that nobody can change, without a copy of each where that is safe.
+
+use std::collections::BTreeMap;
+use std::fs::Permissions;
+use std::io;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
+use std::path::{Path, PathBuf};
+
+use rustix::process::geteuid;
+use types::{BlobHash, DataUse, SourceTree, TreeEntryKind};
+
+use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::node::StartAttempt;
+use crate::sandbox::protection::Confinement;
+use crate::workspace::layout::{LayoutError, copy_file, lay_out_by};
+
+/// A data set that an attempt reads, brought to this node.
+#[derive(Clone, Debug)]
+pub struct Data {
+    /// Which.
+    pub used: DataUse,
+    /// Its files.
+    pub tree: SourceTree,
+    /// Files with their content.
+    pub files: BTreeMap<BlobHash, PathBuf>,
+}
+
+/// Where an attempt has its data sets: not below its work, which is the job's to change.
+fn root(directory: &AttemptDirectory) -> PathBuf {
+    directory.root.join("data")
+}
+
+/// Whether a job may have the blobs themselves: it is another user than their owner, who alone could change them, or it has
+/// them by a mount that is only read, and the directory where they are besides is hidden from it.
+pub(crate) fn may_link(confinement: &Confinement, data: &[Data]) -> bool {
+    let account = confinement.account.as_ref();
+    let is_other = account.is_some_and(|account| account.uid != geteuid().as_raw());
+    let mut files = data.iter().flat_map(|data| data.files.values());
+    let hidden = confinement.hidden.as_ref();
+    is_other || hidden.is_some_and(|hidden| files.all(|file| file.starts_with(hidden)))
+}
+
+/// Lays the data sets out: by links to the blobs, or as copies.
+pub(crate) fn prepare(
+    start: &StartAttempt,
+    directory: &AttemptDirectory,
+    may_link: bool,
+) -> Result<(), LayoutError> {
+    for data in &start.data {
+        let place = root(directory).join(&data.used.name);
+        let failed = |source| LayoutError::Make {
+            path: data.used.name.clone(),
+            source,
+        };
+        std::fs::create_dir_all(&place).map_err(failed)?;
+        let how = if may_link { link_file } else { copy_read_only };
+        lay_out_by(&data.tree, &data.files, &place, how)?;
+        close_directories(&data.tree, &place).map_err(failed)?;
+        if !data.used.path.is_empty() {
+            let work = directory.work().join(&start.wanted.spec.working_directory);
+            lead_there(&place, &work, &data.used.path).map_err(|source| LayoutError::Make {
+                path: data.used.path.clone(),
+                source,
+            })?;
+        }
+    }
+    Ok(())
+}
+
+/// The blob itself under another name; a program cannot be one, since blobs are not executable.
+fn link_file(from: &Path, to: &Path, executable: bool) -> io::Result<u64> {
+    if executable {
+        return copy_read_only(from, to, executable);
+    }
+    match std::fs::hard_link(from, to) {
+        Ok(()) => Ok(from.metadata()?.size()),
+        // Another file system, or more names than it allows.
+        Err(_not_here) => copy_read_only(from, to, executable),
+    }
+}
+
+fn copy_read_only(from: &Path, to: &Path, executable: bool) -> io::Result<u64> {
+    let copied = copy_file(from, to, executable)?;
+    let mode = if executable { 0o555 } else { 0o444 };
+    std::fs::set_permissions(to, Permissions::from_mode(mode))?;
+    Ok(copied)
+}
+
+/// Nothing is added to them by mistake.
+fn close_directories(tree: &SourceTree, place: &Path) -> io::Result<()> {
+    let SourceTree::V1 { entries, .. } = tree;
+    let mut directories = std::collections::BTreeSet::from([place.to_owned()]);
+    for entry in entries {
+        let path = place.join(&entry.path);
+        let inside = path.ancestors().skip(1).take_while(|one| *one != place);
+        directories.extend(inside.map(Path::to_owned));
+        if entry.kind == TreeEntryKind::Directory {
+            directories.insert(path);
+        }
+    }
+    for directory in directories {
+        std::fs::set_permissions(directory, Permissions::from_mode(0o555))?;
+    }
+    Ok(())
+}
+
+/// A link at `path` below the directory in which the command starts; what the source has there is left alone, and named.
+fn lead_there(place: &Path, work: &Path, path: &str) -> io::Result<()> {
+    let link = work.join(path);
+    if let Some(parent) = link.parent() {
+        std::fs::create_dir_all(parent)?;
+    }
+    symlink(place, link)
+}
+
+/// What tells a job where its data sets are.
+pub(crate) fn variables(
+    start: &StartAttempt,
+    directory: &AttemptDirectory,
+) -> Vec<(String, String)> {
+    let named = start.data.iter().map(|data| {
+        let place = root(directory).join(&data.used.name);
+        let place = place.to_string_lossy().into_owned(); // the data directory is text
+        (data.used.variable(), place)
+    });
+    named.collect()
+}
+
+/// What a job must see although the node's directory is hidden from it.
+pub(crate) fn visible(start: &StartAttempt, directory: &AttemptDirectory) -> Option<String> {
+    let place = root(directory).to_string_lossy().into_owned(); // as above
+    (!start.data.is_empty()).then_some(place)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use types::TreeEntry;
+
+    #[test]
+    fn a_job_of_the_same_user_has_the_blobs_where_it_can_only_read_them() {
+        let data = |path: &str| Data {
+            used: DataUse {
+                name: "cells".to_owned(),
+                version: 1,
+                tree: BlobHash([1; 32]),
+                path: String::new(),
+            },
+            tree: SourceTree::V1 {
+                entries: Vec::new(),
+                git: None,
+            },
+            files: BTreeMap::from([(BlobHash([2; 32]), PathBuf::from(path))]),
+        };
+        let mut confinement = Confinement::default();
+        let inside = [data("/var/lib/muster/blobs/02/02")];
+        assert!(!may_link(&confinement, &inside));
+        confinement.hidden = Some("/var/lib/muster".to_owned());
+        assert!(may_link(&confinement, &inside));
+        assert!(!may_link(&confinement, &[data("/elsewhere/02")]));
+    }
+
+    #[test]
+    fn files_are_the_blobs_themselves_or_copies_and_nobody_may_write() {
+        let at = tempfile::tempdir().unwrap();
+        let blob = at.path().join("blob");
+        std::fs::write(&blob, b"cells").unwrap();
+        let hash = BlobHash::of(b"cells");
+        let file = |path: &str, executable| TreeEntry {
+            path: path.to_owned(),
+            kind: TreeEntryKind::File {
+                hash,
+                bytes: 5,
+                executable,
+            },
+        };
+        let tree = SourceTree::V1 {
+            entries: vec![file("deep/a.bin", false), file("run.sh", true)],
+            git: None,
+        };
+        let files = BTreeMap::from([(hash, blob.clone())]);
+        let inode = |path: PathBuf| path.metadata().unwrap().ino();
+        for (name, how) in [
+            (
+                "linked",
+                link_file as fn(&Path, &Path, bool) -> io::Result<u64>,
+            ),
+            ("copied", copy_read_only),
+        ] {
+            let place = at.path().join(name);
+            std::fs::create_dir(&place).unwrap();
+            lay_out_by(&tree, &files, &place, how).unwrap();
+            close_directories(&tree, &place).unwrap();
+            let is_same = inode(place.join("deep/a.bin")) == inode(blob.clone());
+            assert_eq!(is_same, name == "linked");
+            assert_ne!(inode(place.join("run.sh")), inode(blob.clone()));
+            let mode = |path: &str| place.join(path).metadata().unwrap().mode() & 0o777;
+            assert_eq!(
+                (mode("run.sh"), mode("deep"), mode("")),
+                (0o555, 0o555, 0o555)
+            );
+        }
+        let work = at.path().join("work");
+        std::fs::create_dir(&work).unwrap();
+        lead_there(&at.path().join("linked"), &work, "data/cells").unwrap();
+        assert_eq!(
+            std::fs::read(work.join("data/cells/deep/a.bin")).unwrap(),
+            b"cells"
+        );
+        assert!(
+            lead_there(&blob, &work, "data/cells").is_err(),
+            "it is taken"
+        );
+    }
+}

@@ -1,0 +1,479 @@
+//! An experiment once more: with changes, or exactly as it was.
+
+use api::{CloneRequest, DataRequest, RerunRequest, ResourcesView, SubmitReply};
+use scheduler::{NODE_LABEL, wants_gpus};
+use serde::{Deserialize, Serialize};
+use state_machine::{Command, Experiment, Outcome, SubmitExperiment};
+use types::{
+    Author, Checkpoint, DataUse, Environment, ExperimentId, ExperimentSpec, Origin, RequestId,
+    conda_label,
+};
+
+use crate::auth::author::Caller;
+use crate::error::{ErrorKind, ServiceError};
+use crate::experiments::places::{unknown_places, useless_parameters};
+use crate::experiments::spec_request::spec_of;
+use crate::experiments::spec_views::request_of;
+use crate::experiments::submit::{REPLICATION_PATIENCE, key_reused, unexpected};
+use crate::handle::Handle;
+use crate::rpc::call::{ReadOptions, Reply, Request};
+use crate::storage::data::check_data_count;
+use crate::worker::attempt_facts::{image_of, packages_of};
+
+/// Files of a source that are named when they are gone.
+const NAMED_FILES: usize = 3;
+
+/// In what way.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Again {
+    Clone(Box<CloneRequest>),
+    Rerun(RerunRequest),
+}
+
+impl Handle {
+    /// Submits an experiment that is another with changes; its source is not sent again.
+    ///
+    /// # Errors
+    /// Nothing or several fit the text, its source is gone, the changes make no sense, or no majority answers.
+    pub async fn clone_experiment(
+        &self,
+        caller: &Caller,
+        id: &str,
+        request: CloneRequest,
+        key: Option<&str>,
+    ) -> Result<SubmitReply, ServiceError> {
+        let key = key.map(|key| format!("clone {id} {key}"));
+        let again = Again::Clone(Box::new(request));
+        self.again(caller, id, again, key.as_deref()).await
+    }
+
+    /// Submits an experiment exactly as it was.
+    ///
+    /// # Errors
+    /// Nothing or several fit the text, its source is gone, there is no such node, or no majority answers.
+    pub async fn rerun(
+        &self,
+        caller: &Caller,
+        id: &str,
+        request: RerunRequest,
+        key: Option<&str>,
+    ) -> Result<SubmitReply, ServiceError> {
+        let key = key.map(|key| format!("rerun {id} {key}"));
+        let again = Again::Rerun(request);
+        self.again(caller, id, again, key.as_deref()).await
+    }
+
+    async fn again(
+        &self,
+        caller: &Caller,
+        id: &str,
+        again: Again,
+        key: Option<&str>,
+    ) -> Result<SubmitReply, ServiceError> {
+        let mut request = Request::Again(id.to_owned(), again);
+        request.check_role(caller.role)?;
+        let original = self.record(caller, id, ReadOptions::default()).await?;
+        let replaced = match &request {
+            Request::Again(_, Again::Clone(changes)) => changes.data.as_slice(),
+            _ => &[],
+        };
+        self.secure_code_of(&original, replaced).await?;
+        if let Request::Again(id, _) = &mut request {
+            // By its whole id: a name may be another's by then.
+            *id = original.id.to_string();
+        }
+        match self.call(caller, request, key).await? {
+            Reply::Submit(reply) => Ok(reply),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// Makes sure that what it ran is still there and stored as that of a new one would be, or says what is gone.
+    async fn secure_code_of(
+        &self,
+        original: &Experiment,
+        replaced: &[DataRequest],
+    ) -> Result<(), ServiceError> {
+        let spec = &original.spec;
+        if let Environment::Locked(lock) = &spec.environment {
+            let secured = self.secure_environment(lock.spec, REPLICATION_PATIENCE);
+            secured.await.map_err(|error| match error.code.as_str() {
+                "blobs-missing" | "unknown-blob" => gone(original, "the list of its packages"),
+                _ => error,
+            })?;
+        }
+        let gives_way = |data: &DataUse| {
+            let mut replaced = replaced.iter();
+            replaced.any(|new| takes_place((&new.name, &new.path), data))
+        };
+        for data in spec.data.iter().filter(|data| !gives_way(data)) {
+            let what = format!("data set {}@{}", data.name, data.version);
+            // Its files stay where they are: they may be more than this machine has room for.
+            let stored = self.stored_tree(data.tree).await;
+            let stored = stored.map_err(|error| match error.code.as_str() {
+                "blobs-missing" | "unknown-blob" => gone(original, &what),
+                _ => error,
+            })?;
+            if !stored.lost.is_empty() {
+                return Err(gone(original, &what));
+            }
+        }
+        let Some(source) = &spec.source else {
+            return Ok(());
+        };
+        let stored = self.stored_tree(source.tree).await;
+        let stored = stored.map_err(|error| match error.code.as_str() {
+            "blobs-missing" => gone(original, "the list of its files"),
+            _ => error,
+        })?;
+        if !stored.lost.is_empty() {
+            return Err(gone(original, &listed(&stored.lost)));
+        }
+        match stored.is_safe {
+            true => Ok(()),
+            false => self.secure_tree(source.tree, REPLICATION_PATIENCE).await,
+        }
+    }
+
+    pub(crate) async fn execute_again(
+        &self,
+        author: &Author,
+        request_id: RequestId,
+        id: &str,
+        again: Again,
+    ) -> Result<SubmitReply, ServiceError> {
+        self.freshen(ReadOptions::default()).await?;
+        let original = self.find(id).await?;
+        let (spec, fail_if_impossible, mut warnings) = match again {
+            Again::Clone(changes) => {
+                let fail = changes.fail_if_impossible;
+                let preferred = self.preferred(&changes.prefer_nodes)?;
+                let goes_on = changes.from_checkpoint;
+                let data = self.resolve_data(&changes.data)?;
+                let mut spec = cloned(&original.spec, original.id, *changes)?;
+                replace_data(&mut spec.data, data)?;
+                spec.begins_from = self.begins_from(&original, goes_on)?;
+                as_it_ran(&original, &mut spec);
+                if !preferred.is_empty() {
+                    spec.prefer_nodes = preferred;
+                }
+                let mut warnings = unknown_places(&spec);
+                warnings.extend(useless_parameters(&original.spec, &spec));
+                (spec, fail, warnings)
+            }
+            Again::Rerun(wish) => {
+                let mut spec = self.rerun_spec(&original, wish.node.as_deref())?;
+                if wish.from_checkpoint {
+                    spec.begins_from = self.begins_from(&original, true)?;
+                }
+                (spec, wish.fail_if_impossible, Vec::new())
+            }
+        };
+        let mut spec = spec;
+        warnings.extend(self.without_lost_pins(&mut spec).await);
+        self.check_secrets(author, request_id, &spec).await?;
+        let name = spec.name.clone();
+        let prospects = self.prospects(request_id, &spec.resources, fail_if_impossible);
+        warnings.extend(prospects.await?);
+        let command = Command::SubmitExperiment(Box::new(SubmitExperiment { spec }));
+        let (index, outcome) = self.propose(author, Some(request_id), command).await?;
+        let Outcome::Submitted(id) = outcome else {
+            return Err(key_reused());
+        };
+        Ok(SubmitReply {
+            id: id.to_string(),
+            name,
+            index: index.0,
+            learned: Vec::new(),
+            warnings,
+        })
+    }
+
+    /// Fetches the list of versions that it is to have; does without, and says so, if no machine that answers has it.
+    async fn without_lost_pins(&self, spec: &mut ExperimentSpec) -> Option<String> {
+        let Environment::Locked(lock) = &mut spec.environment else {
+            return None;
+        };
+        let error = self.list_of_packages(lock.pins?).await.err()?;
+        lock.pins = None;
+        Some(format!(
+            "the versions that its packages had are not known any more ({error}): those of today are installed"
+        ))
+    }
+
+    /// The last checkpoint of an experiment, for one that goes on from there.
+    fn begins_from(
+        &self,
+        original: &Experiment,
+        goes_on: bool,
+    ) -> Result<Option<Checkpoint>, ServiceError> {
+        if !goes_on {
+            return Ok(None);
+        }
+        let id = original.id;
+        let state = self.inner.consensus.state();
+        let gone = state.outputs_gone(original, self.cluster_time());
+        let last = original.checkpoints.last().filter(|_| gone.is_none());
+        let last = last.ok_or_else(|| {
+            let why = gone.unwrap_or_else(|| "none is kept of it".to_owned());
+            let message = format!("{id} has no checkpoint to go on from: {why}");
+            let error = ServiceError::new(ErrorKind::Conflict, "no-checkpoint", message);
+            error.hint("those of an experiment that did not finish are kept, if it was submitted with --checkpoint DIR")
+        })?;
+        Ok(Some(Checkpoint {
+            attempt: 0,
+            ..last.clone()
+        }))
+    }
+
+    fn rerun_spec(
+        &self,
+        original: &Experiment,
+        node: Option<&str>,
+    ) -> Result<ExperimentSpec, ServiceError> {
+        let mut spec = original.spec.as_ref().clone();
+        as_it_ran(original, &mut spec);
+        spec.origin = Some(Origin::Rerun(original.id));
+        let Some(text) = node else {
+            return Ok(spec);
+        };
+        if spec.resources.nodes > 1 {
+            let message = format!(
+                "{} runs on {} nodes at the same time: one cannot be all of them",
+                original.id, spec.resources.nodes
+            );
+            let error = ServiceError::new(ErrorKind::Invalid, "several-nodes", message);
+            return Err(
+                error.hint("leave out --on, or clone it with --nodes 1 --constraint node=NAME")
+            );
+        }
+        let state = self.inner.consensus.state();
+        let found = state.resolve_node(text);
+        let node = found.map_err(|error| {
+            ServiceError::new(ErrorKind::NotFound, "unknown-node", error.to_string())
+        })?;
+        let name = state.node(&node).map(|record| record.facts.name.clone());
+        let constraints = &mut spec.resources.constraints;
+        // That of an earlier rerun would keep it from everywhere.
+        constraints.retain(|(label, _)| label != NODE_LABEL);
+        constraints.extend(name.map(|name| (NODE_LABEL.to_owned(), name)));
+        Ok(spec)
+    }
+}
+
+/// Has it run with the packages that the original had, in their versions, and in the same image, whatever their names mean now.
+fn as_it_ran(original: &Experiment, spec: &mut ExperimentSpec) {
+    spec.environment = original.spec.environment.clone();
+    // Conda has other builds for machines with GPUs, which it chooses by itself.
+    let is_other_build = spec.resources.constraints.contains(&conda_label())
+        && wants_gpus(&original.spec.resources) != wants_gpus(&spec.resources);
+    if let Environment::Locked(lock) = &mut spec.environment {
+        lock.pins = packages_of(original).or(lock.pins);
+        lock.pins.take_if(|_| is_other_build);
+        if let Some(python) = python_of(original) {
+            lock.python = python;
+        }
+    }
+    if let Some(image) = image_of(original) {
+        image.clone_into(&mut spec.sandbox.container);
+    }
+}
+
+/// The Python that its packages are for: `3.11` of `3.11.7`; none: it had none yet.
+fn python_of(original: &Experiment) -> Option<String> {
+    let facts = original.attempts.iter().rev();
+    let mut facts = facts.filter_map(|attempt| attempt.ranks.first()?.facts.as_deref());
+    let version = facts
+        .find(|facts| !facts.python.is_empty())?
+        .python
+        .as_str();
+    let parts: Vec<_> = version.split('.').take(2).collect();
+    Some(parts.join("."))
+}
+
+/// The original with the changes, checked as a submission is.
+fn cloned(
+    original: &ExperimentSpec,
+    id: ExperimentId,
+    changes: CloneRequest,
+) -> Result<ExperimentSpec, ServiceError> {
+    let mut request = request_of(original);
+    request.name = changes.name.unwrap_or(request.name);
+    if !changes.command.is_empty() {
+        request.command = changes.command;
+    }
+    replace(&mut request.variables, changes.variables);
+    replace(&mut request.parameters, changes.parameters);
+    request.secrets.extend(changes.secrets);
+    let memory_open = original.resources.memory_open && changes.resources.memory_bytes.is_none();
+    request.resources = changed(request.resources, changes.resources);
+    request.queue = changes.queue.or(request.queue);
+    request.priority = changes.priority.unwrap_or(request.priority);
+    request.retries_node_lost = changes.retries_node_lost.or(request.retries_node_lost);
+    request.retries_failed = changes.retries_failed.or(request.retries_failed);
+    request.time_limit_ms = changes.time_limit_ms.or(request.time_limit_ms);
+    request.idle_limit_ms = changes.idle_limit_ms.or(request.idle_limit_ms);
+    request.lease_ms = changes.lease_ms.or(request.lease_ms);
+    request.checkpoint_directory = changes
+        .checkpoint_directory
+        .unwrap_or(request.checkpoint_directory);
+    request.stop_when = changes.stop_when.or(request.stop_when);
+    request.vram_overuse = changes.vram_overuse.or(request.vram_overuse);
+    request.max_cost_microdollars = changes
+        .max_cost_microdollars
+        .or(request.max_cost_microdollars);
+    let mut spec = spec_of(request)?;
+    spec.resources.memory_open = memory_open;
+    // Other constraints than before are no other packages.
+    let constraints = &mut spec.resources.constraints;
+    if original.resources.constraints.contains(&conda_label())
+        && !constraints.contains(&conda_label())
+    {
+        constraints.push(conda_label());
+    }
+    let mut policy = spec.policy;
+    policy.expected_ms = original.policy.expected_ms;
+    Ok(ExperimentSpec {
+        data: original.data.clone(),
+        prefer_nodes: original.prefer_nodes.clone(),
+        origin: Some(Origin::Clone(id)),
+        policy,
+        ..spec
+    })
+}
+
+/// Whether a data set of this name, read at this path, is read instead of another.
+fn takes_place((name, path): (&str, &str), old: &DataUse) -> bool {
+    DataUse::variable_of(name) == old.variable() || (!path.is_empty() && path == old.path)
+}
+
+/// Puts each in the place of what has its name or its path, and adds the others.
+fn replace_data(data: &mut Vec<DataUse>, mut changes: Vec<DataUse>) -> Result<(), ServiceError> {
+    for new in changes.iter_mut().filter(|new| new.path.is_empty()) {
+        let same = data.iter().find(|old| old.variable() == new.variable());
+        new.path = same.map_or_else(String::new, |same| same.path.clone());
+    }
+    data.retain(|old| {
+        let mut changes = changes.iter();
+        !changes.any(|new| takes_place((&new.name, &new.path), old))
+    });
+    data.extend(changes);
+    check_data_count(data.len())
+}
+
+/// Gives those that are there already another value and adds the others.
+fn replace(pairs: &mut Vec<(String, String)>, changes: Vec<(String, String)>) {
+    for (name, value) in changes {
+        match pairs.iter_mut().find(|(known, _)| *known == name) {
+            Some((_, old)) => *old = value,
+            None => pairs.push((name, value)),
+        }
+    }
+}
+
+fn changed(old: ResourcesView, new: ResourcesView) -> ResourcesView {
+    let list = |new: Vec<String>, old| if new.is_empty() { old } else { new };
+    ResourcesView {
+        cpu_milli: new.cpu_milli.or(old.cpu_milli),
+        memory_bytes: new.memory_bytes.or(old.memory_bytes),
+        gpu_milli: new.gpu_milli.or(old.gpu_milli),
+        vram_bytes: new.vram_bytes.or(old.vram_bytes),
+        disk_bytes: new.disk_bytes.or(old.disk_bytes),
+        gpu_models: list(new.gpu_models, old.gpu_models),
+        constraints: list(new.constraints, old.constraints),
+        nodes: new.nodes.or(old.nodes),
+        exclusive: new.exclusive || old.exclusive,
+    }
+}
+
+/// `a, b, c and 4 more files`.
+fn listed(names: &[String]) -> String {
+    let first = names[..names.len().min(NAMED_FILES)].join(", ");
+    match names.len().saturating_sub(NAMED_FILES) {
+        0 => format!("{first} of its code"),
+        more => format!("{first} and {more} more files of its code"),
+    }
+}
+
+fn gone(original: &Experiment, what: &str) -> ServiceError {
+    let id = original.id;
+    let message =
+        format!("{what} cannot be had: no machine that answers has it, so {id} cannot run again");
+    let source = original.spec.source.as_ref();
+    let revision = source.map_or("", |source| source.revision.as_str());
+    let hint = match revision {
+        "" => "start the machines that are away (`muster nodes`), or submit it again from its directory".to_owned(),
+        commit => format!(
+            "start the machines that are away (`muster nodes`), or submit it again from a checkout of commit {commit}"
+        ),
+    };
+    ServiceError::new(ErrorKind::Unavailable, "code-gone", message).hint(hint)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use api::SubmitRequest;
+
+    #[test]
+    fn what_is_gone_is_named_and_the_rest_counted() {
+        assert_eq!(listed(&["a".to_owned()]), "a of its code");
+        assert_eq!(
+            listed(&["a", "b", "c", "d", "e"].map(str::to_owned)),
+            "a, b, c and 2 more files of its code"
+        );
+    }
+
+    #[test]
+    fn another_data_set_takes_the_place_of_its_name_or_path() {
+        let set = |name: &str, version, path: &str| DataUse {
+            name: name.to_owned(),
+            version,
+            tree: types::BlobHash::of(name.as_bytes()),
+            path: path.to_owned(),
+        };
+        let mut data = vec![
+            set("train", 1, "in"),
+            set("test", 1, ""),
+            set("words", 1, "w"),
+        ];
+        let changes = vec![
+            set("train", 2, ""),
+            set("names", 1, "w"),
+            set("more", 1, ""),
+        ];
+        replace_data(&mut data, changes).unwrap();
+        let expected = [
+            set("test", 1, ""),
+            set("train", 2, "in"),
+            set("names", 1, "w"),
+            set("more", 1, ""),
+        ];
+        assert_eq!(data, expected);
+        let many = (0..DataUse::MAX).map(|number| set(&format!("n{number}"), 1, ""));
+        assert!(replace_data(&mut data, many.collect()).is_err());
+    }
+
+    #[test]
+    fn a_clone_for_other_machines_still_needs_one_with_conda() {
+        let original = spec_of(SubmitRequest {
+            command: vec!["solver".to_owned()],
+            resources: constrained(&["conda=*", "zone=a"]),
+            ..SubmitRequest::default()
+        });
+        let changes = CloneRequest {
+            resources: constrained(&["zone=b"]),
+            ..CloneRequest::default()
+        };
+        let clone = cloned(&original.unwrap(), ExperimentId::from_bits(1), changes).unwrap();
+        let zone = ("zone".to_owned(), "b".to_owned());
+        assert_eq!(clone.resources.constraints, [zone, conda_label()]);
+    }
+
+    fn constrained(constraints: &[&str]) -> ResourcesView {
+        ResourcesView {
+            constraints: constraints.iter().map(|one| (*one).to_owned()).collect(),
+            ..ResourcesView::default()
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! What is known of an experiment before it is submitted: what earlier runs teach, and whether anything can run it.
+
+use api::SubmitRequest;
+use state_machine::ClusterState;
+use types::{ExperimentSpec, RequestId, ResourceRequest};
+
+use crate::cloud::rent::is_rentable;
+use crate::error::{ErrorKind, ServiceError};
+use crate::experiments::learning::Unstated;
+use crate::experiments::spec_request::spec_of;
+use crate::handle::{Handle, view_now};
+
+impl Handle {
+    /// What a request asks for, with what earlier runs teach about the rest, and that in words.
+    pub(crate) fn spec_for(
+        &self,
+        request: SubmitRequest,
+    ) -> Result<(ExperimentSpec, Vec<String>), ServiceError> {
+        let unstated = Unstated::of(&request);
+        let preferred = self.preferred(&request.prefer_nodes)?;
+        let data = self.resolve_data(&request.data)?;
+        let mut spec = spec_of(request)?;
+        spec.prefer_nodes = preferred;
+        spec.data = data;
+        let state = self.inner.consensus.state();
+        let learned = unstated.learn(&state, &mut spec, |request| {
+            let offers = scheduler::offers(&state, &self.view(), view_now());
+            scheduler::largest_share(&offers, request)
+        });
+        Ok((spec, learned))
+    }
+
+    /// What its submitter should know of the chances of such an experiment.
+    pub(crate) async fn prospects(
+        &self,
+        request_id: RequestId,
+        resources: &ResourceRequest,
+        fail_if_impossible: bool,
+    ) -> Result<Vec<String>, ServiceError> {
+        let state = self.inner.consensus.state();
+        let possible = match is_rentable(&state, resources) {
+            true => Ok(()),
+            false => self.possible_here(&state, resources),
+        };
+        let risk = self.stop_risk(&state);
+        let mut warnings: Vec<_> = risk.into_iter().collect();
+        if let Err(why) = possible {
+            // A repeat of one that was accepted is answered with that, whatever machines have gone since.
+            if fail_if_impossible && !self.has_answered(request_id).await? {
+                let error = ServiceError::new(
+                    ErrorKind::Conflict,
+                    "impossible",
+                    format!("no node could ever run it: {why}"),
+                );
+                return Err(error.hint("ask for less, or leave out --fail-if-impossible to let it wait for a machine that can"));
+            }
+            warnings.push(format!(
+                "the cluster could not run it even when empty ({why}): it waits until it can"
+            ));
+        }
+        Ok(warnings)
+    }
+
+    /// Whether the nodes that are there could run it when empty; else what is missing, in words.
+    pub(crate) fn possible_here(
+        &self,
+        state: &ClusterState,
+        request: &ResourceRequest,
+    ) -> Result<(), String> {
+        let offers = scheduler::offers(state, &self.view(), view_now());
+        if offers.is_empty() || scheduler::could_ever_run(&offers, request) {
+            return Ok(());
+        }
+        let large = |offer: &&scheduler::NodeOffer| scheduler::could_ever_fit(offer, request);
+        let large = offers.iter().filter(large).count();
+        let has = match request.nodes {
+            1 => format!("none of {} machines has that", offers.len()),
+            _ => format!(
+                "{large} of {} machines could run a part of it",
+                offers.len()
+            ),
+        };
+        Err(format!("asked for {request}; {has}"))
+    }
+}

@@ -1,0 +1,255 @@
+//! Submit, stop, move.
+
+use std::time::Duration;
+
+use api::{Answer, ExperimentSummary, SubmitReply, SubmitRequest};
+use state_machine::{Command, MoveExperiment, Outcome, StopExperiment, SubmitExperiment};
+use types::{Author, ExperimentId, LogIndex, NodeId, QueueName, RequestId, Role};
+
+use crate::auth::author::Caller;
+use crate::error::{ErrorKind, ServiceError};
+use crate::experiments::places::unknown_places;
+use crate::handle::Handle;
+use crate::rpc::call::{Reply, Request};
+
+/// Longest wait for copies of a source tree on other storage nodes.
+pub(crate) const REPLICATION_PATIENCE: Duration = Duration::from_secs(600);
+
+impl Handle {
+    /// Puts an experiment into the queue; durable on a majority when it returns.
+    ///
+    /// # Errors
+    /// The request makes no sense, its blobs are missing, or no majority answers.
+    pub async fn submit(
+        &self,
+        caller: &Caller,
+        mut request: SubmitRequest,
+        idempotency_key: Option<&str>,
+    ) -> Result<SubmitReply, ServiceError> {
+        if let Some(source) = &request.source {
+            let tree = source
+                .tree
+                .parse()
+                .map_err(|error: types::IdError| invalid(&error.to_string()))?;
+            self.secure_tree(tree, REPLICATION_PATIENCE).await?;
+        }
+        self.secure_packages(&mut request).await?;
+        match self
+            .call(caller, Request::Submit(Box::new(request)), idempotency_key)
+            .await?
+        {
+            Reply::Submit(reply) => Ok(reply),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// Asks for the end of an experiment.
+    ///
+    /// # Errors
+    /// It is unknown, over already, or somebody else's.
+    pub async fn stop(
+        &self,
+        caller: &Caller,
+        id: &str,
+        key: Option<&str>,
+    ) -> Result<Answer<ExperimentSummary>, ServiceError> {
+        let key = key.map(|key| format!("stop {id} {key}"));
+        match self
+            .call(caller, Request::Stop(id.to_owned()), key.as_deref())
+            .await?
+        {
+            Reply::Summary(answer) => Ok(answer),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// Moves a waiting experiment to another queue.
+    ///
+    /// # Errors
+    /// It is unknown or does not wait, or there is no such queue.
+    pub async fn move_experiment(
+        &self,
+        caller: &Caller,
+        id: &str,
+        queue: &str,
+        key: Option<&str>,
+    ) -> Result<Answer<ExperimentSummary>, ServiceError> {
+        let key = key.map(|key| format!("move {id} {queue} {key}"));
+        let request = Request::Move {
+            id: id.to_owned(),
+            queue: queue.to_owned(),
+        };
+        match self.call(caller, request, key.as_deref()).await? {
+            Reply::Summary(answer) => Ok(answer),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    pub(crate) async fn execute_submit(
+        &self,
+        author: &Author,
+        request_id: RequestId,
+        request: SubmitRequest,
+    ) -> Result<SubmitReply, ServiceError> {
+        let fail_if_impossible = request.fail_if_impossible;
+        let (spec, learned) = self.spec_for(request)?;
+        self.check_secrets(author, request_id, &spec).await?;
+        let name = spec.name.clone();
+        let prospects = self.prospects(request_id, &spec.resources, fail_if_impossible);
+        let mut warnings = prospects.await?;
+        warnings.extend(unknown_places(&spec));
+        let command = Command::SubmitExperiment(Box::new(SubmitExperiment { spec }));
+        let (index, outcome) = self.propose(author, Some(request_id), command).await?;
+        let Outcome::Submitted(id) = outcome else {
+            return Err(key_reused());
+        };
+        Ok(SubmitReply {
+            id: id.to_string(),
+            name,
+            index: index.0,
+            learned,
+            warnings,
+        })
+    }
+
+    /// The nodes that a person would like.
+    pub(crate) fn preferred(&self, texts: &[String]) -> Result<Vec<NodeId>, ServiceError> {
+        let state = self.inner.consensus.state();
+        let nodes = texts.iter().map(|text| {
+            let found = state.resolve_node(text);
+            found.map_err(|error| invalid(&error.to_string()))
+        });
+        nodes.collect()
+    }
+
+    pub(crate) async fn execute_stop(
+        &self,
+        author: &Author,
+        request_id: RequestId,
+        text: &str,
+    ) -> Result<Answer<ExperimentSummary>, ServiceError> {
+        let id = self.resolve_for_stop(text).await?;
+        self.refuse_foreign(author, id)?;
+        let command = Command::StopExperiment(StopExperiment { experiment: id });
+        let (index, _) = self.propose(author, Some(request_id), command).await?;
+        self.summary_at(id, index)
+    }
+
+    pub(crate) async fn execute_move(
+        &self,
+        author: &Author,
+        request_id: RequestId,
+        text: &str,
+        queue: &str,
+    ) -> Result<Answer<ExperimentSummary>, ServiceError> {
+        let queue: QueueName = queue
+            .parse()
+            .map_err(|error: types::IdError| invalid(&error.to_string()))?;
+        self.freshen(crate::ReadOptions::default()).await?;
+        let id = self.resolve(text)?;
+        self.refuse_foreign(author, id)?;
+        let command = Command::MoveExperiment(MoveExperiment {
+            experiment: id,
+            queue,
+        });
+        let (index, _) = self.propose(author, Some(request_id), command).await?;
+        self.summary_at(id, index)
+    }
+
+    /// Whether the request has an outcome already, as far as a majority knows.
+    pub(crate) async fn has_answered(&self, request: RequestId) -> Result<bool, ServiceError> {
+        Ok(self.first_outcome(request).await?.is_some())
+    }
+
+    /// What came of a request that was made before.
+    pub(crate) async fn first_outcome(
+        &self,
+        request: RequestId,
+    ) -> Result<Option<Outcome>, ServiceError> {
+        self.freshen(crate::ReadOptions::default()).await?;
+        let state = self.inner.consensus.state();
+        Ok(state.outcome_of(&request).cloned())
+    }
+
+    /// A member steers own experiments only; `apply` would refuse the rest too, by an entry of the log.
+    pub(crate) fn refuse_foreign(
+        &self,
+        author: &Author,
+        id: ExperimentId,
+    ) -> Result<(), ServiceError> {
+        let state = self.inner.consensus.state();
+        let owner = state
+            .experiment(id)
+            .map(|experiment| &experiment.author.user);
+        if author.role == Role::Admin || owner.is_none_or(|owner| *owner == author.user) {
+            return Ok(());
+        }
+        let message = format!("{id} is another user's: a member changes own experiments only");
+        let error = ServiceError::new(ErrorKind::Forbidden, "not-allowed", message);
+        Err(error.hint("ask its owner or an administrator"))
+    }
+
+    /// A name that several live experiments carry is refused: the wrong one must not die.
+    async fn resolve_for_stop(&self, text: &str) -> Result<ExperimentId, ServiceError> {
+        self.freshen(crate::ReadOptions::default()).await?;
+        let state = self.inner.consensus.state();
+        let live: Vec<_> = state
+            .named(text)
+            .filter(|experiment| experiment.is_live())
+            .map(|one| one.id)
+            .collect();
+        match live.as_slice() {
+            [only] => Ok(*only),
+            [] => self.resolve(text),
+            several => {
+                let ids: Vec<_> = several.iter().map(ToString::to_string).collect();
+                let message = format!(
+                    "{} live experiments are named {text:?}: {}",
+                    several.len(),
+                    ids.join(", ")
+                );
+                Err(ServiceError::new(ErrorKind::Conflict, "ambiguous", message)
+                    .hint("stop it by its id"))
+            }
+        }
+    }
+
+    pub(crate) fn summary_at(
+        &self,
+        id: ExperimentId,
+        index: LogIndex,
+    ) -> Result<Answer<ExperimentSummary>, ServiceError> {
+        let state = self.inner.consensus.state();
+        let experiment = state.experiment(id).ok_or_else(|| {
+            ServiceError::new(
+                ErrorKind::NotFound,
+                "unknown-experiment",
+                format!("{id} is in the archive already"),
+            )
+        })?;
+        let body = self.summarise(&state, experiment);
+        Ok(Answer {
+            index: index.0,
+            age_ms: 0,
+            body,
+        })
+    }
+}
+
+/// A repeat of another request under the same name.
+pub(crate) fn key_reused() -> ServiceError {
+    let message = "this idempotency key named another kind of request before";
+    ServiceError::new(ErrorKind::Conflict, "key-reused", message)
+}
+
+pub(crate) fn invalid(message: &str) -> ServiceError {
+    ServiceError::new(ErrorKind::Invalid, "invalid", message)
+}
+
+pub(crate) fn unexpected(reply: &Reply) -> ServiceError {
+    ServiceError::new(
+        ErrorKind::Internal,
+        "bad-answer",
+        format!("the leader answered {reply:?}"),
+    )
+}

@@ -1,0 +1,121 @@
+//! What the blobs of each machine are there for, and what would go, or goes, because nothing needs it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use api::{BlobsView, StorageView};
+use futures::future::join_all;
+use serde::{Deserialize, Serialize};
+use types::{BlobHash, NodeId, Role};
+
+use super::failed_to;
+use crate::auth::author::Caller;
+use crate::error::{ErrorKind, ServiceError};
+use crate::handle::{Handle, now};
+use crate::rpc::call::ReadOptions;
+use crate::rpc::peer_message::{BulkMessage, BulkReply};
+
+/// Time for a machine to look through its blobs.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Blobs of a machine, by what they are there for.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredBlobs {
+    /// Named by experiments, data sets, packages.
+    named: BlobsView,
+    /// Named by nothing, and so new that a submission may be about to name them.
+    fresh: BlobsView,
+    /// Named by nothing for a day.
+    removable: BlobsView,
+    /// How the far store stands.
+    far: String,
+}
+
+impl Handle {
+    /// What the blobs of every machine are there for; with `remove`, what nothing needs goes now.
+    ///
+    /// # Errors
+    /// Only an administrator removes; no majority answers. A machine that does not answer says so in its line.
+    pub async fn storage(
+        &self,
+        caller: &Caller,
+        remove: bool,
+        read: ReadOptions,
+    ) -> Result<StorageView, ServiceError> {
+        if remove && caller.role != Role::Admin {
+            let message = "only an administrator removes blobs";
+            let error = ServiceError::new(ErrorKind::Forbidden, "not-allowed", message);
+            return Err(error.hint("each machine does it by itself every hour"));
+        }
+        let nodes = self.nodes(caller, read).await?.body.nodes;
+        let asked = nodes.into_iter().map(async |node| {
+            let stored = self.storage_of(&node.id, remove).await;
+            let (stored, silent) = match stored {
+                Ok(stored) => (stored, String::new()),
+                Err(error) => (StoredBlobs::default(), error.message),
+            };
+            api::NodeStorageView {
+                node: node.name,
+                named: stored.named,
+                fresh: stored.fresh,
+                removable: stored.removable,
+                far: stored.far,
+                silent,
+            }
+        });
+        Ok(StorageView {
+            nodes: join_all(asked).await,
+            removed: remove,
+        })
+    }
+
+    async fn storage_of(&self, id: &str, remove: bool) -> Result<StoredBlobs, ServiceError> {
+        let node = id.parse::<NodeId>();
+        let node = node.map_err(|error| failed_to("ask", &error))?;
+        if node == *self.node_id() {
+            return self.stored_blobs(remove).await;
+        }
+        let message = BulkMessage::Storage { remove };
+        match self.ask_bulk(&node, &message, PATIENCE).await? {
+            BulkReply::Storage(stored) => Ok(stored),
+            other => Err(failed_to("count blobs", &format!("it answered {other:?}"))),
+        }
+    }
+
+    /// Counts the blobs of this node; with `remove`, those that nothing needs go.
+    pub(crate) async fn stored_blobs(&self, remove: bool) -> Result<StoredBlobs, ServiceError> {
+        let kept = self.kept_blobs().await?;
+        let (store, own) = (self.inner.blobs.clone(), kept.clone());
+        let counted = tokio::task::spawn_blocking(move || count(&store, &own)).await;
+        let counted = counted.map_err(|error| failed_to("count blobs", &error))?;
+        let mut stored = counted.map_err(|error| failed_to("count blobs", &error))?;
+        if remove {
+            let gone = self.remove_others(kept).await?;
+            stored.removable = BlobsView {
+                count: gone.blobs,
+                bytes: gone.bytes,
+            };
+        }
+        stored.far = self.far_state();
+        Ok(stored)
+    }
+}
+
+fn count(store: &blobs::Handle, kept: &BTreeSet<BlobHash>) -> Result<StoredBlobs, blobs::Error> {
+    let mut stored = StoredBlobs::default();
+    let now = now();
+    for hash in store.list()? {
+        let Some(bytes) = store.size(&hash) else {
+            continue; // It went meanwhile.
+        };
+        let is_fresh = store.pinned_until(&hash).is_some_and(|until| until > now);
+        let part = match (kept.contains(&hash), is_fresh) {
+            (true, _) => &mut stored.named,
+            (false, true) => &mut stored.fresh,
+            (false, false) => &mut stored.removable,
+        };
+        part.count += 1;
+        part.bytes += bytes;
+    }
+    Ok(stored)
+}

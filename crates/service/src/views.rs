@@ -1,0 +1,4 @@
+//! Pure conversions from replicated state to API types, shared by the other folders.
+
+pub(crate) mod experiment;
+pub(crate) mod overuse;
