@@ -1,6 +1,10 @@
 //! The shape of the repository, checked: who may import whom, which crate owns which outside technology, and how
 //! large things may grow. The reasons are in `ARCHITECTURE.md`; a change of a table here is a change of the design.
 
+#[cfg(test)]
+#[path = "architecture/layers.rs"]
+mod layers;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -179,8 +183,6 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("clap", &["muster", "cli", "simulations", "raft-simulation"]),
 ];
 
-/// Non-test lines of `src/` without the demo: it wires, it does not decide.
-const MAX_ROOT_LINES: usize = 4_300;
 /// Non-test lines of one file.
 const MAX_FILE_LINES: usize = 500;
 /// Names that say nothing about what is inside.
@@ -401,22 +403,6 @@ fn no_file_has_a_name_that_says_nothing() {
             );
         }
     }
-}
-
-#[test]
-fn the_root_only_connects() {
-    let mut lines = 0;
-    for (file, count) in production_lines() {
-        let inside = file.strip_prefix(root().join("src"));
-        if inside.is_ok_and(|file| !file.starts_with("demo") && !file.starts_with("demo.rs")) {
-            lines += count;
-        }
-    }
-    println!("src/ without the demo: {lines} lines that are no tests");
-    assert!(
-        lines > 0 && lines <= MAX_ROOT_LINES,
-        "{lines}: move decisions into crates"
-    );
 }
 
 #[test]

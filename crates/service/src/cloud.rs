@@ -5,3 +5,28 @@ pub(crate) mod own_machine;
 pub(crate) mod providers;
 pub(crate) mod rent;
 pub(crate) mod sleeping;
+
+use tokio::sync::Notify;
+
+use self::rent::alerts::Alert;
+
+/// Alerts that wait for who carries them out of the cluster.
+const ALERTS: usize = 64;
+
+/// In-memory state, private to this folder.
+pub(crate) struct State {
+    providers: providers::Providers,
+    provider_answered: Notify,
+    /// What a person has to see to, for who carries it out of the cluster.
+    alerts: tokio::sync::broadcast::Sender<Alert>,
+}
+
+impl State {
+    pub(crate) fn new(providers: providers::Providers) -> Self {
+        Self {
+            providers,
+            provider_answered: Notify::new(),
+            alerts: tokio::sync::broadcast::Sender::new(ALERTS),
+        }
+    }
+}

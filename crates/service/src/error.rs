@@ -3,9 +3,6 @@
 use serde::{Deserialize, Serialize};
 use types::CauseKind;
 
-use crate::auth::secrets::SECRET_MISSING;
-use crate::worker::checkpoints::CHECKPOINT_MISSING;
-
 /// Kind of an error; each surface maps it to its own status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ErrorKind {
@@ -74,3 +71,13 @@ impl ServiceError {
         self
     }
 }
+
+pub(crate) fn invalid(message: &str) -> ServiceError {
+    ServiceError::new(ErrorKind::Invalid, "invalid", message)
+}
+
+/// Code of the error that says that a secret is not to be had: no other node would get it either.
+pub(crate) const SECRET_MISSING: &str = "secret-missing";
+
+/// An attempt was to go on from a checkpoint that nobody who answers has.
+pub(crate) const CHECKPOINT_MISSING: &str = "checkpoint-missing";

@@ -4,6 +4,7 @@ mod admin;
 mod auth;
 mod cloud;
 mod cluster;
+mod dispatch;
 mod error;
 mod experiments;
 #[cfg(fuzzing)]
@@ -18,29 +19,33 @@ mod views;
 mod worker;
 
 pub use admin::backup::BackupStream;
-pub use admin::backup::session::BackupSource;
 pub use admin::offline;
 pub use api::{self as view, audit};
-pub use auth::author::{Caller, CallerProof};
-pub use cloud::cost::CostRequest;
 pub use cloud::providers::Providers;
-pub use cloud::rent::{RentTimes, Renting, ScaleAnswer, ScaleAsk};
+pub use cloud::rent::alerts::Alert;
+pub use cloud::rent::{RentTimes, Renting};
 pub use cluster::way_home::look_for_leader;
 pub use error::{ErrorKind, ServiceError};
 pub use experiments::verification;
-pub use handle::{Adapters, Alert, Config, Handle, KeepClusterKey, now, view_now};
+pub use handle::{Adapters, Config, Handle, KeepClusterKey, now, view_now};
 pub use records::artifacts::ArtifactName;
 pub use records::logs::{LogOptions, LogStream};
 pub use records::outputs::{OutputFile, OutputOptions};
 pub use records::points::Job;
 pub use records::samples::SampleOptions;
 pub use records::series::{Axis, SeriesOptions};
+pub use rpc::arguments::{CostRequest, ScaleAnswer, ScaleAsk};
+pub use rpc::blob_names::BlobNames as NamedOnCluster;
 pub use rpc::call::ReadOptions;
-pub use rpc::peer_message::{BulkMessage, BulkReply, LeaseAnswer, PeerMessage, PeerReply};
+pub use rpc::caller::{Caller, CallerProof};
+pub use rpc::peer_message::{
+    BackupSource, BulkMessage, BulkReply, KeptPackage, LeaseAnswer, PeerMessage, PeerReply,
+    StoredBlobs,
+};
 pub use scheduling::succession::Succession;
 pub use state_machine::DataChange;
-pub use storage::copies::{CopyTimes, NamedOnCluster, StoredBlobs};
+pub use storage::copies::CopyTimes;
 pub use storage::far::FarStore;
-pub use storage::packages::{KeptPackage, PackageLine, normal_project};
+pub use storage::packages::{PackageLine, normal_project};
 pub use worker::attempt_facts::RECORDED_VARIABLES;
 pub use worker::sessions::Entered;

@@ -9,3 +9,17 @@ pub(crate) mod points;
 pub(crate) mod samples;
 pub(crate) mod series;
 pub(crate) mod tails;
+
+use std::sync::Mutex;
+
+use self::metrics::MetricCache;
+use self::samples::SampleCache;
+
+/// In-memory state, private to this folder.
+#[derive(Default)]
+pub(crate) struct State {
+    samples: Mutex<SampleCache>,
+    metrics: Mutex<MetricCache>,
+    /// Where the interface of this node is, for its jobs.
+    api_url: std::sync::OnceLock<String>,
+}

@@ -8,3 +8,36 @@ pub(crate) mod far;
 pub(crate) mod large_blobs;
 pub(crate) mod packages;
 pub(crate) mod safe_trees;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use types::BlobHash;
+
+use self::copies::NameCache;
+use self::packages::Packages;
+use crate::handle::Config;
+
+/// In-memory state, private to this folder.
+pub(crate) struct State {
+    replicated_trees: Mutex<BTreeMap<BlobHash, u64>>,
+    copies_under_way: Arc<safe_trees::CopiesUnderWay>,
+    /// Large blobs that were read again before their use, with the day.
+    sound_blobs: Mutex<BTreeMap<BlobHash, u64>>,
+    archived_names: NameCache,
+    packages: Packages,
+    far_copies: Mutex<far::FarCopies>,
+}
+
+impl State {
+    pub(crate) fn new(config: &Config) -> Self {
+        Self {
+            replicated_trees: Mutex::new(BTreeMap::new()),
+            copies_under_way: Arc::default(),
+            sound_blobs: Mutex::default(),
+            archived_names: NameCache::default(),
+            packages: Packages::new(config.packages_directory.clone()),
+            far_copies: Mutex::default(),
+        }
+    }
+}

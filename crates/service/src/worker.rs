@@ -7,3 +7,12 @@ pub(crate) mod gpu_facts;
 pub(crate) mod gpu_watch;
 pub(crate) mod running_artifacts;
 pub(crate) mod sessions;
+
+use std::sync::Mutex;
+
+/// In-memory state, private to this folder.
+#[derive(Default)]
+pub(crate) struct State {
+    checkpoints: Mutex<checkpoints::WatchedCheckpoints>,
+    used_tickets: Mutex<sessions::UsedTickets>,
+}

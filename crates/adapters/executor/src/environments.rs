@@ -8,7 +8,7 @@ mod build;
 pub(crate) mod conda;
 mod flight;
 mod index;
-mod order;
+pub(crate) mod order;
 mod own;
 mod plan;
 mod proxied;
@@ -23,17 +23,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use tokio::sync::{OnceCell, mpsc, watch};
-use types::{EnvironmentSpec, GivenSecret, codec};
-
-use crate::checks::Check;
-use crate::hold::Program;
-use crate::sandbox::protection::Confinement;
-use crate::secrets::hidden::Hidden;
 use flight::{Flight, Journal};
 use python::Python;
 use shelf::Shelf;
+use tokio::sync::{OnceCell, mpsc, watch};
 use tools::Tools;
+use types::{EnvironmentSpec, GivenSecret, codec};
+
+use crate::checks::Check;
+use crate::sandbox::probe::Program;
+use crate::sandbox::protection::Confinement;
+use crate::secrets::hidden::Hidden;
 
 pub(crate) use flight::{Failure, Line};
 pub(crate) use order::BuildOrder;

@@ -36,17 +36,16 @@ use std::time::Duration;
 use rustix::process::{Resource, Rlimit, setrlimit};
 use types::GivenSecret;
 
-pub(crate) use container::{ContainerOrder, remove as remove_container};
-pub(crate) use probe::{Depth, Program, can_hide, can_limit_writes};
-
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::stored::WholeOrder;
+use crate::environments::order::ROLE_BUILD;
 use crate::os::clock::boottime_ms;
+use crate::sandbox::probe::ROLE_VARIABLE;
 use crate::secrets::delivery;
 use crate::secrets::hidden::Hidden;
 
-/// Set for the process that becomes the job: the same program, started again by the holder.
-pub(crate) const ROLE_VARIABLE: &str = "MUSTER_HOLD_ROLE";
+pub(crate) use container::remove as remove_container;
+
 /// Its value there.
 const ROLE_LAUNCH: &str = "launch";
 /// Its value for the first process in a namespace that a user made.
@@ -55,8 +54,6 @@ const ROLE_FIRST: &str = "first";
 /// Its value for the process that becomes a command inside a running attempt; the command follows the directory.
 const ROLE_ENTER: &str = "enter";
 
-/// Its value for the process that watches over the build of an environment; its place is the argument.
-pub(crate) const ROLE_BUILD: &str = "build";
 /// Its value for the process that runs the programs of that build.
 const ROLE_BUILD_STEPS: &str = "build-steps";
 

@@ -28,8 +28,8 @@ pub use environments::{EnvironmentConfig, IndexError, OfferedFile, PackageIndex}
 pub use error::Error;
 pub use hold::hold;
 pub use node::{
-    AttemptStatus, Config, Event, GpuTenant, Handle, Inside, Phase, Runner, StartAttempt,
-    Surroundings, UnsealedRead, protections, start,
+    AttemptStatus, Config, Event, GpuTenant, Handle, Inside, Phase, Runner, Surroundings,
+    UnsealedRead, protections, start,
 };
 pub use os::clock::{boot_id, boottime_ms};
 pub use records::mirror;
@@ -41,3 +41,4 @@ pub use workspace::artifacts::ARTIFACT_ABOUT;
 pub use workspace::checkpoints::{CheckpointLook, FileStamp, Restored};
 pub use workspace::data::Data;
 pub use workspace::outputs::{Left, LeftEntry, LeftKind};
+pub use workspace::start::StartAttempt;

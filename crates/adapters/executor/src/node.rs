@@ -4,6 +4,7 @@ mod adopt;
 mod artifacts;
 mod attempt;
 mod build;
+pub(crate) mod checks;
 mod environment;
 mod handle;
 mod mounts;
@@ -18,26 +19,22 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
+use attempt::Attempt;
 use tokio::sync::{OnceCell, mpsc};
-use types::{
-    AttemptToken, BlobHash, DurationMs, EnvironmentSpec, GivenSecret, GpuShare, HostMount,
-    SourceTree, Timestamp, WantedAttempt,
-};
+use types::{AttemptToken, DurationMs, GpuShare, HostMount, Timestamp};
 
 use crate::attempt::stored::{BookedGpu, Ended, GpuTerms, Usage};
 use crate::checks::Check;
 use crate::environments::{EnvironmentConfig, Environments};
 use crate::error::Error;
-use crate::hold::Program;
 use crate::os::accounts::make_passable;
 use crate::os::clock::boot_id;
 use crate::records::segment::SealedSegment;
 use crate::sandbox::cgroup::CgroupPlan;
 use crate::sandbox::containers::Containers;
+use crate::sandbox::probe::Program;
 use crate::sandbox::protection::{JobUser, People, Protection, Wish};
-use crate::workspace::checkpoints::Restored;
-use crate::workspace::data::Data;
-use attempt::Attempt;
+use crate::workspace::start::StartAttempt;
 
 pub use handle::{Handle, UnsealedRead};
 pub use runner::Runner;
@@ -122,35 +119,6 @@ impl Config {
             recorded_variables: Vec::new(),
         }
     }
-}
-
-/// What to start.
-#[derive(Clone, Debug)]
-pub struct StartAttempt {
-    /// The attempt as the cluster wants it.
-    pub wanted: WantedAttempt,
-    /// Its source tree; none: it starts in an empty directory.
-    pub tree: Option<SourceTree>,
-    /// Files with the content of the tree's blobs.
-    pub files: BTreeMap<BlobHash, PathBuf>,
-    /// End of its lease, by [`crate::boottime_ms`].
-    pub deadline_boottime_ms: u64,
-    /// Its GPUs as CUDA names them, in the order of its shares; empty: by their numbers.
-    pub gpus: Vec<String>,
-    /// The packages that it runs with, put together before it starts; none: those of the machine.
-    pub environment: Option<EnvironmentSpec>,
-    /// Bytes of main memory that it may have at most, if not what was booked for it.
-    pub memory_limit: Option<u64>,
-    /// What it goes on from; none: from the beginning.
-    pub restored: Option<Restored>,
-    /// Data sets that it reads.
-    pub data: Vec<Data>,
-    /// More variables; they win over those of the experiment.
-    pub variables: Vec<(String, String)>,
-    /// What an hour of one GPU of this machine costs, in millionths of a dollar; 0: not said.
-    pub gpu_microdollars_per_hour: u64,
-    /// Secrets that its command and the build of its environment get as variables.
-    pub secrets: Vec<GivenSecret>,
 }
 
 impl StartAttempt {

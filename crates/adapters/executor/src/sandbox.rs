@@ -2,4 +2,5 @@
 
 pub(crate) mod cgroup;
 pub(crate) mod containers;
+pub(crate) mod probe;
 pub(crate) mod protection;

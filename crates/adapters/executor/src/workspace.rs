@@ -5,3 +5,4 @@ pub(crate) mod checkpoints;
 pub(crate) mod data;
 pub(crate) mod layout;
 pub(crate) mod outputs;
+pub(crate) mod start;

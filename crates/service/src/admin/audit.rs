@@ -13,11 +13,10 @@ use state_machine::{
 };
 use types::{BlobHash, ClusterId, ExperimentId, NodeId};
 
-use crate::auth::author::Caller;
 use crate::error::{ErrorKind, ServiceError};
-use crate::experiments::submit::unexpected;
 use crate::handle::Handle;
-use crate::rpc::call::{ReadOptions, Reply, Request};
+use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
+use crate::rpc::caller::Caller;
 use crate::rpc::peer_message::{PeerMessage, PeerReply};
 use crate::views::experiment::{ledger_view, node_ref};
 

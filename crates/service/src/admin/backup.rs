@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::stream::BoxStream;
-use futures::{StreamExt as _, stream};
+use futures::StreamExt as _;
+use futures::stream::{self, BoxStream};
 use state_machine::{Command, NoteBackup};
 use tokio::io::AsyncReadExt as _;
 use tokio::sync::mpsc;
@@ -18,13 +18,13 @@ use types::{
     BackupHeader, BackupPart, BackupWriter, BlobHash, MAX_BACKUP_DATA_BYTES, RequestId, Role,
 };
 
-use self::session::{BackupOpened, BackupSource, NAME_BYTES};
-use crate::auth::author::Caller;
+use self::session::NAME_BYTES;
 use crate::error::{ErrorKind, ServiceError};
-use crate::experiments::submit::unexpected;
 use crate::handle::Handle;
-use crate::rpc::call::{ReadOptions, Reply, Request};
-use crate::rpc::peer_message::{BulkMessage, BulkReply};
+use crate::rpc::arguments::BackupOpened;
+use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
+use crate::rpc::caller::Caller;
+use crate::rpc::peer_message::{BackupSource, BulkMessage, BulkReply};
 use crate::storage::blobs::tree_blobs;
 
 /// Pieces that wait for a slow reader.

@@ -103,7 +103,7 @@ impl Handle {
         source: &str,
         key: &[u8; 32],
     ) -> Result<(), ServiceError> {
-        let mut keeper = lock(&self.inner.doorkeeper);
+        let mut keeper = lock(&self.inner.auth.doorkeeper);
         let lock_out = keeper.lock_out(entrance);
         match lock_out.wait_ms(source, executor::boottime_ms()) {
             Some(wait_ms) if !lock_out.has_worked(key) => {
@@ -122,7 +122,7 @@ impl Handle {
     /// Takes note of a bad token; a lock-out that begins is told to the cluster.
     pub(crate) fn note_bad_token(&self, entrance: Entrance, source: &str) {
         let at = executor::boottime_ms();
-        let mut keeper = lock(&self.inner.doorkeeper);
+        let mut keeper = lock(&self.inner.auth.doorkeeper);
         let began = keeper.lock_out(entrance).bad(source, at);
         let began: Vec<_> = began
             .into_iter()
@@ -149,7 +149,7 @@ impl Handle {
 
     /// Takes note of a good token.
     pub(crate) fn note_good_token(&self, token: &TokenId, key: [u8; 32]) {
-        let mut keeper = lock(&self.inner.doorkeeper);
+        let mut keeper = lock(&self.inner.auth.doorkeeper);
         keeper.http.good(key, executor::boottime_ms());
         let uses = keeper.used(token, now());
         drop(keeper);
@@ -161,7 +161,7 @@ impl Handle {
     /// Takes note of strangers that were cut off; says so seldom, whatever their number.
     pub fn note_strangers(&self, count: u64, node: Option<&NodeId>, source: &str, reason: &str) {
         let at = executor::boottime_ms();
-        let mut keeper = lock(&self.inner.doorkeeper);
+        let mut keeper = lock(&self.inner.auth.doorkeeper);
         let Some(count) = keeper.strangers.add(count, at) else {
             return;
         };

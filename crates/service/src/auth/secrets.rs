@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use api::{Answer, SecretRequest, SecretView, SetSecretRequest};
-use serde::{Deserialize, Serialize};
 use state_machine::{ClusterState, Command, RemoveSecret, Secret, SecretPlace, SetSecret};
 use tokio::time::Instant;
 use types::{
@@ -11,41 +10,16 @@ use types::{
     SecretValue, WantedAttempt, check_secret_name, check_secret_uses, codec,
 };
 
-use crate::auth::author::Caller;
-use crate::error::{ErrorKind, ServiceError};
-use crate::experiments::submit::{invalid, unexpected};
-use crate::handle::{Handle, lock};
-use crate::rpc::call::{FORWARD_DEADLINE, ReadOptions, Reply, Request};
+use crate::error::{ErrorKind, SECRET_MISSING, ServiceError, invalid};
+use crate::handle::Handle;
+use crate::rpc::arguments::SecretAsk;
+use crate::rpc::call::{FORWARD_DEADLINE, ReadOptions, Reply, Request, unexpected};
+use crate::rpc::caller::Caller;
 use crate::rpc::peer_message::{PeerMessage, PeerReply};
 use crate::views::experiment::with_names;
 
-/// Code of the error that says that a secret is not to be had: no other node would get it either.
-pub(crate) const SECRET_MISSING: &str = "secret-missing";
 /// Time for the leader to make sure that it leads.
 const READ_PATIENCE: Duration = Duration::from_secs(2);
-
-/// What a person does with secrets.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum SecretAsk {
-    List(ReadOptions),
-    Set {
-        name: String,
-        request: SetSecretRequest,
-        /// The log keeps the entry node's signature under this request. Without these random bytes, which nobody keeps,
-        /// a short value could be guessed from it.
-        salt: [u8; 16],
-    },
-    Remove {
-        name: String,
-        shared: bool,
-    },
-}
-
-impl SecretAsk {
-    pub(crate) fn is_read(&self) -> bool {
-        matches!(self, Self::List(_))
-    }
-}
 
 impl Handle {
     /// The secrets that the caller may use, without their values.
@@ -146,13 +120,13 @@ impl Handle {
     }
 
     fn seal(&self, place: &SecretPlace, value: &SecretValue) -> Result<SealedSecret, ServiceError> {
-        let key = lock(&self.inner.cluster_key);
+        let key = self.cluster_key();
         let key = key.as_ref().ok_or_else(no_key)?;
         Ok(key.seal(&codec::encode(place), value.reveal()))
     }
 
     fn open(&self, place: &SecretPlace, secret: &Secret) -> Result<SecretValue, ServiceError> {
-        let key = lock(&self.inner.cluster_key);
+        let key = self.cluster_key();
         let key = key.as_ref().ok_or_else(no_key)?;
         let text = key.open(&codec::encode(place), &secret.value);
         let missing = |why: String| missing(&format!("the secret {}: {why}", place.name));

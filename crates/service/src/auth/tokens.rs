@@ -1,19 +1,14 @@
-//! Queues and tokens: made, listed, ended.
+//! Creates, lists and revokes tokens.
 
-use api::{
-    Answer, CreateJoinTokenRequest, CreateQueueRequest, JoinTokenView, QueueView, TokenCreated,
-};
-use state_machine::{Command, CreateJoinToken, CreateQueue, JoinToken, RevokeToken};
-use types::{Author, DurationMs, JoinTokenText, LogIndex, QueueName, RequestId, TokenId};
+use api::{Answer, CreateJoinTokenRequest, JoinTokenView, TokenCreated};
+use state_machine::{Command, CreateJoinToken, JoinToken, RevokeToken};
+use types::{Author, DurationMs, JoinTokenText, RequestId, TokenId};
 
-use crate::auth::author::Caller;
 use crate::auth::doorkeeper::refuse_wrong_clock;
-use crate::error::{ErrorKind, ServiceError};
-use crate::experiments::steer::limits_view;
-use crate::experiments::submit::{invalid, unexpected};
+use crate::error::{ServiceError, invalid};
 use crate::handle::{Handle, now};
-use crate::rpc::call::{ReadOptions, Reply, Request};
-use crate::views::experiment::with_names;
+use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
+use crate::rpc::caller::Caller;
 
 /// Life of a join token unless told otherwise.
 const DEFAULT_TOKEN_LIFE: DurationMs = DurationMs::from_secs(3_600);
@@ -23,24 +18,6 @@ const MAX_TOKEN_LIFE: DurationMs = DurationMs::from_secs(30 * 86_400);
 const MAX_TOKEN_USES: u32 = 1_000;
 
 impl Handle {
-    /// Makes a queue or changes its priority.
-    ///
-    /// # Errors
-    /// The name is invalid or no majority answers.
-    pub async fn create_queue(
-        &self,
-        caller: &Caller,
-        request: CreateQueueRequest,
-    ) -> Result<Answer<QueueView>, ServiceError> {
-        match self
-            .call(caller, Request::CreateQueue(request), None)
-            .await?
-        {
-            Reply::Queue(answer) => Ok(answer),
-            other => Err(unexpected(&other)),
-        }
-    }
-
     /// Makes a join token.
     ///
     /// # Errors
@@ -85,42 +62,6 @@ impl Handle {
         self.call(caller, Request::RevokeToken(id), None)
             .await
             .map(drop)
-    }
-
-    pub(crate) async fn execute_create_queue(
-        &self,
-        author: &Author,
-        request_id: RequestId,
-        request: &CreateQueueRequest,
-    ) -> Result<Answer<QueueView>, ServiceError> {
-        let name: QueueName = request
-            .name
-            .parse()
-            .map_err(|error: types::IdError| invalid(&error.to_string()))?;
-        let command = Command::CreateQueue(CreateQueue {
-            name: name.clone(),
-            priority: request.priority,
-        });
-        let (index, _) = self.propose(author, Some(request_id), command).await?;
-        self.queue_at(&name, index)
-    }
-
-    /// A queue as of a log index that this node has applied.
-    pub(crate) fn queue_at(
-        &self,
-        name: &QueueName,
-        index: LogIndex,
-    ) -> Result<Answer<QueueView>, ServiceError> {
-        let queues = self.queue_views();
-        let body = queues.into_iter().find(|queue| queue.name == name.as_str());
-        let body = body.ok_or_else(|| {
-            ServiceError::new(ErrorKind::NotFound, "unknown-queue", "the queue is gone")
-        })?;
-        Ok(Answer {
-            index: index.0,
-            age_ms: 0,
-            body,
-        })
     }
 
     /// Without a request id: a repeat makes another token with its own secret, and the one whose answer was lost is
@@ -223,51 +164,6 @@ impl Handle {
         )
         .await
         .map(drop)
-    }
-
-    pub(crate) async fn read_queues(
-        &self,
-        read: ReadOptions,
-    ) -> Result<Answer<Vec<QueueView>>, ServiceError> {
-        let age_ms = self.freshen(read).await?;
-        Ok(Answer {
-            index: self.inner.consensus.state().applied().0,
-            age_ms,
-            body: self.queue_views(),
-        })
-    }
-
-    fn queue_views(&self) -> Vec<QueueView> {
-        let state = self.inner.consensus.state();
-        let count = |name: &QueueName, waits: bool| {
-            let in_queue = |queue: &QueueName| queue == name;
-            let found = if waits {
-                state.waiting().filter(|one| in_queue(&one.queue)).count()
-            } else {
-                state
-                    .active()
-                    .filter(|(one, _)| in_queue(&one.queue))
-                    .count()
-            };
-            found as u64
-        };
-        let queues = state.queues();
-        queues
-            .map(|queue| QueueView {
-                name: queue.name.to_string(),
-                priority: queue.priority,
-                weight: queue.weight,
-                paused: queue
-                    .paused
-                    .as_ref()
-                    .map(|word| with_names(&state, &word.to_string())),
-                limits: limits_view(queue.limits),
-                user_limits: limits_view(queue.user_limits),
-                waiting: count(&queue.name, true),
-                active: count(&queue.name, false),
-                created_by: with_names(&state, &queue.created_by),
-            })
-            .collect()
     }
 }
 

@@ -4,13 +4,12 @@ use api::{Answer, CallerView, CreateUserTokenRequest, TokenCreated, UserTokenVie
 use state_machine::{Command, IssueUserToken, RemoveUser};
 use types::{Author, DurationMs, RequestId, Role, TokenId};
 
-use crate::auth::author::{Caller, CallerProof, KnownUserToken};
 use crate::auth::doorkeeper::refuse_wrong_clock;
 use crate::auth::tokens::random_token_id;
-use crate::error::ServiceError;
-use crate::experiments::submit::{invalid, unexpected};
+use crate::error::{ServiceError, invalid};
 use crate::handle::{Handle, now};
-use crate::rpc::call::{ReadOptions, Reply, Request};
+use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
+use crate::rpc::caller::{Caller, CallerProof, KnownUserToken};
 
 /// Life of a user token unless told otherwise: a forgotten one ends within a season.
 const DEFAULT_LIFE: DurationMs = DurationMs::from_secs(90 * 86_400);

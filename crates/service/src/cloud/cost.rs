@@ -3,23 +3,13 @@
 use std::collections::BTreeMap;
 
 use api::{CostLine, CostView};
-use serde::{Deserialize, Serialize};
 use state_machine::{ClusterState, CostSum, Day, MachineBill, price_of};
 use types::{Dollars, Timestamp};
 
-use crate::error::ServiceError;
-use crate::experiments::submit::invalid;
+use crate::error::{ServiceError, invalid};
 use crate::handle::Handle;
+use crate::rpc::arguments::CostRequest;
 use crate::views::experiment::node_ref;
-
-/// What a bill is made for.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CostRequest {
-    /// `user`, `queue`, `node`, `day` or `experiment`.
-    pub by: String,
-    /// Time back from now, cut to whole days, UTC; 0: today.
-    pub since_ms: u64,
-}
 
 /// The line of experiments that are in archives: their sums are known, and no more.
 const ARCHIVED: &str = "older ones, in archives";

@@ -22,7 +22,7 @@ impl Handle {
     #[must_use]
     pub fn provider_hosts(&self) -> BTreeMap<String, Option<NodeId>> {
         let (view, now) = (self.view(), view_now());
-        let own = self.inner.providers.keys();
+        let own = self.inner.cloud.providers.keys();
         let mut hosts: BTreeMap<_, _> = own
             .map(|name| (name.clone(), Some(self.node_id().clone())))
             .collect();
@@ -60,7 +60,7 @@ impl Handle {
         order: Option<Order>,
         call: Call,
     ) -> Result<Reply, ProviderError> {
-        if let Some(own) = self.inner.providers.get(provider) {
+        if let Some(own) = self.inner.cloud.providers.get(provider) {
             return own.ask(order, call).await.map_err(ProviderError::from);
         }
         let hosts = self.provider_hosts();
@@ -111,7 +111,7 @@ impl Handle {
             let message = format!("{from} never leads: it has no word with providers");
             return Err(ProviderError::Unreachable(message));
         }
-        let Some(own) = self.inner.providers.get(provider) else {
+        let Some(own) = self.inner.cloud.providers.get(provider) else {
             let message = format!("this node has no provider {provider} any more");
             return Err(ProviderError::Unreachable(message));
         };

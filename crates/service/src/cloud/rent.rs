@@ -2,7 +2,7 @@
 //! asked of a provider; what a provider lists is compared with what is written down.
 
 mod advance;
-mod alerts;
+pub(crate) mod alerts;
 mod decide;
 mod launch;
 mod listing;
@@ -23,7 +23,6 @@ use types::{DurationMs, InstanceId, NodeId};
 
 use crate::handle::{Handle, lock, view_now};
 
-pub use views::{ScaleAnswer, ScaleAsk};
 pub(crate) use waits::is_rentable;
 
 /// How long the leader waits for what.
@@ -116,7 +115,7 @@ const REST: Duration = Duration::from_secs(60);
 impl Handle {
     /// Resolves when a provider has answered.
     pub async fn provider_answered(&self) {
-        self.inner.provider_answered.notified().await;
+        self.inner.cloud.provider_answered.notified().await;
     }
 
     /// One look at everything that is rented or should be; on the leader only. Says when to look again at the latest.

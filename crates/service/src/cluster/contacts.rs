@@ -12,9 +12,9 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use types::{DurationMs, NodeId};
 
-use crate::handle::{Handle, lock, view_now};
+use crate::cluster::hosts::{choose_host, host_of};
+use crate::handle::{Handle, view_now};
 use crate::rpc::peer_message::{PeerMessage, PeerReply};
-use crate::worker::gang::{choose_host, host_of};
 
 /// Most machines that are asked for one kind of gang: each tries all the others. Gangs of a larger cluster go onto these.
 const MAX_ASKED: usize = 512;
@@ -39,18 +39,18 @@ impl Handle {
     /// known gangs wait; the scheduler is woken then.
     pub fn find_contacts(&self) {
         let nodes = self.candidates_of_gangs();
-        let are_known = || !lock(&self.inner.view).contacts.are_due(&nodes, view_now());
+        let are_known = || !self.lock_view().contacts.are_due(&nodes, view_now());
         if nodes.is_empty() || are_known() {
             return;
         }
-        let Ok(only) = Arc::clone(&self.inner.finding_contacts).try_lock_owned() else {
+        let Ok(only) = Arc::clone(&self.inner.cluster.finding_contacts).try_lock_owned() else {
             return; // They are being asked.
         };
         let handle = self.clone();
         tokio::spawn(async move {
             let cut_off = handle.ask_for_contacts(&nodes).await;
             handle.take_contacts(&nodes, &cut_off);
-            handle.inner.view_changed.notify_one();
+            handle.notify_view_changed();
             drop(only);
             handle.tell_contacts(nodes, cut_off).await;
         });
@@ -114,7 +114,7 @@ impl Handle {
         let pairs = cut_off
             .iter()
             .map(|(one, other)| (*one as usize, *other as usize));
-        let known = &mut lock(&self.inner.view).contacts;
+        let known = &mut self.lock_view().contacts;
         let found = Contacts::of(nodes, pairs).after(known);
         let good_for = match found.are_doubtful() {
             true => GOOD_FOR_A_WHILE,

@@ -7,11 +7,11 @@ use executor::CheckState;
 use futures::StreamExt as _;
 use types::{Bytes, NodeId, Timestamp};
 
-use crate::auth::author::Caller;
 use crate::cluster::machines::choose;
 use crate::error::ServiceError;
 use crate::handle::{Handle, now};
 use crate::rpc::call::ReadOptions;
+use crate::rpc::caller::Caller;
 use crate::rpc::peer_message::{PeerMessage, PeerReply};
 
 /// Machines asked at the same time.

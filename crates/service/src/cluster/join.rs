@@ -12,7 +12,7 @@ use types::{
 
 use crate::auth::doorkeeper::refuse_wrong_clock;
 use crate::error::ServiceError;
-use crate::handle::{Handle, lock};
+use crate::handle::Handle;
 use crate::rpc::peer_message::PeerMessage;
 use crate::views::experiment::with_names;
 
@@ -176,7 +176,10 @@ impl Handle {
         });
         let network = self.network();
         network.set_members(list.version, table.collect()).await;
-        self.inner.members_in_force.send_replace(list.version);
+        self.inner
+            .cluster
+            .members_in_force
+            .send_replace(list.version);
     }
 
     /// Who was admitted calls at once, and is to be taken for a member then.
@@ -185,7 +188,7 @@ impl Handle {
         let Ok(list) = list else {
             return; // It was made here, or checked before it was kept.
         };
-        let mut in_force = self.inner.members_in_force.subscribe();
+        let mut in_force = self.inner.cluster.members_in_force.subscribe();
         let reached = in_force.wait_for(|version| *version >= list.version);
         if tokio::time::timeout(IN_FORCE_PATIENCE, reached)
             .await
@@ -209,49 +212,6 @@ impl Handle {
         match self.signed_members().filter(|_| known) {
             Some(members) => JoinReply::Admitted { members },
             None => refused("not-a-member", "this peer is not in the member list"),
-        }
-    }
-
-    /// The member list: made and signed here if this node can, else the last one it was given.
-    #[must_use]
-    pub fn signed_members(&self) -> Option<SignedMemberList> {
-        let consensus = &self.inner.consensus;
-        if self.is_replica()
-            && let Some(key) = lock(&self.inner.cluster_key).as_ref()
-        {
-            let (voters, learners) = (consensus.voters(), consensus.learners());
-            let list = consensus
-                .state()
-                .member_list(|node| voters.contains(node) || learners.contains(node))?;
-            return Some(key.sign(&list));
-        }
-        lock(&self.inner.members).clone()
-    }
-
-    /// Takes in a signed member list if it is valid and newer; the membership loop acts on it.
-    pub fn take_members(&self, signed: SignedMemberList) {
-        let mut known = lock(&self.inner.members);
-        let current: Option<MemberList> = known
-            .as_ref()
-            .and_then(|known| codec::decode(&known.list, codec::MAX_MESSAGE_BYTES).ok()); // Checked when kept.
-        let Some(pinned) = current.as_ref().map(|list| list.cluster).or(self
-            .inner
-            .consensus
-            .state()
-            .cluster())
-        else {
-            return;
-        };
-        match network::open_member_list(&signed, pinned) {
-            Ok(list) => {
-                let position = |list: &MemberList| (list.incarnation, list.version);
-                if current.is_none_or(|current| position(&list) > position(&current)) {
-                    *known = Some(signed);
-                    drop(known);
-                    self.inner.members_pushed.notify_one();
-                }
-            }
-            Err(error) => tracing::warn!(%error, "member list refused"),
         }
     }
 
@@ -297,30 +257,6 @@ impl Handle {
             Ok(_) => tracing::warn!("a removal that its list does not prove"),
             Err(error) => tracing::warn!(%error, "a removal without the cluster's signature"),
         }
-    }
-
-    /// Resolves when a newer member list was taken in.
-    pub async fn members_changed(&self) {
-        self.inner.members_pushed.notified().await;
-    }
-
-    /// Wakes the membership loop: more is to do.
-    pub fn look_at_members_again(&self) {
-        self.inner.members_pushed.notify_one();
-    }
-
-    /// The last member list that was taken in.
-    #[must_use]
-    pub fn kept_members(&self) -> Option<SignedMemberList> {
-        lock(&self.inner.members).clone()
-    }
-
-    /// The signing key, if this node has it, to hand to another voter.
-    #[must_use]
-    pub fn cluster_key_bytes(&self) -> Option<Bytes> {
-        lock(&self.inner.cluster_key)
-            .as_ref()
-            .map(|key| Bytes::from(key.to_bytes()))
     }
 }
 

@@ -1,13 +1,12 @@
 //! Who is there: questions to members that are silent, and what the answers mean.
 
 use std::convert::Infallible;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use membership::{Action, Candidate, Detector, Input, Replicas, Suspicion, Timing, VoterPlan};
 use state_machine::ClusterState;
 use tokio::time::Instant;
-use types::{DurationMs, NodeId, Timestamp};
+use types::{DurationMs, NodeId, NodeReport, Timestamp};
 
 use crate::handle::{Handle, lock, view_now};
 use crate::rpc::peer_message::{PeerMessage, PeerReply};
@@ -18,8 +17,6 @@ const LOOK: Duration = Duration::from_millis(200);
 const LATE_ANSWERS: u32 = 4;
 /// Part of the time of a helper after which it says that it did not reach the member, so that its word comes in time.
 const HELPERS_PART: u32 = 2;
-/// How long a refusal by a member counts: some rounds of looking for a leader.
-const REFUSAL_COUNTS: DurationMs = DurationMs::from_secs(15);
 /// Longest time that a helper spends on a question of another node.
 const MOST_HELP: Duration = Duration::from_secs(30);
 
@@ -65,7 +62,7 @@ impl Handle {
             .filter(|node| node != self.node_id() && self.is_replica());
         let others: Vec<_> = others.collect();
         let late = DurationMs(u64::try_from(late.as_millis()).unwrap_or(u64::MAX));
-        let mut liveness = lock(&self.inner.liveness);
+        let mut liveness = lock(&self.inner.cluster.liveness);
         let detector = &mut liveness.detector;
         detector.keep_time(Timing::named(state.timing()));
         detector.watch(others, self.is_leader(), view_now());
@@ -152,34 +149,23 @@ impl Handle {
     pub(crate) fn answer_ping(&self, in_doubt: bool) {
         if in_doubt {
             self.tell_detector(Input::InDoubt);
-            self.inner.speak_up.notify_one();
+            self.inner.cluster.speak_up.notify_one();
         }
     }
 
     /// Resolves when this node should tell everybody that it is there.
     pub async fn asked_to_speak_up(&self) {
-        self.inner.speak_up.notified().await;
-    }
-
-    pub(crate) fn note_refused(&self) {
-        self.inner.refused_at.store(view_now().0, Ordering::Relaxed);
-    }
-
-    /// Whether a member has lately said that it does not know this node: it may have been taken out.
-    #[must_use]
-    pub fn was_refused_lately(&self) -> bool {
-        let at = self.inner.refused_at.load(Ordering::Relaxed);
-        at > 0 && view_now().since(Timestamp(at)) < REFUSAL_COUNTS
+        self.inner.cluster.speak_up.notified().await;
     }
 
     /// The cluster has proven that this node was taken out; `text` is for people.
     pub fn note_removed(&self, text: String) {
-        self.inner.removed.send_replace(Some(text));
+        self.inner.cluster.removed.send_replace(Some(text));
     }
 
     /// Resolves when this node was taken out of the cluster: by whom and why.
     pub async fn removed(&self) -> String {
-        let mut removed = self.inner.removed.subscribe();
+        let mut removed = self.inner.cluster.removed.subscribe();
         loop {
             if let Some(text) = removed.borrow_and_update().clone() {
                 return text;
@@ -193,28 +179,30 @@ impl Handle {
     /// Takes in a sign of life of a member.
     pub(crate) fn hear(&self, node: &NodeId) {
         self.tell_detector(Input::Heard(node.clone()));
-        if lock(&self.inner.view).hear(node, view_now()) {
+        if self.lock_view().hear(node, view_now()) {
             tracing::info!(node_id = %node, "member is there again");
-            self.inner.view_changed.notify_one();
+            self.notify_view_changed();
         }
     }
 
     /// Places nothing on a member until its next sign of life.
     pub fn suspect(&self, node: &NodeId, why: Suspicion) {
-        if lock(&self.inner.view).suspect(node, view_now(), why) {
+        if self.lock_view().suspect(node, view_now(), why) {
             tracing::warn!(node_id = %node, %why, "member is suspect");
         }
     }
 
     pub(crate) fn tell_detector(&self, input: Input) {
-        lock(&self.inner.liveness).detector.step(view_now(), input);
+        lock(&self.inner.cluster.liveness)
+            .detector
+            .step(view_now(), input);
     }
 
     /// The members as those who may vote, the replicas there are, and those there should be, as this node sees it.
     #[must_use]
     pub fn voter_plan(&self, state: &ClusterState) -> (Vec<Candidate>, Replicas, VoterPlan) {
         let consensus = &self.inner.consensus;
-        let since = lock(&self.inner.liveness).watching_since;
+        let since = lock(&self.inner.cluster.liveness).watching_since;
         let members = membership::candidates(state, &self.view(), view_now(), since);
         let now = Replicas {
             voters: consensus.voters(),
@@ -223,5 +211,17 @@ impl Handle {
         };
         let plan = membership::choose_voters(&members, &now);
         (members, now, plan)
+    }
+
+    /// Takes in a node's report: `from` is the connection's peer.
+    pub fn observe(&self, from: &NodeId, report: NodeReport) {
+        if report.node != *from {
+            tracing::warn!(node_id = %from, claimed = %report.node, "report of another node dropped");
+            return;
+        }
+        self.tell_detector(Input::Heard(from.clone()));
+        if self.lock_view().observe(report, view_now()) {
+            self.notify_view_changed();
+        }
     }
 }

@@ -7,10 +7,10 @@ use api::{Answer, MachineSample, MachineView, MachinesView, NodeView};
 use futures::StreamExt as _;
 use types::{CauseKind, GpuShare, NodeId, Resources};
 
-use crate::auth::author::Caller;
 use crate::error::{ErrorKind, ServiceError};
-use crate::handle::{Handle, lock};
+use crate::handle::Handle;
 use crate::rpc::call::ReadOptions;
+use crate::rpc::caller::Caller;
 use crate::rpc::peer_message::{PeerMessage, PeerReply};
 
 /// Machines asked at the same time.
@@ -57,21 +57,6 @@ impl Handle {
         };
         let names: Option<_> = resources.gpus.iter().map(name).collect();
         names.unwrap_or_default()
-    }
-
-    /// What an hour of one GPU of a machine costs with its part of the rest of it, in millionths of a dollar; 0: its settings
-    /// name no price, it has no GPU, or it is not known here.
-    #[must_use]
-    pub fn gpu_price(&self, node: &NodeId) -> u64 {
-        let facts = self.member_facts();
-        let price = facts
-            .get(node)
-            .map_or(0, |facts| facts.price_microdollars_per_hour);
-        let view = lock(&self.inner.view);
-        let gpus = view
-            .get(node)
-            .map_or(0, |seen| seen.report.gpus.len() as u64);
-        price.checked_div(gpus).unwrap_or(0)
     }
 
     /// A GPU of a booking that cannot be used any more, and why; none: all can, or no driver tells.

@@ -4,34 +4,22 @@ use api::{
     Answer, DrainRequest, LabelRequest, NodeChangeView, PinRequest, RemoveNodeRequest,
     ReserveRequest,
 };
-use serde::{Deserialize, Serialize};
 use state_machine::{
     ClusterState, Command, DrainNode, LabelNode, PinRole, PinnedRole, ReserveNode,
     ResolveNodeError, UndrainNode,
 };
 use types::{Author, DurationMs, NodeId, RequestId, Role};
 
-use crate::auth::author::Caller;
-use crate::error::{ErrorKind, ServiceError};
-use crate::experiments::steer::small;
-use crate::experiments::submit::{invalid, unexpected};
+use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::handle::{Handle, now};
-use crate::rpc::call::{Reply, Request};
+use crate::rpc::arguments::NodeChange;
+use crate::rpc::call::{Reply, Request, unexpected};
+use crate::rpc::caller::Caller;
+use crate::rpc::propose::small;
 use crate::views::experiment::{node_ref, with_names};
 
 /// Longest reason that is kept, in bytes: a line.
 const MAX_REASON_BYTES: usize = 200;
-
-/// What is to become of a node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum NodeChange {
-    Drain(DrainRequest),
-    Undrain,
-    Pin(Option<PinnedRole>),
-    Label(LabelRequest),
-    Reserve(Option<ReserveRequest>),
-    Remove(RemoveNodeRequest),
-}
 
 impl Handle {
     /// Lets a node get empty and gives its vote back.

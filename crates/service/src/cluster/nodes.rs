@@ -7,46 +7,14 @@ use membership::{Candidate, Health, Replicas, VoterPlan};
 use state_machine::{Booking, ClusterState, Drain, NodeRecord, Pin, PinnedRole};
 use types::{GpuIndex, NodeId};
 
-use crate::auth::author::Caller;
 use crate::cluster::members::reserved_text;
 use crate::error::ServiceError;
-use crate::experiments::submit::unexpected;
 use crate::handle::{Handle, view_now};
-use crate::rpc::call::{ReadOptions, Reply, Request};
+use crate::rpc::call::ReadOptions;
 use crate::views::experiment::{node_ref, with_names};
 use crate::views::overuse;
 
 impl Handle {
-    /// All nodes with what they give and do.
-    ///
-    /// # Errors
-    /// No majority answers (unless a stale answer will do).
-    pub async fn nodes(
-        &self,
-        caller: &Caller,
-        read: ReadOptions,
-    ) -> Result<Answer<NodesView>, ServiceError> {
-        match self.call(caller, Request::Nodes(read), None).await? {
-            Reply::Nodes(answer) => Ok(answer),
-            other => Err(unexpected(&other)),
-        }
-    }
-
-    /// All queues.
-    ///
-    /// # Errors
-    /// No majority answers (unless a stale answer will do).
-    pub async fn queues(
-        &self,
-        caller: &Caller,
-        read: ReadOptions,
-    ) -> Result<Answer<Vec<api::QueueView>>, ServiceError> {
-        match self.call(caller, Request::Queues(read), None).await? {
-            Reply::Queues(answer) => Ok(answer),
-            other => Err(unexpected(&other)),
-        }
-    }
-
     /// The cluster as this node sees it; always answers.
     pub fn cluster(&self) -> ClusterView {
         let state = self.inner.consensus.state();
@@ -175,7 +143,7 @@ impl Handle {
 
     /// What a person should know about the cluster as a whole.
     pub(crate) fn cluster_warnings(&self, state: &ClusterState) -> Vec<String> {
-        let mut warnings = self.scale_alerts(state);
+        let mut warnings = Vec::new();
         if state.nodes().count() == 1 {
             warnings.push("this cluster has one machine: add others with `muster up --join <token>` (`muster token new` makes one)".to_owned());
         } else {

@@ -2,33 +2,27 @@
 
 use api::{CloneRequest, DataRequest, RerunRequest, ResourcesView, SubmitReply};
 use scheduler::{NODE_LABEL, wants_gpus};
-use serde::{Deserialize, Serialize};
 use state_machine::{Command, Experiment, Outcome, SubmitExperiment};
 use types::{
     Author, Checkpoint, DataUse, Environment, ExperimentId, ExperimentSpec, Origin, RequestId,
     conda_label,
 };
 
-use crate::auth::author::Caller;
 use crate::error::{ErrorKind, ServiceError};
 use crate::experiments::places::{unknown_places, useless_parameters};
 use crate::experiments::spec_request::spec_of;
 use crate::experiments::spec_views::request_of;
-use crate::experiments::submit::{REPLICATION_PATIENCE, key_reused, unexpected};
+use crate::experiments::submit::key_reused;
 use crate::handle::Handle;
-use crate::rpc::call::{ReadOptions, Reply, Request};
+use crate::rpc::arguments::Again;
+use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
+use crate::rpc::caller::Caller;
 use crate::storage::data::check_data_count;
+use crate::storage::safe_trees::REPLICATION_PATIENCE;
 use crate::worker::attempt_facts::{image_of, packages_of};
 
 /// Files of a source that are named when they are gone.
 const NAMED_FILES: usize = 3;
-
-/// In what way.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Again {
-    Clone(Box<CloneRequest>),
-    Rerun(RerunRequest),
-}
 
 impl Handle {
     /// Submits an experiment that is another with changes; its source is not sent again.

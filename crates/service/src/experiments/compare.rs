@@ -9,12 +9,12 @@ use state_machine::{Attempt, Experiment, ExperimentPhase};
 use types::Environment;
 
 use self::trees::different_files;
-use crate::auth::author::Caller;
 use crate::error::{ErrorKind, ServiceError};
 use crate::experiments::spec_views::{origin_view, source_view};
 use crate::handle::{Handle, now};
 use crate::records::metrics::Metrics;
 use crate::rpc::call::ReadOptions;
+use crate::rpc::caller::Caller;
 use crate::views::experiment::{first_facts, reason, state_word};
 
 /// Most experiments in one comparison: as many columns as a wide screen has room for.

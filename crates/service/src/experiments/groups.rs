@@ -3,63 +3,27 @@
 use std::collections::BTreeMap;
 
 use api::{Answer, GroupMemberView, GroupReply, GroupRequest, GroupSummary, GroupView, StateCount};
-use serde::{Deserialize, Serialize};
 use state_machine::{
     Attempt, ClusterState, Command, Experiment, ExperimentPhase, Group, MAX_GROUP_MEMBERS, Outcome,
     StopGroup, SubmitGroup,
 };
 use types::{Author, GroupId, RequestId, Role};
 
-use crate::auth::author::Caller;
-use crate::error::{ErrorKind, ServiceError};
+use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::experiments::places::unknown_places;
-use crate::experiments::submit::{REPLICATION_PATIENCE, invalid, unexpected};
 use crate::experiments::sweep::{Choice, choose, parse};
 use crate::handle::Handle;
 use crate::records::metrics::Metrics;
-use crate::rpc::call::{ReadOptions, Reply, Request};
+use crate::rpc::arguments::{GroupAnswer, GroupAsk};
+use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
+use crate::rpc::caller::Caller;
+use crate::storage::safe_trees::REPLICATION_PATIENCE;
 use crate::views::experiment::{node_ref, reason, state_word};
 
 /// Groups in one list, newest first: a screen or two.
 const MAX_GROUPS: usize = 100;
 /// What stands for the state of an experiment that has left the hot state.
 const ARCHIVED: &str = "archived";
-
-/// What a person can ask of groups.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum GroupAsk {
-    Submit(Box<GroupRequest>),
-    Stop(String),
-    Show(String, ReadOptions),
-    List(ReadOptions),
-}
-
-/// The answers.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) enum GroupAnswer {
-    Submitted(GroupReply),
-    Stopped(Answer<GroupSummary>),
-    Shown(Answer<GroupView>),
-    List(Answer<Vec<GroupSummary>>),
-}
-
-impl GroupAsk {
-    pub(crate) fn is_read(&self) -> bool {
-        match self {
-            Self::Submit(_) | Self::Stop(_) => false,
-            Self::Show(..) | Self::List(_) => true,
-        }
-    }
-
-    /// Least role that may ask it.
-    pub(crate) fn needed_role(&self) -> Role {
-        if self.is_read() {
-            Role::Viewer
-        } else {
-            Role::Member
-        }
-    }
-}
 
 impl Handle {
     /// Puts all experiments of a sweep into the queue, or none; durable on a majority when it returns.

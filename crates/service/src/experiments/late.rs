@@ -4,11 +4,10 @@ use api::{Answer, ExperimentSummary};
 use state_machine::{AcceptLate, Command, Experiment};
 use types::{Author, RequestId};
 
-use crate::auth::author::Caller;
 use crate::error::{ErrorKind, ServiceError};
-use crate::experiments::submit::unexpected;
 use crate::handle::Handle;
-use crate::rpc::call::{Reply, Request};
+use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
+use crate::rpc::caller::Caller;
 
 impl Handle {
     /// Ends an experiment as finished by the success of an attempt that had been given up; without a number, by that of
@@ -39,7 +38,7 @@ impl Handle {
         text: &str,
         attempt: Option<u32>,
     ) -> Result<Answer<ExperimentSummary>, ServiceError> {
-        self.freshen(crate::ReadOptions::default()).await?;
+        self.freshen(ReadOptions::default()).await?;
         let id = self.resolve(text)?;
         self.refuse_foreign(author, id)?;
         let state = self.inner.consensus.state();

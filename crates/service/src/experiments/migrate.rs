@@ -5,10 +5,10 @@ use scheduler::{NodeExplanation, Shortfall, Verdict, explain};
 use state_machine::{Attempt, Command, Experiment, MigrateExperiment};
 use types::{ExperimentId, NodeId};
 
-use crate::auth::author::Caller;
 use crate::error::{ErrorKind, ServiceError};
-use crate::experiments::steer::Steer;
 use crate::handle::{Handle, view_now};
+use crate::rpc::arguments::Steer;
+use crate::rpc::caller::Caller;
 
 impl Handle {
     /// Has a running experiment go on on other nodes.

@@ -1,7 +1,6 @@
 //! What is known of an experiment before it is submitted: what earlier runs teach, and whether anything can run it.
 
 use api::SubmitRequest;
-use state_machine::ClusterState;
 use types::{ExperimentSpec, RequestId, ResourceRequest};
 
 use crate::cloud::rent::is_rentable;
@@ -59,27 +58,5 @@ impl Handle {
             ));
         }
         Ok(warnings)
-    }
-
-    /// Whether the nodes that are there could run it when empty; else what is missing, in words.
-    pub(crate) fn possible_here(
-        &self,
-        state: &ClusterState,
-        request: &ResourceRequest,
-    ) -> Result<(), String> {
-        let offers = scheduler::offers(state, &self.view(), view_now());
-        if offers.is_empty() || scheduler::could_ever_run(&offers, request) {
-            return Ok(());
-        }
-        let large = |offer: &&scheduler::NodeOffer| scheduler::could_ever_fit(offer, request);
-        let large = offers.iter().filter(large).count();
-        let has = match request.nodes {
-            1 => format!("none of {} machines has that", offers.len()),
-            _ => format!(
-                "{large} of {} machines could run a part of it",
-                offers.len()
-            ),
-        };
-        Err(format!("asked for {request}; {has}"))
     }
 }

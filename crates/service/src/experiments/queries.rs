@@ -4,21 +4,17 @@ use api::{
     Answer, ExperimentDetail, ExperimentFilter, ExperimentList, ExperimentSummary, NodeRefView,
     WhyNodeView, WhyView,
 };
-use state_machine::{
-    Attempt, ClusterState, Experiment, ExperimentPhase, RankRecord, decode_archive,
-};
-use types::{ExperimentId, GroupId};
+use state_machine::{Attempt, ClusterState, Experiment, ExperimentPhase, RankRecord};
 
-use crate::auth::author::Caller;
 use crate::auth::secrets::secret_request;
-use crate::error::{ErrorKind, ServiceError};
+use crate::error::ServiceError;
 use crate::experiments::groups::find_group;
 use crate::experiments::spec_views::{
     data_request, mount_texts, origin_view, resources_view, source_view,
 };
-use crate::experiments::submit::unexpected;
 use crate::handle::{Handle, view_now};
-use crate::rpc::call::{ReadOptions, Reply, Request};
+use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
+use crate::rpc::caller::Caller;
 use crate::storage::environment::environment_view;
 use crate::views::experiment::{
     attempt_view, checkpoint_view, ledger_view, named_cause_view, node_ref, reason, state_word,
@@ -51,25 +47,6 @@ impl Handle {
         }
     }
 
-    /// Shows one experiment.
-    ///
-    /// # Errors
-    /// Nothing or several fit the text, or no majority answers.
-    pub async fn experiment(
-        &self,
-        caller: &Caller,
-        id: &str,
-        read: ReadOptions,
-    ) -> Result<Answer<ExperimentDetail>, ServiceError> {
-        match self
-            .call(caller, Request::Experiment(id.to_owned(), read), None)
-            .await?
-        {
-            Reply::Experiment(answer) => Ok(*answer),
-            other => Err(unexpected(&other)),
-        }
-    }
-
     /// Explains where an experiment stands.
     ///
     /// # Errors
@@ -89,65 +66,6 @@ impl Handle {
                 Ok(answer)
             }
             other => Err(unexpected(&other)),
-        }
-    }
-
-    pub(crate) fn resolve(&self, text: &str) -> Result<ExperimentId, ServiceError> {
-        let state = self.inner.consensus.state();
-        state.resolve(text).map_err(|error| {
-            let (kind, code) = match error {
-                state_machine::ResolveError::Unknown { .. } => {
-                    (ErrorKind::NotFound, "unknown-experiment")
-                }
-                state_machine::ResolveError::Ambiguous { .. } => (ErrorKind::Conflict, "ambiguous"),
-            };
-            let unresolved = ServiceError::new(kind, code, error.to_string());
-            let group = text.parse::<GroupId>().ok(); // mostly it is none
-            match group.and_then(|group| state.group(group)) {
-                Some(_) => unresolved.hint(format!(
-                    "{text} is a group: name one of its experiments, which `muster show {text}` lists"
-                )),
-                None => unresolved,
-            }
-        })
-    }
-
-    /// An experiment of the hot state, or by its whole id from the archive.
-    pub(crate) async fn find(&self, text: &str) -> Result<Experiment, ServiceError> {
-        let unresolved = match self.resolve(text) {
-            Ok(id) => match self.inner.consensus.state().experiment(id) {
-                Some(experiment) => return Ok(experiment.as_ref().clone()),
-                None => ServiceError::new(
-                    ErrorKind::NotFound,
-                    "unknown-experiment",
-                    format!("{id} is gone"),
-                ),
-            },
-            Err(error) => error,
-        };
-        let Ok(id) = text.parse::<ExperimentId>() else {
-            return Err(unresolved);
-        };
-        let storage = |error: String| ServiceError::new(ErrorKind::Internal, "archive", error);
-        let file = self
-            .inner
-            .consensus
-            .archived_experiment(id)
-            .await
-            .map_err(|error| storage(error.to_string()))?;
-        let Some(file) = file else {
-            return Err(unresolved);
-        };
-        match decode_archive(&file).map_err(|error| storage(error.to_string()))? {
-            state_machine::ArchiveContent::Experiments { entries, .. } => {
-                let found = entries.into_iter().find(|experiment| experiment.id == id);
-                found
-                    .map(|experiment| experiment.as_ref().clone())
-                    .ok_or(unresolved)
-            }
-            state_machine::ArchiveContent::Ledger { .. } => {
-                Err(storage("the index names a ledger file".to_owned()))
-            }
         }
     }
 

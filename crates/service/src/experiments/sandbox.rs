@@ -3,8 +3,7 @@
 use api::SubmitRequest;
 use types::{HostMount, HostMountError, Sandbox};
 
-use crate::error::ServiceError;
-use crate::experiments::submit::invalid;
+use crate::error::{ServiceError, invalid};
 
 /// Most directories of one experiment.
 const MAX_MOUNTS: usize = 32;

@@ -7,9 +7,8 @@ use types::{
 };
 
 use crate::auth::secrets::secret_uses;
-use crate::error::ServiceError;
+use crate::error::{ServiceError, invalid};
 use crate::experiments::sandbox::sandbox_of;
-use crate::experiments::submit::invalid;
 use crate::storage::environment::environment_of;
 
 /// Longest lease that a submitter gets: a machine that is lost late in the evening is given up the next day.

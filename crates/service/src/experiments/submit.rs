@@ -1,19 +1,15 @@
 //! Submit, stop, move.
 
-use std::time::Duration;
-
 use api::{Answer, ExperimentSummary, SubmitReply, SubmitRequest};
 use state_machine::{Command, MoveExperiment, Outcome, StopExperiment, SubmitExperiment};
-use types::{Author, ExperimentId, LogIndex, NodeId, QueueName, RequestId, Role};
+use types::{Author, ExperimentId, LogIndex, NodeId, QueueName, RequestId};
 
-use crate::auth::author::Caller;
-use crate::error::{ErrorKind, ServiceError};
+use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::experiments::places::unknown_places;
 use crate::handle::Handle;
-use crate::rpc::call::{Reply, Request};
-
-/// Longest wait for copies of a source tree on other storage nodes.
-pub(crate) const REPLICATION_PATIENCE: Duration = Duration::from_secs(600);
+use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
+use crate::rpc::caller::Caller;
+use crate::storage::safe_trees::REPLICATION_PATIENCE;
 
 impl Handle {
     /// Puts an experiment into the queue; durable on a majority when it returns.
@@ -145,7 +141,7 @@ impl Handle {
         let queue: QueueName = queue
             .parse()
             .map_err(|error: types::IdError| invalid(&error.to_string()))?;
-        self.freshen(crate::ReadOptions::default()).await?;
+        self.freshen(ReadOptions::default()).await?;
         let id = self.resolve(text)?;
         self.refuse_foreign(author, id)?;
         let command = Command::MoveExperiment(MoveExperiment {
@@ -156,42 +152,9 @@ impl Handle {
         self.summary_at(id, index)
     }
 
-    /// Whether the request has an outcome already, as far as a majority knows.
-    pub(crate) async fn has_answered(&self, request: RequestId) -> Result<bool, ServiceError> {
-        Ok(self.first_outcome(request).await?.is_some())
-    }
-
-    /// What came of a request that was made before.
-    pub(crate) async fn first_outcome(
-        &self,
-        request: RequestId,
-    ) -> Result<Option<Outcome>, ServiceError> {
-        self.freshen(crate::ReadOptions::default()).await?;
-        let state = self.inner.consensus.state();
-        Ok(state.outcome_of(&request).cloned())
-    }
-
-    /// A member steers own experiments only; `apply` would refuse the rest too, by an entry of the log.
-    pub(crate) fn refuse_foreign(
-        &self,
-        author: &Author,
-        id: ExperimentId,
-    ) -> Result<(), ServiceError> {
-        let state = self.inner.consensus.state();
-        let owner = state
-            .experiment(id)
-            .map(|experiment| &experiment.author.user);
-        if author.role == Role::Admin || owner.is_none_or(|owner| *owner == author.user) {
-            return Ok(());
-        }
-        let message = format!("{id} is another user's: a member changes own experiments only");
-        let error = ServiceError::new(ErrorKind::Forbidden, "not-allowed", message);
-        Err(error.hint("ask its owner or an administrator"))
-    }
-
     /// A name that several live experiments carry is refused: the wrong one must not die.
     async fn resolve_for_stop(&self, text: &str) -> Result<ExperimentId, ServiceError> {
-        self.freshen(crate::ReadOptions::default()).await?;
+        self.freshen(ReadOptions::default()).await?;
         let state = self.inner.consensus.state();
         let live: Vec<_> = state
             .named(text)
@@ -240,16 +203,4 @@ impl Handle {
 pub(crate) fn key_reused() -> ServiceError {
     let message = "this idempotency key named another kind of request before";
     ServiceError::new(ErrorKind::Conflict, "key-reused", message)
-}
-
-pub(crate) fn invalid(message: &str) -> ServiceError {
-    ServiceError::new(ErrorKind::Invalid, "invalid", message)
-}
-
-pub(crate) fn unexpected(reply: &Reply) -> ServiceError {
-    ServiceError::new(
-        ErrorKind::Internal,
-        "bad-answer",
-        format!("the leader answered {reply:?}"),
-    )
 }

@@ -12,12 +12,12 @@ use state_machine::{Attempt, Experiment, ExperimentPhase};
 use types::{Environment, NodeId};
 
 use self::judge::{Key, Limits, Points, metrics, outputs, verdict};
-use crate::auth::author::Caller;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, now};
 use crate::records::outputs::OutputOptions;
 use crate::records::series::Point;
 use crate::rpc::call::ReadOptions;
+use crate::rpc::caller::Caller;
 use crate::views::experiment::{first_facts, with_names};
 
 pub use api::verification::{Forged, check};

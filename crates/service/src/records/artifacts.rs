@@ -7,13 +7,13 @@ use executor::ARTIFACT_ABOUT;
 use tokio::io::AsyncRead;
 use types::{AttemptToken, BlobHash, NodeId, Role, validate_tree_path};
 
-use crate::auth::author::Caller;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
-use crate::records::outputs::KINDS;
 use crate::records::points::{Job, place_of};
 use crate::rpc::call::ReadOptions;
+use crate::rpc::caller::Caller;
 use crate::rpc::peer_message::{BulkMessage, BulkReply};
+use crate::views::outputs::KINDS;
 
 /// Time for the node that runs it to fetch one and to store it.
 const PATIENCE: Duration = Duration::from_secs(120);

@@ -14,12 +14,11 @@ use text::Texts;
 use tokio::sync::mpsc;
 use types::{Record, RecordBody};
 
-use crate::auth::author::Caller;
 use crate::error::{ErrorKind, ServiceError};
-use crate::experiments::submit::unexpected;
 use crate::handle::{Handle, lock};
 use crate::records::attempt_records::RecordReader;
-use crate::rpc::call::{ReadOptions, Reply, Request};
+use crate::rpc::call::ReadOptions;
+use crate::rpc::caller::Caller;
 use crate::views::experiment::{cause_view, state_word};
 
 /// Which records to show.
@@ -84,21 +83,6 @@ impl Handle {
         Ok(Box::pin(tokio_stream::wrappers::ReceiverStream::new(
             receiver,
         )))
-    }
-
-    pub(crate) async fn record(
-        &self,
-        caller: &Caller,
-        id: &str,
-        read: ReadOptions,
-    ) -> Result<Experiment, ServiceError> {
-        match self
-            .call(caller, Request::Record(id.to_owned(), read), None)
-            .await?
-        {
-            Reply::Record(answer) => Ok(answer.body),
-            other => Err(unexpected(&other)),
-        }
     }
 }
 

@@ -67,7 +67,10 @@ impl Handle {
         let Some(attempt) = experiment.attempts.last() else {
             return Ok(Vec::new());
         };
-        let known = lock(&self.inner.metrics).0.get(&attempt.token).cloned();
+        let known = lock(&self.inner.records.metrics)
+            .0
+            .get(&attempt.token)
+            .cloned();
         let last = match known {
             Some(last) => last,
             None => {
@@ -87,7 +90,7 @@ impl Handle {
     }
 
     fn keep_metrics(&self, token: AttemptToken, last: &Arc<Last>) {
-        let mut cache = lock(&self.inner.metrics);
+        let mut cache = lock(&self.inner.records.metrics);
         if cache.0.len() >= MAX_CACHED {
             cache.0.clear();
         }

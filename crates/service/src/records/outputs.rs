@@ -2,17 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::{KeptView, OutputView, OutputsView};
+use api::OutputsView;
 use bytes::Bytes;
 use executor::{Left, LeftEntry, LeftKind};
 use state_machine::{Attempt, Experiment};
 use tokio::io::AsyncReadExt as _;
 use types::{AttemptToken, BlobHash, KeptOutputs, SourceTree, TreeEntry, TreeEntryKind, codec};
 
-use crate::auth::author::Caller;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::rpc::call::ReadOptions;
+use crate::rpc::caller::Caller;
+use crate::views::outputs::{last_kept, output_view};
 
 /// Files up to this size are stored many at a time, with few syncs.
 const SMALL_BYTES: u64 = 64 << 10;
@@ -313,25 +314,6 @@ fn attempt_with_outputs(
     ))
 }
 
-/// What was kept of each rank, the newest word of each.
-pub(crate) fn last_kept(attempt: &Attempt) -> impl Iterator<Item = (u32, &KeptOutputs)> {
-    let all: BTreeMap<_, _> = attempt.kept().collect();
-    all.into_iter()
-}
-
-/// `gone`: why nothing of it is kept any more.
-pub(crate) fn kept_views(attempt: &Attempt, gone: Option<&str>) -> Vec<KeptView> {
-    let view = |(rank, kept): (u32, &KeptOutputs)| KeptView {
-        rank,
-        files: kept.files,
-        bytes: kept.bytes,
-        left_out: kept.left_out.clone(),
-        tree: kept.tree.to_string(),
-        gone: gone.map(str::to_owned),
-    };
-    last_kept(attempt).map(view).collect()
-}
-
 pub(crate) fn file_of(entry: &TreeEntry) -> Option<(BlobHash, u64)> {
     match &entry.kind {
         TreeEntryKind::File { hash, bytes, .. } => Some((*hash, *bytes)),
@@ -352,52 +334,6 @@ fn tells_of(view: &OutputsView, path: &str) -> bool {
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', ' ']))
     };
     view.entries.iter().any(|entry| is_of_it(&entry.path)) || view.left_out.iter().any(is_of_it)
-}
-
-pub(crate) fn output_view(rank: u32, entry: TreeEntry) -> OutputView {
-    let view = OutputView {
-        rank,
-        path: entry.path,
-        ..OutputView::default()
-    };
-    match entry.kind {
-        TreeEntryKind::File {
-            hash,
-            bytes,
-            executable,
-        } => OutputView {
-            kind: "file".to_owned(),
-            holds: holds(&view.path).to_owned(),
-            bytes,
-            executable,
-            hash: hash.to_string(),
-            ..view
-        },
-        TreeEntryKind::Symlink { target } => OutputView {
-            kind: "link".to_owned(),
-            target,
-            ..view
-        },
-        TreeEntryKind::Directory => OutputView {
-            kind: "directory".to_owned(),
-            ..view
-        },
-    }
-}
-
-/// What a file may be for people.
-pub(crate) const KINDS: [&str; 5] = ["image", "table", "text", "model", "file"];
-
-/// What a file is, by its name.
-pub(crate) fn holds(path: &str) -> &'static str {
-    let extension = path.rsplit_once('.').map_or("", |(_, extension)| extension);
-    match extension.to_ascii_lowercase().as_str() {
-        "png" | "jpg" | "jpeg" | "gif" | "svg" | "webp" | "bmp" | "tiff" => "image",
-        "csv" | "tsv" | "parquet" | "arrow" | "feather" | "xlsx" => "table",
-        "txt" | "md" | "log" | "json" | "jsonl" | "yaml" | "yml" | "toml" | "html" => "text",
-        "pt" | "pth" | "ckpt" | "safetensors" | "onnx" | "h5" | "gguf" => "model",
-        _ => "file",
-    }
 }
 
 fn chain(error: &dyn std::error::Error) -> String {

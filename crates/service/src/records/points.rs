@@ -6,10 +6,10 @@ use api::{PointInput, PointsAccepted, PointsRequest};
 use state_machine::{Attempt, Experiment};
 use types::{AttemptToken, MetricPoint, NodeId, Role, WantedAttempt};
 
-use crate::auth::author::Caller;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::rpc::call::ReadOptions;
+use crate::rpc::caller::Caller;
 use crate::rpc::peer_message::{BulkMessage, BulkReply};
 
 /// Points of one request: a second of a fast training, and well within a JSON body.
@@ -46,7 +46,7 @@ impl Job {
 impl Handle {
     /// Tells where this node's interface is, if it has one over TCP: jobs find it in their environment. Once, at the start.
     pub fn set_api_url(&self, url: Option<String>) {
-        let told = url.map(|url| self.inner.api_url.set(url));
+        let told = url.map(|url| self.inner.records.api_url.set(url));
         if told.is_some_and(|told| told.is_err()) {
             tracing::debug!("the address of the interface was told twice");
         }
@@ -55,7 +55,7 @@ impl Handle {
     /// What a job of this node needs to report by requests, unless it was given others.
     #[must_use]
     pub fn report_variables(&self, wanted: &WantedAttempt) -> Vec<(String, String)> {
-        let Some(url) = self.inner.api_url.get() else {
+        let Some(url) = self.inner.records.api_url.get() else {
             return Vec::new();
         };
         let secret: [u8; 16] = rand::random();

@@ -13,11 +13,11 @@ use state_machine::{Attempt, Experiment, RankRecord};
 use types::{AttemptSample, BlobHash, Record, RecordBody, SegmentRef, Timestamp};
 
 use self::reduce::{points, summary};
-use crate::auth::author::Caller;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, lock};
 use crate::records::attempt_records::{Piece, RecordReader};
 use crate::rpc::call::ReadOptions;
+use crate::rpc::caller::Caller;
 use crate::views::experiment::finding_view;
 
 /// Points of an answer that asks for no number: about the width of a chart.
@@ -241,7 +241,7 @@ impl Handle {
         reader: &mut RecordReader<'_>,
         segment: &SegmentRef,
     ) -> Result<Arc<[Taken]>, ServiceError> {
-        let known = lock(&self.inner.samples)
+        let known = lock(&self.inner.records.samples)
             .segments
             .get(&segment.hash)
             .cloned();
@@ -253,7 +253,7 @@ impl Handle {
         let records = reader.read(Piece::Segment(segment)).await?;
         let found = only_samples(records).collect();
         if is_whole {
-            lock(&self.inner.samples).keep(segment.hash, &found);
+            lock(&self.inner.records.samples).keep(segment.hash, &found);
         }
         Ok(found)
     }

@@ -9,12 +9,12 @@ use state_machine::{Attempt, Experiment};
 use types::{Record, RecordBody};
 
 use self::buckets::{Bucket, Buckets, Range};
-use crate::auth::author::Caller;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::records::attempt_records::RecordReader;
 use crate::records::samples::find_attempt;
 use crate::rpc::call::ReadOptions;
+use crate::rpc::caller::Caller;
 
 pub use self::buckets::Axis;
 pub(crate) use self::buckets::Point;

@@ -3,22 +3,19 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use executor::mirror::MirrorChunk;
 use membership::Health;
 use state_machine::Attempt;
 use tokio::time::Instant;
 use types::{AttemptToken, NodeId, Role, SegmentRef};
 
-use crate::auth::author::{Caller, CallerProof};
 use crate::error::{ErrorKind, ServiceError};
-use crate::handle::{Handle, lock, view_now};
+use crate::handle::{Handle, view_now};
 use crate::rpc::call::ReadOptions;
+use crate::rpc::caller::{Caller, CallerProof};
 use crate::rpc::peer_message::{BulkMessage, BulkReply};
 
 /// Bytes of frames in one answer.
 const TAIL_CHUNK: usize = 1 << 20;
-/// Longest wait for news that a peer may ask for.
-const MAX_TAIL_WAIT_MS: u64 = 20_000;
 /// Wait before an empty mirror is looked at again: mirrors grow each second.
 const MIRROR_WAIT_MS: u64 = 250;
 /// Time for a peer to answer beyond the wait it was allowed.
@@ -32,98 +29,18 @@ const SEAL_PATIENCE: Duration = Duration::from_secs(10);
 /// the short lease, which ends 5.2 s after the last grant, it is placed again within 7 s.
 const SUSPECT_SEAL_PATIENCE: Duration = Duration::from_millis(500);
 
-impl Handle {
-    #[expect(clippy::too_many_lines, reason = "one arm per message")]
-    pub(crate) async fn answer_bulk_message(
-        &self,
-        from: &NodeId,
-        message: BulkMessage,
-    ) -> BulkReply {
-        let answer = match message {
-            BulkMessage::Tail {
-                token,
-                rank,
-                is_copy,
-                from_sequence,
-                wait_ms,
-            } => {
-                let wait_ms = wait_ms.min(MAX_TAIL_WAIT_MS);
-                self.local_tail((token, rank, is_copy), from_sequence, wait_ms)
-                    .await
-            }
-            BulkMessage::Mirror {
-                token,
-                segment,
-                first_sequence,
-                offset,
-                bytes,
-            } => {
-                let chunk = MirrorChunk {
-                    segment,
-                    first_sequence,
-                    offset,
-                    bytes,
-                };
-                let kept = self.inner.mirror.append(token, chunk).await;
-                kept.map(|at| BulkReply::Mirrored {
-                    segment: at.segment,
-                    length: at.length,
-                })
-                .map_err(|error| error.to_string())
-            }
-            BulkMessage::SealMirror { token } => {
-                tracing::info!(node_id = %from, %token, "sealing the mirrored records of a lost attempt");
-                self.seal_mirror_here(&token)
-                    .await
-                    .map(BulkReply::Sealed)
-                    .map_err(|error| error.message)
-            }
-            BulkMessage::BackupPiece {
-                session,
-                source,
-                offset,
-            } => self
-                .backup_piece(from, session, &source, offset)
-                .await
-                .map(|(bytes, total)| BulkReply::Piece { bytes, total })
-                .map_err(|error| error.message),
-            BulkMessage::Storage { remove } => {
-                let stored = self.stored_blobs(remove).await;
-                stored
-                    .map(BulkReply::Storage)
-                    .map_err(|error| error.message)
-            }
-            BulkMessage::BlobNames => self
-                .answer_blob_names()
-                .await
-                .map(BulkReply::BlobNames)
-                .map_err(|error| error.message),
-            BulkMessage::CloseBackup { session } => {
-                self.close_backup(from, session);
-                Ok(BulkReply::Done)
-            }
-            BulkMessage::Artifact { token, name, hash } => {
-                self.answer_artifact(&token, &name, hash).await
-            }
-            BulkMessage::Points { token, points } => self.answer_points(&token, &points).await,
-            BulkMessage::DropMirror { token } => self
-                .inner
-                .mirror
-                .remove(token)
-                .await
-                .map(|()| BulkReply::Done)
-                .map_err(|error| error.to_string()),
-        };
-        answer.unwrap_or_else(BulkReply::Failed)
-    }
+/// Longest wait for news that a peer may ask for.
+const MAX_TAIL_WAIT_MS: u64 = 20_000;
 
+impl Handle {
     /// Frames of a rank that runs here or, if `is_copy`, is mirrored here: a node may run one and keep the copy of another.
-    async fn local_tail(
+    pub(crate) async fn local_tail(
         &self,
         (token, rank, is_copy): (AttemptToken, u32, bool),
         from_sequence: u64,
         wait_ms: u64,
     ) -> Result<BulkReply, String> {
+        let wait_ms = wait_ms.min(MAX_TAIL_WAIT_MS);
         if is_copy {
             let mirror = &self.inner.mirror;
             let read = mirror.read(token, from_sequence, TAIL_CHUNK).await;
@@ -202,12 +119,13 @@ impl Handle {
                 wait_ms,
             };
             let reply = if node == self.node_id() {
-                match self.answer_bulk_message(node, message).await {
-                    BulkReply::Failed(why) => {
-                        Err(ServiceError::new(ErrorKind::Conflict, "peer-failed", why))
-                    }
-                    reply => Ok(reply),
-                }
+                self.local_tail(
+                    (attempt.token, rank, Some(node) != owner),
+                    from_sequence,
+                    wait_ms,
+                )
+                .await
+                .map_err(|why| ServiceError::new(ErrorKind::Conflict, "peer-failed", why))
             } else {
                 self.ask_bulk(
                     node,
@@ -263,7 +181,7 @@ impl Handle {
     async fn while_well(&self, node: &NodeId) {
         let mut suspect_since = None;
         while suspect_since.is_none_or(|at: Instant| at.elapsed() < SUSPECT_SEAL_PATIENCE) {
-            let is_well = lock(&self.inner.view).health(node, view_now()) == Health::Live;
+            let is_well = self.lock_view().health(node, view_now()) == Health::Live;
             suspect_since = match is_well {
                 true => None,
                 false => suspect_since.or_else(|| Some(Instant::now())),
@@ -272,7 +190,7 @@ impl Handle {
         }
     }
 
-    async fn seal_mirror_here(
+    pub(crate) async fn seal_mirror_here(
         &self,
         token: &AttemptToken,
     ) -> Result<Vec<SegmentRef>, ServiceError> {

@@ -32,7 +32,7 @@ impl Handle {
         if !voters.contains(own) {
             return None;
         }
-        let view = lock(&self.inner.view);
+        let view = lock(&self.inner.replica.view);
         let now = view_now();
         let clock = |node: &NodeId| {
             let known = view.get(node)?;

@@ -1,6 +1,6 @@
 //! What nodes say to each other: stored nowhere, sent between versions; variants are appended.
 
-use api::CheckView;
+use api::{BlobsView, CheckView};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use state_machine::{Command, Outcome};
@@ -9,11 +9,9 @@ use types::{
     SignedMemberList, Timestamp, WantedSet,
 };
 
-use crate::admin::backup::session::BackupSource;
-use crate::auth::author::Vouched;
 use crate::error::ServiceError;
-use crate::storage::copies::{NamedOnCluster, StoredBlobs};
-use crate::storage::packages::KeptPackage;
+use crate::rpc::blob_names::BlobNames;
+use crate::rpc::caller::Vouched;
 
 /// A control-plane request. Appended only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -278,7 +276,48 @@ pub enum BulkReply {
         total: u64,
     },
     /// Names of blobs and nodes that keep them.
-    BlobNames(NamedOnCluster),
+    BlobNames(BlobNames),
     /// What blobs are there for.
     Storage(StoredBlobs),
+}
+
+/// A part of a backup that a replica has. Appended only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BackupSource {
+    /// The encoded state.
+    State,
+    /// An archive in its stored form.
+    Archive(String),
+    /// Names of blobs, each a byte (1: a source tree) and a hash.
+    BlobNames,
+}
+
+/// A file of a project that a node keeps.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeptPackage {
+    /// Normal name of the project.
+    pub project: String,
+    /// Name of the file.
+    pub filename: String,
+    /// Which Python it needs; empty: any.
+    pub requires_python: String,
+    /// SHA-256 of its bytes, in hexadecimal digits.
+    pub sha256: String,
+    /// Its bytes.
+    pub blob: BlobHash,
+    /// How many.
+    pub bytes: u64,
+}
+
+/// Blobs of a machine, by what they are there for.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredBlobs {
+    /// Named by experiments, data sets, packages.
+    pub(crate) named: BlobsView,
+    /// Named by nothing, and so new that a submission may be about to name them.
+    pub(crate) fresh: BlobsView,
+    /// Named by nothing for a day.
+    pub(crate) removable: BlobsView,
+    /// How the far store stands.
+    pub(crate) far: String,
 }

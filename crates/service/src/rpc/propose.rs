@@ -2,12 +2,16 @@
 
 use consensus::{Committed, ProposeError};
 use state_machine::{Command, LogEntry, Outcome, RefusalCode};
-use types::{Author, LogIndex, RequestId};
+use types::{Author, LogIndex, RequestId, codec};
 
-use crate::error::{ErrorKind, ServiceError};
+use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::handle::Handle;
-use crate::rpc::call::FORWARD_DEADLINE;
+use crate::rpc::call::{FORWARD_DEADLINE, ReadOptions};
 use crate::rpc::peer_message::{PeerMessage, PeerReply};
+
+/// Most bytes of what people say of queues, users and machines, 32 long labels among them: more is a slip, and must not get
+/// into the log.
+const MAX_WORD_BYTES: usize = 16 << 10;
 
 impl Handle {
     /// Proposes a command on the leader; a refusal becomes an error.
@@ -91,6 +95,37 @@ impl Handle {
             )),
         }
     }
+
+    /// Whether the request has an outcome already, as far as a majority knows.
+    pub(crate) async fn has_answered(&self, request: RequestId) -> Result<bool, ServiceError> {
+        Ok(self.first_outcome(request).await?.is_some())
+    }
+
+    /// What came of a request that was made before.
+    pub(crate) async fn first_outcome(
+        &self,
+        request: RequestId,
+    ) -> Result<Option<Outcome>, ServiceError> {
+        self.freshen(ReadOptions::default()).await?;
+        let state = self.inner.consensus.state();
+        Ok(state.outcome_of(&request).cloned())
+    }
+
+    /// Carries out the change, if there is one, or makes the local state as fresh as asked; says how old that is.
+    pub(crate) async fn change_or_freshen(
+        &self,
+        (author, request_id): (&Author, RequestId),
+        change: Option<Command>,
+        read: ReadOptions,
+    ) -> Result<u64, ServiceError> {
+        match change {
+            Some(command) => {
+                self.propose(author, Some(request_id), command).await?;
+                Ok(0)
+            }
+            None => self.freshen(read).await,
+        }
+    }
 }
 
 fn refusal_kind(code: RefusalCode) -> (ErrorKind, &'static str) {
@@ -116,4 +151,15 @@ fn refusal_kind(code: RefusalCode) -> (ErrorKind, &'static str) {
         RefusalCode::OverBudget => (ErrorKind::Conflict, "over-budget"),
         RefusalCode::UnknownSecret => (ErrorKind::NotFound, "unknown-secret"),
     }
+}
+
+/// The command, if it is of a size that the log takes; what it says is judged when it is applied.
+pub(crate) fn small(command: Command) -> Result<Command, ServiceError> {
+    let bytes = codec::encode(&command).len();
+    if bytes > MAX_WORD_BYTES {
+        return Err(invalid(&format!(
+            "names and values take {bytes} bytes, more than {MAX_WORD_BYTES}: shorten them"
+        )));
+    }
+    Ok(command)
 }

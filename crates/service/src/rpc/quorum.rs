@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use types::NodeId;
 
 use crate::error::{ErrorKind, ServiceError};
-use crate::handle::{Handle, lock};
+use crate::handle::Handle;
 use crate::rpc::peer_message::{PeerMessage, PeerReply};
 
 impl Handle {
@@ -211,11 +211,5 @@ impl Handle {
             missing.join(" or ")
         );
         Some((message, hint))
-    }
-
-    /// The last member list of the cluster, checked when it was stored.
-    pub(crate) fn opened_members(&self) -> Option<types::MemberList> {
-        let signed = lock(&self.inner.members).clone()?;
-        types::codec::decode(&signed.list, types::codec::MAX_MESSAGE_BYTES).ok() // Checked before it was kept.
     }
 }

@@ -1,15 +1,13 @@
 //! Whom a node is linked with and how it reaches the others: with replicas always, with workers for a call.
 
-use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
 use network::CallError;
 use tokio::time::Instant;
-use types::{LogIndex, MemberList, NodeId, codec};
+use types::{NodeId, codec};
 
-use crate::handle::{Handle, lock};
+use crate::handle::Handle;
 use crate::rpc::peer_message::{PeerMessage, PeerReply};
 
 /// A dial that takes longer may be to a node that nobody can dial: then it is told to dial. Far longer than a dial within
@@ -18,37 +16,7 @@ const DIAL_BACK_AFTER: Duration = Duration::from_millis(300);
 /// Time for that word and the dial.
 const DIAL_BACK: Duration = Duration::from_secs(5);
 
-/// The replicas as the leader told them to a node without state, at this change of voters or learners.
-pub(crate) type ToldReplicas = Option<(LogIndex, BTreeSet<NodeId>)>;
-
 impl Handle {
-    /// This node holds no replica since then, by the leader's word; these do.
-    pub(crate) fn take_released(&self, at: LogIndex, replicas: Vec<NodeId>) {
-        self.inner.released_at.fetch_max(at.0, Ordering::Relaxed);
-        let mut told = lock(&self.inner.told_replicas);
-        if told.as_ref().is_none_or(|(known, _)| at > *known) && !replicas.is_empty() {
-            *told = Some((at, replicas.into_iter().collect()));
-            drop(told);
-            self.look_at_members_again();
-        }
-    }
-
-    /// Who holds the state, as far as this node knows: its own replica, or the leader's last word, or the list.
-    #[must_use]
-    pub fn known_replicas(&self, list: &MemberList) -> BTreeSet<NodeId> {
-        if self.is_replica() {
-            let consensus = &self.inner.consensus;
-            let voters = consensus.voters().into_iter();
-            return voters.chain(consensus.learners()).collect();
-        }
-        let told = lock(&self.inner.told_replicas).clone();
-        let listed = || {
-            let members = list.members.iter().filter(|member| member.has_state);
-            members.map(|member| member.node.clone()).collect()
-        };
-        told.map_or_else(listed, |(_, replicas)| replicas)
-    }
-
     /// Whether there is a link to a member at this moment.
     pub(crate) fn is_connected(&self, node: &NodeId) -> bool {
         let peers = self.inner.network.peers();

@@ -39,7 +39,7 @@ impl Handle {
     pub(crate) fn newest_incarnation(&self) -> Incarnation {
         let own = self.inner.consensus.state().incarnation();
         let told = self.opened_members().map(|list| list.incarnation);
-        let wanted = self.inner.wanted.borrow();
+        let wanted = self.inner.scheduling.wanted.borrow();
         let wanted = wanted.as_ref().map(|(set, _)| set.incarnation);
         own.max(told.unwrap_or_default())
             .max(wanted.unwrap_or_default())

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use agent::leases::LONG_LEASE;
+use agent::leases::{LONG_LEASE, LeaseTable};
 use futures::future::join_all;
 use state_machine::{Command, ExtendLease};
-use types::{AttemptToken, NodeId, WantedSet};
+use types::{AttemptToken, Incarnation, LogIndex, NodeId, WantedSet};
 
 use crate::error::{ErrorKind, ServiceError};
-use crate::handle::Handle;
+use crate::handle::{Handle, lock};
 use crate::rpc::peer_message::{LeaseAnswer, PeerMessage, PeerReply};
 
 /// Time for a lease request: well inside the shortest lease, so that a lost one is asked again.
@@ -242,7 +242,7 @@ impl Handle {
             let status = running.iter().find(|status| status.token == *token);
             status.is_some_and(|status| status.phase == executor::Phase::Running)
         };
-        let wanted = self.inner.wanted.borrow().clone();
+        let wanted = self.inner.scheduling.wanted.borrow().clone();
         let tokens: Vec<_> = wanted
             .into_iter()
             .flat_map(|(set, _)| set.attempts)
@@ -293,4 +293,73 @@ impl Handle {
             .await
             .map(drop)
     }
+
+    /// The leader's table of leases in `term`, up to date with the state. In a new term it begins by holding every lease
+    /// for its full length: nobody knows what the leader before has granted (invariant 11). None on a node that does not
+    /// lead in that term: a candidate that began to hold before its election would hold too short, and what was asked or
+    /// found out in a term says nothing in the next.
+    pub fn with_leases<T>(
+        &self,
+        term: u64,
+        act: impl FnOnce(&mut LeaseTable, u64) -> T,
+    ) -> Option<T> {
+        let leader = self.inner.consensus.leader();
+        let leads = {
+            let leadership = leader.borrow();
+            leadership.is_self && leadership.term == term
+        };
+        if !leads {
+            return None;
+        }
+        let state = self.inner.consensus.state();
+        let now = executor::boottime_ms();
+        let mut leases = lock(&self.inner.scheduling.leases);
+        if leases.0 == term {
+            leases.1.refresh(&state, now);
+        } else if leases.0 < term {
+            *leases = (term, LeaseTable::new());
+            leases.1.hold_all(&state, now);
+        } else {
+            return None; // Somebody else has seen the next term between.
+        }
+        Some(act(&mut leases.1, now))
+    }
+
+    /// Wakes whoever waits for the next lease to run out.
+    pub(crate) fn leases_have_changed(&self) {
+        self.inner.scheduling.leases_changed.notify_one();
+    }
+
+    /// Resolves when a lease was granted, held or removed.
+    pub async fn leases_changed(&self) {
+        self.inner.scheduling.leases_changed.notified().await;
+    }
+
+    /// What this node should run, as pushed or confirmed by a leader.
+    #[must_use]
+    pub fn wanted(&self) -> tokio::sync::watch::Receiver<Option<(WantedSet, bool)>> {
+        self.inner.scheduling.wanted.subscribe()
+    }
+
+    /// Takes in a wanted set; the execution loop decides what it means.
+    pub fn take_wanted(&self, wanted: WantedSet, confirmed: bool) {
+        self.inner.scheduling.wanted.send_modify(|current| {
+            let newer = current.as_ref().is_none_or(|(known, was_confirmed)| {
+                let (new, old) = (position(&wanted), position(known));
+                new > old || new == old && confirmed && !was_confirmed
+            });
+            if newer {
+                *current = Some((wanted, confirmed));
+            }
+        });
+    }
+
+    /// Read access to the latest value of [`Self::wanted`].
+    pub(crate) fn current_wanted(&self) -> tokio::sync::watch::Ref<'_, Option<(WantedSet, bool)>> {
+        self.inner.scheduling.wanted.borrow()
+    }
+}
+
+fn position(wanted: &WantedSet) -> (Incarnation, LogIndex) {
+    (wanted.incarnation, wanted.index)
 }

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use scheduler::{Experience, Memory, SchedulerConfig};
 use state_machine::{ClusterState, Command, PlaceAttempt, class};
 use tokio::time::Instant;
-use types::ExperimentId;
+use types::{ExperimentId, ResourceRequest};
 
 use crate::handle::{Handle, lock, view_now};
 
@@ -35,7 +35,7 @@ impl Handle {
     }
 
     fn experience(&self, state: &ClusterState) -> Arc<Experience> {
-        let mut learned = lock(&self.inner.experience);
+        let mut learned = lock(&self.inner.scheduling.experience);
         let known = learned.take();
         let versions = state.data_sets().map(|(_, set)| u64::from(set.next)).sum();
         let (at, experience) = match known {
@@ -73,7 +73,7 @@ impl Handle {
 
     /// On the leader: names new mirrors for the records of attempts that have none, or whose mirror is away.
     pub async fn renew_mirrors(&self) {
-        if !self.is_leader() || self.inner.started_at.elapsed() < OLD_ENOUGH {
+        if !self.is_leader() || self.uptime() < OLD_ENOUGH {
             return;
         }
         let state = self.consensus().state();
@@ -97,6 +97,28 @@ impl Handle {
         new: Option<&[ExperimentId]>,
     ) -> usize {
         place(self, config, memory, new).await
+    }
+
+    /// Whether the nodes that are there could run it when empty; else what is missing, in words.
+    pub(crate) fn possible_here(
+        &self,
+        state: &ClusterState,
+        request: &ResourceRequest,
+    ) -> Result<(), String> {
+        let offers = scheduler::offers(state, &self.view(), view_now());
+        if offers.is_empty() || scheduler::could_ever_run(&offers, request) {
+            return Ok(());
+        }
+        let large = |offer: &&scheduler::NodeOffer| scheduler::could_ever_fit(offer, request);
+        let large = offers.iter().filter(large).count();
+        let has = match request.nodes {
+            1 => format!("none of {} machines has that", offers.len()),
+            _ => format!(
+                "{large} of {} machines could run a part of it",
+                offers.len()
+            ),
+        };
+        Err(format!("asked for {request}; {has}"))
     }
 }
 

@@ -169,7 +169,7 @@ impl Handle {
         self.fetch_blobs(hashes, &[]).await?;
         let today = now().0 / DAY_MS;
         let due = hashes.iter().copied().filter(|hash| {
-            let seen = lock(&self.inner.sound_blobs).get(hash).copied();
+            let seen = lock(&self.inner.storage.sound_blobs).get(hash).copied();
             !fetched.contains(hash) && seen != Some(today)
         });
         let due: Vec<BlobHash> = due.collect();
@@ -192,7 +192,7 @@ impl Handle {
         match self.inner.blobs.check_for_use(&hash).await {
             Ok(bytes) => {
                 if bytes.is_some_and(|bytes| bytes >= LARGE_BYTES) {
-                    let mut sound = lock(&self.inner.sound_blobs);
+                    let mut sound = lock(&self.inner.storage.sound_blobs);
                     sound.retain(|_, day| *day == today);
                     sound.insert(hash, today);
                 }

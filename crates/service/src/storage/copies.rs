@@ -5,7 +5,7 @@
 //! they take what they lack.
 
 mod checking;
-mod names;
+pub(crate) mod names;
 mod storage;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,14 +16,12 @@ use blobs::{COPIES, Collected};
 use tokio_util::sync::CancellationToken;
 use types::{BlobHash, NodeId, SourceTree, codec};
 
-use self::names::BlobNames;
 use crate::error::ServiceError;
 use crate::handle::{Handle, now};
+use crate::rpc::blob_names::BlobNames;
 use crate::storage::blobs::{MAX_TREE_BYTES, tree_blobs};
 
-pub use self::names::BlobNames as NamedOnCluster;
 pub(crate) use self::names::NameCache;
-pub use self::storage::StoredBlobs;
 
 /// Hashes that are offered at once.
 const OFFER: usize = 4_096;
@@ -78,7 +76,7 @@ impl Handle {
     /// Looks after copies until cancelled.
     pub async fn keep_copies(self, cancel: CancellationToken) {
         let far = async {
-            match &self.inner.far {
+            match &self.inner.config.far_store {
                 Some(far) => self.keep_far(far).await,
                 None => std::future::pending().await,
             }

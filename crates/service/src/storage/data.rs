@@ -4,34 +4,20 @@ use api::{
     Answer, DataRequest, DataVersionView, DataView, OutputView, OutputsView, PutDataRequest,
 };
 use executor::Data;
-use serde::{Deserialize, Serialize};
 use state_machine::{ChangeData, ClusterState, Command, DataChange, DataSet, DataVersion, PutData};
 use types::{
     Author, BlobHash, DataUse, RequestId, SourceTree, TreeEntryKind, WantedAttempt,
     check_data_name, validate_tree_path,
 };
 
-use crate::auth::author::Caller;
-use crate::error::{ErrorKind, ServiceError};
-use crate::experiments::submit::{REPLICATION_PATIENCE, invalid, unexpected};
+use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::handle::Handle;
-use crate::records::outputs::output_view;
-use crate::rpc::call::{ReadOptions, Reply, Request};
+use crate::rpc::arguments::DataAsk;
+use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
+use crate::rpc::caller::Caller;
+use crate::storage::safe_trees::REPLICATION_PATIENCE;
 use crate::views::experiment::with_names;
-
-/// What a person does to data sets.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum DataAsk {
-    List(ReadOptions),
-    Put(PutDataRequest),
-    Change(String, u32, DataChange),
-}
-
-impl DataAsk {
-    pub(crate) fn is_read(&self) -> bool {
-        matches!(self, Self::List(_))
-    }
-}
+use crate::views::outputs::output_view;
 
 impl Handle {
     /// All versions of all data sets.
@@ -179,22 +165,6 @@ impl Handle {
                 storage_nodes: u32::try_from(self.storage_nodes(&state).len()).unwrap_or(u32::MAX),
             },
         })
-    }
-
-    /// Carries out the change, if there is one, or makes the local state as fresh as asked; says how old that is.
-    pub(crate) async fn change_or_freshen(
-        &self,
-        (author, request_id): (&Author, RequestId),
-        change: Option<Command>,
-        read: ReadOptions,
-    ) -> Result<u64, ServiceError> {
-        match change {
-            Some(command) => {
-                self.propose(author, Some(request_id), command).await?;
-                Ok(0)
-            }
-            None => self.freshen(read).await,
-        }
     }
 
     /// Which versions these are now.

@@ -3,12 +3,16 @@
 use std::time::Duration;
 
 use api::{EnvironmentView, SubmitRequest};
+use bytes::Bytes;
 use types::{BlobHash, Environment, EnvironmentRef, EnvironmentSpec, IdError, codec};
 
-use crate::error::{ErrorKind, ServiceError};
-use crate::experiments::submit::{REPLICATION_PATIENCE, invalid};
+use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::handle::{Handle, now};
 use crate::storage::blobs::blob_error;
+use crate::storage::safe_trees::REPLICATION_PATIENCE;
+
+/// Longest list of packages: ten thousand of them.
+const MAX_LIST_BYTES: u64 = 1 << 20;
 
 impl Handle {
     /// A description of an environment, from this node or from another.
@@ -82,6 +86,16 @@ impl Handle {
         })??;
         Ok(spec)
     }
+
+    pub(crate) async fn list_of_packages(&self, list: BlobHash) -> Result<Bytes, ServiceError> {
+        self.fetch_blobs(&[list], &[]).await?;
+        let read = self.inner.blobs.get_bytes(&list, MAX_LIST_BYTES).await;
+        let read = read.map_err(|error| blob_error(&error))?;
+        read.ok_or_else(|| {
+            let message = format!("no node has the list of packages {list}");
+            ServiceError::new(ErrorKind::NotFound, "unknown-blob", message)
+        })
+    }
 }
 
 /// What a submission says about packages.
@@ -145,7 +159,7 @@ mod tests {
                 python: String::new(),
                 files: vec![EnvironmentFile {
                     path: path.to_owned(),
-                    content: bytes::Bytes::new(),
+                    content: Bytes::new(),
                 }],
                 requirements: Vec::new(),
                 packages: Vec::new(),

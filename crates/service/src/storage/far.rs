@@ -8,7 +8,7 @@ use types::BlobHash;
 
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, lock};
-use crate::storage::copies::NamedOnCluster;
+use crate::rpc::blob_names::BlobNames;
 
 /// Blobs that are sent or fetched at the same time: most are small, and each takes a round trip.
 const AT_ONCE: usize = 8;
@@ -40,7 +40,7 @@ pub(crate) struct FarCopies {
 impl Handle {
     /// Sends what is named and belongs to this node, every look anew, for ever.
     pub(crate) async fn keep_far(&self, far: &FarStore) {
-        let mut done: Option<(NamedOnCluster, tokio::time::Instant)> = None;
+        let mut done: Option<(BlobNames, tokio::time::Instant)> = None;
         let mut looks = tokio::time::interval(self.inner.config.copies.look);
         looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -52,14 +52,14 @@ impl Handle {
                     continue;
                 }
             };
-            let is_done = |(known, at): &(NamedOnCluster, tokio::time::Instant)| {
+            let is_done = |(known, at): &(BlobNames, tokio::time::Instant)| {
                 *known == names && at.elapsed() < LOOK_AGAIN
             };
             if done.as_ref().is_some_and(is_done) {
                 continue;
             }
             let sent = self.send_far(far, &names).await;
-            let mut known = lock(&self.inner.far_copies);
+            let mut known = lock(&self.inner.storage.far_copies);
             match sent {
                 Ok(()) => {
                     known.problem.clear();
@@ -79,8 +79,8 @@ impl Handle {
     }
 
     /// Sends what is not there yet of all that is named and has its first home here.
-    async fn send_far(&self, far: &FarStore, names: &NamedOnCluster) -> Result<(), ServiceError> {
-        let known = lock(&self.inner.far_copies).there.clone();
+    async fn send_far(&self, far: &FarStore, names: &BlobNames) -> Result<(), ServiceError> {
+        let known = lock(&self.inner.storage.far_copies).there.clone();
         let there = match known {
             Some(there) => there,
             None => far.handle.list().await.map_err(|error| failed(&error))?,
@@ -96,7 +96,7 @@ impl Handle {
         }
         lacking.retain(|hash| !there.contains(hash));
         {
-            let mut copies = lock(&self.inner.far_copies);
+            let mut copies = lock(&self.inner.storage.far_copies);
             copies.waiting = lacking.len() as u64;
             copies.there = Some(there);
         }
@@ -108,7 +108,7 @@ impl Handle {
             };
             let sent = far.handle.put(hash, file).await;
             sent.map_err(|error| failed(&error))?;
-            let mut copies = lock(&self.inner.far_copies);
+            let mut copies = lock(&self.inner.storage.far_copies);
             copies.waiting = copies.waiting.saturating_sub(1);
             copies.there.get_or_insert_default().insert(hash);
             Ok::<_, ServiceError>(())
@@ -122,7 +122,7 @@ impl Handle {
 
     /// Fetches from the far store what it has of these; what it has not, or sends damaged, stays missing.
     pub(crate) async fn fetch_far(&self, missing: &[BlobHash]) {
-        let Some(far) = &self.inner.far else {
+        let Some(far) = &self.inner.config.far_store else {
             return;
         };
         let fetch = async |hash: BlobHash| {
@@ -145,7 +145,13 @@ impl Handle {
 
     /// Takes out what is in the far store: whichever node runs something fetches it from there.
     pub(crate) async fn leave_far(&self, missing: &mut BTreeSet<BlobHash>) {
-        let Some(far) = self.inner.far.as_ref().filter(|_| !missing.is_empty()) else {
+        let Some(far) = self
+            .inner
+            .config
+            .far_store
+            .as_ref()
+            .filter(|_| !missing.is_empty())
+        else {
             return;
         };
         match far.handle.list().await {
@@ -156,10 +162,10 @@ impl Handle {
 
     /// How the far store stands, in a line; empty if there is none.
     pub(crate) fn far_state(&self) -> String {
-        let Some(far) = &self.inner.far else {
+        let Some(far) = &self.inner.config.far_store else {
             return String::new();
         };
-        let copies = lock(&self.inner.far_copies);
+        let copies = lock(&self.inner.storage.far_copies);
         if copies.there.is_none() && copies.problem.is_empty() {
             return format!("{} was not asked yet", far.name);
         }

@@ -10,15 +10,14 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use executor::{IndexError, OfferedFile};
+use kept::Kept;
+use members::Whom;
 use tokio::sync::Semaphore;
 
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, lock, now};
+use crate::rpc::peer_message::KeptPackage;
 use crate::storage::blobs::blob_error;
-
-use kept::Kept;
-pub use kept::KeptPackage;
-use members::Whom;
 
 /// Most files of one project that a node tells of: of the largest projects at pypi.org 5,000 are offered, a cluster uses few.
 const MAX_TOLD: usize = 1_000;
@@ -149,7 +148,7 @@ impl Handle {
         let project = checked(project)?;
         check_filename(filename)?;
         let key = (project.clone(), filename.to_owned());
-        let offer = lock(&self.inner.packages.offers).get(&key).cloned();
+        let offer = lock(&self.inner.storage.packages.offers).get(&key).cloned();
         let sha256 = offer.as_ref().map_or("", |offer| offer.sha256.as_str());
         let fits = |package: &KeptPackage| {
             package.filename == filename && (sha256.is_empty() || package.sha256 == sha256)
@@ -183,7 +182,7 @@ impl Handle {
 
     /// What this node has of a project.
     pub(crate) async fn kept_here(&self, project: &str) -> Result<Vec<KeptPackage>, ServiceError> {
-        let (kept, project) = (self.inner.packages.kept.clone(), project.to_owned());
+        let (kept, project) = (self.inner.storage.packages.kept.clone(), project.to_owned());
         let read = tokio::task::spawn_blocking(move || kept.of(&project)).await;
         read.map_err(|error| failed(&error))?
             .map_err(|error| failed(&error))
@@ -205,7 +204,7 @@ impl Handle {
 
     /// What the indexes offer; nothing is asked while they are known to be silent.
     async fn offers(&self, project: &str) -> Result<Vec<OfferedFile>, IndexError> {
-        let packages = &self.inner.packages;
+        let packages = &self.inner.storage.packages;
         let silent = lock(&packages.silent).clone();
         if let Some((at, why)) = silent
             && at.elapsed() < REST
@@ -246,7 +245,7 @@ impl Handle {
         project: &str,
         offer: &OfferedFile,
     ) -> Result<KeptPackage, ServiceError> {
-        let packages = &self.inner.packages;
+        let packages = &self.inner.storage.packages;
         let _permit = packages.readers.acquire().await;
         let path = packages.kept.incoming().map_err(|error| failed(&error))?;
         let fetched = async {
@@ -281,7 +280,7 @@ impl Handle {
     async fn keep(&self, package: KeptPackage) -> Result<KeptPackage, ServiceError> {
         let renewed = self.inner.blobs.renew(&package.blob, now());
         renewed.map_err(|error| blob_error(&error))?;
-        let (kept, one) = (self.inner.packages.kept.clone(), package.clone());
+        let (kept, one) = (self.inner.storage.packages.kept.clone(), package.clone());
         let stored = tokio::task::spawn_blocking(move || kept.put(&one)).await;
         stored
             .map_err(|error| failed(&error))?
@@ -293,7 +292,7 @@ impl Handle {
         &self,
         package: &KeptPackage,
     ) -> Result<(u64, tokio::fs::File), ServiceError> {
-        if let Err(error) = self.inner.packages.kept.touch(package) {
+        if let Err(error) = self.inner.storage.packages.kept.touch(package) {
             tracing::debug!(%error, "use of a package is not remembered");
         }
         self.read_blob(package.blob).await
@@ -301,7 +300,7 @@ impl Handle {
 
     /// Blobs of packages that are used now and then; the others are forgotten.
     pub(crate) fn package_blobs(&self) -> std::io::Result<Vec<types::BlobHash>> {
-        self.inner.packages.kept.sweep()
+        self.inner.storage.packages.kept.sweep()
     }
 }
 

@@ -87,6 +87,9 @@ pub(crate) struct StoredTree {
     pub(crate) is_safe: bool,
 }
 
+/// Longest wait for copies of a source tree on other storage nodes.
+pub(crate) const REPLICATION_PATIENCE: Duration = Duration::from_secs(600);
+
 impl Handle {
     /// Makes sure that a source tree and its files are durable here and on another storage node (invariant 16). What takes
     /// longer than `patience` goes on without the caller, and whoever asks again waits for the same copy.
@@ -100,11 +103,17 @@ impl Handle {
         }
         let own = self.clone();
         let copy = async move { own.copy_tree(tree).await };
-        self.inner.copies_under_way.wait(tree, copy, patience).await
+        self.inner
+            .storage
+            .copies_under_way
+            .wait(tree, copy, patience)
+            .await
     }
 
     fn is_secured(&self, tree: &BlobHash) -> bool {
-        let secured = lock(&self.inner.replicated_trees).get(tree).copied();
+        let secured = lock(&self.inner.storage.replicated_trees)
+            .get(tree)
+            .copied();
         secured.is_some_and(|at| now().since(Timestamp(at)).0 < SECURED_MS)
     }
 
@@ -129,7 +138,7 @@ impl Handle {
             );
         }
         self.copy_to_storage(&tree, &hashes).await?;
-        let mut remembered = lock(&self.inner.replicated_trees);
+        let mut remembered = lock(&self.inner.storage.replicated_trees);
         if remembered.len() >= MAX_REMEMBERED_TREES {
             remembered.clear();
         }

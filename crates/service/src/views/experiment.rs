@@ -10,7 +10,7 @@ use state_machine::{
 };
 use types::{Cause, CauseKind, Checkpoint, Finding, NodeId, Timestamp};
 
-use crate::records::outputs::kept_views;
+use crate::views::outputs::kept_views;
 use crate::views::overuse;
 
 /// Where an experiment stands, in one word.

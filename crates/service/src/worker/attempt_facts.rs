@@ -3,18 +3,16 @@
 use std::collections::BTreeMap;
 
 use api::InstalledView;
-use bytes::Bytes;
 use executor::{BookedGpu, Phase};
 use state_machine::{Attempt, Experiment};
 use types::{
     AttemptFacts, AttemptStart, AttemptToken, BlobHash, GpuFact, Timestamp, WantedAttempt,
 };
 
-use crate::auth::author::Caller;
-use crate::error::{ErrorKind, ServiceError};
+use crate::error::ServiceError;
 use crate::handle::Handle;
 use crate::rpc::call::ReadOptions;
-use crate::storage::blobs::blob_error;
+use crate::rpc::caller::Caller;
 
 /// Variables that are recorded unless the settings name others: what numeric libraries, CUDA and Python choose their
 /// algorithms by, where model hubs keep their files, and language and time. None of them holds a password.
@@ -46,9 +44,6 @@ pub const RECORDED_VARIABLES: [&str; 26] = [
     "TZ",
     "XLA_*",
 ];
-
-/// Longest list of packages: ten thousand of them.
-const MAX_LIST_BYTES: u64 = 1 << 20;
 
 impl Handle {
     /// Stores the list of what was installed; others copy it by themselves once the record names it.
@@ -130,16 +125,6 @@ impl Handle {
         Ok(pairs
             .map(|(name, version)| (name.to_owned(), version.to_owned()))
             .collect())
-    }
-
-    pub(crate) async fn list_of_packages(&self, list: BlobHash) -> Result<Bytes, ServiceError> {
-        self.fetch_blobs(&[list], &[]).await?;
-        let read = self.inner.blobs.get_bytes(&list, MAX_LIST_BYTES).await;
-        let read = read.map_err(|error| blob_error(&error))?;
-        read.ok_or_else(|| {
-            let message = format!("no node has the list of packages {list}");
-            ServiceError::new(ErrorKind::NotFound, "unknown-blob", message)
-        })
     }
 
     /// What was installed where an experiment ran last.

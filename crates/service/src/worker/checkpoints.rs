@@ -16,9 +16,9 @@ use types::{
     WantedAttempt,
 };
 
-use crate::error::{ErrorKind, ServiceError};
+use crate::error::{CHECKPOINT_MISSING, ErrorKind, ServiceError};
 use crate::handle::{Handle, lock, now};
-use crate::records::outputs::holds;
+use crate::views::outputs::holds;
 
 /// Between two looks. A program that writes a file in pieces has it open meanwhile.
 const LOOK: Duration = Duration::from_secs(1);
@@ -40,8 +40,6 @@ const LOG_ENDS: [&str; 7] = [".log", ".txt", ".csv", ".tsv", ".jsonl", ".out", "
 /// In the names of files for `TensorBoard`: records one after the other.
 const EVENTS: &str = ".tfevents.";
 
-/// An attempt was to go on from a checkpoint that nobody who answers has.
-pub(crate) const CHECKPOINT_MISSING: &str = "checkpoint-missing";
 /// A checkpoint is new for so long.
 const JUST_KEPT: Duration = Duration::from_secs(60);
 
@@ -139,19 +137,19 @@ impl Handle {
             let mut running = running.iter();
             running.any(|status| status.token == *token && status.phase == executor::Phase::Running)
         };
-        let wanted = self.inner.wanted.borrow();
+        let wanted = self.current_wanted();
         let attempts = wanted.iter().flat_map(|(set, _)| &set.attempts);
         let own = attempts.filter_map(|attempt| Some((attempt.token, own_directory(attempt)?)));
         let own: Vec<_> = own.filter(|(token, _)| runs(token)).collect();
         drop(wanted);
-        let mut watched = lock(&self.inner.checkpoints);
+        let mut watched = lock(&self.inner.worker.checkpoints);
         // The last look at one that has ended comes with its report.
         watched.retain(|token, _| running.iter().any(|status| status.token == *token));
         own
     }
 
     fn begin_look(&self, token: &AttemptToken) -> bool {
-        let mut watched = lock(&self.inner.checkpoints);
+        let mut watched = lock(&self.inner.worker.checkpoints);
         let one = watched.entry(*token).or_default();
         let rests = one.rests_until.is_some_and(|until| Instant::now() < until);
         let may = !one.is_busy && (!rests || one.asked.is_some());
@@ -160,7 +158,7 @@ impl Handle {
     }
 
     fn end_look(&self, token: &AttemptToken) {
-        if let Some(one) = lock(&self.inner.checkpoints).get_mut(token) {
+        if let Some(one) = lock(&self.inner.worker.checkpoints).get_mut(token) {
             one.is_busy = false;
         }
     }
@@ -195,7 +193,7 @@ impl Handle {
             self.say_once(token, line).await;
         }
         let known = {
-            let watched = lock(&self.inner.checkpoints);
+            let watched = lock(&self.inner.worker.checkpoints);
             let hashes = watched.get(token).map(|one| &one.hashes);
             let same = |stamp: &FileStamp| Some((stamp.path.clone(), *hashes?.get(stamp)?));
             stamps.iter().filter_map(same).collect()
@@ -215,7 +213,7 @@ impl Handle {
         self.tell_checkpoint(token, checkpoint).await?;
         let names = self.names_in(kept.tree).await?;
         let asked = {
-            let mut watched = lock(&self.inner.checkpoints);
+            let mut watched = lock(&self.inner.worker.checkpoints);
             let one = watched.entry(*token).or_default();
             let named = |stamp: &FileStamp| Some((stamp.clone(), *names.get(&stamp.path)?));
             one.hashes = stamps.iter().filter_map(named).collect();
@@ -244,7 +242,7 @@ impl Handle {
     ) -> Option<(Vec<FileStamp>, BTreeSet<String>)> {
         let now = Instant::now();
         let (stamps, logs, half_written, is_settled, news_since) = {
-            let mut watched = lock(&self.inner.checkpoints);
+            let mut watched = lock(&self.inner.worker.checkpoints);
             let one = watched.entry(*token).or_default();
             let (logs, half_written) = one.sort_open(&found.open, now);
             let stamps = without(&logs, found.stamps.clone());
@@ -273,7 +271,7 @@ impl Handle {
     /// Says something about checkpoints in the output of an attempt, unless it was said before.
     async fn say_once(&self, token: &AttemptToken, line: String) {
         let is_new = {
-            let mut watched = lock(&self.inner.checkpoints);
+            let mut watched = lock(&self.inner.worker.checkpoints);
             let told = &mut watched.entry(*token).or_default().told;
             told.len() < MAX_TOLD && told.insert(line.clone())
         };
@@ -319,7 +317,7 @@ impl Handle {
     /// nor of one that finished, which nothing goes on from.
     pub async fn keep_last_checkpoint(&self, token: &AttemptToken, cause: &Cause) {
         let directory = {
-            let wanted = self.inner.wanted.borrow();
+            let wanted = self.current_wanted();
             let mut attempts = wanted.iter().flat_map(|(set, _)| &set.attempts);
             let own = attempts.find(|attempt| attempt.token == *token);
             own.and_then(own_directory)
@@ -342,7 +340,7 @@ impl Handle {
     pub(crate) fn is_saved(&self, attempt: &WantedAttempt) -> bool {
         let policy = &attempt.spec.policy;
         let is_asked = policy.checkpoint_request.is_some();
-        let watched = lock(&self.inner.checkpoints);
+        let watched = lock(&self.inner.worker.checkpoints);
         let kept_at = watched.get(&attempt.token).and_then(|one| one.kept_at);
         !policy.checkpoint_directory.is_empty()
             && (is_asked || kept_at.is_some_and(|at| at.elapsed() < JUST_KEPT))
@@ -359,7 +357,7 @@ impl Handle {
         grace: DurationMs,
     ) -> Result<(), executor::Error> {
         let request = {
-            let wanted = self.inner.wanted.borrow();
+            let wanted = self.current_wanted();
             let mut attempts = wanted.iter().flat_map(|(set, _)| &set.attempts);
             let own = attempts.find(|attempt| attempt.token == *token);
             // Also of a gang's other ranks: a program that saves together has to be asked together.
@@ -371,7 +369,7 @@ impl Handle {
             return self.executor().stop(token, reason, grace).await;
         };
         {
-            let mut watched = lock(&self.inner.checkpoints);
+            let mut watched = lock(&self.inner.worker.checkpoints);
             let one = watched.entry(*token).or_default();
             one.asked = Some((reason.clone(), grace, Instant::now()));
         }

@@ -15,12 +15,13 @@ use state_machine::{Command, KeepArtifacts};
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use types::{AttemptToken, BlobHash, NodeId};
+use types::{AttemptToken, BlobHash};
 
 use self::settled::Settled;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::records::outputs::{file_of, hashes_of};
+use crate::storage::copies::names::place_so_far;
 
 /// Between two looks.
 const LOOK: Duration = Duration::from_secs(2);
@@ -185,11 +186,6 @@ impl Handle {
             tracing::warn!(%token, %error, "what it has left so far has one copy only");
         }
     }
-}
-
-/// What stands for the homes of all that an attempt has left so far.
-pub(crate) fn place_so_far(token: &AttemptToken, node: &NodeId) -> BlobHash {
-    BlobHash::of(format!("{token} on {node}").as_bytes())
 }
 
 fn is_large(entry: &LeftEntry) -> bool {

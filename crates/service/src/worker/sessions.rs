@@ -12,11 +12,10 @@ use types::{
     TerminalSize, codec,
 };
 
-use crate::auth::author::Caller;
-use crate::error::{ErrorKind, ServiceError};
-use crate::experiments::submit::{invalid, unexpected};
-use crate::handle::{Handle, lock};
-use crate::rpc::call::{ReadOptions, Reply, Request};
+use crate::error::{ErrorKind, ServiceError, invalid};
+use crate::handle::Handle;
+use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
+use crate::rpc::caller::Caller;
 
 pub use entering::Entered;
 pub(crate) use entering::UsedTickets;
@@ -88,7 +87,8 @@ impl Handle {
             kind,
         };
         let ticket = codec::encode(&ticket);
-        let signature = lock(&self.inner.cluster_key)
+        let signature = self
+            .cluster_key()
             .as_ref()
             .map(|key| key.sign_ticket(&ticket));
         let signature = signature.ok_or_else(|| {

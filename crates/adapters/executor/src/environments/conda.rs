@@ -3,13 +3,11 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use types::{CONDA_LABEL, EnvironmentSpec, EnvironmentSpecV1};
+use types::{EnvironmentSpec, EnvironmentSpecV1};
 
 use super::plan::{self, Places};
-use super::python::on_path;
+use crate::os::programs::find_conda;
 
-/// Its programs, the quickest first.
-const PROGRAMS: [&str; 3] = ["micromamba", "mamba", "conda"];
 /// Settings of a person, among them the channels that a machine may reach.
 const SETTINGS: [&str; 2] = [".condarc", ".mambarc"];
 /// What makes a directory an environment for all of them, which the build may not make itself; and what they read versions
@@ -42,21 +40,10 @@ const IF_PYTHON: &str = "test ! -x \"$1\" || exec \"$@\"";
 pub(crate) fn find(variables: &[(String, String)]) -> Result<PathBuf, String> {
     let path = variables.iter().rev().find(|(name, _)| name == "PATH");
     let path = path.map_or("", |(_, value)| value.as_str());
-    let found = on(path).map(|(_, program)| program);
+    let found = find_conda(path).map(|(_, program)| program);
     found.ok_or_else(|| {
         "the packages are conda's, and this machine has no micromamba, mamba or conda on the node's PATH where experiments may enter (nothing below /root, if the node is root's): install one, let the experiment run where there is one (--constraint, --prefer-node), or submit with --env-mode live or none".to_owned()
     })
-}
-
-fn on(path: &str) -> Option<(&'static str, PathBuf)> {
-    let mut programs = PROGRAMS.into_iter();
-    programs.find_map(|name| Some((name, on_path(name, path)?)))
-}
-
-/// The label by which the cluster knows that this machine makes them; none: it has no such program.
-pub(crate) fn label(path: &str) -> Option<(String, String)> {
-    let (name, _) = on(path)?;
-    Some((CONDA_LABEL.to_owned(), name.to_owned()))
 }
 
 /// The steps that make the environment, but the last.
@@ -202,18 +189,19 @@ mod tests {
     use types::{EnvironmentFile, EnvironmentKind};
 
     use super::*;
+    use crate::os::programs::conda_label;
 
     #[test]
     fn a_machine_with_a_program_of_conda_says_which() {
         let tools = tempfile::tempdir().unwrap();
         let path = tools.path().to_str().unwrap();
-        assert_eq!(label(path), None);
+        assert_eq!(conda_label(path), None);
         let variables = [("PATH".to_owned(), path.to_owned())];
         assert!(find(&variables).unwrap_err().contains("no micromamba"));
         for (program, first) in [("conda", "conda"), ("mamba", "mamba")] {
             std::fs::write(tools.path().join(program), "").unwrap();
             let expected = ("conda".to_owned(), first.to_owned());
-            assert_eq!(label(path), Some(expected));
+            assert_eq!(conda_label(path), Some(expected));
         }
         assert_eq!(find(&variables).unwrap(), tools.path().join("mamba"));
     }

@@ -33,3 +33,6 @@ impl BuildOrder {
         codec::decode(&bytes, MAX_ORDER_BYTES).map_err(std::io::Error::other)
     }
 }
+
+/// Its value for the process that watches over the build of an environment; its place is the argument.
+pub(crate) const ROLE_BUILD: &str = "build";

@@ -8,6 +8,8 @@ use serde::Deserialize;
 use tokio::process::Command;
 use types::python_fits;
 
+use crate::os::programs::on_path;
+
 /// What an interpreter says about itself: of an environment, the one that it was made from.
 const QUESTION: &str = "import json, platform, sys; print(json.dumps({'executable': getattr(sys, '_base_executable', None) or sys.executable, 'version': platform.python_version(), 'platform': platform.platform() + ' ' + platform.machine()}))";
 /// The names of interpreters: the machine's own first, then the newest.
@@ -87,15 +89,6 @@ pub(super) async fn ask(program: &PathBuf, variables: &[(String, String)]) -> Op
     // One that hangs, fails or says something else is none that could be used: none, told by the caller.
     let output = tokio::time::timeout(PATIENCE, answer).await.ok()?.ok()?;
     serde_json::from_slice(&output.stdout).ok()
-}
-
-/// The file that a shell would run.
-pub(super) fn on_path(name: &str, path: &str) -> Option<PathBuf> {
-    let mut files = path
-        .split(':')
-        .filter(|directory| directory.starts_with('/'))
-        .map(|directory| PathBuf::from(directory).join(name));
-    files.find(|file| file.is_file())
 }
 
 #[cfg(test)]

@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use tokio::process::Command;
 use tokio::sync::Mutex;
 
-use super::python::{self, Python, on_path};
+use super::python::{self, Python};
+use crate::os::programs::on_path;
 use crate::os::remove_tree::remove_tree;
 
 /// Longest time for its download: 20 MB.

@@ -12,11 +12,12 @@ use std::process::{Command, ExitCode, Stdio};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::{Pid, PidfdFlags, Signal, WaitOptions, pidfd_open, wait};
 
+use super::ROLE_BUILD_STEPS;
 use super::isolation::Own;
 use super::launch::{HOLDER_VARIABLE, give_up_rights};
-use super::{ROLE_BUILD_STEPS, ROLE_VARIABLE};
 use crate::environments::BuildOrder;
 use crate::os::process_tree;
+use crate::sandbox::probe::ROLE_VARIABLE;
 use crate::secrets::delivery;
 
 /// Most rounds of killing: each kills all that it finds.

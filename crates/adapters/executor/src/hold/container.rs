@@ -19,20 +19,19 @@ use nix::sys::signal::{SIGINT, SIGQUIT, SigSet};
 use rustix::event::poll;
 use rustix::process::{Pid, Resource, Signal, WaitOptions, getrlimit, kill_process, waitpid};
 use rustix::time::Timespec;
-use serde::{Deserialize, Serialize};
-use types::{GivenSecret, HostMount};
+use types::GivenSecret;
 
-pub(super) use apptainer::{APPTAINER_INIT, OLD_APPTAINER_INIT, first_inside};
-
-use super::ROLE_VARIABLE;
 use super::init::{News, ToHolder};
 use super::launch::{LaunchError, become_user, input};
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::stored::OrderV1;
 use crate::os::durable_file;
-use crate::sandbox::containers::{ContainerKind, ContainerProgram};
+use crate::sandbox::containers::{ContainerKind, ContainerOrder, ContainerProgram};
+use crate::sandbox::probe::ROLE_VARIABLE;
 use crate::sandbox::protection::Confinement;
 use crate::secrets::delivery;
+
+pub(super) use apptainer::{APPTAINER_INIT, OLD_APPTAINER_INIT, first_inside};
 
 /// Between two looks whether the command runs.
 const LOOK: Timespec = Timespec {
@@ -48,17 +47,6 @@ const SHARED_MEMORY: u64 = 1 << 30;
 /// The key that would take a person away from a terminal, in place of ctrl-p ctrl-q: a byte that is in no text. Without any
 /// docker takes those.
 const NO_DETACH_KEY: &[u8] = b"--detach-keys=\xff";
-
-/// What is run besides the command; part of the stored order.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ContainerOrder {
-    pub(crate) program: ContainerProgram,
-    pub(crate) image: String,
-    /// Directories of the machine.
-    pub(crate) mounts: Vec<HostMount>,
-    /// GPUs as the driver calls them.
-    pub(crate) gpus: Vec<String>,
-}
 
 impl ContainerOrder {
     /// GPUs go by their uuids: our numbers are not the driver's once a card is split or missing.

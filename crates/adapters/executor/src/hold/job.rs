@@ -11,13 +11,13 @@ use types::{GivenSecret, Timestamp};
 
 use super::container::{APPTAINER_INIT, OLD_APPTAINER_INIT};
 use super::init::News;
-use super::isolation;
 use super::launch::HOLDER_VARIABLE;
 use super::screen::{Screen, open_terminal};
 use super::strays::Strays;
-use super::{ROLE_LAUNCH, ROLE_VARIABLE};
+use super::{ROLE_LAUNCH, isolation};
 use crate::os::clock::{boottime_ms, wall_clock};
 use crate::os::process_tree::{self, Process};
+use crate::sandbox::probe::ROLE_VARIABLE;
 use crate::sandbox::protection::Confinement;
 use crate::secrets::delivery;
 

@@ -8,8 +8,8 @@ use std::thread::{Builder, JoinHandle};
 
 use super::printed::Printed;
 use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::os::beneath;
 use crate::workspace::artifacts::{self, ARTIFACT_ABOUT};
-use crate::workspace::outputs;
 
 /// Artifacts that wait for their copy; more are left out, with a word.
 const MAX_WAITING: usize = 256;
@@ -130,7 +130,7 @@ fn keep(directory: &AttemptDirectory, below: &str, printed: &Printed) -> Result<
     }
     let content = match &printed.content {
         Some(text) => in_memory(text),
-        None => outputs::open((&directory.work(), below), name),
+        None => beneath::open((&directory.work(), below), name),
     };
     artifacts::add(directory, name, content.map_err(|error| error.to_string())?)?;
     let Some(about) = &printed.about else {

@@ -12,14 +12,14 @@ use rustix::process::{Gid, Signal, Uid};
 use serde::{Deserialize, Serialize};
 use types::{GivenSecret, codec};
 
-use super::container;
 use super::init::{self, ToHolder};
 use super::isolation::{self, Own};
-use super::{ROLE_FIRST, ROLE_VARIABLE, chain, log, writes};
+use super::{ROLE_FIRST, chain, container, log, writes};
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::stored::{MAX_STORED_BYTES, OrderV1};
 use crate::os::accounts::Account;
 use crate::os::durable_file;
+use crate::sandbox::probe::ROLE_VARIABLE;
 use crate::sandbox::protection::Confinement;
 use crate::secrets::delivery;
 

@@ -14,7 +14,7 @@ use super::points::Lots;
 use super::prepare::{PrepareError, make_directories, never_ran, prepare};
 use super::sessions::MAX_CONNECTIONS;
 use super::surroundings::Recorded;
-use super::{AttemptStatus, Event, GpuTenant, Phase, Shared, StartAttempt, adopt, build};
+use super::{AttemptStatus, Event, GpuTenant, Phase, Shared, adopt, build};
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::protocol::{Notice, NoticeReader, Request, StopReason, frame};
 use crate::attempt::stored::{Ended, Usage};
@@ -22,6 +22,7 @@ use crate::environments::Pin;
 use crate::error::Error;
 use crate::records::segment::{self, SealedSegment};
 use crate::records::tail::TailReader;
+use crate::workspace::start::StartAttempt;
 
 /// Requests that may wait for one holder: it answers in microseconds.
 const REQUEST_CAPACITY: usize = 16;

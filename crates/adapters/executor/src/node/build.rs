@@ -9,13 +9,14 @@ use types::{EnvironmentKind, EnvironmentSpec, GivenSecret, Record, RecordBody, e
 
 use super::attempt::Attempt;
 use super::prepare::{PrepareError, make_directories};
-use super::{Event, Shared, StartAttempt};
+use super::{Event, Shared};
 use crate::attempt::protocol::Request;
 use crate::environments::{Line, Provided};
 use crate::os::accounts::open_path;
 use crate::os::clock::{boottime_ms, wall_clock};
 use crate::records::segment::{SegmentFile, SegmentLimits, SegmentWriter};
 use crate::sandbox::protection::Confinement;
+use crate::workspace::start::StartAttempt;
 
 /// Names the environment for programs in it, and for the node that finds the attempt again.
 pub(super) const VARIABLE: &str = "VIRTUAL_ENV";

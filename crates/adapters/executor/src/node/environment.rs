@@ -6,10 +6,10 @@ use std::path::Path;
 
 use types::{GpuShare, HostMount};
 
-use super::StartAttempt;
 use super::build::Packages;
 use crate::os::accounts::{Account, open_path};
 use crate::os::python;
+use crate::workspace::start::StartAttempt;
 
 /// What is passed on from the node's own environment, besides `LC_*`.
 const INHERITED: [&str; 4] = ["PATH", "HOME", "USER", "LANG"];

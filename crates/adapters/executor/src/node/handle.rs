@@ -11,16 +11,18 @@ use types::{AttemptToken, CheckpointRequest, DurationMs, GpuUse};
 use super::attempt::Attempt;
 use super::runner::Launch;
 use super::surroundings::Surroundings;
-use super::{AttemptStatus, GpuTenant, Phase, Shared, StartAttempt};
+use super::{AttemptStatus, GpuTenant, Phase, Shared, checks};
 use crate::attempt::protocol::{Request, StopReason};
-use crate::checks::{self, Check};
+use crate::checks::Check;
 use crate::error::Error;
+use crate::os::beneath;
 use crate::os::remove_tree::remove_tree;
 use crate::records::segment::{self, SealedSegment};
 use crate::records::tail::{MAX_READ_BYTES, TailRead};
 use crate::workspace::artifacts;
 use crate::workspace::checkpoints::{self, CheckpointLook};
 use crate::workspace::outputs::{self, Left};
+use crate::workspace::start::StartAttempt;
 
 /// Asks the executor. Clones share it.
 #[derive(Clone, Debug)]
@@ -406,7 +408,7 @@ impl Handle {
             if let Some(artifact) = artifacts::open(&attempt.directory, &path) {
                 return Ok(artifact);
             }
-            outputs::open((&work, &below), &path).map_err(|source| Error::Read {
+            beneath::open((&work, &below), &path).map_err(|source| Error::Read {
                 path: work.join(&below).join(&path),
                 source,
             })

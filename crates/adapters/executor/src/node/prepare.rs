@@ -16,22 +16,20 @@ use super::attempt::Attempt;
 use super::build::Packages;
 use super::environment::{mps_mounts, variables};
 use super::surroundings::Recorded;
-use super::{Shared, StartAttempt, mounts};
+use super::{Shared, mounts};
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::protocol::StopReason;
 use crate::attempt::stored::{Ended, Order, OrderV1};
 use crate::environments::Failure;
-use crate::hold::ContainerOrder;
 use crate::os::accounts::{Account, closed_to, give, make_passable};
 use crate::os::clock::{boottime_ms, wall_clock};
-use crate::os::durable_file;
-use crate::os::python;
-use crate::sandbox::containers::ContainerKind;
+use crate::os::{durable_file, python};
+use crate::sandbox::containers::{ContainerKind, ContainerOrder};
 use crate::sandbox::protection::Confinement;
 use crate::secrets::delivery;
-use crate::workspace::checkpoints;
-use crate::workspace::data;
 use crate::workspace::layout::{LayoutError, lay_out};
+use crate::workspace::start::StartAttempt;
+use crate::workspace::{checkpoints, data};
 
 /// Time for a holder to read its secrets: they fit into the socket, so it need not even run.
 const SECRETS_PATIENCE: Duration = Duration::from_secs(10);

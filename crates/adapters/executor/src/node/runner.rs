@@ -6,11 +6,12 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use super::Shared;
 use super::adopt::Found;
 use super::attempt::{Attempt, finish, launch, supervise};
 use super::surroundings::host_python;
-use super::{Shared, StartAttempt};
 use crate::attempt::protocol::Request;
+use crate::workspace::start::StartAttempt;
 
 /// An accepted start on its way to its task.
 #[derive(Debug)]

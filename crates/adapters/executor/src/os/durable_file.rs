@@ -5,7 +5,7 @@ use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
-use crate::workspace::outputs;
+use crate::os::beneath;
 
 /// Writes `bytes` to a new file that only this user reads; not yet durable.
 pub(crate) fn create(path: &Path, bytes: &[u8]) -> io::Result<File> {
@@ -42,7 +42,7 @@ pub(crate) fn read_of_others(
     name: &str,
     limit: u64,
 ) -> io::Result<Option<String>> {
-    let file = match outputs::open((directory, ""), name) {
+    let file = match beneath::open((directory, ""), name) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error),

@@ -7,9 +7,9 @@ use std::time::Duration;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::process::Command;
-use types::CONTAINER_LABEL;
+use types::{CONTAINER_LABEL, HostMount};
 
-use crate::environments::conda;
+use crate::os::programs::conda_label;
 
 /// Longest time for a program to say its version: a daemon may just be starting.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -112,7 +112,7 @@ impl Containers {
         let program = self.program.as_ref().map(|program| program.kind.word());
         let own = program.map(|word| (CONTAINER_LABEL.to_owned(), word.to_owned()));
         let path = std::env::var("PATH").unwrap_or_default(); // without one nothing is found
-        own.into_iter().chain(conda::label(&path)).collect()
+        own.into_iter().chain(conda_label(&path)).collect()
     }
 }
 
@@ -145,6 +145,17 @@ fn first_line(bytes: &[u8]) -> String {
     let text = String::from_utf8_lossy(bytes);
     let line = text.lines().find(|line| !line.trim().is_empty());
     line.unwrap_or("it says nothing").trim().to_owned()
+}
+
+/// What is run besides the command; part of the stored order.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ContainerOrder {
+    pub(crate) program: ContainerProgram,
+    pub(crate) image: String,
+    /// Directories of the machine.
+    pub(crate) mounts: Vec<HostMount>,
+    /// GPUs as the driver calls them.
+    pub(crate) gpus: Vec<String>,
 }
 
 #[cfg(test)]

@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 use types::{HostMount, NodeId, WantedAttempt};
 
 use crate::error::Error;
-use crate::hold::{self, ContainerOrder, Depth};
 use crate::os::accounts::{Account, NOBODY, look_up, obstacle, person};
+use crate::sandbox::containers::ContainerOrder;
+use crate::sandbox::probe::{self, Depth};
 
 /// The account that is taken first where the node runs as root and nobody has said another.
 pub const JOB_ACCOUNT: &str = "muster-job";
@@ -129,7 +130,7 @@ impl Protection {
         wish: &Wish<'_>,
         private: Option<&Path>,
         attempts: &Path,
-        holder: &hold::Program,
+        holder: &probe::Program,
     ) -> Result<Self, Error> {
         let is_root = rustix::process::geteuid().is_root();
         let mut protection = Self {
@@ -140,7 +141,7 @@ impl Protection {
             hidden: None,
             is_apart: false,
             not_apart: None,
-            limits_writes: hold::can_limit_writes(holder),
+            limits_writes: probe::can_limit_writes(holder),
             warning: None,
         };
         if is_root {
@@ -197,13 +198,13 @@ impl Protection {
     }
 
     /// Finds out how far the kernel goes along.
-    fn hide(&mut self, private: &Path, holder: &hold::Program, apart: bool) {
+    fn hide(&mut self, private: &Path, holder: &probe::Program, apart: bool) {
         let Some(text) = private.to_str() else {
             return; // Not text: refused elsewhere.
         };
         let hidden = Some(text.to_owned());
         if apart && self.choice != JobUser::Node {
-            match hold::can_hide(holder, private, Depth::Apart) {
+            match probe::can_hide(holder, private, Depth::Apart) {
                 Ok(()) => {
                     (self.hidden, self.is_apart) = (hidden, true);
                     return;
@@ -211,7 +212,7 @@ impl Protection {
                 Err(why) => self.not_apart = Some(why),
             }
         }
-        match hold::can_hide(holder, private, Depth::Hidden) {
+        match probe::can_hide(holder, private, Depth::Hidden) {
             Ok(()) => self.hidden = hidden,
             // Another user cannot read them anyway.
             Err(_) if self.account.is_some() => {}

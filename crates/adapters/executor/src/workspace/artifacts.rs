@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use types::{Outputs, validate_tree_path};
 
 use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::os::beneath;
 use crate::workspace::checkpoints::{self, CheckpointLook};
 use crate::workspace::outputs::{self, Left};
 
@@ -119,7 +120,7 @@ pub(crate) fn add_to(left: Option<Left>, directory: &AttemptDirectory) -> Option
 pub(crate) fn open(directory: &AttemptDirectory, path: &str) -> Option<File> {
     let inside = path.strip_prefix(DIRECTORY)?;
     inside.strip_prefix('/')?;
-    outputs::open((&directory.root, ""), path).ok() // Then it is one of the job's own directory.
+    beneath::open((&directory.root, ""), path).ok() // Then it is one of the job's own directory.
 }
 
 #[cfg(test)]

@@ -10,11 +10,11 @@ use rustix::fs::OFlags;
 use types::{BlobHash, Outputs, SourceTree};
 
 use crate::attempt::attempt_directory::AttemptDirectory;
-use crate::node::StartAttempt;
-use crate::os::process_tree;
 use crate::os::remove_tree::remove_tree;
+use crate::os::{beneath, process_tree};
 use crate::workspace::layout::{LayoutError, lay_out};
 use crate::workspace::outputs::{self, Left, LeftKind};
+use crate::workspace::start::StartAttempt;
 
 /// Most bytes of one checkpoint: weights and optimizer of a model with ten thousand million parameters.
 const MAX_BYTES: u64 = 160 << 30;
@@ -114,7 +114,7 @@ pub(crate) fn look_for(
 }
 
 fn stamp(at: (&Path, &str), path: &str) -> io::Result<FileStamp> {
-    let facts = outputs::open(at, path)?.metadata()?;
+    let facts = beneath::open(at, path)?.metadata()?;
     Ok(FileStamp {
         path: path.to_owned(),
         bytes: facts.len(),

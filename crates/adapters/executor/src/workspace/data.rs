@@ -10,9 +10,9 @@ use rustix::process::geteuid;
 use types::{BlobHash, DataUse, SourceTree, TreeEntryKind};
 
 use crate::attempt::attempt_directory::AttemptDirectory;
-use crate::node::StartAttempt;
 use crate::sandbox::protection::Confinement;
 use crate::workspace::layout::{LayoutError, copy_file, lay_out_by};
+use crate::workspace::start::StartAttempt;
 
 /// A data set that an attempt reads, brought to this node.
 #[derive(Clone, Debug)]

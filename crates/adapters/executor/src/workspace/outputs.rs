@@ -2,14 +2,15 @@
 //! same way.
 
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags, fstat, openat, readlinkat, statat};
+use rustix::fs::{AtFlags, Dir, FileType, readlinkat, statat};
 use rustix::io::Errno;
 use types::{Bytes as Size, Outputs, link_stays_inside};
+
+use crate::os::beneath::{open_directory, open_start, parent_of};
 
 /// Something that an attempt left.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,53 +73,6 @@ pub(crate) fn find((work, below): (&Path, &str), outputs: &Outputs) -> Left {
         Err(error) => walk.leave_out_file(&format!("all of it ({error})")),
     }
     walk.finish()
-}
-
-/// Opens a file that [`find`] has found; nothing on the way to it may be a link.
-///
-/// # Errors
-/// It is not there any more, or is something else by now.
-pub(crate) fn open((work, below): (&Path, &str), path: &str) -> io::Result<File> {
-    let (parent, name) = parent_of(&open_start(work, below)?, path)?;
-    // Not to wait for the other end, should it be a pipe.
-    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let file = openat(&parent, name, flags, Mode::empty())?;
-    if FileType::from_raw_mode(fstat(&file)?.st_mode) != FileType::RegularFile {
-        return Err(io::Error::other("it is no regular file"));
-    }
-    Ok(File::from(file))
-}
-
-/// The way to it may have had links from the beginning; what it leads to now is below `work`.
-fn open_start(work: &Path, below: &str) -> io::Result<OwnedFd> {
-    let work = work.canonicalize()?;
-    let start = work.join(below).canonicalize()?;
-    let way = start.strip_prefix(&work).map_err(io::Error::other)?;
-    let mut directory = open_directory(CWD, &work)?;
-    for part in way {
-        directory = open_directory(&directory, part)?;
-    }
-    Ok(directory)
-}
-
-fn open_directory<F: std::os::fd::AsFd>(
-    at: F,
-    path: impl rustix::path::Arg,
-) -> io::Result<OwnedFd> {
-    let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    Ok(openat(at, path, flags, Mode::empty())?)
-}
-
-/// The directory in which the last part of a path is, and that part.
-fn parent_of<'a>(root: &OwnedFd, path: &'a str) -> io::Result<(OwnedFd, &'a str)> {
-    let mut parent = root.try_clone()?;
-    let Some((directories, name)) = path.rsplit_once('/') else {
-        return Ok((parent, path));
-    };
-    for part in directories.split('/') {
-        parent = open_directory(&parent, part)?;
-    }
-    Ok((parent, name))
 }
 
 #[derive(Debug, Default)]
@@ -325,7 +279,10 @@ mod tests {
     use std::io::Read as _;
     use std::os::unix::fs::{PermissionsExt, symlink};
 
+    use std::fs::File;
+
     use super::*;
+    use crate::os::beneath::open;
 
     fn outputs(paths: &[&str], max_bytes: u64) -> Outputs {
         Outputs {

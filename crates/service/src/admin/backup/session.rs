@@ -4,13 +4,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 use state_machine::decode_archive;
 use tokio::time::Instant;
 use types::{BackupHeader, BlobHash, MAX_BACKUP_DATA_BYTES, NodeId, codec};
 
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, now};
+use crate::rpc::arguments::BackupOpened;
+use crate::rpc::peer_message::BackupSource;
 
 /// Backups under way at a time: each holds an encoded state in memory.
 const MAX_SESSIONS: usize = 2;
@@ -18,30 +19,6 @@ const MAX_SESSIONS: usize = 2;
 const MAX_IDLE: Duration = Duration::from_secs(3_600);
 /// Bytes of a blob's name: whether it is a source tree, and its hash.
 pub(super) const NAME_BYTES: usize = 33;
-
-/// A part of a backup that a replica has. Appended only.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum BackupSource {
-    /// The encoded state.
-    State,
-    /// An archive in its stored form.
-    Archive(String),
-    /// Names of blobs, each a byte (1: a source tree) and a hash.
-    BlobNames,
-}
-
-/// A backup that can be read.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct BackupOpened {
-    /// Who has it.
-    pub(crate) served_by: NodeId,
-    /// Random, known to the reader alone.
-    pub(crate) session: [u8; 16],
-    /// What it is about.
-    pub(crate) header: BackupHeader,
-    /// Archives to read.
-    pub(crate) archives: Vec<String>,
-}
 
 /// The backups under way.
 #[derive(Debug, Default)]
@@ -84,7 +61,7 @@ impl Handle {
         reader: &NodeId,
         with_blobs: bool,
     ) -> Result<BackupOpened, ServiceError> {
-        if self.inner.backups.lock().len() >= MAX_SESSIONS {
+        if self.inner.admin.backups.lock().len() >= MAX_SESSIONS {
             let message = format!("{MAX_SESSIONS} backups are being made on this node already");
             return Err(
                 ServiceError::new(ErrorKind::TooMany, "too-many-backups", message)
@@ -134,7 +111,7 @@ impl Handle {
             header,
             archives,
         };
-        self.inner.backups.lock().push(session);
+        self.inner.admin.backups.lock().push(session);
         Ok(opened)
     }
 
@@ -169,7 +146,7 @@ impl Handle {
         source: &BackupSource,
         offset: u64,
     ) -> Result<(Bytes, u64), ServiceError> {
-        let session = self.inner.backups.find(reader, session)?;
+        let session = self.inner.admin.backups.find(reader, session)?;
         let whole = match source {
             BackupSource::State => session.state,
             BackupSource::BlobNames => session.blob_names,
@@ -192,7 +169,11 @@ impl Handle {
     /// Forgets a backup.
     pub(crate) fn close_backup(&self, reader: &NodeId, id: [u8; 16]) {
         let ours = |session: &Session| session.id == id && session.reader == *reader;
-        self.inner.backups.lock().retain(|session| !ours(session));
+        self.inner
+            .admin
+            .backups
+            .lock()
+            .retain(|session| !ours(session));
     }
 }
 

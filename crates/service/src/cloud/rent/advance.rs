@@ -216,7 +216,7 @@ impl Handle {
             };
             tokio::time::sleep(pause).await;
             drop(asking);
-            handle.inner.provider_answered.notify_one();
+            handle.inner.cloud.provider_answered.notify_one();
         });
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use autoscaler::END_TRIES;
+use serde::Serialize;
 use state_machine::{ClusterState, InstancePhase};
 use types::{Dollars, DurationMs};
 
@@ -13,6 +14,15 @@ use crate::handle::Handle;
 const MAX_TAIL_BYTES: usize = 300;
 /// What an account lacks is told for so long after it was last met.
 const TOLD_FOR: DurationMs = DurationMs::from_secs(24 * 3_600);
+
+/// Something that a person has to see to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Alert {
+    /// A word for programs: `budget`, `provider`.
+    pub kind: String,
+    /// For people.
+    pub text: String,
+}
 
 impl Handle {
     /// In sentences: shown by `muster scale` and `muster nodes`.
@@ -91,6 +101,22 @@ impl Handle {
             let text = format!("{lost}; until then {then}");
             alerts.insert(format!("provider {provider}"), text);
         }
+    }
+
+    /// Tells whoever carries alerts out of the cluster; nobody may.
+    pub(crate) fn alert(&self, kind: &str, text: &str) {
+        let alert = Alert {
+            kind: kind.to_owned(),
+            text: text.to_owned(),
+        };
+        // Without a listener nobody was to be told.
+        drop(self.inner.cloud.alerts.send(alert));
+    }
+
+    /// What this node has found that a person has to see to, from now on.
+    #[must_use]
+    pub fn alerts(&self) -> tokio::sync::broadcast::Receiver<Alert> {
+        self.inner.cloud.alerts.subscribe()
     }
 }
 

@@ -5,7 +5,7 @@ use state_machine::{ClusterState, Instance};
 use types::{JoinTokenText, TokenId};
 
 use crate::error::{ErrorKind, ServiceError};
-use crate::handle::{Handle, lock};
+use crate::handle::Handle;
 
 /// Use of the cluster's key for join secrets of rented machines.
 const CONTEXT: &str = "muster 2026 join secret of a rented machine";
@@ -28,7 +28,7 @@ impl Handle {
         };
         let state = self.consensus().state();
         let cluster = state.cluster().ok_or_else(missing)?;
-        let key = lock(&self.inner.cluster_key);
+        let key = self.cluster_key();
         let key = key.as_ref().ok_or_else(missing)?;
         let secret = key.derive_secret(CONTEXT, ticket);
         let mut half = [0; 16];

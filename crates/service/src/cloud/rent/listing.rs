@@ -77,7 +77,7 @@ impl Handle {
             tokio::spawn(async move {
                 handle.take_offers(provider, term).await;
                 drop(asking);
-                handle.inner.provider_answered.notify_one();
+                handle.inner.cloud.provider_answered.notify_one();
             });
         }
     }
@@ -154,7 +154,7 @@ impl Handle {
                     Err(error) => tracing::warn!(provider, %error, "provider gives no list"),
                 }
                 drop(asking);
-                handle.inner.provider_answered.notify_one();
+                handle.inner.cloud.provider_answered.notify_one();
             });
         }
     }

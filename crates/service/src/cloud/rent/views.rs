@@ -3,92 +3,22 @@
 use std::collections::BTreeMap;
 
 use api::{
-    Answer, CostView, EndInstanceRequest, InstanceView, PauseScalingRequest, PricesRequest,
-    ProviderCheckView, ProviderView, ScaleActionView, ScaleHistoryView, ScalePlanView,
-    ScalePolicyView, ScaleToZeroRequest, ScaleView,
+    Answer, EndInstanceRequest, InstanceView, ProviderCheckView, ProviderView, ScaleActionView,
+    ScaleHistoryView, ScalePlanView, ScalePolicyView, ScaleView,
 };
 use autoscaler::Action;
-use serde::{Deserialize, Serialize};
 use state_machine::{
     ClusterState, Command, Instance, InstanceNews, InstancePhase, NoteInstance, PauseScaling,
     ScaleToZero, SetPrices, SetScalePolicy,
 };
-use types::{Author, DurationMs, QueueName, RequestId, Role, ScalePolicy, SpotUse};
+use types::{Author, DurationMs, QueueName, RequestId, ScalePolicy, SpotUse};
 
-use crate::auth::author::Caller;
-use crate::cloud::cost::CostRequest;
-use crate::error::{ErrorKind, ServiceError};
-use crate::experiments::submit::{invalid, unexpected};
+use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::handle::{Handle, view_now};
-use crate::rpc::call::{ReadOptions, Reply, Request};
+use crate::rpc::arguments::{ScaleAnswer, ScaleAsk};
+use crate::rpc::call::{Reply, Request, unexpected};
+use crate::rpc::caller::Caller;
 use crate::views::experiment::node_ref;
-
-/// What a person asks or changes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ScaleAsk {
-    /// Policy, machines, providers and what was spent.
-    Show(ReadOptions),
-    /// What would be done now.
-    Plan(ReadOptions),
-    /// All machines that are remembered.
-    History(ReadOptions),
-    /// A bill.
-    Cost(CostRequest, ReadOptions),
-    /// What providers say about themselves.
-    Check,
-    /// Change what may be rented.
-    Policy(ScalePolicyView),
-    /// Rent nothing for now, or go on.
-    Pause(PauseScalingRequest),
-    /// Replace the table of prices.
-    Prices(PricesRequest),
-    /// End a rented machine: what runs there goes on elsewhere.
-    End(String, EndInstanceRequest),
-    /// Rent nothing for now, and give back all machines.
-    ToZero(ScaleToZeroRequest),
-}
-
-/// The answers.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ScaleAnswer {
-    /// To [`ScaleAsk::Show`] and to changes.
-    Show(ScaleView),
-    /// To [`ScaleAsk::Plan`].
-    Plan(ScalePlanView),
-    /// To [`ScaleAsk::History`].
-    History(ScaleHistoryView),
-    /// To [`ScaleAsk::Cost`].
-    Cost(CostView),
-    /// To [`ScaleAsk::Check`].
-    Checks(Vec<ProviderCheckView>),
-}
-
-impl ScaleAsk {
-    /// Answered by any replica; checks go through the leader, who may speak with providers.
-    pub(crate) fn is_read(&self) -> bool {
-        match self {
-            Self::Show(_) | Self::Plan(_) | Self::History(_) | Self::Cost(..) => true,
-            Self::Check
-            | Self::Policy(_)
-            | Self::Pause(_)
-            | Self::Prices(_)
-            | Self::End(..)
-            | Self::ToZero(_) => false,
-        }
-    }
-
-    pub(crate) fn needed_role(&self) -> Role {
-        match self {
-            Self::Show(_) | Self::Plan(_) | Self::History(_) | Self::Cost(..) => Role::Viewer,
-            Self::Check
-            | Self::Policy(_)
-            | Self::Pause(_)
-            | Self::Prices(_)
-            | Self::End(..)
-            | Self::ToZero(_) => Role::Admin,
-        }
-    }
-}
 
 impl Handle {
     /// Answers a question about rented machines and money, or changes what may be rented.

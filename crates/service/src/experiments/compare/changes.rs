@@ -7,10 +7,10 @@ use tokio::io::AsyncReadExt as _;
 use types::{BlobHash, SourceTree};
 
 use super::trees::added_files;
-use crate::auth::author::Caller;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::rpc::call::ReadOptions;
+use crate::rpc::caller::Caller;
 
 /// Most of a difference that is answered: more is data, not changes that a person reads.
 const MAX_DIFF_BYTES: u64 = 4 << 20;

@@ -5,10 +5,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Reply, Request};
-use crate::auth::author::Vouched;
-use crate::cloud::rent::ScaleAsk;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
+use crate::rpc::arguments::ScaleAsk;
+use crate::rpc::caller::Vouched;
 use crate::rpc::peer_message::{PeerMessage, PeerReply};
 
 /// Time for one forwarded request; longer than any answer takes on a live node.

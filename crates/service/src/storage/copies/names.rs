@@ -4,87 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use blobs::{NameFilter, StorageNode};
+use blobs::StorageNode;
 use membership::failure_domain;
-use serde::{Deserialize, Serialize};
 use state_machine::{
     ArchiveContent, ClusterState, NamedBlobs, NodeRecord, decode_archive, fleeting_label,
 };
-use types::{BlobHash, NodeId, Timestamp};
+use types::{AttemptToken, BlobHash, NodeId, Timestamp};
 
 use super::failed_to;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, lock, view_now};
+use crate::rpc::blob_names::{BlobNames, Names};
+use crate::rpc::call::ReadOptions;
 use crate::rpc::peer_message::{BulkMessage, BulkReply};
-use crate::worker::running_artifacts::place_so_far;
 
 /// Time for a replica to answer: it may have to read archives.
 const DEADLINE: Duration = Duration::from_secs(60);
-
-/// Names of one archive or of the hot state.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Names {
-    trees: NameFilter,
-    others: NameFilter,
-}
-
-impl Names {
-    fn of(named: &NamedBlobs) -> Self {
-        Self {
-            trees: NameFilter::of(named.trees.iter()),
-            others: NameFilter::of(named.others.iter()),
-        }
-    }
-}
-
-/// All names, and the nodes that keep blobs now.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BlobNames {
-    parts: Vec<Arc<Names>>,
-    pub(super) storage: Vec<StorageNode>,
-    /// Data sets that have a number of copies of their own.
-    own_copies: BTreeMap<BlobHash, u32>,
-    /// Data sets that nobody has pinned.
-    unpinned: BTreeSet<BlobHash>,
-    /// What attempts that run have left so far, with what stands for its homes: a new list of mostly the same files does not
-    /// move them all.
-    so_far: BTreeMap<BlobHash, BlobHash>,
-}
-
-impl BlobNames {
-    /// Whether something names it; rarely true for what nothing names.
-    pub(super) fn may_have(&self, hash: &BlobHash) -> bool {
-        let named = |names: &Arc<Names>| names.trees.may_have(hash) || names.others.may_have(hash);
-        self.parts.iter().any(named)
-    }
-
-    /// On how many nodes a tree or a blob by itself belongs.
-    pub(super) fn copies_of(&self, head: &BlobHash, ordinary: usize) -> usize {
-        let own = self.own_copies.get(head).copied();
-        own.map_or(ordinary, |own| usize::try_from(own).unwrap_or(usize::MAX))
-    }
-
-    /// The nodes on which it belongs, in this order.
-    pub(super) fn homes_of(&self, head: &BlobHash) -> Vec<NodeId> {
-        let place = self.so_far.get(head).unwrap_or(head);
-        blobs::homes(place, &self.storage)
-    }
-
-    /// The first of them.
-    pub(crate) fn first_home(&self, head: &BlobHash) -> Option<NodeId> {
-        self.homes_of(head).into_iter().next()
-    }
-
-    /// It is a data set, and nobody has pinned it.
-    pub(crate) fn is_unpinned_data(&self, head: &BlobHash) -> bool {
-        self.unpinned.contains(head)
-    }
-
-    /// Whether it is named as a source tree.
-    pub(super) fn may_be_tree(&self, hash: &BlobHash) -> bool {
-        self.parts.iter().any(|names| names.trees.may_have(hash))
-    }
-}
 
 /// Names of archives by their file.
 pub(crate) type NameCache = Mutex<BTreeMap<String, ArchivedNames>>;
@@ -127,14 +62,14 @@ impl Handle {
 
     /// What this replica knows, confirmed by a majority: one that was cut off must not say that a name is none.
     pub(crate) async fn answer_blob_names(&self) -> Result<BlobNames, ServiceError> {
-        self.freshen(crate::ReadOptions::default()).await?;
+        self.freshen(ReadOptions::default()).await?;
         let (state, time) = (self.inner.consensus.state(), self.cluster_time());
         let mut parts = vec![Arc::new(Names::of(&state.named_blobs(time)))];
         for (name, _) in state.archives() {
             if !name.starts_with("experiments") {
                 continue;
             }
-            let known = lock(&self.inner.archived_names).get(name).cloned();
+            let known = lock(&self.inner.storage.archived_names).get(name).cloned();
             let is_good = |known: &ArchivedNames| {
                 known.purged == state.purged_count()
                     && known.good_until.is_none_or(|end| time < end)
@@ -197,7 +132,7 @@ impl Handle {
             good_until: next_end(&content, time),
             purged: state.purged_count(),
         };
-        lock(&self.inner.archived_names).insert(archive.to_owned(), known);
+        lock(&self.inner.storage.archived_names).insert(archive.to_owned(), known);
         Ok(names)
     }
 
@@ -223,11 +158,11 @@ impl Handle {
         if record.node == *self.node_id() {
             return true;
         }
-        let view = lock(&self.inner.view);
+        let view = self.lock_view();
         match view.get(&record.node) {
             Some(seen) => Duration::from_millis(view_now().since(seen.received_at).0) < limit,
             // Never since this node started: that may be soon.
-            None => self.inner.started_at.elapsed() < limit,
+            None => self.uptime() < limit,
         }
     }
 }
@@ -239,4 +174,9 @@ fn next_end(content: &ArchiveContent, time: Timestamp) -> Option<Timestamp> {
     };
     let ends = entries.iter().filter_map(|one| one.outputs_until());
     ends.filter(|end| *end > time).min()
+}
+
+/// What stands for the homes of all that an attempt has left so far.
+pub(crate) fn place_so_far(token: &AttemptToken, node: &NodeId) -> BlobHash {
+    BlobHash::of(format!("{token} on {node}").as_bytes())
 }

@@ -5,31 +5,17 @@ use std::time::Duration;
 
 use api::{BlobsView, StorageView};
 use futures::future::join_all;
-use serde::{Deserialize, Serialize};
 use types::{BlobHash, NodeId, Role};
 
 use super::failed_to;
-use crate::auth::author::Caller;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, now};
 use crate::rpc::call::ReadOptions;
-use crate::rpc::peer_message::{BulkMessage, BulkReply};
+use crate::rpc::caller::Caller;
+use crate::rpc::peer_message::{BulkMessage, BulkReply, StoredBlobs};
 
 /// Time for a machine to look through its blobs.
 const PATIENCE: Duration = Duration::from_secs(60);
-
-/// Blobs of a machine, by what they are there for.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StoredBlobs {
-    /// Named by experiments, data sets, packages.
-    named: BlobsView,
-    /// Named by nothing, and so new that a submission may be about to name them.
-    fresh: BlobsView,
-    /// Named by nothing for a day.
-    removable: BlobsView,
-    /// How the far store stands.
-    far: String,
-}
 
 impl Handle {
     /// What the blobs of every machine are there for; with `remove`, what nothing needs goes now.

@@ -9,6 +9,8 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 use types::{BlobHash, codec};
 
+use crate::rpc::peer_message::KeptPackage;
+
 /// A package that nobody wanted for so long goes.
 const UNUSED: Duration = Duration::from_hours(30 * 24);
 /// All packages of a node; those not used for longest go: ten builds with `PyTorch` and CUDA have 3 GiB each.
@@ -17,23 +19,6 @@ const MAX_BYTES: u64 = 30 << 30;
 const INCOMING: &str = "incoming.tmp";
 /// Largest record.
 const MAX_RECORD_BYTES: usize = 4 << 10;
-
-/// A file of a project that a node keeps.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeptPackage {
-    /// Normal name of the project.
-    pub project: String,
-    /// Name of the file.
-    pub filename: String,
-    /// Which Python it needs; empty: any.
-    pub requires_python: String,
-    /// SHA-256 of its bytes, in hexadecimal digits.
-    pub sha256: String,
-    /// Its bytes.
-    pub blob: BlobHash,
-    /// How many.
-    pub bytes: u64,
-}
 
 #[derive(Debug, Serialize, Deserialize)]
 enum Record {

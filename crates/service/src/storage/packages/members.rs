@@ -5,10 +5,10 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use types::NodeId;
 
-use super::{KeptPackage, sha256_of};
+use super::sha256_of;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
-use crate::rpc::peer_message::{PeerMessage, PeerReply};
+use crate::rpc::peer_message::{KeptPackage, PeerMessage, PeerReply};
 
 /// How long a member may take to say what it has.
 const PATIENCE: Duration = Duration::from_secs(3);

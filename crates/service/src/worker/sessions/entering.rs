@@ -12,9 +12,9 @@ use tokio::io::{
 };
 use types::{DurationMs, LogIndex, NodeId, Role, SessionKind, SessionTicket, Timestamp, codec};
 
-use crate::auth::author::Caller;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, lock};
+use crate::rpc::caller::Caller;
 
 /// Longest ticket, or answer to one.
 const MAX_TICKET_BYTES: usize = 256 << 10;
@@ -196,13 +196,11 @@ impl Handle {
 
     /// The ticket inside, if this cluster signed it.
     fn open_ticket(&self, signed: &SignedTicket) -> Result<SessionTicket, ServiceError> {
-        let own = lock(&self.inner.cluster_key)
+        let own = self
+            .cluster_key()
             .as_ref()
             .map(network::ClusterKey::public_key_bytes);
-        let listed = || {
-            let members = lock(&self.inner.members);
-            Some(members.as_ref()?.cluster_public_key.clone())
-        };
+        let listed = || Some(self.kept_members()?.cluster_public_key);
         let key = own.or_else(listed).unwrap_or_default();
         if !network::is_ticket_of(&key, &signed.ticket, &signed.signature) {
             return Err(no_ticket());
@@ -236,7 +234,7 @@ impl Handle {
     fn use_up(&self, ticket: &SessionTicket) -> Result<(), ServiceError> {
         let now = self.cluster_time();
         let is_old = |at: Timestamp| now.since(at) > TICKET_LIFE;
-        let mut used = lock(&self.inner.used_tickets);
+        let mut used = lock(&self.inner.worker.used_tickets);
         used.retain(|_, at| !is_old(*at));
         if is_old(ticket.at) || used.insert(ticket.number, ticket.at).is_some() {
             let message = "this ticket was used already, or is too old";

@@ -13,10 +13,11 @@ use types::{SessionFrame, SessionTerminal};
 use super::Inside;
 use super::enter::{JOB_VARIABLE, SEPARATOR, TERMINAL_VARIABLE};
 use super::pump::{Gesture, Pump};
+use crate::hold::ROLE_ENTER;
 use crate::hold::launch::HOLDER_VARIABLE;
 use crate::hold::screen::{open_terminal, resize};
-use crate::hold::{ROLE_ENTER, ROLE_VARIABLE};
 use crate::os::clock::boottime_ms;
+use crate::sandbox::probe::ROLE_VARIABLE;
 
 /// Between SIGHUP and SIGKILL when the person is gone.
 const LEFT_GRACE_MS: u64 = 5_000;

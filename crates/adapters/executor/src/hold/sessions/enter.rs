@@ -17,7 +17,6 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::stored::OrderV1;
-use crate::hold::ROLE_VARIABLE;
 use crate::hold::container::{first_inside, inside};
 use crate::hold::launch::{
     HOLDER_VARIABLE, NOT_LAUNCHED, become_user, stay_without_rights, working_directory,
@@ -25,6 +24,7 @@ use crate::hold::launch::{
 use crate::os::process_tree;
 use crate::sandbox::cgroup::JobCgroups;
 use crate::sandbox::containers::ContainerKind;
+use crate::sandbox::probe::ROLE_VARIABLE;
 use crate::sandbox::protection::Confinement;
 
 /// Process id of the attempt's own command.

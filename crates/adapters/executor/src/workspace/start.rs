@@ -1,0 +1,38 @@
+//! Everything that is needed to start an attempt.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use types::{BlobHash, EnvironmentSpec, GivenSecret, SourceTree, WantedAttempt};
+
+use crate::workspace::checkpoints::Restored;
+use crate::workspace::data::Data;
+
+/// What to start.
+#[derive(Clone, Debug)]
+pub struct StartAttempt {
+    /// The attempt as the cluster wants it.
+    pub wanted: WantedAttempt,
+    /// Its source tree; none: it starts in an empty directory.
+    pub tree: Option<SourceTree>,
+    /// Files with the content of the tree's blobs.
+    pub files: BTreeMap<BlobHash, PathBuf>,
+    /// End of its lease, by [`crate::boottime_ms`].
+    pub deadline_boottime_ms: u64,
+    /// Its GPUs as CUDA names them, in the order of its shares; empty: by their numbers.
+    pub gpus: Vec<String>,
+    /// The packages that it runs with, put together before it starts; none: those of the machine.
+    pub environment: Option<EnvironmentSpec>,
+    /// Bytes of main memory that it may have at most, if not what was booked for it.
+    pub memory_limit: Option<u64>,
+    /// What it goes on from; none: from the beginning.
+    pub restored: Option<Restored>,
+    /// Data sets that it reads.
+    pub data: Vec<Data>,
+    /// More variables; they win over those of the experiment.
+    pub variables: Vec<(String, String)>,
+    /// What an hour of one GPU of this machine costs, in millionths of a dollar; 0: not said.
+    pub gpu_microdollars_per_hour: u64,
+    /// Secrets that its command and the build of its environment get as variables.
+    pub secrets: Vec<GivenSecret>,
+}
