@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use agent::leases::{LeaseTable, Leased, lease_length};
 use membership::View;
-use scheduler::{SchedulerConfig, place_next};
+use scheduler::{Planner, SchedulerConfig, Step};
 use state_machine::{ClusterState, Command, ExtendLease, LoseAttempt};
 use types::{AttemptToken, Cause, CauseKind, NodeId, Timestamp};
 
@@ -21,7 +21,7 @@ pub struct BrainBugs {
 /// What a proposal is about; hand it to [`Brain::settled`] when its fate is known.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// A placement.
+    /// A placement or a preemption.
     Place,
     /// The end of a rank whose lease is over, or a longer lease.
     Rank(Leased),
@@ -31,6 +31,8 @@ pub enum Purpose {
 #[derive(Debug, Default)]
 pub struct Brain {
     table: LeaseTable,
+    /// The production scheduler; the world tells it what changed.
+    pub planner: Planner,
     /// Placements that are proposed and not applied.
     placing: usize,
     /// Ranks about which something is proposed and not applied.
@@ -42,6 +44,7 @@ impl Brain {
     #[must_use]
     pub fn elected(state: &ClusterState, clock: u64, bugs: BrainBugs) -> Self {
         let mut brain = Self::default();
+        brain.planner.review_all();
         brain.table.hold_all(state, clock);
         if bugs.no_hold {
             for (_, attempt) in state.active() {
@@ -75,9 +78,12 @@ impl Brain {
         }
         if self.placing == 0 {
             let config = SchedulerConfig::default();
-            for placement in place_next(state, view, Timestamp(clock), &config) {
+            let step = self
+                .planner
+                .next_step(state, view, Timestamp(clock), &config);
+            for command in step.into_iter().flat_map(Step::into_commands) {
                 self.placing += 1;
-                proposals.push((Command::PlaceAttempt(placement), Purpose::Place));
+                proposals.push((command, Purpose::Place));
             }
         }
         proposals

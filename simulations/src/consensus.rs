@@ -216,6 +216,9 @@ impl World {
         }
         if let Some(leader) = self.leader.as_mut().filter(|_| advanced) {
             leader.applied = self.state.applied();
+            if !leader.ready {
+                leader.brain.planner.review_all();
+            }
             leader.ready = true;
         }
         if advanced {
@@ -247,6 +250,11 @@ impl World {
             applied: &applied,
             twin: &twin,
         });
+        if let Some(leader) = &mut self.leader {
+            for event in &applied.events {
+                leader.brain.planner.note(event);
+            }
+        }
         self.push_wanted(&applied);
         let then = self
             .leader

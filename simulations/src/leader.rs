@@ -75,8 +75,16 @@ impl World {
             .as_ref()
             .is_some_and(|leader| leader.term == term)
         {
-            self.drive_leader();
+            self.review_queue();
         }
+    }
+
+    /// Has the scheduler consider the whole queue.
+    fn review_queue(&mut self) {
+        if let Some(leader) = &mut self.leader {
+            leader.brain.planner.review_all();
+        }
+        self.drive_leader();
     }
 
     /// Does whatever state, leases and view call for now.
@@ -194,7 +202,7 @@ impl World {
         let clock = Timestamp(self.hosts[to].clock(self.now));
         let changed = self.views[to].observe(report, clock);
         if changed && self.leads(to) {
-            self.drive_leader();
+            self.review_queue();
         }
     }
 

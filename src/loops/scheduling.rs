@@ -2,98 +2,69 @@
 
 use std::time::Duration;
 
-use scheduler::{Memory, SchedulerConfig};
+use scheduler::{Planner, SchedulerConfig};
 use service::Handle;
 use state_machine::Event;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::{RecvError, TryRecvError};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
-use types::{DurationMs, ExperimentId, LogIndex};
+use types::{DurationMs, LogIndex};
 
-/// While something waits it is looked at so often, since time alone may serve it: who waits for long keeps a node free or
-/// takes a place, a reservation ends.
-const LOOK: Duration = Duration::from_secs(5);
 /// Pause before a refused placement is decided anew: the state that refused it is applied by then.
 const RETRY: Duration = Duration::from_millis(200);
-
-/// What has to be looked at.
-#[derive(Debug, Default)]
-struct Work {
-    /// Something was freed, or nobody knows what changed: everything that waits.
-    all: bool,
-    /// Queued since the last look.
-    new: Vec<ExperimentId>,
-}
-
-impl Work {
-    fn note(&mut self, event: &Event) {
-        match event {
-            Event::ExperimentQueued(id) => self.new.push(*id),
-            Event::RankEnded(_)
-            | Event::AttemptEnded(_)
-            | Event::MembersChanged
-            | Event::QueuesChanged => self.all = true,
-            Event::AttemptPlaced { .. }
-            | Event::AttemptStarted(_)
-            | Event::AttemptChanged(_)
-            | Event::ExperimentEnded(_)
-            | Event::TokensChanged
-            | Event::InstancesChanged => {}
-        }
-    }
-
-    /// Takes in what came meanwhile, so that one look serves all of it.
-    fn drain(&mut self, events: &mut Receiver<(LogIndex, Event)>) {
-        loop {
-            match events.try_recv() {
-                Ok((_, event)) => self.note(&event),
-                Err(TryRecvError::Lagged(_)) => self.all = true,
-                Err(TryRecvError::Empty | TryRecvError::Closed) => return,
-            }
-        }
-    }
-}
 
 /// Places what waits, whenever something changed.
 pub(crate) async fn run(handle: Handle, preempt_after: DurationMs, cancel: CancellationToken) {
     let mut events = handle.consensus().subscribe();
     let mut succession = handle.succession();
-    let mut memory = Memory::default();
-    let mut look = tokio::time::interval(LOOK);
+    let mut planner = Planner::default();
+    let mut look = tokio::time::interval(Planner::REVIEW_INTERVAL.into());
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut refused = false;
     loop {
-        let mut work = Work::default();
         tokio::select! {
             () = cancel.cancelled() => return,
-            () = tokio::time::sleep(RETRY), if refused => work.all = true,
+            () = tokio::time::sleep(RETRY), if refused => planner.review_all(),
             changed = succession.changed() => match changed {
-                Some(()) => work.all = true,
+                Some(()) => planner.review_all(),
                 None => return,
             },
-            () = handle.view_changed() => work.all = true,
+            () = handle.view_changed() => planner.review_all(),
             _ = look.tick() => {
                 handle.renew_mirrors().await;
-                work.all = true;
+                planner.review_all();
             }
             event = events.recv() => match event {
-                Ok((_, event)) => work.note(&event),
-                Err(RecvError::Lagged(_)) => work.all = true,
+                Ok((_, event)) => planner.note(&event),
+                Err(RecvError::Lagged(_)) => planner.review_all(),
                 Err(RecvError::Closed) => return,
             },
         }
-        work.drain(&mut events);
+        drain(&mut events, &mut planner);
         let (leads, is_new) = handle.takes_over(&mut succession).await;
-        work.all |= is_new;
-        if leads && (work.all || !work.new.is_empty()) {
+        if is_new {
+            planner.review_all();
+        }
+        if leads && planner.is_due() {
             handle.find_contacts();
             let config = SchedulerConfig {
                 preempt_after,
                 ..handle.scheduler_config(&handle.consensus().state())
             };
-            let new = (!work.all).then_some(work.new.as_slice());
-            refused = handle.place_waiting(&config, &mut memory, new).await > 0;
+
+            refused = handle.place_waiting(&config, &mut planner).await > 0;
+        }
+    }
+}
+
+/// Takes in the events that arrived meanwhile, so that one decision serves all of them.
+fn drain(events: &mut Receiver<(LogIndex, Event)>, planner: &mut Planner) {
+    loop {
+        match events.try_recv() {
+            Ok((_, event)) => planner.note(&event),
+            Err(TryRecvError::Lagged(_)) => planner.review_all(),
+            Err(TryRecvError::Empty | TryRecvError::Closed) => return,
         }
     }
 }

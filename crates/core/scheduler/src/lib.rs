@@ -21,6 +21,7 @@ mod misfits;
 mod offer;
 mod packing;
 mod place;
+mod planner;
 mod preempt;
 mod rented;
 mod round;
@@ -42,6 +43,7 @@ pub use packing::{Choice, Merit, Openness, Packing, Wishes};
 pub use place::{
     Memory, SchedulerConfig, keeps_nodes_free, place_new, place_next, place_next_with,
 };
+pub use planner::{Planner, Step};
 pub use preempt::preempt_next;
 pub use rented::{Newcomer, Tenancy, TooDear, cheapest_for, cost, cost_of, worth_of_waiting};
 pub use shortfall::{Amounts, GpuShortfall, Shortfall};

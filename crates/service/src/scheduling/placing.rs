@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use scheduler::{Experience, Memory, SchedulerConfig};
-use state_machine::{ClusterState, Command, PlaceAttempt, class};
+use scheduler::{Experience, Planner, SchedulerConfig, Step};
+use state_machine::{ClusterState, Command, PlaceAttempt, PreemptFor};
 use tokio::time::Instant;
-use types::{ExperimentId, ResourceRequest};
+use types::ResourceRequest;
 
 use crate::handle::{Handle, lock, view_now};
 
@@ -88,17 +88,6 @@ impl Handle {
         join_all(proposals).await;
     }
 
-    /// Decides and proposes until nothing more fits, then lets others make room; how many proposals were refused.
-    /// `new`: only these were queued since the last look, and nothing was freed.
-    pub async fn place_waiting(
-        &self,
-        config: &SchedulerConfig,
-        memory: &mut Memory,
-        new: Option<&[ExperimentId]>,
-    ) -> usize {
-        place(self, config, memory, new).await
-    }
-
     /// Whether the nodes that are there could run it when empty; else what is missing, in words.
     pub(crate) fn possible_here(
         &self,
@@ -120,74 +109,20 @@ impl Handle {
         };
         Err(format!("asked for {request}; {has}"))
     }
-}
 
-async fn place(
-    handle: &Handle,
-    config: &SchedulerConfig,
-    memory: &mut Memory,
-    new: Option<&[ExperimentId]>,
-) -> usize {
-    let state = handle.consensus().state();
-    if state.waiting_count() == 0 {
-        return 0;
-    }
-    if let Some(new) = new {
-        let placements = scheduler::place_new(&state, &handle.view(), view_now(), config, new);
-        // A node that is kept free only takes away: without a placement there is no need to walk the queue for one.
-        let view = handle.view();
-        let keeps_free = || scheduler::keeps_nodes_free(&state, &view, view_now(), new);
-        let all_placed = placements.len() == new.len();
-        // Of several new ones that do not all fit, the line says who goes first.
-        let is_contended = !all_placed && !placements.is_empty();
-        let may_take = !all_placed && is_of_higher_class(&state, new);
-        if !is_contended && !may_take && (placements.is_empty() || !keeps_free()) {
-            return propose(handle, placements).await;
-        }
-    }
-    loop {
-        let state = handle.consensus().state();
-        let placements =
-            scheduler::place_next_with(&state, &handle.view(), view_now(), config, memory);
-        // A round that is not full leaves nothing that fits.
-        let is_last = placements.len() < config.max_placements_per_round;
-        let refused = propose(handle, placements).await;
-        if refused > 0 || !handle.is_leader() {
-            return refused;
-        }
-        if is_last {
-            return make_room(handle, config).await;
-        }
-    }
-}
-
-/// Whether one of these is of a higher class than something that runs, whose place it may take as soon as it waits.
-fn is_of_higher_class(state: &ClusterState, new: &[ExperimentId]) -> bool {
-    let new = new.iter().filter_map(|id| state.experiment(*id));
-    let highest = new.map(|one| class(one)).max();
-    highest.is_some_and(|highest| state.active().any(|(one, _)| class(one) < highest))
-}
-
-/// Lets attempts make room for those in front, when nothing more can be placed; 1 if that was refused.
-async fn make_room(handle: &Handle, config: &SchedulerConfig) -> usize {
-    let state = handle.consensus().state();
-    let decision = scheduler::preempt_next(&state, &handle.view(), view_now(), config);
-    let Some(decision) = decision else {
-        return 0;
-    };
-    let (experiment_id, victims) = (decision.beneficiary, decision.victims.len());
-    let reason = decision.reason.clone();
-    match handle
-        .propose_as_node(Command::PreemptFor(Box::new(decision)))
-        .await
-    {
-        Ok(_) => {
-            tracing::info!(%experiment_id, victims, reason, "attempts make room");
-            0
-        }
-        Err(error) => {
-            tracing::debug!(%experiment_id, %error, "making room refused");
-            1
+    /// Proposes the planner's steps until it has none. Returns how many proposals were rejected.
+    pub async fn place_waiting(&self, config: &SchedulerConfig, planner: &mut Planner) -> usize {
+        loop {
+            let state = self.consensus().state();
+            let refused = match planner.next_step(&state, &self.view(), view_now(), config) {
+                None => return 0,
+                Some(Step::Place(placements)) => propose(self, placements).await,
+                Some(Step::Preempt(decision)) => preempt(self, decision).await,
+            };
+            if refused > 0 || !self.is_leader() {
+                planner.review_all();
+                return refused;
+            }
         }
     }
 }
@@ -203,4 +138,16 @@ async fn propose(handle: &Handle, placements: Vec<PlaceAttempt>) -> usize {
     });
     let accepted = join_all(proposals).await;
     accepted.iter().filter(|accepted| !**accepted).count()
+}
+
+/// Proposes a preemption; 1 if it was rejected.
+async fn preempt(handle: &Handle, decision: Box<PreemptFor>) -> usize {
+    let (experiment_id, victims) = (decision.beneficiary, decision.victims.len());
+    let reason = decision.reason.clone();
+    let proposed = handle.propose_as_node(Command::PreemptFor(decision)).await;
+    match &proposed {
+        Ok(_) => tracing::info!(%experiment_id, victims, reason, "attempts preempted"),
+        Err(error) => tracing::debug!(%experiment_id, %error, "preemption rejected"),
+    }
+    usize::from(proposed.is_err())
 }

@@ -9,7 +9,7 @@ use futures::future::join_all;
 use membership::{Change, Progress, Replicas};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::{ChangeMembers, EmptyNode};
-use scheduler::SchedulerConfig;
+use scheduler::{Planner, SchedulerConfig};
 use state_machine::{ClusterState, Command, Event, ExtendLease, LoseAttempt, Outcome};
 use tokio::sync::broadcast::error::RecvError;
 use types::{Cause, CauseKind, NodeId, Timestamp};
@@ -42,41 +42,49 @@ pub(crate) fn run(node: &Arc<Node>, life: &Life) {
 }
 
 async fn schedule(node: Arc<Node>) {
-    let mut applied = node.published.applied();
+    let mut events = node.published.subscribe();
     let mut leadership = node.leadership();
+    let mut planner = Planner::default();
+    let mut review = tokio::time::interval(Planner::REVIEW_INTERVAL.into());
     let mut refused = false;
     loop {
         tokio::select! {
             biased;
-            () = tokio::time::sleep(RETRY), if refused => {}
-            changed = leadership.changed() => if changed.is_err() { return },
-            () = node.view_changed.notified() => {}
-            changed = applied.changed() => if changed.is_err() { return },
+            () = tokio::time::sleep(RETRY), if refused => planner.review_all(),
+            changed = leadership.changed() => match changed {
+                Ok(()) => planner.review_all(),
+                Err(_) => return,
+            },
+            () = node.view_changed.notified() => planner.review_all(),
+            _ = review.tick() => planner.review_all(),
+            event = events.recv() => match event {
+                Ok(event) => planner.note(&event),
+                Err(RecvError::Lagged(_)) => planner.review_all(),
+                Err(RecvError::Closed) => return,
+            },
         }
-        refused = node.is_leader() && place(&node).await;
+        if events.is_empty() {
+            refused = node.is_leader() && place(&node, &mut planner).await;
+        }
     }
 }
 
-/// Decides and proposes until nothing more fits; true if something was refused.
-async fn place(node: &Node) -> bool {
+/// Proposes the planner's steps until it has none; true if something was refused.
+async fn place(node: &Node, planner: &mut Planner) -> bool {
     let config = SchedulerConfig::default();
-    loop {
-        let state = node.state();
-        if state.waiting_count() == 0 {
-            return false;
-        }
-        let placements = scheduler::place_next(&state, &node.view(), node.view_now(), &config);
-        let proposals = placements
-            .into_iter()
-            .map(|placement| node.propose_as_node(Command::PlaceAttempt(placement)));
-        let results = join_all(proposals).await;
-        let placed =
-            |result: &&Result<(u64, Outcome), _>| matches!(result, Ok((_, Outcome::Placed(_))));
-        let count = results.iter().filter(placed).count();
-        if count == 0 || count < results.len() || !node.is_leader() {
-            return count < results.len();
+    while let Some(step) = planner.next_step(&node.state(), &node.view(), node.view_now(), &config)
+    {
+        let commands = step.into_commands().into_iter();
+        let results = join_all(commands.map(|command| node.propose_as_node(command))).await;
+        let refused = results
+            .iter()
+            .any(|result| matches!(result, Err(_) | Ok((_, Outcome::Refused(_)))));
+        if refused || !node.is_leader() {
+            planner.review_all();
+            return refused;
         }
     }
+    false
 }
 
 async fn watch_leases(node: Arc<Node>) {

@@ -5,6 +5,8 @@ mod gangs;
 #[cfg(test)]
 mod leader;
 #[cfg(test)]
+mod planner;
+#[cfg(test)]
 mod reasons;
 #[cfg(test)]
 mod scheduling;
