@@ -361,3 +361,40 @@ fn code_of_another_machine_that_is_away_is_named_as_unknown() {
         "{page}"
     );
 }
+
+#[test]
+fn a_clone_takes_every_option_of_run_and_keeps_the_others() {
+    let lab = Lab::new();
+    let a = lab.one();
+    let script = "echo 1 > one; echo 2 > two";
+    let original = a.submit(&["--output", "one", "--time", "1h", "--", "sh", "-c", script]);
+    let mut expected = a.wait_end(&original).options;
+    let line = format!(
+        "clone {original} --output two --output-limit 1MiB --keep-outputs 2h --grace 3s --checkpoint saved --checkpoint-on USR1"
+    );
+    let clone: SubmitReply = a.ask(&line.split(' ').collect::<Vec<_>>());
+    expected.outputs.push("two".to_owned());
+    expected.output_max_bytes = Some(1 << 20);
+    expected.outputs_kept_ms = Some(7_200_000);
+    expected.stop_grace_ms = Some(3_000);
+    expected.checkpoint_directory = "saved".to_owned();
+    expected.checkpoint_request = Some("USR1".to_owned());
+    let detail = a.wait_end(&clone.id);
+    assert_eq!(detail.options, expected);
+    assert_eq!(detail.attempts[0].outputs[0].files, 2);
+    let page = a.muster(&["show", &clone.id]).success();
+    assert!(page.contains("grace: 3 s"), "{page}");
+
+    let writable: SubmitReply = a.ask(&[
+        "clone",
+        &original,
+        "--mount",
+        "/data",
+        "--container",
+        "busybox",
+    ]);
+    let read_only: SubmitReply = a.ask(&["clone", &writable.id, "--mount", "/data:ro"]);
+    let options = a.show(&read_only.id).options;
+    assert_eq!(options.mounts, ["/data:ro"]);
+    assert_eq!(options.container, "busybox");
+}

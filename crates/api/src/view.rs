@@ -12,6 +12,7 @@ mod group;
 mod log;
 mod machine;
 mod node;
+mod options;
 mod outputs;
 mod request;
 mod samples;
@@ -37,8 +38,8 @@ pub use experiment::{
 };
 pub use facts::{FactsView, GpuFactView, InstalledView};
 pub use group::{
-    CloneRequest, GroupMemberView, GroupReply, GroupRequest, GroupSummary, GroupView, MetricView,
-    OriginView, RerunRequest, StateCount,
+    GroupMemberView, GroupReply, GroupRequest, GroupSummary, GroupView, MetricView, OriginView,
+    RerunRequest, StateCount,
 };
 pub use log::LogItem;
 pub use machine::{
@@ -49,11 +50,11 @@ pub use node::{
     ClusterView, DrainRequest, GpuView, NodeChangeView, NodeRefView, NodeView, NodesView,
     PinRequest, QueueView, RemoveNodeRequest,
 };
+pub use options::{CloneRequest, ExperimentOptions, SubmitRequest};
 pub use outputs::{ArtifactAbout, ArtifactAccepted, KeptView, OutputView, OutputsView};
 pub use request::{
     BlobHashes, CreateJoinTokenRequest, CreateQueueRequest, CreateUserTokenRequest, DataRequest,
-    EnvironmentView, MoveRequest, ResourcesView, SourceView, SubmitReply, SubmitRequest,
-    TokenCreated,
+    EnvironmentView, MoveRequest, ResourcesView, SourceView, SubmitReply, TokenCreated,
 };
 pub use samples::{RequestedView, SamplesView, UsagePoint, UsageSummary};
 pub use scale::{

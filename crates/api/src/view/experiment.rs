@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::view::{
-    DataRequest, EnvironmentView, FactsView, KeptView, NodeRefView, OriginView, ResourcesView,
-    SecretRequest, SourceView,
+    DataRequest, EnvironmentView, ExperimentOptions, FactsView, KeptView, NodeRefView, OriginView,
+    ResourcesView, SecretRequest, SourceView,
 };
 
 /// A cause of an end.
@@ -160,6 +160,9 @@ pub struct ExperimentSummary {
 pub struct ExperimentDetail {
     /// The line of the list.
     pub summary: ExperimentSummary,
+    /// All options as submitted. Some are repeated in the fields beside this one.
+    #[serde(default)]
+    pub options: ExperimentOptions,
     /// user@node of the submission.
     pub submitted_by: String,
     /// Program and arguments, with places for parameters.

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::log::json_float;
-use super::{DataRequest, NodeRefView, ResourcesView, SecretRequest, SubmitRequest};
+use super::{NodeRefView, SubmitRequest};
 
 /// A sweep: one experiment for each combination of values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -111,59 +111,6 @@ pub struct GroupView {
     pub summary: GroupSummary,
     /// Its experiments, by their numbers.
     pub experiments: Vec<GroupMemberView>,
-}
-
-/// An experiment made from another: the same with these changes. What is absent stays as it was.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct CloneRequest {
-    /// Go on from its last checkpoint instead of from the beginning.
-    #[serde(default)]
-    pub from_checkpoint: bool,
-    /// Another name.
-    pub name: Option<String>,
-    /// Another command; empty: the same.
-    pub command: Vec<String>,
-    /// Variables that are added or get another value.
-    pub variables: Vec<(String, String)>,
-    /// Secrets that it gets besides.
-    #[serde(default)]
-    pub secrets: Vec<SecretRequest>,
-    /// Parameters that are added or get another value.
-    pub parameters: Vec<(String, String)>,
-    /// Amounts that are stated replace the others; so do lists that are not empty.
-    pub resources: ResourcesView,
-    /// Another queue.
-    pub queue: Option<String>,
-    /// Another priority.
-    pub priority: Option<i32>,
-    /// Other retries for lost nodes.
-    pub retries_node_lost: Option<u32>,
-    /// Other retries for own failures.
-    pub retries_failed: Option<u32>,
-    /// Another longest run time.
-    pub time_limit_ms: Option<u64>,
-    /// Another time for which it may do nothing.
-    #[serde(default)]
-    pub idle_limit_ms: Option<u64>,
-    /// Another lease.
-    pub lease_ms: Option<u64>,
-    /// Other nodes that are taken before others; empty: the same.
-    pub prefer_nodes: Vec<String>,
-    /// Another place of checkpoints.
-    pub checkpoint_directory: Option<String>,
-    /// Another policy for over-use of GPU memory.
-    pub vram_overuse: Option<String>,
-    /// Another rule to stop by.
-    pub stop_when: Option<String>,
-    /// Data sets that it reads besides, or in the place of those that have the same name or path.
-    #[serde(default)]
-    pub data: Vec<DataRequest>,
-    /// What it may cost instead, in millionths of a dollar.
-    #[serde(default)]
-    pub max_cost_microdollars: Option<u64>,
-    /// Refuse instead of waiting when no node of the cluster could ever run it.
-    pub fail_if_impossible: bool,
 }
 
 /// An experiment exactly as it was, once more.

@@ -3,8 +3,6 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::SecretRequest;
-
 /// What an experiment asks for. Absent fields take the defaults of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -53,106 +51,6 @@ pub struct EnvironmentView {
     pub spec: String,
     /// What it was made from, in a line.
     pub summary: String,
-}
-
-/// A new experiment.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct SubmitRequest {
-    /// Name; default: made from the command.
-    #[serde(default)]
-    pub name: String,
-    /// Program and arguments, run without a shell.
-    pub command: Vec<String>,
-    /// Code; none: an empty working directory.
-    #[serde(default)]
-    pub source: Option<SourceView>,
-    /// Data sets that it reads.
-    #[serde(default)]
-    pub data: Vec<DataRequest>,
-    /// Packages, built on its node before it starts; none: what the machine has.
-    #[serde(default)]
-    pub environment: Option<EnvironmentView>,
-    /// The command gets a terminal, and waits until somebody is at it; default false.
-    #[serde(default)]
-    pub terminal: bool,
-    /// Sub-directory of the source tree in which the command starts.
-    #[serde(default)]
-    pub working_directory: String,
-    /// Variables for the command, as name and value.
-    #[serde(default)]
-    pub variables: Vec<(String, String)>,
-    /// Secrets of the cluster that the command and the build of its packages get as variables.
-    #[serde(default)]
-    pub secrets: Vec<SecretRequest>,
-    /// Named parameters: `{name}` in the command or the value of a variable stands for the value, and
-    /// `MUSTER_PARAM_NAME` carries it.
-    #[serde(default)]
-    pub parameters: Vec<(String, String)>,
-    /// What it needs.
-    #[serde(default)]
-    pub resources: ResourcesView,
-    /// Where it waits; default `default`.
-    #[serde(default)]
-    pub queue: Option<String>,
-    /// Higher goes first.
-    #[serde(default)]
-    pub priority: i32,
-    /// Attempts lost with their node that are replaced; default 3.
-    #[serde(default)]
-    pub retries_node_lost: Option<u32>,
-    /// Own failures that are tried again; default 0.
-    #[serde(default)]
-    pub retries_failed: Option<u32>,
-    /// Longest run time; default none.
-    #[serde(default)]
-    pub time_limit_ms: Option<u64>,
-    /// It is ended when it did nothing for so long; default: it is not.
-    #[serde(default)]
-    pub idle_limit_ms: Option<u64>,
-    /// Lease; default by rule.
-    #[serde(default)]
-    pub lease_ms: Option<u64>,
-    /// Time between SIGTERM and SIGKILL at a stop; default 10 s, at most 1 h.
-    #[serde(default)]
-    pub stop_grace_ms: Option<u64>,
-    /// Nodes that are taken before others if they fit: names, ids, or unique starts of either.
-    #[serde(default)]
-    pub prefer_nodes: Vec<String>,
-    /// Where it leaves checkpoints; empty: nowhere. One that has some is asked to make room before others.
-    #[serde(default)]
-    pub checkpoint_directory: String,
-    /// How it is asked for one before it is moved: `file`, `USR1`, `USR2`, `HUP` or `INT`; default: it is not.
-    #[serde(default)]
-    pub checkpoint_request: Option<String>,
-    /// What to do if it holds more memory of a shared GPU than it was given: `warn`, or `stop` it. Default `warn`; a node may
-    /// be stricter.
-    #[serde(default)]
-    pub vram_overuse: Option<String>,
-    /// A rule by which it ends itself, such as `loss > 2 after step 1000`.
-    #[serde(default)]
-    pub stop_when: Option<String>,
-    /// Most that it may cost, millionths of a dollar: it is ended then. Default: no limit.
-    #[serde(default)]
-    pub max_cost_microdollars: Option<u64>,
-    /// Files and directories that are kept when it ends, relative to where the command starts.
-    #[serde(default)]
-    pub outputs: Vec<String>,
-    /// Most bytes of all of these; default 10 GiB.
-    #[serde(default)]
-    pub output_max_bytes: Option<u64>,
-    /// So long after its end all that it left is kept, milliseconds; default: for good.
-    #[serde(default)]
-    pub outputs_kept_ms: Option<u64>,
-    /// Directories of its machine that it uses, as `/data` or `/data:ro`; only machines that allow them run it.
-    #[serde(default)]
-    pub mounts: Vec<String>,
-    /// Image that the command runs in; empty: none.
-    #[serde(default)]
-    pub container: String,
-    /// Refuse instead of waiting when no node of the cluster could ever run it.
-    #[serde(default)]
-    pub fail_if_impossible: bool,
 }
 
 /// A data set that an experiment is to read.

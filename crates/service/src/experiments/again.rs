@@ -1,6 +1,6 @@
 //! An experiment once more: with changes, or exactly as it was.
 
-use api::{CloneRequest, DataRequest, RerunRequest, ResourcesView, SubmitReply};
+use api::{CloneRequest, DataRequest, RerunRequest, SubmitReply};
 use scheduler::{NODE_LABEL, wants_gpus};
 use state_machine::{Command, Experiment, Outcome, SubmitExperiment};
 use types::{
@@ -268,7 +268,9 @@ fn as_it_ran(original: &Experiment, spec: &mut ExperimentSpec) {
             lock.python = python;
         }
     }
-    if let Some(image) = image_of(original) {
+    if let Some(image) = image_of(original)
+        && spec.sandbox.container == original.spec.sandbox.container
+    {
         image.clone_into(&mut spec.sandbox.container);
     }
 }
@@ -291,32 +293,8 @@ fn cloned(
     id: ExperimentId,
     changes: CloneRequest,
 ) -> Result<ExperimentSpec, ServiceError> {
-    let mut request = request_of(original);
-    request.name = changes.name.unwrap_or(request.name);
-    if !changes.command.is_empty() {
-        request.command = changes.command;
-    }
-    replace(&mut request.variables, changes.variables);
-    replace(&mut request.parameters, changes.parameters);
-    request.secrets.extend(changes.secrets);
     let memory_open = original.resources.memory_open && changes.resources.memory_bytes.is_none();
-    request.resources = changed(request.resources, changes.resources);
-    request.queue = changes.queue.or(request.queue);
-    request.priority = changes.priority.unwrap_or(request.priority);
-    request.retries_node_lost = changes.retries_node_lost.or(request.retries_node_lost);
-    request.retries_failed = changes.retries_failed.or(request.retries_failed);
-    request.time_limit_ms = changes.time_limit_ms.or(request.time_limit_ms);
-    request.idle_limit_ms = changes.idle_limit_ms.or(request.idle_limit_ms);
-    request.lease_ms = changes.lease_ms.or(request.lease_ms);
-    request.checkpoint_directory = changes
-        .checkpoint_directory
-        .unwrap_or(request.checkpoint_directory);
-    request.stop_when = changes.stop_when.or(request.stop_when);
-    request.vram_overuse = changes.vram_overuse.or(request.vram_overuse);
-    request.max_cost_microdollars = changes
-        .max_cost_microdollars
-        .or(request.max_cost_microdollars);
-    let mut spec = spec_of(request)?;
+    let mut spec = spec_of(request_of(original).with_changes(changes))?;
     spec.resources.memory_open = memory_open;
     // Other constraints than before are no other packages.
     let constraints = &mut spec.resources.constraints;
@@ -355,31 +333,6 @@ fn replace_data(data: &mut Vec<DataUse>, mut changes: Vec<DataUse>) -> Result<()
     check_data_count(data.len())
 }
 
-/// Gives those that are there already another value and adds the others.
-fn replace(pairs: &mut Vec<(String, String)>, changes: Vec<(String, String)>) {
-    for (name, value) in changes {
-        match pairs.iter_mut().find(|(known, _)| *known == name) {
-            Some((_, old)) => *old = value,
-            None => pairs.push((name, value)),
-        }
-    }
-}
-
-fn changed(old: ResourcesView, new: ResourcesView) -> ResourcesView {
-    let list = |new: Vec<String>, old| if new.is_empty() { old } else { new };
-    ResourcesView {
-        cpu_milli: new.cpu_milli.or(old.cpu_milli),
-        memory_bytes: new.memory_bytes.or(old.memory_bytes),
-        gpu_milli: new.gpu_milli.or(old.gpu_milli),
-        vram_bytes: new.vram_bytes.or(old.vram_bytes),
-        disk_bytes: new.disk_bytes.or(old.disk_bytes),
-        gpu_models: list(new.gpu_models, old.gpu_models),
-        constraints: list(new.constraints, old.constraints),
-        nodes: new.nodes.or(old.nodes),
-        exclusive: new.exclusive || old.exclusive,
-    }
-}
-
 /// `a, b, c and 4 more files`.
 fn listed(names: &[String]) -> String {
     let first = names[..names.len().min(NAMED_FILES)].join(", ");
@@ -407,7 +360,7 @@ fn gone(original: &Experiment, what: &str) -> ServiceError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use api::SubmitRequest;
+    use api::{ResourcesView, SubmitRequest};
 
     #[test]
     fn what_is_gone_is_named_and_the_rest_counted() {

@@ -10,7 +10,7 @@ use crate::auth::secrets::secret_request;
 use crate::error::ServiceError;
 use crate::experiments::groups::find_group;
 use crate::experiments::spec_views::{
-    data_request, mount_texts, origin_view, resources_view, source_view,
+    data_request, mount_texts, origin_view, request_of, resources_view, source_view,
 };
 use crate::handle::{Handle, view_now};
 use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
@@ -143,6 +143,7 @@ impl Handle {
         let gone = state.outputs_gone(&experiment, self.cluster_time());
         let body = ExperimentDetail {
             summary: self.summarise(&state, &experiment),
+            options: request_of(spec).into(),
             submitted_by: with_names(&state, &experiment.author.to_string()),
             command: spec.command.clone(),
             filled_command: spec.filled_command(),

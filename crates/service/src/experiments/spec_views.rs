@@ -59,7 +59,7 @@ pub(crate) fn data_request(used: &DataUse) -> DataRequest {
     }
 }
 
-/// The request that asks for just this. What was learned, and nodes by their ids are no part of requests.
+/// The request that asks for just this. Learned estimates are not part of a request.
 pub(crate) fn request_of(spec: &ExperimentSpec) -> SubmitRequest {
     let policy = &spec.policy;
     let rule = policy.stop_rule.as_ref();
@@ -83,7 +83,7 @@ pub(crate) fn request_of(spec: &ExperimentSpec) -> SubmitRequest {
         idle_limit_ms: Some(policy.idle_limit_ms.0),
         lease_ms: Some(policy.lease_ms.0),
         stop_grace_ms: Some(policy.stop_grace_ms.0),
-        prefer_nodes: Vec::new(),
+        prefer_nodes: spec.prefer_nodes.iter().map(ToString::to_string).collect(),
         checkpoint_directory: policy.checkpoint_directory.clone(),
         checkpoint_request: policy.checkpoint_request.map(|way| way.to_string()),
         vram_overuse: Some(policy.overuse.to_string()),

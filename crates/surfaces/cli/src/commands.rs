@@ -18,6 +18,7 @@ mod ls;
 mod metrics;
 mod node;
 mod nodes;
+mod options;
 mod purge;
 mod queue;
 mod run;

@@ -27,10 +27,9 @@ use crate::retry::while_unavailable;
 use crate::terminal::Terminal;
 use crate::upload::upload;
 
-pub(super) use arguments::{Arguments, Needs, pair};
+pub(super) use arguments::Arguments;
 pub(super) use follow::follow;
 pub(super) use parameters::parameters;
-pub(super) use request::resources;
 
 /// How often a capture is begun again because files change under it: an editor saves once, a build goes on.
 const CAPTURE_ATTEMPTS: u32 = 3;
@@ -42,14 +41,13 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
     if arguments.tty {
         need_terminal()?;
     }
-    let given = parameters(arguments.sweep.params.as_deref(), &arguments.parameters)?;
+    let options = arguments.options.changes()?;
     let source = match arguments.source.without_code() {
         true => None,
         false => Some(store_code(&arguments, session).await?),
     };
     let environment = store_environment(&arguments, source.as_ref(), session).await?;
-    let mut request = request::request(&arguments, source.as_ref(), environment.as_ref());
-    request.parameters = given;
+    let request = request::request(&arguments, options, source.as_ref(), environment.as_ref());
     if let Some(text) = &arguments.sweep.sweep {
         sweep::submit(request, (text, &arguments.sweep), &key, session).await?;
         return Ok(ExitCode::SUCCESS);
@@ -100,7 +98,7 @@ async fn store_environment(
     session: &Session,
 ) -> Result<Option<CapturedEnvironment>, Error> {
     let packages = &arguments.packages;
-    if arguments.machine.container.is_some()
+    if arguments.options.machine.container.is_some()
         && packages.mode == Mode::Auto
         && packages.file.is_none()
     {

@@ -4,7 +4,7 @@ use api::{
     AttemptView, CauseView, CheckpointView, ExperimentDetail, KeptView, RankView, ResourcesView,
     SourceView,
 };
-use types::Dollars;
+use types::{Dollars, Policy};
 
 use super::amounts::{ago, bytes, command_line, plain, span};
 use super::look::{Look, Mood};
@@ -366,6 +366,22 @@ fn limits(detail: &ExperimentDetail) -> String {
     if detail.max_cost_microdollars > 0 {
         parts.push(format!("cost: {}", Dollars(detail.max_cost_microdollars)));
     }
+    let options = &detail.options;
+    let grace = options
+        .stop_grace_ms
+        .filter(|time| *time != Policy::default().stop_grace_ms.0);
+    let set = |value: Option<u64>| value.filter(|value| *value > 0);
+    let others = [
+        ("grace", grace.map(span)),
+        ("lease", set(options.lease_ms).map(span)),
+        ("outputs", set(options.output_max_bytes).map(bytes)),
+        ("outputs kept", set(options.outputs_kept_ms).map(span)),
+    ];
+    parts.extend(
+        others
+            .into_iter()
+            .filter_map(|(name, value)| Some(format!("{name}: {}", value?))),
+    );
     parts.join("; ")
 }
 

@@ -51,9 +51,9 @@ pub(super) fn prepare(arguments: &mut Arguments) -> Result<(), Error> {
         path: path.to_owned(),
         source,
     })?;
-    if arguments.name.is_none() {
+    if arguments.options.name.is_none() {
         let stem = path.file_stem().and_then(|stem| stem.to_str());
-        arguments.name = stem.map(str::to_owned);
+        arguments.options.name = stem.map(str::to_owned);
     }
     let python = ["python3", "-c", RUNNER].map(str::to_owned);
     let notebook = std::mem::take(&mut arguments.command);

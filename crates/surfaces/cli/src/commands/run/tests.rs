@@ -28,7 +28,7 @@ const REPLY: &str = r#"{"id":"0a1b2c3d","name":"digits","index":7,"learned":[],"
 fn the_command_keeps_its_own_flags() {
     let arguments = arguments(&["--gpus", "0.5", "--", "python3", "-u", "--lr", "1"]).unwrap();
     assert_eq!(arguments.command, ["python3", "-u", "--lr", "1"]);
-    assert_eq!(arguments.needs.gpus, Some(500));
+    assert_eq!(arguments.options.needs.gpus, Some(500));
 }
 
 #[test]
@@ -63,7 +63,8 @@ fn every_option_reaches_the_request() {
         --name n --queue q --priority -3 --time 2h --retries 2 --retries-node-lost 1 --lease 30s \
         --env A=1 --env B=x=y --param lr=0.1 --stop-when loss>2 --fail-if-impossible -- cmd arg";
     let words: Vec<&str> = line.split_whitespace().collect();
-    let request = request::request(&arguments(&words).unwrap(), None, None);
+    let arguments = arguments(&words).unwrap();
+    let request = request::request(&arguments, arguments.options.changes().unwrap(), None, None);
     let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
     assert_eq!(request.resources.vram_bytes, Some(20 << 30));
     assert_eq!(request.resources.memory_bytes, Some(1 << 30));

@@ -66,6 +66,7 @@ fn lost_attempt() -> AttemptView {
 fn detail() -> ExperimentDetail {
     let words = ["python3", "train.py", "--lr", "0.05"];
     ExperimentDetail {
+        options: api::ExperimentOptions::default(),
         summary: summary("0a1b2c3d", "queued"),
         submitted_by: "ana@n1".into(),
         command: words.map(str::to_owned).to_vec(),
