@@ -4,6 +4,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context as _, bail};
 use rustix::fs::{FlockOperation, flock};
@@ -23,6 +24,8 @@ const STORE_MARK: &str = "store";
 #[derive(Debug)]
 pub(crate) struct DataDirectory {
     root: PathBuf,
+    /// The content of the file `level`; 0 before it is written.
+    level: Mutex<u32>,
     _lock: File,
 }
 
@@ -85,15 +88,31 @@ impl DataDirectory {
                 MIN_FREE_BYTES >> 20
             );
         }
-        check_level(root)?;
+        let level = Mutex::new(check_level(root)?);
         // Over what is there, at a fixed width: this needs no new block.
         lock.rewind()
             .and_then(|()| writeln!(lock, "{:<10}", std::process::id()))
             .with_context(|| format!("write {}", path.display()))?;
-        Ok(Self {
+        let directory = Self {
             root: root.to_owned(),
+            level,
             _lock: lock,
-        })
+        };
+        directory.raise_level(codec::OLDEST_LEVEL)?;
+        Ok(directory)
+    }
+
+    /// Records the data level of the cluster, after which older builds refuse this directory. Merely running a newer
+    /// build does not raise it, so that a rollback stays possible.
+    pub(crate) fn raise_level(&self, level: u32) -> anyhow::Result<()> {
+        let mut known = self.level.lock().unwrap_or_else(PoisonError::into_inner);
+        if level > *known {
+            let path = self.path("level");
+            write_durably(&path, format!("{level}\n").as_bytes())
+                .with_context(|| format!("write {}", path.display()))?;
+            *known = level;
+        }
+        Ok(())
     }
 
     /// A path inside.
@@ -277,9 +296,9 @@ impl DataDirectory {
     }
 }
 
-/// Refuses what a newer program has used: its stored forms may have variants that look like damage here. Remembers the
-/// level of this one.
-fn check_level(root: &Path) -> anyhow::Result<()> {
+/// Refuses what a newer program has used: its stored forms may have variants that look like damage here. Returns the
+/// level of the directory.
+fn check_level(root: &Path) -> anyhow::Result<u32> {
     let path = root.join("level");
     let found = match fs::read_to_string(&path) {
         Ok(text) => text
@@ -299,17 +318,13 @@ fn check_level(root: &Path) -> anyhow::Result<()> {
     }
     if found > 0 && found < codec::OLDEST_LEVEL {
         bail!(
-            "{} was used by an older muster: its data has level {found}, and muster {} reads from {} on; nothing was changed: start the muster that wrote it, or take another directory (before the first release stored forms may change)",
+            "{} was used by an older muster: its data has level {found}, and muster {} reads from {} on; nothing was changed: start the muster that wrote it, or take another directory",
             root.display(),
             env!("CARGO_PKG_VERSION"),
             codec::OLDEST_LEVEL
         );
     }
-    if found < known {
-        write_durably(&path, format!("{known}\n").as_bytes())
-            .with_context(|| format!("write {}", path.display()))?;
-    }
-    Ok(())
+    Ok(found)
 }
 
 fn free_bytes(path: &Path) -> anyhow::Result<u64> {
@@ -344,7 +359,7 @@ mod tests {
         drop(DataDirectory::open(directory.path()).unwrap());
         let level = directory.path().join("level");
         let own = fs::read_to_string(&level).unwrap();
-        assert_eq!(own.trim(), codec::DATA_LEVEL.to_string());
+        assert_eq!(own.trim(), codec::OLDEST_LEVEL.to_string());
         fs::write(&level, "999\n").unwrap();
         let error = DataDirectory::open(directory.path()).unwrap_err();
         let error = error.to_string();

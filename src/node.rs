@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use service::{Adapters, Handle};
-use state_machine::{Command, FoundCluster};
+use state_machine::{Command, FoundCluster, RaiseLevel};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -17,12 +17,10 @@ use crate::announcing::announce;
 use crate::config::{Config, MIN_STORAGE_BYTES};
 use crate::data_directory::{DataDirectory, write_durably};
 use crate::executing::{self, Executing};
-use crate::joining;
-use crate::loops;
 use crate::providing::{ProviderProcess, RunningProviders};
 use crate::raft_transport::RaftTransport;
-use crate::removal;
 use crate::signals::Signals;
+use crate::{joining, loops, removal};
 
 /// How long the first node waits for its own election.
 const FOUNDING_PATIENCE: Duration = Duration::from_secs(10);
@@ -180,7 +178,7 @@ async fn facts(
     let roomy = directory.free_bytes()? >= MIN_STORAGE_BYTES;
     Ok(NodeFacts {
         name: config.name.clone(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: NodeFacts::own_version(),
         control_addresses,
         bulk_addresses,
         takes_work: config.takes_work,
@@ -329,6 +327,7 @@ impl Started {
         }
         loops.spawn(loops::leases::run(h(), c()));
         loops.spawn(h().release_placements(c()));
+        loops.spawn(h().complete_upgrade(c()));
         loops.spawn(h().keep_copies(c()));
         loops.spawn(h().check_blobs(c()));
         loops.spawn(h().keep_checkpoints(c()));
@@ -435,6 +434,12 @@ async fn found(
     tokio::time::timeout(FOUNDING_PATIENCE, led)
         .await
         .context("the first node was not elected in time")??;
+    if consensus.state().cluster().is_none() {
+        let raise = handle.propose_as_node(Command::RaiseLevel(RaiseLevel::LATEST));
+        raise
+            .await
+            .context("set the data level of the new cluster")?;
+    }
     let command = Command::FoundCluster(FoundCluster {
         cluster: key.cluster_id(),
         public_key: key.public_key_bytes(),
@@ -451,6 +456,7 @@ async fn found(
     directory
         .set_unused(true)
         .context("mark the cluster as unused")?;
+    directory.raise_level(handle.data_level())?;
     directory.set_cluster(key.cluster_id())
 }
 

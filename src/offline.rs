@@ -61,7 +61,7 @@ pub(crate) async fn restore(flags: RestoreFlags) -> anyhow::Result<()> {
     let directory = DataDirectory::open(&root)?;
     let facts = NodeFacts {
         name: host_name(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: NodeFacts::own_version(),
         control_addresses: Vec::new(),
         bulk_addresses: Vec::new(),
         takes_work: true,

@@ -48,6 +48,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "service",
         &[
             "types",
+            "ledger",
             "api",
             "signature",
             "state-machine",

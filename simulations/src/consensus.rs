@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use state_machine::{
-    AdmitNode, Applied, Command, CreateJoinToken, FoundCluster, LogEntry, Outcome,
+    AdmitNode, Applied, Command, CreateJoinToken, FoundCluster, LogEntry, Outcome, RaiseLevel,
 };
 use types::{
     AttemptToken, Author, ClusterId, LogIndex, NodeFacts, NodeId, RequestId, Timestamp, codec,
@@ -56,6 +56,7 @@ impl World {
                 facts: facts[0].clone(),
                 timing: "lan".to_owned(),
             }),
+            Command::RaiseLevel(RaiseLevel::LATEST),
             Command::CreateJoinToken(CreateJoinToken {
                 id: token(),
                 verifier: [0; 32],
@@ -95,7 +96,7 @@ impl World {
     fn facts(&mut self, id: &NodeId, number: usize) -> NodeFacts {
         NodeFacts {
             name: id.to_string(),
-            version: String::new(),
+            version: NodeFacts::own_version(),
             control_addresses: Vec::new(),
             bulk_addresses: Vec::new(),
             takes_work: number == 1 || number > 2 || self.random.chance(800),

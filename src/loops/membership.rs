@@ -73,6 +73,9 @@ impl Membership {
         let Some(list) = self.list(&replicas) else {
             return;
         };
+        if let Err(error) = self.directory.raise_level(list.level.get()) {
+            tracing::warn!(%error, "data level not recorded");
+        }
         self.links.follow(&self.handle, &list).await;
         if (list.version, &replicas) != (self.known.0, &self.known.1) {
             let stays = |node: &NodeId| list.members.iter().any(|member| member.node == *node);

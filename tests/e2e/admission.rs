@@ -242,7 +242,7 @@ impl Stranger {
             proof: token.prove(own, &self.target, [7; 16]),
             facts: NodeFacts {
                 name: "stranger".to_owned(),
-                version: "0".to_owned(),
+                version: NodeFacts::own_version(),
                 control_addresses: Vec::new(),
                 bulk_addresses: Vec::new(),
                 takes_work: false,

@@ -3,7 +3,7 @@
 //! Each entry's hash covers its predecessor's, so one edit breaks the chain from there on. What a chain cannot show is
 //! a cut at its end or a second, equally consistent history; for that each replica signs the head that it has itself.
 
-use ledger::LedgerEntry;
+use ledger::{LedgerEntry, Message};
 use signature::from_hex;
 use types::{BlobHash, ClusterId, ExperimentId, LogIndex, NodeId, Timestamp, codec};
 
@@ -96,7 +96,9 @@ impl ChainCheck {
             sequence: record.sequence,
             what,
         })?;
-        if entry.chain_hash(&self.head) != entry.hash {
+        if entry.chain_hash(&self.head) != entry.hash
+            || entry.detail.original_text() != record.detail
+        {
             return Err(Broken::Changed {
                 sequence: record.sequence,
             });
@@ -166,7 +168,8 @@ pub fn record_of(entry: &LedgerEntry) -> LedgerRecord {
         author: entry.author.clone(),
         action: format!("{:?}", entry.action),
         experiment: entry.experiment.map(|id| id.to_string()),
-        detail: entry.detail.clone(),
+        detail: entry.detail.original_text(),
+        message: entry.detail.parts().to_vec(),
         hash: BlobHash(entry.hash).to_string(),
     }
 }
@@ -177,6 +180,13 @@ fn entry_of(record: &LedgerRecord) -> Result<LedgerEntry, String> {
         format!("this version of muster knows no action {:?}", record.action)
     })?;
     let experiment = record.experiment.as_deref().map(str::parse::<ExperimentId>);
+    let detail = match record.message.as_slice() {
+        [] => Message::verbatim(&record.detail),
+        parts => Message::from_parts(parts.to_vec()),
+    };
+    if !detail.is_known() {
+        return Err("this version of muster does not know its message code".to_owned());
+    }
     Ok(LedgerEntry {
         sequence: record.sequence,
         index: LogIndex(record.index),
@@ -184,7 +194,7 @@ fn entry_of(record: &LedgerRecord) -> Result<LedgerEntry, String> {
         author: record.author.clone(),
         action,
         experiment: experiment.transpose().map_err(|error| error.to_string())?,
-        detail: record.detail.clone(),
+        detail,
         hash: record
             .hash
             .parse::<BlobHash>()

@@ -9,6 +9,7 @@ pub(crate) mod machines;
 pub(crate) mod members;
 pub(crate) mod nodes;
 pub(crate) mod removal;
+pub(crate) mod upgrade;
 pub(crate) mod way_home;
 
 use std::sync::{Arc, Mutex};

@@ -3,6 +3,7 @@
 
 use api::audit::{Broken, ChainCheck, head_bytes, record_of};
 use api::{Attestation, LedgerHead, LedgerRecord};
+use ledger::{Message, messages};
 use network::Identity;
 use signature::to_hex;
 use state_machine::{Action, LedgerEntry};
@@ -23,7 +24,11 @@ fn ledger(length: u64) -> Vec<LedgerEntry> {
                 action: [Action::ExperimentSubmitted, Action::AttemptPlaced]
                     [usize::from(sequence % 2 == 1)],
                 experiment: (sequence % 2 == 1).then(|| ExperimentId::from_bits(sequence)),
-                detail: format!("entry {sequence}"),
+                detail: messages::prices_changed(&sequence).at_level(if sequence < 3 {
+                    7
+                } else {
+                    8
+                }),
                 hash: [0; 32],
             };
             entry.hash = entry.chain_hash(&previous);
@@ -156,7 +161,7 @@ fn a_cut_or_rewritten_end_does_not_fit_the_signed_head() {
     );
     let mut rewritten = ledger(8);
     let previous = rewritten[6].hash;
-    rewritten[7].detail = "nothing happened".into();
+    rewritten[7].detail = Message::verbatim("nothing happened");
     rewritten[7].hash = rewritten[7].chain_hash(&previous);
     let rewritten: Vec<_> = rewritten.iter().map(record_of).collect();
     assert_eq!(check(&rewritten, &signed), Err(Broken::OtherHead));

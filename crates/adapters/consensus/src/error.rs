@@ -160,6 +160,14 @@ pub(crate) fn chain(error: &(dyn std::error::Error + 'static)) -> String {
 /// A proposal was not acknowledged.
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 pub enum ProposeError {
+    /// The entry uses a format that some member may not be able to read.
+    #[error("this request needs data level {needed}, but the cluster is at level {current}")]
+    UpgradeRequired {
+        /// Level of the entry.
+        needed: u32,
+        /// Level of the cluster.
+        current: u32,
+    },
     /// Another node leads, or nobody known. Nothing was written.
     #[error("this node does not lead the cluster{}", describe_leader(leader.as_ref()))]
     NotLeader {

@@ -106,12 +106,9 @@ impl Machine {
         proposal: &Proposal,
         effects: &mut Effects,
     ) -> Result<Outcome, Error> {
-        let entry: LogEntry =
-            codec::decode(&proposal.0, MAX_ENTRY_BYTES).map_err(|error| Error::Damaged {
-                file: "the replicated log".into(),
-                key: format!("command {index}"),
-                what: error.to_string(),
-            })?;
+        let entry: LogEntry = codec::decode(&proposal.0, MAX_ENTRY_BYTES).map_err(|error| {
+            Error::undecodable("the replicated log", &format!("command {index}"), &error)
+        })?;
         // A command that panics must stop the node with its name, not only end a task.
         let apply = std::panic::AssertUnwindSafe(|| self.state.apply(index, &entry));
         let applied = std::panic::catch_unwind(apply).map_err(|_panic| Error::Poison {

@@ -153,6 +153,7 @@ mod tests {
 
     fn list(cluster: ClusterId) -> MemberList {
         MemberList {
+            level: codec::Since::default(),
             cluster,
             incarnation: Incarnation(1),
             version: 7,

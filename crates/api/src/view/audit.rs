@@ -34,8 +34,12 @@ pub struct LedgerRecord {
     pub action: String,
     /// About which experiment.
     pub experiment: Option<String>,
-    /// Reason or content.
+    /// Reason or content; the original wording of `message` where there is one.
     pub detail: String,
+    /// The stored code and its arguments, which the hash covers in place of `detail`. Absent for plain text.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(value_type = Vec<Object>)]
+    pub message: Vec<ledger::Part>,
     /// BLAKE3 over the predecessor's hash and the fields above, as 64 hexadecimal digits.
     pub hash: String,
 }

@@ -92,6 +92,9 @@ pub struct NodeView {
     pub attempts: Vec<String>,
     /// Version of muster.
     pub version: String,
+    /// The highest data level that its version supports.
+    #[serde(default = "oldest_level")]
+    pub data_level: u32,
     /// Control addresses.
     pub addresses: Vec<String>,
     /// What a person should know.
@@ -146,6 +149,9 @@ pub struct NodeChangeView {
 /// `muster nodes`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NodesView {
+    /// The data level that the cluster uses.
+    #[serde(default = "oldest_level")]
+    pub data_level: u32,
     /// All members.
     pub nodes: Vec<NodeView>,
     /// Things about the cluster as a whole (single node, one machine's absence would stop it, slow link …).
@@ -200,4 +206,9 @@ pub struct QueueView {
     pub active: u64,
     /// Who made it.
     pub created_by: String,
+}
+
+/// Nodes of the first release do not report a level.
+const fn oldest_level() -> u32 {
+    types::codec::OLDEST_LEVEL
 }

@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use types::{ExperimentId, LogIndex, Timestamp, codec};
 
+use crate::Message;
+
 /// What was done. Appended only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Action {
@@ -120,6 +122,8 @@ pub enum Action {
     SessionOpened,
     /// What an experiment left was deleted.
     OutputsPurged,
+    /// The cluster switched to a higher data level.
+    DataLevelRaised,
 }
 
 /// One line of history.
@@ -138,7 +142,7 @@ pub struct LedgerEntry {
     /// About which experiment.
     pub experiment: Option<ExperimentId>,
     /// The reason or content, for people.
-    pub detail: String,
+    pub detail: Message,
     /// Hash over the predecessor's hash and the fields above.
     pub hash: [u8; 32],
 }

@@ -1,4 +1,4 @@
-//! What the log holds. Frozen: variants and structs are never changed, only appended.
+//! What the log holds. Variants are only appended; additions declare their data level (`types::codec`).
 
 use serde::{Deserialize, Serialize};
 use types::{Author, RequestId, Timestamp};
@@ -9,8 +9,8 @@ use crate::commands::{
     KeepArtifacts, LabelNode, LoseAttempt, MigrateExperiment, MoveExperiment, NoteBackup,
     NoteBudget, NoteInstance, NoteOffers, NoteRefusals, NoteTokenUses, OpenSession,
     OrderExperiment, PauseQueue, PauseScaling, PinRole, PlaceAttempt, PreemptFor, PurgeOutputs,
-    PutData, ReapInstance, RecordCheckpoint, ReleaseExperiment, ReleasePlacements, RemoveNode,
-    RemoveSecret, RemoveUser, ReplaceNode, ReportAttempt, RequestInstance, ReserveNode,
+    PutData, RaiseLevel, ReapInstance, RecordCheckpoint, ReleaseExperiment, ReleasePlacements,
+    RemoveNode, RemoveSecret, RemoveUser, ReplaceNode, ReportAttempt, RequestInstance, ReserveNode,
     RevokeToken, ScaleToZero, SealSegment, SetPrices, SetPriority, SetScalePolicy, SetSecret,
     ShapeQueue, StopExperiment, StopGroup, SubmitExperiment, SubmitGroup, UndrainNode, UpdateNode,
     WeighUser,
@@ -152,4 +152,6 @@ pub enum Command {
     KeepArtifacts(Box<KeepArtifacts>),
     /// Rent nothing for now, and give back all rented machines.
     ScaleToZero(ScaleToZero),
+    /// Switch the cluster to a higher data level.
+    RaiseLevel(RaiseLevel),
 }

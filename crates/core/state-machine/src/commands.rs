@@ -25,6 +25,7 @@ mod order_experiment;
 mod place_attempt;
 mod preempt_for;
 mod purge_outputs;
+mod raise_level;
 mod record_checkpoint;
 mod release_placements;
 mod rent;
@@ -63,6 +64,7 @@ pub use order_experiment::{LinePlace, MAX_MEMBER_PRIORITY, OrderExperiment, SetP
 pub use place_attempt::{PlaceAttempt, RankCapacity};
 pub use preempt_for::PreemptFor;
 pub use purge_outputs::PurgeOutputs;
+pub use raise_level::RaiseLevel;
 pub use record_checkpoint::RecordCheckpoint;
 pub use release_placements::ReleasePlacements;
 pub use rent::{
@@ -81,6 +83,7 @@ pub use user_tokens::{IssueUserToken, NoteTokenUses, RemoveUser};
 
 pub(crate) use report_attempt::with_evidence;
 
+use ledger::{Message, messages};
 use types::{AttemptToken, Author, AuthorProof, ExperimentId, Role, TokenId};
 
 use crate::command::Command;
@@ -93,21 +96,15 @@ impl Command {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
         if context.author.role < self.needed_role() {
             let message = match self.needed_role() {
-                Role::Admin => format!("{} is no admin: ask one to do it", context.author),
-                Role::Viewer | Role::Member => {
-                    format!(
-                        "{} may only read: ask an admin for a member's token",
-                        context.author
-                    )
-                }
+                Role::Admin => messages::admin_required(&context.author),
+                Role::Viewer | Role::Member => messages::read_only_user(&context.author),
             };
             return Outcome::refused(RefusalCode::NotAllowed, message);
         }
         if let AuthorProof::Token { token } = &context.author.proof
             && !is_good(state, token, context)
         {
-            let message =
-                format!("the token {token} was revoked or has expired: ask an admin for another");
+            let message = messages::token_revoked(&token);
             return Outcome::refused(RefusalCode::NotAllowed, message);
         }
         match self {
@@ -169,6 +166,7 @@ impl Command {
             Self::SetSecret(command) => command.apply(state, context),
             Self::RemoveSecret(command) => command.apply(state, context),
             Self::OpenSession(command) => command.apply(state, context),
+            Self::RaiseLevel(command) => command.apply(state, context),
             Self::ChooseMirror(command) => command.apply(state, context),
             Self::KeepArtifacts(command) => command.apply(state, context),
         }
@@ -235,6 +233,7 @@ impl Command {
             | Self::SetPrices(_)
             | Self::NoteBudget(_)
             | Self::EndOverCost(_)
+            | Self::RaiseLevel(_)
             | Self::ReplaceNode(_) => Role::Admin,
         }
     }
@@ -256,8 +255,7 @@ fn may_steer(author: &Author, experiment: &Experiment) -> bool {
 }
 
 fn unknown_experiment(id: ExperimentId) -> Outcome {
-    let message =
-        format!("there is no experiment {id} that can still change: `muster ls --all` lists them");
+    let message = messages::unknown_experiment(&id);
     Outcome::refused(RefusalCode::UnknownExperiment, message)
 }
 
@@ -266,20 +264,17 @@ fn waiting_of(
     state: &ClusterState,
     context: &Context<'_>,
     id: ExperimentId,
-    verb: &str,
+    verb: &Message,
 ) -> Result<Experiment, Outcome> {
     let Some(experiment) = state.experiments.get(&id) else {
         return Err(unknown_experiment(id));
     };
     if !may_steer(context.author, experiment) {
-        let message = format!(
-            "{id} belongs to {}: they or an admin can {verb} it",
-            experiment.author
-        );
+        let message = messages::not_owner(&id, &experiment.author, &verb);
         return Err(Outcome::refused(RefusalCode::NotAllowed, message));
     }
     if !matches!(experiment.phase, ExperimentPhase::Queued { .. }) {
-        let message = format!("{id} is not waiting: nothing to {verb}");
+        let message = messages::not_waiting(&id, &verb);
         return Err(Outcome::refused(RefusalCode::NotWaiting, message));
     }
     Ok(experiment.as_ref().clone())
@@ -293,8 +288,5 @@ fn current(state: &ClusterState, token: &AttemptToken) -> Option<Experiment> {
 }
 
 fn stale(token: &AttemptToken) -> Outcome {
-    Outcome::refused(
-        RefusalCode::Stale,
-        format!("{token} is not the current attempt of its experiment"),
-    )
+    Outcome::refused(RefusalCode::Stale, messages::stale_attempt(&token))
 }

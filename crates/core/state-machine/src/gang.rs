@@ -6,7 +6,7 @@
 
 use std::cmp::Reverse;
 
-use ledger::Action;
+use ledger::{Action, messages};
 use types::{Cause, CauseKind, DurationMs, Finding, NodeId, Timestamp};
 
 use crate::commands::with_evidence;
@@ -227,7 +227,7 @@ impl ClusterState {
             return self.end_attempt(context, experiment, end);
         }
         let on = rank.placement.node.short();
-        let detail = format!("attempt {}, rank {number} on {on}: {cause}", token.attempt);
+        let detail = messages::rank_ended(&token.attempt, &number, &on, &cause);
         rank.end = Some(AttemptEnd { cause, ..end });
         let id = Some(token.experiment);
         self.record(context, Action::RankEnded, id, detail);

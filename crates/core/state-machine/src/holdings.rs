@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ledger::{Message, messages};
 use types::{ExperimentId, NodeId, RankPlacement, ResourceRequest, Resources, Timestamp};
 
 use crate::queue::{Holding, OverLimit};
@@ -70,29 +71,29 @@ impl ClusterState {
     /// The same at a time after that of the last entry: where nothing else happens, time alone ends a pause.
     #[must_use]
     pub fn held_at(&self, experiment: &Experiment, now: Timestamp) -> Option<String> {
+        self.hold_reason(experiment, now).map(|why| why.text())
+    }
+
+    pub(crate) fn hold_reason(&self, experiment: &Experiment, now: Timestamp) -> Option<Message> {
         let by_history = self.held_by_history(experiment);
         let by_person = || {
             let word = experiment.held.as_ref()?;
             let id = experiment.id;
-            Some(format!(
-                "held by {word}: `muster release {id}` lets it go on"
-            ))
+            Some(messages::experiment_held(&word.to_string(), &id))
         };
         let by_queue = || {
             let queue = self.queues.get(&experiment.queue)?;
             let (name, word) = (&queue.name, queue.paused.as_ref()?);
-            Some(format!(
-                "queue {name} is paused by {word}: `muster queue resume {name}` lets it go on"
-            ))
+            Some(messages::queue_is_paused(&name, &word.to_string()))
         };
         let by_refusal = || {
             let until = experiment.rests_until().filter(|until| now < *until)?;
             let left = until.since(now);
             let why = match experiment.checkpoints_missed() {
-                0 => "its last machine could not start it",
-                _ => "no machine that answers has the checkpoint that it was to go on from",
+                0 => messages::start_failed(),
+                _ => messages::checkpoint_unreachable(),
             };
-            Some(format!("{why}: tried again in {left}"))
+            Some(messages::retry_pending(&why, &left))
         };
         by_history
             .or_else(by_person)

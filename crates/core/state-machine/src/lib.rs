@@ -47,11 +47,11 @@ pub use commands::{
     KeepArtifacts, LabelNode, LinePlace, LoseAttempt, MAX_GROUP_MEMBERS, MAX_MEMBER_PRIORITY,
     MigrateExperiment, MoveExperiment, NoteBackup, NoteBudget, NoteInstance, NoteOffers,
     NoteRefusals, NoteTokenUses, OpenSession, OrderExperiment, PauseQueue, PauseScaling, PinRole,
-    PlaceAttempt, PreemptFor, PurgeOutputs, PutData, RankCapacity, ReapInstance, RecordCheckpoint,
-    ReleaseExperiment, ReleasePlacements, RemoveNode, RemoveSecret, RemoveUser, ReplaceNode,
-    ReportAttempt, RequestInstance, ReserveNode, RevokeToken, ScaleToZero, SealSegment, SetPrices,
-    SetPriority, SetScalePolicy, SetSecret, ShapeQueue, StopExperiment, StopGroup,
-    SubmitExperiment, SubmitGroup, UndrainNode, UpdateNode, WeighUser,
+    PlaceAttempt, PreemptFor, PurgeOutputs, PutData, RaiseLevel, RankCapacity, ReapInstance,
+    RecordCheckpoint, ReleaseExperiment, ReleasePlacements, RemoveNode, RemoveSecret, RemoveUser,
+    ReplaceNode, ReportAttempt, RequestInstance, ReserveNode, RevokeToken, ScaleToZero,
+    SealSegment, SetPrices, SetPriority, SetScalePolicy, SetSecret, ShapeQueue, StopExperiment,
+    StopGroup, SubmitExperiment, SubmitGroup, UndrainNode, UpdateNode, WeighUser,
 };
 pub use copies::NamedBlobs;
 pub use data::{DataSet, DataVersion};
@@ -59,7 +59,7 @@ pub use event::Event;
 pub use group::Group;
 pub use instances::{Instance, InstancePhase, OfferKey, ProviderOffers};
 pub use invariants::check_invariants;
-pub use ledger::{Action, LedgerEntry, verify_chain};
+pub use ledger::{Action, LedgerEntry, Message, verify_chain};
 pub use machine_bills::{Fleet, MachineBill};
 pub use money::{Day, EMPTYING, RESERVE, part_of_price, price_of};
 pub use new_history::{HISTORY_STRIDE, NewHistory, Survivors};

@@ -1,5 +1,6 @@
 //! What machines cost, in millionths of a dollar; whole numbers, so that replicas agree.
 
+use ledger::{Message, messages};
 use serde::{Deserialize, Serialize};
 use types::{Dollars, DurationMs, MachineOffer, NodeId, Resources, ScalePolicy, Timestamp};
 
@@ -100,6 +101,14 @@ impl ClusterState {
     /// Why one more machine of this kind would be too much, if it would: the limits that the owner has set.
     #[must_use]
     pub fn over_scale_limit(&self, offer: &MachineOffer, now: Timestamp) -> Option<String> {
+        self.scale_limit_reason(offer, now).map(|why| why.text())
+    }
+
+    pub(crate) fn scale_limit_reason(
+        &self,
+        offer: &MachineOffer,
+        now: Timestamp,
+    ) -> Option<Message> {
         let policy = &self.scale_policy;
         let live: Vec<_> = self
             .instances
@@ -107,18 +116,11 @@ impl ClusterState {
             .filter(|one| one.is_live())
             .collect();
         if live.len() >= policy.max_instances as usize {
-            return Some(format!(
-                "the cluster may rent {} machines at once and has {}",
-                policy.max_instances,
-                live.len()
-            ));
+            return Some(messages::instance_limit(&policy.max_instances, &live.len()));
         }
         let gpus = live.iter().map(|one| one.offer.gpus.len()).sum::<usize>() + offer.gpus.len();
         if policy.max_gpus > 0 && gpus > policy.max_gpus as usize {
-            return Some(format!(
-                "with {} there were {gpus} rented GPUs, and {} are allowed",
-                offer.name, policy.max_gpus
-            ));
+            return Some(messages::gpu_limit(&offer.name, &gpus, &policy.max_gpus));
         }
         let prices = live.iter().map(|one| one.offer.price_microdollars_per_hour);
         let hourly = prices.fold(offer.price_microdollars_per_hour, u64::saturating_add);
@@ -132,30 +134,35 @@ impl ClusterState {
         hourly: u64,
         machines: u64,
         now: Timestamp,
-    ) -> Option<String> {
+    ) -> Option<Message> {
         let (today, month) = self.spent(now);
         let reserve = price_of(hourly, RESERVE);
         let limits = [
-            (policy.max_microdollars_per_hour, hourly, "an hour"),
+            (
+                policy.max_microdollars_per_hour,
+                hourly,
+                messages::per_hour(),
+            ),
             (
                 policy.max_microdollars_per_day,
                 today.saturating_add(reserve),
-                "today",
+                messages::today(),
             ),
             (
                 policy.max_microdollars_per_month,
                 month.saturating_add(reserve),
-                "this month",
+                messages::this_month(),
             ),
         ];
         let over = limits
             .into_iter()
             .find(|(limit, sum, _)| *limit > 0 && sum > limit)?;
         let (limit, sum, when) = over;
-        Some(format!(
-            "{machines} rented machines came to {} {when}, with what it takes to end them, and {} are allowed",
-            Dollars(sum),
-            Dollars(limit)
+        Some(messages::over_budget(
+            &machines,
+            &Dollars(sum),
+            &when,
+            &Dollars(limit),
         ))
     }
 

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use ledger::Action;
+use ledger::{Action, Message, messages};
 use types::{
     Author, Cause, CauseKind, ClusterId, DurationMs, Incarnation, LogIndex, NodeFacts, NodeId,
     Timestamp,
@@ -97,7 +97,7 @@ impl ClusterState {
         }
         // One that was used up or revoked in the lost part would be good again.
         self.join_tokens.clear();
-        let detail = format!("{} after {}: {}", new.incarnation.0, old.0, new.reason);
+        let detail = messages::history_begun(&new.incarnation.0, &old.0, &new.reason);
         self.record(&context, Action::HistoryBegun, None, detail);
         self.keep_survivors(new, &mut context);
         self.placement_hold = Some(PlacementHold {
@@ -120,7 +120,7 @@ impl ClusterState {
         for node in leaves.iter().filter(|node| **node != new.founder) {
             if let Some(record) = self.nodes.remove(node) {
                 self.standings.remove(node);
-                let detail = format!("{} ({node}): {}", record.facts.name, new.reason);
+                let detail = messages::node_left_behind(&record.facts.name, &node, &new.reason);
                 let departure = Departure {
                     name: record.facts.name,
                     by: context.author.to_string(),
@@ -141,7 +141,7 @@ impl ClusterState {
                 labels: new.facts.labels.clone(),
             };
             self.nodes.insert(new.founder.clone(), record);
-            let detail = format!("{} ({})", new.facts.name, new.founder);
+            let detail = messages::node_identity(&new.facts.name, &new.founder);
             self.record(context, Action::NodeAdmitted, None, detail);
         }
     }
@@ -168,14 +168,10 @@ impl ClusterState {
     }
 
     /// Why the history before keeps an experiment from being placed, if it does.
-    pub(crate) fn held_by_history(&self, experiment: &Experiment) -> Option<String> {
+    pub(crate) fn held_by_history(&self, experiment: &Experiment) -> Option<Message> {
         let hold = self.placement_hold.as_ref()?;
-        (experiment.submitted_index <= hold.submitted_until).then(|| {
-            format!(
-                "history {} of the cluster has begun: in the one before it may have been started on a lease of up to {}, which must be over first",
-                self.incarnation.0, hold.length
-            )
-        })
+        (experiment.submitted_index <= hold.submitted_until)
+            .then(|| messages::held_by_history(&self.incarnation.0, &hold.length))
     }
 
     /// What waits until no lease of the history before can be left.

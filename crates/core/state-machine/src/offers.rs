@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ledger::{Message, messages};
 use serde::{Deserialize, Serialize};
 use types::{DurationMs, InstanceId, MachineOffer, OfferedGpu, ResourceRequest, Timestamp};
 
@@ -288,24 +289,27 @@ impl ClusterState {
     /// one is tried.
     #[must_use]
     pub fn is_closed(&self, provider: &str, now: Timestamp) -> Option<(Timestamp, String)> {
+        self.closed_reason(provider, now)
+            .map(|(until, why)| (until, why.text()))
+    }
+
+    pub(crate) fn closed_reason(
+        &self,
+        provider: &str,
+        now: Timestamp,
+    ) -> Option<(Timestamp, Message)> {
         let memory = self.offer_memories.get(&OfferKey::any_of(provider))?;
         if !memory.is_futile() {
             return None;
         }
         let failures = memory.failures;
         if now < memory.blocked_until {
-            let why = format!(
-                "the last {failures} machines of {provider} never became members: {}",
-                memory.message
-            );
+            let why = messages::provider_failing(&failures, &provider, &memory.message);
             return Some((memory.blocked_until, why));
         }
         let mut all = self.instances.values().rev();
         let tried = all.find(|one| one.is_starting() && one.offer.provider == provider)?;
-        let why = format!(
-            "the last {failures} machines of {provider} never became members, and {} is tried first",
-            tried.id
-        );
+        let why = messages::provider_on_trial(&failures, &provider, &tried.id);
         Some((now + FIRST_PAUSE, why))
     }
 

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use ledger::Message;
 use serde::{Deserialize, Serialize};
 use types::{AttemptToken, ExperimentId, GroupId, InstanceId};
 
@@ -25,11 +26,8 @@ pub enum Outcome {
 impl Outcome {
     /// A refusal.
     #[must_use]
-    pub fn refused(code: RefusalCode, message: impl Into<String>) -> Self {
-        Self::Refused(Refusal {
-            code,
-            message: message.into(),
-        })
+    pub fn refused(code: RefusalCode, message: Message) -> Self {
+        Self::Refused(Refusal { code, message })
     }
 }
 
@@ -39,12 +37,12 @@ pub struct Refusal {
     /// Stable reason.
     pub code: RefusalCode,
     /// For people: what is so, and what to do.
-    pub message: String,
+    pub message: Message,
 }
 
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
+        f.write_str(&self.message.text())
     }
 }
 

@@ -1,6 +1,6 @@
 //! An attempt that holds more of a GPU's memory than it was given: what its node has seen.
 
-use ledger::Action;
+use ledger::{Action, Message, messages};
 use serde::{Deserialize, Serialize};
 use types::{AttemptToken, Bytes, GpuIndex, Timestamp};
 
@@ -33,10 +33,14 @@ impl VramOveruse {
     /// Figures for people: `30 GiB of GPU 0 and was given 12 GiB`.
     #[must_use]
     pub fn figures(&self) -> String {
+        self.amounts().text()
+    }
+
+    pub(crate) fn amounts(&self) -> Message {
         let (used, gpu) = (Bytes(self.used_bytes), self.gpu.0);
         match self.granted_bytes {
-            0 => format!("{used} of GPU {gpu} and was given none of it"),
-            granted => format!("{used} of GPU {gpu} and was given {}", Bytes(granted)),
+            0 => messages::vram_without_grant(&used, &gpu),
+            granted => messages::vram_with_grant(&used, &gpu, &Bytes(granted)),
         }
     }
 }
@@ -77,10 +81,7 @@ pub(crate) fn note(
             let is_stopped = told.is_stopped && !known.is_stopped;
             known.is_stopped |= told.is_stopped;
             match until {
-                Some(_) => Some(format!(
-                    "attempt {number} keeps to what it was given again; it held up to {}",
-                    known.figures()
-                )),
+                Some(_) => Some(messages::overuse_ended(&number, &known.amounts())),
                 None if is_stopped => Some(begun(number, known)),
                 None => None,
             }
@@ -92,7 +93,7 @@ pub(crate) fn note(
             Some(begun(number, &told))
         }
         (None, None) if known.len() == MAX_OVERUSES => {
-            let message = format!("{token} is said to use more than {MAX_OVERUSES} GPUs");
+            let message = messages::too_many_overuses(&token, &MAX_OVERUSES);
             return Outcome::refused(RefusalCode::Invalid, message);
         }
         (None, None) => {
@@ -108,11 +109,11 @@ pub(crate) fn note(
     Outcome::Done
 }
 
-fn begun(attempt: u32, overuse: &VramOveruse) -> String {
+fn begun(attempt: u32, overuse: &VramOveruse) -> Message {
     let action = match overuse.is_stopped {
-        true => "ends it",
-        false => "warns",
+        true => messages::overuse_stops(),
+        false => messages::overuse_warns(),
     };
-    let figures = overuse.figures();
-    format!("attempt {attempt} holds {figures}; its node {action}")
+    let figures = overuse.amounts();
+    messages::overuse_began(&attempt, &figures, &action)
 }

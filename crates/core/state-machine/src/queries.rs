@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ledger::LedgerEntry;
+use types::codec::Since;
 use types::{
     ClusterId, DurationMs, ExperimentId, ExperimentSpec, Incarnation, LogIndex, Member, MemberList,
     NodeId, QueueName, RequestId, ResourceRequest, Timestamp, TokenId, WantedAttempt, WantedSet,
@@ -136,6 +137,7 @@ impl ClusterState {
             has_state: has_state(&record.node),
         };
         Some(MemberList {
+            level: Since(self.level),
             cluster: self.cluster?,
             incarnation: self.incarnation,
             version: self.members_version,

@@ -1,5 +1,6 @@
 //! Secrets as the cluster keeps them: sealed, by whose they are and what they are called.
 
+use ledger::{Message, messages};
 use serde::{Deserialize, Serialize};
 use types::{ExperimentId, ExperimentSpec, SealedSecret, Timestamp};
 
@@ -67,14 +68,20 @@ impl ClusterState {
     /// Why a user cannot run this with its secrets: there is no such, or nobody can open it.
     #[must_use]
     pub fn missing_secret(&self, user: &str, spec: &ExperimentSpec) -> Option<String> {
+        self.missing_secret_reason(user, spec).map(|why| why.text())
+    }
+
+    pub(crate) fn missing_secret_reason(
+        &self,
+        user: &str,
+        spec: &ExperimentSpec,
+    ) -> Option<Message> {
         let names = spec.sandbox.secrets.iter().map(|used| &used.name);
         let mut missing = names.filter_map(|name| match self.secret_for(user, name) {
-            None => Some(format!(
-                "there is no secret {name} that {user} may use: `muster secret set {name}` makes one, `muster secret ls` lists them"
-            )),
-            Some((_, secret)) if !self.can_open(secret) => Some(format!(
-                "the secret {name} was sealed with the key of the cluster from which this one was restored: set it again with `muster secret set {name}`"
-            )),
+            None => Some(messages::secret_missing(&name, &user)),
+            Some((_, secret)) if !self.can_open(secret) => {
+                Some(messages::secret_needs_reset(&name))
+            }
             Some(_) => None,
         });
         missing.next()

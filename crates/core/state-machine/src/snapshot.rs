@@ -1,4 +1,4 @@
-//! The stored form of the state: what a snapshot holds. Frozen from the first release on: a change is then a new variant.
+//! The stored form of the state: what a snapshot holds. New fields are [`Since`] fields.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,9 +6,10 @@ use std::sync::Arc;
 use imbl::{OrdMap, Vector};
 use ledger::LedgerEntry;
 use serde::{Deserialize, Serialize};
+use types::codec::{DATA_LEVEL, Since};
 use types::{
-    AttemptToken, ClusterId, ExperimentId, GroupId, Incarnation, InstanceId, LogIndex, NodeId,
-    QueueName, RequestId, ScalePolicy, Timestamp, TokenId,
+    AttemptToken, ClusterId, ClusterLevel, ExperimentId, GroupId, Incarnation, InstanceId,
+    LogIndex, NodeId, QueueName, RequestId, ScalePolicy, Timestamp, TokenId,
 };
 
 use crate::archive::{ARCHIVE_ENTRIES, ArchiveRef};
@@ -39,6 +40,7 @@ pub(crate) enum Snapshot {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct SnapshotV1 {
+    level: Since<8, ClusterLevel>,
     cluster: Option<ClusterId>,
     cluster_public_key: Vec<u8>,
     incarnation: Incarnation,
@@ -121,6 +123,7 @@ impl From<ClusterState> for Snapshot {
         let by_hour = |hours: Hours| -> BTreeMap<u64, Usage> { hours.into_iter().collect() };
         let usage = state.usage.into_iter();
         Self::V1(Box::new(SnapshotV1 {
+            level: Since(state.level),
             cluster: state.cluster,
             cluster_public_key: state.cluster_public_key,
             incarnation: state.incarnation,
@@ -187,6 +190,9 @@ pub(crate) enum SnapshotError {
     /// A sum would not fit into 64 bits.
     #[error("node {node} has more booked than any node can give")]
     Overbooked { node: NodeId },
+    /// A newer release wrote it; this one would apply commands differently.
+    #[error("it has data level {0}, which needs a newer muster")]
+    Level(u32),
     /// Entries are missing, or there are more than were counted.
     #[error("the ledger has {held} entries, but {counted} were counted")]
     LedgerLength { held: u64, counted: u64 },
@@ -194,6 +200,9 @@ pub(crate) enum SnapshotError {
 
 /// What every command relies on, whoever wrote the bytes.
 fn check(state: &ClusterState) -> Result<(), SnapshotError> {
+    if state.data_level() > DATA_LEVEL {
+        return Err(SnapshotError::Level(state.data_level()));
+    }
     for (key, experiment) in &state.experiments {
         let (key, experiment) = (*key, experiment.as_ref());
         if key != experiment.id {
@@ -222,6 +231,7 @@ impl TryFrom<Snapshot> for ClusterState {
         let Snapshot::V1(stored) = snapshot;
         let usage = stored.usage.into_iter();
         let mut state = Self {
+            level: stored.level.0,
             cluster: stored.cluster,
             cluster_public_key: stored.cluster_public_key,
             incarnation: stored.incarnation,

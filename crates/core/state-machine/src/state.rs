@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet, Vector};
-use ledger::{Action, LedgerEntry};
+use ledger::{Action, LedgerEntry, Message};
 use serde::{Deserialize, Serialize};
 use types::{
-    AttemptToken, Author, BlobHash, ClusterId, ExperimentId, GroupId, Incarnation, InstanceId,
-    LogIndex, NodeId, QueueName, RequestId, ScalePolicy, Timestamp, TokenId, codec,
+    AttemptToken, Author, BlobHash, ClusterId, ClusterLevel, ExperimentId, GroupId, Incarnation,
+    InstanceId, LogIndex, NodeId, QueueName, RequestId, ScalePolicy, Timestamp, TokenId, codec,
 };
 
 use crate::archive::{self, ArchiveFile, ArchiveRef};
@@ -52,6 +52,7 @@ pub struct Applied {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(into = "Snapshot", try_from = "Snapshot")]
 pub struct ClusterState {
+    pub(crate) level: ClusterLevel,
     pub(crate) cluster: Option<ClusterId>,
     pub(crate) cluster_public_key: Vec<u8>,
     pub(crate) incarnation: Incarnation,
@@ -159,7 +160,10 @@ impl ClusterState {
             request,
             events: Vec::new(),
         };
-        let outcome = entry.command.apply(self, &mut context);
+        let mut outcome = entry.command.apply(self, &mut context);
+        if let Outcome::Refused(refusal) = &mut outcome {
+            refusal.message = std::mem::take(&mut refusal.message).at_level(self.data_level());
+        }
         if let Some(request) = entry.request {
             self.remember(request, outcome.clone());
         }
@@ -196,7 +200,7 @@ impl ClusterState {
         context: &Context<'_>,
         action: Action,
         experiment: Option<ExperimentId>,
-        detail: impl Into<String>,
+        detail: Message,
     ) {
         let mut entry = LedgerEntry {
             sequence: self.ledger_length,
@@ -205,7 +209,7 @@ impl ClusterState {
             author: context.author.to_string(),
             action,
             experiment,
-            detail: detail.into(),
+            detail: detail.at_level(self.data_level()),
             hash: [0; 32],
         };
         entry.hash = entry.chain_hash(&self.ledger_head);

@@ -1,21 +1,27 @@
 //! The one codec for what is stored and what is sent: format version, checksum, bincode.
 //!
-//! Layout: `version: u8 | crc32 of the payload: u32 LE | payload` with bincode 1.3, fixed-width
-//! integers, a size limit, trailing bytes refused. bincode has no schema evolution: a stored or sent
-//! type changes only by appending an enum variant, never by adding a field (decision 003).
+//! Layout: `version: u8 | crc32: u32 LE | payload` with bincode 1.3, fixed-width integers, a size limit, trailing bytes
+//! refused. The version names a data level. A value is always encoded at the lowest level that can hold it, so a value
+//! that uses nothing new keeps its bytes, and with them its hashes and signatures (decision 018).
 
+mod since;
+
+use bincode::Options as _;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use bincode::Options as _;
+pub use self::since::{Requires, Since};
 
-/// Version of the layout that this build writes.
-pub const FORMAT_VERSION: u8 = 1;
-/// Level of everything that is stored: one more whenever a stored enum gets a variant. A data directory remembers the
-/// highest level that used it, since an older program cannot tell a new variant from damage.
-pub const DATA_LEVEL: u32 = 7;
-/// The oldest level that this build reads: before the first release stored forms changed in place (decision 018).
+/// The highest data level that this build supports. Raise it once per release that adds to a stored or sent type, or
+/// changes what a command does.
+///
+/// - 7: release 0.1.0.
+/// - 8: the replicated data level, coded messages, and the ids of archived experiments.
+pub const DATA_LEVEL: u32 = 8;
+/// The level of the first release. Every later build reads it.
 pub const OLDEST_LEVEL: u32 = 7;
+/// The highest version byte that this build reads and writes.
+pub const FORMAT_VERSION: u8 = version_of(DATA_LEVEL);
 /// Bytes before the payload.
 pub const HEADER_BYTES: usize = 5;
 /// Largest message that any decoder accepts unless told less: what a Raft frame may hold.
@@ -40,7 +46,7 @@ pub enum Error {
     },
     /// Written by another format version.
     #[error(
-        "format version {found} is unknown to this build (it knows {FORMAT_VERSION}): use the muster that wrote it, or a newer one"
+        "format version {found} is unknown to this build (it knows 1 to {FORMAT_VERSION}): use the muster that wrote it, or a newer one"
     )]
     Version {
         /// Version byte found.
@@ -65,19 +71,54 @@ fn options() -> impl bincode::Options {
         .reject_trailing_bytes()
 }
 
-/// Encodes `value` with header.
+/// Encodes `value` with header, at the lowest level that can hold it.
 ///
 /// # Panics
 /// If `value` holds a type that bincode cannot write (a sequence of unknown length, a flattened
 /// field): a mistake in the type, met by its first test.
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
-    let mut bytes = vec![FORMAT_VERSION, 0, 0, 0, 0];
-    options()
-        .serialize_into(&mut bytes, value)
-        .expect("stored types have only plain fields of known length");
-    let checksum = crc32fast::hash(&bytes[HEADER_BYTES..]);
-    bytes[1..HEADER_BYTES].copy_from_slice(&checksum.to_le_bytes());
-    bytes
+    let mut level = OLDEST_LEVEL;
+    loop {
+        let mut bytes = vec![version_of(level), 0, 0, 0, 0];
+        let (written, needed) =
+            since::at_level(level, || options().serialize_into(&mut bytes, value));
+        if needed == level {
+            written.expect("stored types have only plain fields of known length");
+            let checksum = checksum(bytes[0], &bytes[HEADER_BYTES..]);
+            bytes[1..HEADER_BYTES].copy_from_slice(&checksum.to_le_bytes());
+            return bytes;
+        }
+        level = needed;
+    }
+}
+
+/// The data level that a reader of these encoded bytes must support.
+#[must_use]
+pub fn level_of(bytes: &[u8]) -> u32 {
+    bytes.first().map_or(OLDEST_LEVEL, |version| {
+        u32::from(*version) + OLDEST_LEVEL - 1
+    })
+}
+
+/// Whether these bytes are an intact record of any level, including levels that this build cannot decode.
+#[must_use]
+pub fn is_record(bytes: &[u8]) -> bool {
+    let parts = bytes.split_at_checked(HEADER_BYTES);
+    parts.is_some_and(|(header, payload)| header[1..] == checksum(header[0], payload).to_le_bytes())
+}
+
+const fn version_of(level: u32) -> u8 {
+    (level - OLDEST_LEVEL + 1).to_le_bytes()[0]
+}
+
+/// From version 2 on the checksum covers the version too, so that damage cannot turn one level into another.
+fn checksum(version: u8, payload: &[u8]) -> u32 {
+    let mut hasher = crc32fast::Hasher::new();
+    if version > 1 {
+        hasher.update(&[version]);
+    }
+    hasher.update(payload);
+    hasher.finalize()
 }
 
 /// Decodes what [`encode`] wrote, refusing more than `limit` bytes.
@@ -96,19 +137,18 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8], limit: usize) -> Result<T, Erro
             length: bytes.len(),
         });
     };
-    if header[0] != FORMAT_VERSION {
+    if !(1..=FORMAT_VERSION).contains(&header[0]) {
         return Err(Error::Version { found: header[0] });
     }
     let stored = u32::from_le_bytes([header[1], header[2], header[3], header[4]]);
-    let found = crc32fast::hash(payload);
+    let found = checksum(header[0], payload);
     // A fuzzer does not find checksums; what is behind them is what it is for.
     if found != stored && !cfg!(fuzzing) {
         return Err(Error::Checksum { found, stored });
     }
-    options()
-        .with_limit(limit as u64)
-        .deserialize(payload)
-        .map_err(Error::Payload)
+    let options = options().with_limit(limit as u64);
+    let (value, _) = since::at_level(level_of(bytes), || options.deserialize(payload));
+    value.map_err(Error::Payload)
 }
 
 #[cfg(test)]

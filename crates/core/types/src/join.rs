@@ -5,7 +5,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{ClusterId, Incarnation, NodeFacts, NodeId, TokenId, codec};
+use crate::codec::{self, Since};
+use crate::{ClusterId, ClusterLevel, Incarnation, NodeFacts, NodeId, TokenId};
 
 /// The token as people carry it: `muster1.<cluster id>.<token id>.<secret>.<addresses>`.
 ///
@@ -215,6 +216,8 @@ pub struct MemberList {
     pub timing: String,
     /// Members.
     pub members: Vec<Member>,
+    /// The data level of the cluster, for nodes without a replica.
+    pub level: Since<8, ClusterLevel>,
 }
 
 /// A member list with the cluster key's signature.

@@ -1,8 +1,8 @@
 //! The words of muster as types: ids, resources, experiments, reports, causes, and the one codec
 //! for everything that is stored or sent.
 //!
-//! Nothing here does I/O or reads a clock. Types that are stored or sent change only by appending a
-//! new version (see [`codec`]); golden-byte tests in `tests/golden.rs` hold them still.
+//! Nothing here does I/O or reads a clock. Types that are stored or sent change only through
+//! [`codec::Since`] and [`codec::Requires`]; golden-byte tests in `tests/golden.rs` hold them still.
 
 mod author;
 mod backup;
@@ -17,6 +17,7 @@ mod group;
 mod ids;
 mod instance;
 mod join;
+mod level;
 mod outputs;
 mod parameters;
 mod placement;
@@ -58,6 +59,7 @@ pub use join::{
     JoinProof, JoinReply, JoinRequest, JoinTokenError, JoinTokenText, Member, MemberList,
     SignedMemberList, rejoin_bytes,
 };
+pub use level::ClusterLevel;
 pub use outputs::{KeptOutputs, Outputs, OutputsError};
 pub use parameters::{
     ParameterError, check_parameters, fill_parameters, filled_length, parameter_places,

@@ -11,7 +11,7 @@ use crate::{NodeId, Timestamp};
 pub struct NodeFacts {
     /// Host name.
     pub name: String,
-    /// Version of muster.
+    /// Version of muster and the data level that it supports: see [`Self::own_version`].
     pub version: String,
     /// Control-plane addresses with peer id, as multiaddr text.
     pub control_addresses: Vec<String>,

@@ -297,6 +297,7 @@ fn joining() {
         ),
     ]);
     let list = MemberList {
+        level: codec::Since::default(),
         cluster: ClusterId([5; 32]),
         incarnation: Incarnation(1),
         version: 6,

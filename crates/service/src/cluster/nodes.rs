@@ -69,7 +69,11 @@ impl Handle {
         Ok(Answer {
             index: state.applied().0,
             age_ms,
-            body: NodesView { nodes, warnings },
+            body: NodesView {
+                nodes,
+                warnings,
+                data_level: state.data_level(),
+            },
         })
     }
 
@@ -135,7 +139,8 @@ impl Handle {
                 .map(|report| report.declared.clone())
                 .unwrap_or_default(),
             attempts: booking.attempts.iter().map(ToString::to_string).collect(),
-            version: record.facts.version.clone(),
+            version: record.facts.release().to_owned(),
+            data_level: record.facts.data_level(),
             addresses: record.facts.control_addresses.clone(),
             warnings,
         }
@@ -143,7 +148,7 @@ impl Handle {
 
     /// What a person should know about the cluster as a whole.
     pub(crate) fn cluster_warnings(&self, state: &ClusterState) -> Vec<String> {
-        let mut warnings = Vec::new();
+        let mut warnings = Vec::from_iter(self.upgrade_warning(state));
         if state.nodes().count() == 1 {
             warnings.push("this cluster has one machine: add others with `muster up --join <token>` (`muster token new` makes one)".to_owned());
         } else {

@@ -92,6 +92,7 @@ impl Handle {
             PeerMessage::Machine => {
                 PeerReply::Machine(Box::new(self.inner.telemetry.machine().as_ref().clone()))
             }
+            PeerMessage::DataLevel(marker) => PeerReply::DataLevel(marker, codec::DATA_LEVEL),
             PeerMessage::Checks => self.answer_checks().await,
             PeerMessage::Contacts(nodes) => PeerReply::Contacts(self.reached_of(&nodes).await),
             PeerMessage::ContactsAre { nodes, cut_off } => {

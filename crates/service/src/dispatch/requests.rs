@@ -19,6 +19,7 @@ impl Handle {
         let request: Request = serde_json::from_slice(&vouched.request).map_err(|error| {
             let message = format!("the request is not understood by this version: {error}");
             ServiceError::new(ErrorKind::Invalid, "bad-request", message)
+                .hint("upgrade the nodes that `muster nodes` names")
         })?;
         request.check_role(author.role)?;
         if !(self.is_leader() || request.is_read() && self.is_replica()) {

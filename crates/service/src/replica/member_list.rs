@@ -127,4 +127,11 @@ impl Handle {
     pub(crate) fn cluster_key(&self) -> impl Deref<Target = Option<network::ClusterKey>> {
         lock(&self.inner.replica.cluster_key)
     }
+
+    /// The data level of the cluster. Nothing above it may be written to disk or sent to another node.
+    #[must_use]
+    pub fn data_level(&self) -> u32 {
+        let told = self.opened_members().map_or(0, |list| list.level.get());
+        self.inner.consensus.state().data_level().max(told)
+    }
 }

@@ -4,6 +4,7 @@ use api::{BlobsView, CheckView};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use state_machine::{Command, Outcome};
+use types::codec::Requires;
 use types::{
     AttemptToken, BlobHash, DurationMs, GivenSecret, LogIndex, MetricPoint, NodeId, SegmentRef,
     SignedMemberList, Timestamp, WantedSet,
@@ -114,6 +115,8 @@ pub enum PeerMessage {
         /// Pairs of them, by their places, of which one does not reach the other.
         cut_off: Vec<(u32, u32)>,
     },
+    /// Which data level does the running process support?
+    DataLevel(Requires<8>),
 }
 
 /// The answer to a lease request.
@@ -163,6 +166,8 @@ pub enum PeerReply {
     },
     /// Those that are reached.
     Contacts(Vec<NodeId>),
+    /// The highest supported data level.
+    DataLevel(Requires<8>, u32),
 }
 
 /// A bulk-plane request. Appended only.

@@ -60,7 +60,7 @@ impl Handle {
         match committed.outcome {
             Outcome::Refused(refusal) => {
                 let (kind, code) = refusal_kind(refusal.code);
-                Err(ServiceError::new(kind, code, refusal.message))
+                Err(ServiceError::new(kind, code, refusal.message.text()))
             }
             outcome @ (Outcome::Done
             | Outcome::Submitted(_)

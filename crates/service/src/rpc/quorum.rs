@@ -141,6 +141,10 @@ impl Handle {
     pub(crate) fn propose_error(&self, error: &ProposeError) -> ServiceError {
         match error {
             ProposeError::NotLeader { .. } => self.not_leader(),
+            ProposeError::UpgradeRequired { .. } => {
+                ServiceError::new(ErrorKind::Conflict, "upgrade-required", error.to_string())
+                    .hint("upgrade the nodes that `muster nodes` names")
+            }
             ProposeError::TooLarge { .. } => {
                 ServiceError::new(ErrorKind::TooLarge, "too-large", error.to_string())
             }

@@ -294,7 +294,7 @@ pub(crate) fn ledger_view(state: &ClusterState, entry: &LedgerEntry) -> LedgerEn
         author: with_names(state, &entry.author),
         action: kebab(&format!("{:?}", entry.action)),
         experiment: entry.experiment.map(|id| id.to_string()),
-        detail: with_names(state, &entry.detail),
+        detail: with_names(state, &entry.detail.text()),
     }
 }
 

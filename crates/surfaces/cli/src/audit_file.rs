@@ -173,6 +173,7 @@ mod tests {
 
     fn record(sequence: u64) -> LedgerRecord {
         LedgerRecord {
+            message: Vec::new(),
             sequence,
             index: sequence,
             at: 5,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use openraft::EmptyNode;
 use state_machine::{
-    AdmitNode, Command, CreateJoinToken, CreateQueue, ExperimentPhase, FoundCluster,
+    AdmitNode, Command, CreateJoinToken, CreateQueue, ExperimentPhase, FoundCluster, RaiseLevel,
 };
 use types::{ClusterId, NodeFacts, Timestamp};
 
@@ -342,6 +342,7 @@ fn first_commands(size: u64) -> Vec<Command> {
             facts: facts(0),
             timing: "lan".to_owned(),
         }),
+        Command::RaiseLevel(RaiseLevel::LATEST),
         Command::CreateJoinToken(CreateJoinToken {
             id: token(),
             verifier: [0; 32],
@@ -362,7 +363,7 @@ fn first_commands(size: u64) -> Vec<Command> {
 fn facts(number: u64) -> NodeFacts {
     NodeFacts {
         name: format!("box{number}"),
-        version: String::new(),
+        version: NodeFacts::own_version(),
         control_addresses: Vec::new(),
         bulk_addresses: Vec::new(),
         takes_work: true,

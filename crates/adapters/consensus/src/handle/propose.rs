@@ -63,6 +63,10 @@ impl Handle {
                 limit: MAX_ENTRY_BYTES,
             });
         }
+        let (needed, current) = (codec::level_of(&bytes), self.state().data_level());
+        if needed > current && !matches!(entry.command, Command::RaiseLevel(_)) {
+            return Err(ProposeError::UpgradeRequired { needed, current });
+        }
         if let Some(why) = self.inner.receiver.stores.failure.why() {
             return Err(ProposeError::Stopped { why });
         }

@@ -1,6 +1,6 @@
 //! A person takes a success that came after its attempt was given up for the result of the experiment.
 
-use ledger::Action;
+use ledger::{Action, messages};
 use serde::{Deserialize, Serialize};
 use types::{Cause, ExperimentId};
 
@@ -26,10 +26,7 @@ impl AcceptLate {
             return unknown_experiment(id);
         };
         if !may_steer(context.author, experiment) {
-            let message = format!(
-                "{id} belongs to {}: they or an admin can accept its late result",
-                experiment.author
-            );
+            let message = messages::not_owner_to_accept(&id, &experiment.author);
             return Outcome::refused(RefusalCode::NotAllowed, message);
         }
         let mut experiment = experiment.as_ref().clone();
@@ -37,7 +34,7 @@ impl AcceptLate {
             Ok(cause) => cause,
             Err(refused) => return refused,
         };
-        let detail = format!("attempt {}: {cause}", self.attempt);
+        let detail = messages::attempt_ended(&self.attempt, &cause);
         state.record(context, Action::LateResultAccepted, Some(id), detail);
         if matches!(experiment.phase, ExperimentPhase::Queued { .. }) {
             state.end(context, experiment, cause);
@@ -55,16 +52,13 @@ impl AcceptLate {
     fn cause(&self, experiment: &Experiment, by: &str) -> Result<Cause, Outcome> {
         let id = self.experiment;
         if let Some(attempt) = experiment.current_attempt() {
-            let message = format!(
-                "attempt {} of {id} is running: stop it first (`muster stop {id}`), or let it end",
-                attempt.token.attempt
-            );
+            let message = messages::attempt_running(&attempt.token.attempt, &id);
             return Err(Outcome::refused(RefusalCode::NotAllowed, message));
         }
         if let ExperimentPhase::Ended { cause, .. } = &experiment.phase
             && cause.is_success()
         {
-            let message = format!("{id} is finished already");
+            let message = messages::already_finished(&id);
             return Err(Outcome::refused(RefusalCode::AlreadyEnded, message));
         }
         let attempt = experiment
@@ -73,10 +67,7 @@ impl AcceptLate {
             .find(|attempt| attempt.token.attempt == self.attempt);
         let late = attempt.and_then(|attempt| attempt.late.as_ref());
         let Some(late) = late.filter(|late| late.cause.is_success()) else {
-            let message = format!(
-                "attempt {} of {id} has no late success: `muster show {id}` lists what its attempts came to",
-                self.attempt
-            );
+            let message = messages::no_late_success(&self.attempt, &id);
             return Err(Outcome::refused(RefusalCode::Invalid, message));
         };
         let mut evidence = vec![format!(

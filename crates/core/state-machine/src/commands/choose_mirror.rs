@@ -1,5 +1,6 @@
 //! Another node keeps the second copy of a running attempt's records.
 
+use ledger::messages;
 use serde::{Deserialize, Serialize};
 use types::{AttemptToken, NodeId};
 
@@ -31,7 +32,7 @@ impl ChooseMirror {
             .last_mut()
             .expect("current() found an attempt");
         if attempt.is_gang() || attempt.rank_on(&self.mirror).is_some() {
-            let message = format!("{} cannot keep the copy of {}", self.mirror, self.token);
+            let message = messages::invalid_mirror(&self.mirror, &self.token);
             return Outcome::refused(RefusalCode::Invalid, message);
         }
         attempt.mirror = Some(self.mirror.clone());

@@ -1,6 +1,6 @@
 //! Queues.
 
-use ledger::Action;
+use ledger::{Action, messages};
 use serde::{Deserialize, Serialize};
 use types::QueueName;
 
@@ -24,10 +24,7 @@ impl CreateQueue {
         let by = context.author.to_string();
         let known = state.queues.get(&self.name);
         if let Some(known) = known.filter(|known| known.priority != self.priority) {
-            let message = format!(
-                "queue {} exists already, with priority {}; to change it: muster queue set {} --priority {}",
-                self.name, known.priority, self.name, self.priority
-            );
+            let message = messages::queue_exists(&self.name, &known.priority, &self.priority);
             return Outcome::refused(RefusalCode::NameTaken, message);
         }
         let new = || Queue {
@@ -41,7 +38,7 @@ impl CreateQueue {
             context,
             Action::QueueChanged,
             None,
-            format!("{}: priority {}", self.name, self.priority),
+            messages::queue_created(&self.name, &self.priority),
         );
         context.events.push(Event::QueuesChanged);
         Outcome::Done

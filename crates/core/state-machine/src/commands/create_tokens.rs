@@ -1,6 +1,6 @@
 //! Tokens: to join as a node, to act as a person; and their end.
 
-use ledger::Action;
+use ledger::{Action, Message, messages};
 use serde::{Deserialize, Serialize};
 use types::{DurationMs, Role, Timestamp, TokenId};
 
@@ -27,13 +27,10 @@ pub struct CreateJoinToken {
 impl CreateJoinToken {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
         if state.join_tokens.contains_key(&self.id) {
-            return Outcome::refused(
-                RefusalCode::NameTaken,
-                format!("there is a token {} already", self.id),
-            );
+            return Outcome::refused(RefusalCode::NameTaken, messages::token_exists(&self.id));
         }
         if self.uses == 0 || self.expires_at <= context.now {
-            let message = "a join token needs at least one use and an end in the future";
+            let message = messages::invalid_join_token();
             return Outcome::refused(RefusalCode::Invalid, message);
         }
         let token = JoinToken {
@@ -53,12 +50,8 @@ impl CreateJoinToken {
             state.join_tokens.remove(&id);
         }
         state.join_tokens.insert(self.id.clone(), token);
-        let detail = format!(
-            "{}: {} uses, for {}",
-            self.id,
-            self.uses,
-            self.expires_at.since(context.now)
-        );
+        let detail =
+            messages::join_token_created(&self.id, &self.uses, &self.expires_at.since(context.now));
         state.record(context, Action::JoinTokenCreated, None, detail);
         context.events.push(Event::TokensChanged);
         Outcome::Done
@@ -81,10 +74,7 @@ pub struct CreateUserToken {
 impl CreateUserToken {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
         if state.user_tokens.contains_key(&self.id) {
-            return Outcome::refused(
-                RefusalCode::NameTaken,
-                format!("there is a token {} already", self.id),
-            );
+            return Outcome::refused(RefusalCode::NameTaken, messages::token_exists(&self.id));
         }
         let token = UserToken {
             id: self.id.clone(),
@@ -94,7 +84,8 @@ impl CreateUserToken {
             created_at: context.now,
         };
         state.user_tokens.insert(self.id.clone(), token);
-        let detail = format!("{} for {} as {:?}", self.id, self.user, self.role);
+        let detail =
+            messages::user_token_created(&self.id, &self.user, &format!("{:?}", self.role));
         state.record(context, Action::UserTokenCreated, None, detail);
         context.events.push(Event::TokensChanged);
         Outcome::Done
@@ -114,12 +105,14 @@ impl RevokeToken {
         let user = state.user_tokens.remove(&self.id).is_some();
         state.user_token_terms.remove(&self.id);
         if !join && !user {
-            return Outcome::refused(
-                RefusalCode::UnknownToken,
-                format!("there is no token {}", self.id),
-            );
+            return Outcome::refused(RefusalCode::UnknownToken, messages::unknown_token(&self.id));
         }
-        state.record(context, Action::TokenRevoked, None, self.id.to_string());
+        state.record(
+            context,
+            Action::TokenRevoked,
+            None,
+            Message::verbatim(&self.id),
+        );
         context.events.push(Event::TokensChanged);
         Outcome::Done
     }

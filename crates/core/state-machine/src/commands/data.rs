@@ -1,6 +1,6 @@
 //! Data sets: versions are added, pinned and removed.
 
-use ledger::Action;
+use ledger::{Action, Message, messages};
 use serde::{Deserialize, Serialize};
 use types::{BlobHash, Role, check_data_name};
 
@@ -36,11 +36,11 @@ pub struct PutData {
 impl PutData {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
         if let Err(error) = check_data_name(&self.name) {
-            return Outcome::refused(RefusalCode::Invalid, error.to_string());
+            return Outcome::refused(RefusalCode::Invalid, Message::verbatim(error));
         }
         let known = state.data_sets.get(&self.name).cloned();
         if known.is_none() && state.data_sets.len() >= MAX_DATA_SETS {
-            let message = format!("there are {MAX_DATA_SETS} data sets already: remove some");
+            let message = messages::too_many_data_sets(&MAX_DATA_SETS);
             return Outcome::refused(RefusalCode::Invalid, message);
         }
         let mut set = known.unwrap_or_else(|| DataSet {
@@ -61,10 +61,7 @@ impl PutData {
             return Outcome::Done; // The content is there already.
         }
         if set.versions.len() >= MAX_VERSIONS {
-            let message = format!(
-                "{} has {MAX_VERSIONS} versions already: remove some of them",
-                self.name
-            );
+            let message = messages::too_many_versions(&self.name, &MAX_VERSIONS);
             return Outcome::refused(RefusalCode::Invalid, message);
         }
         let number = set.next;
@@ -81,13 +78,11 @@ impl PutData {
         let gone = state.surplus_versions(&self.name, &set);
         set.versions.retain(|one| !gone.contains(&one.number));
         state.data_sets.insert(self.name.clone(), set);
-        let detail = format!(
-            "{}@{number}: {} files, {} bytes, {}",
-            self.name, self.files, self.bytes, self.tree
-        );
+        let detail =
+            messages::data_added(&self.name, &number, &self.files, &self.bytes, &self.tree);
         state.record(context, Action::DataPut, None, detail);
         for number in gone {
-            let detail = format!("{}@{number}: newer ones are kept instead", self.name);
+            let detail = messages::data_expired(&self.name, &number);
             state.record(context, Action::DataRemoved, None, detail);
         }
         Outcome::Done
@@ -101,14 +96,11 @@ impl PutData {
             return Ok(());
         }
         if context.author.role != Role::Admin && context.author.user != set.owner {
-            let message = format!(
-                "{} is {}'s: they or an admin say how many copies and versions are kept",
-                self.name, set.owner
-            );
+            let message = messages::not_owner_to_configure_data(&self.name, &set.owner);
             return Err(Outcome::refused(RefusalCode::NotAllowed, message));
         }
         if copies > MAX_COPIES {
-            let message = format!("{copies} copies are too many: at most {MAX_COPIES}");
+            let message = messages::too_many_copies(&copies, &MAX_COPIES);
             return Err(Outcome::refused(RefusalCode::Invalid, message));
         }
         (set.copies, set.kept_versions) = (copies, kept_versions);
@@ -140,15 +132,15 @@ pub struct ChangeData {
 
 impl ChangeData {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
-        let label = format!("{}@{}", self.name, self.version);
+        let label = messages::data_version(&self.name, &self.version);
         let known = state.data_sets.get(&self.name).cloned();
         let known = known.filter(|set| set.version(Some(self.version)).is_some());
         let Some(mut set) = known else {
-            let message = format!("there is no {label}: `muster data ls` lists what there is");
+            let message = messages::unknown_data(&label);
             return Outcome::refused(RefusalCode::UnknownData, message);
         };
         if context.author.role != Role::Admin && context.author.user != set.owner {
-            let message = format!("{label} is {}'s: they or an admin can change it", set.owner);
+            let message = messages::not_owner_to_change_data(&label, &set.owner);
             return Outcome::refused(RefusalCode::NotAllowed, message);
         }
         let reader = state.reader_of(&self.name, self.version).map(|one| one.id);
@@ -162,11 +154,11 @@ impl ChangeData {
         let action = match self.change {
             DataChange::Remove => {
                 if let Some(by) = &version.pinned_by {
-                    let message = format!("{label} is pinned by {by}: unpin it first");
+                    let message = messages::data_pinned(&label, &by);
                     return Outcome::refused(RefusalCode::Invalid, message);
                 }
                 if let Some(id) = reader {
-                    let message = format!("{label} is read by {id}, which has not ended");
+                    let message = messages::data_in_use(&label, &id);
                     return Outcome::refused(RefusalCode::Invalid, message);
                 }
                 set.versions.retain(|one| one.number != self.version);

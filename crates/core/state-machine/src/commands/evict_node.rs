@@ -1,6 +1,6 @@
 //! The ways out of the cluster for a node that runs something, is dead, or comes back under a new key.
 
-use ledger::Action;
+use ledger::{Action, messages};
 use serde::{Deserialize, Serialize};
 use types::{AttemptToken, Cause, CauseKind, NodeId, SegmentRef};
 
@@ -79,10 +79,7 @@ impl ReplaceNode {
 
 pub(crate) fn refuse_last(state: &ClusterState, record: &NodeRecord) -> Option<Outcome> {
     (state.nodes.len() == 1).then(|| {
-        let message = format!(
-            "{} is the only machine of the cluster: without it there is none",
-            record.facts.name
-        );
+        let message = messages::last_node(&record.facts.name);
         Outcome::refused(RefusalCode::NotAllowed, message)
     })
 }
@@ -119,12 +116,12 @@ pub(crate) fn take_out(
         state.put(experiment);
         context.events.push(Event::AttemptChanged(token));
     }
-    let mut detail = format!("{} ({node})", record.facts.name);
+    let mut detail = messages::node_identity(&record.facts.name, &node);
     if !reason.is_empty() {
-        detail = format!("{detail}: {reason}");
+        detail = messages::with_reason(&detail, &reason);
     }
     if !dead.is_empty() {
-        detail = format!("{detail}; {} join tokens made there are ended", dead.len());
+        detail = messages::with_revoked_tokens(&detail, &dead.len());
         context.events.push(Event::TokensChanged);
     }
     state.record(context, Action::NodeRemoved, None, detail);

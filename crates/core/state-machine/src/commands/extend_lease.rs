@@ -1,6 +1,6 @@
 //! Another length of lease for an attempt (invariant 11).
 
-use ledger::Action;
+use ledger::{Action, messages};
 use serde::{Deserialize, Serialize};
 use types::{AttemptToken, DurationMs};
 
@@ -28,10 +28,7 @@ impl ExtendLease {
         };
         if let Some(attempt) = experiment.attempts.last_mut() {
             if self.lease_ms < attempt.lease_ms {
-                let message = format!(
-                    "the lease of {} is {} and cannot get shorter",
-                    self.token, attempt.lease_ms
-                );
+                let message = messages::lease_cannot_shrink(&self.token, &attempt.lease_ms);
                 return Outcome::refused(RefusalCode::Invalid, message);
             }
             if self.lease_ms == attempt.lease_ms {
@@ -40,10 +37,7 @@ impl ExtendLease {
             attempt.lease_ms = self.lease_ms;
         }
         state.put(experiment);
-        let detail = format!(
-            "attempt {}: {}, {}",
-            self.token.attempt, self.lease_ms, self.reason
-        );
+        let detail = messages::lease_extended(&self.token.attempt, &self.lease_ms, &self.reason);
         state.record(
             context,
             Action::LeaseExtended,

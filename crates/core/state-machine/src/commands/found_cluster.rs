@@ -1,6 +1,6 @@
 //! The first entry of a cluster.
 
-use ledger::Action;
+use ledger::{Action, messages};
 use serde::{Deserialize, Serialize};
 use types::{ClusterId, Incarnation, NodeFacts, NodeId, QueueName};
 
@@ -30,7 +30,7 @@ impl FoundCluster {
         if let Some(cluster) = state.cluster {
             return Outcome::refused(
                 RefusalCode::AlreadyFounded,
-                format!("this is cluster {cluster} already"),
+                messages::already_founded(&cluster),
             );
         }
         state.cluster = Some(self.cluster);
@@ -54,7 +54,7 @@ impl FoundCluster {
             context,
             Action::ClusterFounded,
             None,
-            format!("by {} ({})", self.facts.name, self.founder),
+            messages::cluster_founded(&self.facts.name, &self.founder),
         );
         context
             .events

@@ -1,6 +1,6 @@
 //! A person wants an experiment to wait, or lets it go on.
 
-use ledger::Action;
+use ledger::{Action, Message, messages};
 use serde::{Deserialize, Serialize};
 use types::ExperimentId;
 
@@ -21,10 +21,11 @@ pub struct HoldExperiment {
 
 impl HoldExperiment {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
-        let mut experiment = match waiting_of(state, context, self.experiment, "hold") {
-            Ok(experiment) => experiment,
-            Err(refused) => return refused,
-        };
+        let mut experiment =
+            match waiting_of(state, context, self.experiment, &messages::verb_hold()) {
+                Ok(experiment) => experiment,
+                Err(refused) => return refused,
+            };
         if experiment.held.is_some() {
             return Outcome::Done; // As it is already; who asked first is kept.
         }
@@ -35,7 +36,12 @@ impl HoldExperiment {
         });
         state.put(experiment);
         let id = Some(self.experiment);
-        state.record(context, Action::ExperimentHeld, id, self.reason.clone());
+        state.record(
+            context,
+            Action::ExperimentHeld,
+            id,
+            Message::verbatim(&self.reason),
+        );
         Outcome::Done
     }
 }
@@ -49,16 +55,17 @@ pub struct ReleaseExperiment {
 
 impl ReleaseExperiment {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
-        let mut experiment = match waiting_of(state, context, self.experiment, "release") {
-            Ok(experiment) => experiment,
-            Err(refused) => return refused,
-        };
+        let mut experiment =
+            match waiting_of(state, context, self.experiment, &messages::verb_release()) {
+                Ok(experiment) => experiment,
+                Err(refused) => return refused,
+            };
         if experiment.held.take().is_none() {
             return Outcome::Done;
         }
         state.put(experiment);
         let id = Some(self.experiment);
-        state.record(context, Action::ExperimentReleased, id, String::new());
+        state.record(context, Action::ExperimentReleased, id, Message::default());
         let queued = Event::ExperimentQueued(self.experiment);
         context.events.push(queued);
         Outcome::Done

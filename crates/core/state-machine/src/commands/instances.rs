@@ -1,6 +1,6 @@
 //! The life of a rented machine that was asked for: promised, there, a member, leaving, gone.
 
-use ledger::Action;
+use ledger::{Action, messages};
 use serde::{Deserialize, Serialize};
 use types::{Dollars, DurationMs, ExperimentId, InstanceId, NodeId, Timestamp, TokenId};
 
@@ -96,7 +96,7 @@ pub struct NoteInstance {
 impl NoteInstance {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
         let Some(mut instance) = state.instances.get(&self.instance).cloned() else {
-            let message = format!("there is no machine {}", self.instance);
+            let message = messages::unknown_instance(&self.instance);
             return Outcome::refused(RefusalCode::UnknownInstance, message);
         };
         if let InstanceNews::Drain { evacuate, .. } = self.news
@@ -127,7 +127,7 @@ impl NoteInstance {
             InstanceNews::Drain {
                 evacuate: false, ..
             } if state.has_attempts(&instance) => {
-                let message = format!("{} runs something", instance.id);
+                let message = messages::instance_busy(&instance.id);
                 Outcome::refused(RefusalCode::Stale, message)
             }
             InstanceNews::Drain { reason, evacuate } => {
@@ -170,7 +170,7 @@ fn terminate(
 ) -> Outcome {
     if state.is_in_use(&instance) {
         let id = instance.id;
-        let message = format!("{id} has become a member meanwhile: it is emptied first");
+        let message = messages::instance_already_joined(&id);
         return Outcome::refused(RefusalCode::Stale, message);
     }
     instance.console = cut(console);
@@ -208,7 +208,7 @@ fn wake(
     node: &NodeId,
 ) -> Outcome {
     let Some(record) = state.nodes.get(node).cloned() else {
-        let message = format!("{node} is no member");
+        let message = messages::not_a_member(&node);
         return Outcome::refused(RefusalCode::UnknownNode, message);
     };
     state.book_owned(context.now);
@@ -300,10 +300,10 @@ impl ReapInstance {
             same && one.is_coming_or_there()
         });
         if let Some(wanted) = wanted {
-            let message = format!("{} is {}, which is wanted", self.provider_id, wanted.id);
+            let message = messages::instance_wanted(&self.provider_id, &wanted.id);
             return Outcome::refused(RefusalCode::NotAllowed, message);
         }
-        let detail = format!("{} at {}: {}", self.provider_id, self.provider, self.reason);
+        let detail = messages::instance_reaped(&self.provider_id, &self.provider, &self.reason);
         state.record(context, Action::InstanceReaped, None, detail);
         Outcome::Done
     }
@@ -357,9 +357,9 @@ impl ClusterState {
             InstancePhase::Gone => Some(Action::InstanceGone),
         };
         if let Some(action) = action {
-            let mut detail = format!("{}: {why}", instance.id);
+            let mut detail = messages::with_reason(&instance.id, &why);
             if phase == InstancePhase::Gone && instance.is_promised() {
-                detail = format!("{detail}; it cost {}", Dollars(instance.cost(context.now)));
+                detail = messages::with_cost(&detail, &Dollars(instance.cost(context.now)));
             }
             self.record(context, action, None, detail);
         }

@@ -1,5 +1,6 @@
 //! A node has the artifacts and outputs of an attempt that still runs, on their copies.
 
+use ledger::messages;
 use serde::{Deserialize, Serialize};
 use types::{AttemptToken, KeptOutputs, NodeId};
 
@@ -29,7 +30,7 @@ impl KeepArtifacts {
             .expect("current() found an attempt");
         let rank = attempt.rank_on(&self.node);
         let Some(rank) = rank.and_then(|number| attempt.rank_mut(number)) else {
-            let message = format!("{} does not run on {}", self.token, self.node);
+            let message = messages::attempt_not_on_node(&self.token, &self.node);
             return Outcome::refused(RefusalCode::NotAllowed, message);
         };
         rank.artifacts = Some(Box::new(self.kept.clone().cut()));

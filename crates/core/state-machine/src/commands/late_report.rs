@@ -1,6 +1,6 @@
 //! Reports of attempts that are not current: refused, kept as history, and counted only while nothing has come after.
 
-use ledger::Action;
+use ledger::{Action, messages};
 use types::{AttemptToken, Cause, CauseKind};
 
 use crate::commands::report_attempt::{
@@ -25,7 +25,7 @@ impl ReportAttempt {
         let attempt = find(experiment, &self.token);
         let Some(attempt) = attempt.filter(|attempt| self.is_of(attempt)) else {
             let who = self.node.short();
-            let what = format!("{who} reported on {}, which it never had", self.token);
+            let what = messages::foreign_report(&who, &self.token);
             state.record(context, Action::StaleReport, Some(id), what);
             return stale(&self.token);
         };
@@ -38,10 +38,7 @@ impl ReportAttempt {
             .is_some_and(|end| end.cause.is_node_failure());
         match &self.report {
             AttemptReport::Started(_) if given_up && !self.is_known_start(attempt) => {
-                let what = format!(
-                    "attempt {} said that it runs after it was given up",
-                    self.token.attempt
-                );
+                let what = messages::late_start(&self.token.attempt);
                 state.record(context, Action::StaleReport, Some(id), what);
                 stale(&self.token)
             }
@@ -89,15 +86,12 @@ impl ReportAttempt {
             AttemptReport::Ended { end, segments, .. } => {
                 attempt.add_segments(self.rank, segments);
                 let (number, rank) = (self.token.attempt, self.rank);
-                format!("attempt {number}, rank {rank} ended late: {}", end.cause)
+                messages::rank_ended_late(&number, &rank, &end.cause)
             }
         };
         state.put(experiment);
         state.record(context, Action::StaleReport, Some(id), detail);
-        let message = format!(
-            "rank {} of {} was given up before; its records are kept",
-            self.rank, self.token
-        );
+        let message = messages::rank_already_lost(&self.rank, &self.token);
         Outcome::refused(RefusalCode::Stale, message)
     }
 
@@ -151,7 +145,7 @@ impl ReportAttempt {
             }
         }
         let id = self.token.experiment;
-        let detail = format!("attempt {} ended late: {cause}", self.token.attempt);
+        let detail = messages::attempt_ended_late(&self.token.attempt, &cause);
         state.record(context, Action::StaleReport, Some(id), detail);
         let waits = matches!(experiment.phase, ExperimentPhase::Queued { .. });
         if waits && newest == Some(self.token) && decides(&experiment, &cause) {
@@ -159,10 +153,7 @@ impl ReportAttempt {
             return Outcome::Done;
         }
         state.put(experiment);
-        let message = format!(
-            "{} was given up before; its result is kept as late",
-            self.token
-        );
+        let message = messages::attempt_already_lost(&self.token);
         Outcome::refused(RefusalCode::Stale, message)
     }
 }

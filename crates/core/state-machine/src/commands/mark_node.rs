@@ -1,6 +1,6 @@
 //! What people say about a machine: labels, and whose it is for a time.
 
-use ledger::Action;
+use ledger::{Action, messages};
 use serde::{Deserialize, Serialize};
 use types::{NodeId, Timestamp};
 
@@ -50,7 +50,7 @@ impl LabelNode {
             .iter()
             .map(|(name, value)| format!("{name}={value}"))
             .collect();
-        let detail = format!("{}: {}", record.facts.name, all.join(" "));
+        let detail = messages::node_labelled(&record.facts.name, &all.join(" "));
         state.record(context, Action::NodeLabelled, None, detail);
         state.stand(context, NodeRecord { labels, ..record }, standing)
     }
@@ -63,9 +63,7 @@ fn refuse_labels(labels: &[(String, Option<String>)]) -> Option<Outcome> {
             name.is_empty() || name.contains('=') || bad(name) || value.as_deref().is_some_and(&bad)
         });
     wrong.then(|| {
-        let message = format!(
-            "a machine has at most {MAX_LABELS} labels NAME=VALUE of at most {MAX_LABEL_BYTES} bytes, without control characters"
-        );
+        let message = messages::invalid_labels(&MAX_LABELS, &MAX_LABEL_BYTES);
         Outcome::refused(RefusalCode::Invalid, message)
     })
 }
@@ -92,12 +90,12 @@ impl ReserveNode {
                     return refused;
                 }
                 if *until <= context.now {
-                    let message = "a reservation is for a time to come: --time 4h";
+                    let message = messages::reservation_in_past();
                     return Outcome::refused(RefusalCode::Invalid, message);
                 }
-                format!("{name} for {user} for {}", until.since(context.now))
+                messages::node_reserved(&name, &user, &until.since(context.now))
             }
-            None => format!("{name} for everybody"),
+            None => messages::node_unreserved(&name),
         };
         standing.reserved = self.reserved.clone().map(|(user, until)| Reserved {
             user,

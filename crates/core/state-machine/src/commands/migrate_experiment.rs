@@ -1,6 +1,6 @@
 //! A person wants a running experiment to go on elsewhere.
 
-use ledger::Action;
+use ledger::{Action, Message, messages};
 use serde::{Deserialize, Serialize};
 use types::{ExperimentId, NodeId};
 
@@ -28,26 +28,23 @@ impl MigrateExperiment {
             return unknown_experiment(id);
         };
         if !may_steer(context.author, experiment) {
-            let message = format!(
-                "{id} belongs to {}: they or an admin can move it",
-                experiment.author
-            );
+            let message = messages::not_owner_to_move(&id, &experiment.author);
             return Outcome::refused(RefusalCode::NotAllowed, message);
         }
         let attempt = match (&experiment.phase, experiment.current_attempt()) {
             (ExperimentPhase::Active, Some(attempt)) => attempt,
             (ExperimentPhase::Ended { cause, .. }, _) => {
-                let message = format!("{id} is over already: {cause}");
+                let message = messages::already_ended(&id, &cause);
                 return Outcome::refused(RefusalCode::AlreadyEnded, message);
             }
             _ => {
-                let message = format!("{id} waits for a place: there is nothing to move yet");
+                let message = messages::not_placed_yet(&id);
                 return Outcome::refused(RefusalCode::Invalid, message);
             }
         };
         let going = experiment.stop_requested.is_some() || experiment.yields.is_some();
         if going || experiment.moving.is_some() {
-            let message = format!("{id} is on its way out of its place already");
+            let message = messages::already_moving(&id);
             return Outcome::refused(RefusalCode::Invalid, message);
         }
         if let Some(to) = &self.to {
@@ -55,7 +52,7 @@ impl MigrateExperiment {
                 return Outcome::refused(RefusalCode::DoesNotFit, why);
             }
             if attempt.rank_on(to).is_some() {
-                let message = format!("{id} runs there already");
+                let message = messages::already_on_node(&id);
                 return Outcome::refused(RefusalCode::Invalid, message);
             }
         }
@@ -73,8 +70,12 @@ impl MigrateExperiment {
             record.map_or_else(|| node.short().to_owned(), |node| node.facts.name.clone())
         };
         let from: Vec<_> = moving.from.iter().map(name).collect();
-        let to = moving.to.as_ref().map_or("elsewhere".to_owned(), name);
-        let detail = format!("attempt {} from {} to {to}", token.attempt, from.join(", "));
+        let to = moving
+            .to
+            .as_ref()
+            .map(name)
+            .map_or_else(messages::any_other_node, Message::verbatim);
+        let detail = messages::attempt_moved(&token.attempt, &from.join(", "), &to);
         let mut experiment = experiment.as_ref().clone();
         experiment.moving = Some(moving);
         state.put(experiment);

@@ -1,6 +1,6 @@
 //! Another queue for a waiting experiment.
 
-use ledger::Action;
+use ledger::{Action, messages};
 use serde::{Deserialize, Serialize};
 use types::{ExperimentId, QueueName};
 
@@ -22,14 +22,14 @@ pub struct MoveExperiment {
 impl MoveExperiment {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
         let id = self.experiment;
-        let mut experiment = match waiting_of(state, context, id, "move") {
+        let mut experiment = match waiting_of(state, context, id, &messages::verb_move()) {
             Ok(experiment) => experiment,
             Err(refused) => return refused,
         };
         if !state.queues.contains_key(&self.queue) {
             return unknown_queue(&self.queue);
         }
-        let detail = format!("from {} to {}", experiment.queue, self.queue);
+        let detail = messages::changed(&experiment.queue, &self.queue);
         experiment.queue = self.queue.clone();
         experiment.rank = 0;
         state.put(experiment);

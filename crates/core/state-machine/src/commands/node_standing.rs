@@ -1,6 +1,6 @@
 //! What people decide about a member: drained, in use again, given a role.
 
-use ledger::Action;
+use ledger::{Action, Message, messages};
 use serde::{Deserialize, Serialize};
 use types::{Cause, CauseKind, NodeId};
 
@@ -38,12 +38,12 @@ impl DrainNode {
             reason: self.reason.clone(),
             evacuate: self.evacuate,
         });
-        let mut detail = record.facts.name.clone();
+        let mut detail = Message::verbatim(&record.facts.name);
         if self.evacuate {
-            detail += ", what runs there is moved";
+            detail = messages::with_evacuation(&detail);
         }
         if !self.reason.is_empty() {
-            detail = format!("{detail}: {}", self.reason);
+            detail = messages::with_reason(&detail, &self.reason);
         }
         state.record(context, Action::NodeDrained, None, detail);
         if self.evacuate {
@@ -72,10 +72,7 @@ impl UndrainNode {
         let leaves =
             rented.filter(|one| !one.is_of_the_house(&record) && !one.is_coming_or_there());
         if let Some(leaves) = leaves {
-            let message = format!(
-                "{} is given back to its provider ({}), and takes no work any more",
-                record.facts.name, leaves.why
-            );
+            let message = messages::node_terminating(&record.facts.name, &leaves.why);
             return Outcome::refused(RefusalCode::NotAllowed, message);
         }
         let mut standing = state.standing(&self.node);
@@ -86,7 +83,7 @@ impl UndrainNode {
             context,
             Action::NodeUndrained,
             None,
-            record.facts.name.clone(),
+            Message::verbatim(&record.facts.name),
         );
         let draining = false;
         state.stand(context, NodeRecord { draining, ..record }, standing)
@@ -115,7 +112,7 @@ impl PinRole {
         if self.role == Some(PinnedRole::Voter)
             && let Some(why) = cannot_vote(&record)
         {
-            let message = format!("{name} cannot be made a voter: {why}");
+            let message = messages::cannot_vote(&name, &why);
             return Outcome::refused(RefusalCode::Invalid, message);
         }
         standing.pin = self.role.map(|role| Pin {
@@ -124,26 +121,24 @@ impl PinRole {
             at: context.now,
         });
         let detail = match self.role {
-            Some(PinnedRole::Voter) => format!("{name} votes before others"),
-            Some(PinnedRole::Worker) => format!("{name} does not vote"),
-            None => format!("{name} votes by the rule again"),
+            Some(PinnedRole::Voter) => messages::pinned_voter(&name),
+            Some(PinnedRole::Worker) => messages::pinned_worker(&name),
+            None => messages::role_unpinned(&name),
         };
         state.record(context, Action::RolePinned, None, detail);
         state.stand(context, record, standing)
     }
 }
 
-fn cannot_vote(record: &NodeRecord) -> Option<String> {
+fn cannot_vote(record: &NodeRecord) -> Option<Message> {
     if !record.facts.may_vote {
-        return Some("its settings say that it may not vote (may_vote, --no-work)".to_owned());
+        return Some(messages::voting_disabled());
     }
     if record.draining {
-        return Some("it is being drained: `muster node undrain` it first".to_owned());
+        return Some(messages::voter_draining());
     }
     let label = fleeting_label(&record.labels)?;
-    Some(format!(
-        "by its label {label} it may go at any time, and would take its vote along"
-    ))
+    Some(messages::voter_ephemeral(&label))
 }
 
 impl ClusterState {

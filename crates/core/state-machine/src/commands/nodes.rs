@@ -1,10 +1,11 @@
 //! Members: in, changed, out.
 
-use ledger::Action;
+use ledger::{Action, messages};
 use serde::{Deserialize, Serialize};
 use types::{NodeFacts, NodeId, TokenId};
 
 use crate::commands::evict_node::{refuse_last, take_out};
+use crate::commands::raise_level::refuse_outdated;
 use crate::event::Event;
 use crate::outcome::{Outcome, RefusalCode};
 use crate::records::NodeRecord;
@@ -24,24 +25,18 @@ pub struct AdmitNode {
 impl AdmitNode {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
         if let Some(was) = state.departures.get(&self.node) {
-            let message = format!(
-                "this identity ({}) was removed from the cluster by {} and never comes back: `muster up --rejoin <token>` joins this machine under a new one",
-                was.name, was.by
-            );
+            let message = messages::identity_removed(&was.name, &was.by);
             return Outcome::refused(RefusalCode::Removed, message);
         }
+        if let Some(refused) = refuse_outdated(&self.facts, state.data_level()) {
+            return refused;
+        }
         let Some(mut token) = state.join_tokens.get(&self.token).cloned() else {
-            let message = format!(
-                "no token {}: ask for a new one (`muster token new`)",
-                self.token
-            );
+            let message = messages::unknown_join_token(&self.token);
             return Outcome::refused(RefusalCode::UnknownToken, message);
         };
         if token.expires_at <= context.now {
-            let message = format!(
-                "token {} has expired: ask for a new one (`muster token new`)",
-                self.token
-            );
+            let message = messages::join_token_expired(&self.token);
             return Outcome::refused(RefusalCode::TokenExpired, message);
         }
         if let Some(known) = state.nodes.get(&self.node) {
@@ -54,10 +49,7 @@ impl AdmitNode {
             return store(state, context, known);
         }
         if token.uses_left == 0 {
-            let message = format!(
-                "token {} is used up: ask for a new one (`muster token new --uses N`)",
-                self.token
-            );
+            let message = messages::join_token_used_up(&self.token);
             return Outcome::refused(RefusalCode::TokenUsedUp, message);
         }
         token.uses_left -= 1;
@@ -70,10 +62,7 @@ impl AdmitNode {
             labels: self.facts.labels.clone(),
         };
         state.join_tokens.insert(self.token.clone(), token);
-        let detail = format!(
-            "{} ({}) by token {}",
-            self.facts.name, self.node, self.token
-        );
+        let detail = messages::node_admitted(&self.facts.name, &self.node, &self.token);
         state.record(context, Action::NodeAdmitted, None, detail);
         state.instance_joins(context, &self.token, &self.node, &self.facts.name);
         store(state, context, node)
@@ -94,6 +83,9 @@ impl UpdateNode {
         let Some(known) = state.nodes.get(&self.node) else {
             return unknown(&self.node);
         };
+        if let Some(refused) = refuse_outdated(&self.facts, state.data_level()) {
+            return refused;
+        }
         if known.facts == self.facts {
             return Outcome::Done;
         }
@@ -121,11 +113,7 @@ impl RemoveNode {
             return unknown(&self.node);
         };
         if let Some(booking) = state.bookings.get(&self.node) {
-            let message = format!(
-                "{} still runs {} attempts: `muster node drain` it first, or remove it with --now; with --is-dead if the machine will never run again",
-                record.facts.name,
-                booking.attempts.len()
-            );
+            let message = messages::node_busy(&record.facts.name, &booking.attempts.len());
             return Outcome::refused(RefusalCode::NotAllowed, message);
         }
         if let Some(refused) = refuse_last(state, &record) {
@@ -145,8 +133,5 @@ fn store(state: &mut ClusterState, context: &mut Context<'_>, node: NodeRecord) 
 }
 
 pub(crate) fn unknown(node: &NodeId) -> Outcome {
-    Outcome::refused(
-        RefusalCode::UnknownNode,
-        format!("{node} is not a member: `muster nodes` lists them"),
-    )
+    Outcome::refused(RefusalCode::UnknownNode, messages::unknown_node(&node))
 }

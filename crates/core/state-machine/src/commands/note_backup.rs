@@ -1,6 +1,6 @@
 //! Somebody takes a copy of everything.
 
-use ledger::Action;
+use ledger::{Action, messages};
 use serde::{Deserialize, Serialize};
 use types::NodeId;
 
@@ -22,8 +22,10 @@ impl NoteBackup {
         let name = state
             .node(&self.node)
             .map_or(self.node.short(), |record| record.facts.name.as_str());
-        let blobs = if self.with_blobs { " with blobs" } else { "" };
-        let detail = format!("through {name}{blobs}");
+        let detail = match self.with_blobs {
+            true => messages::backup_taken_with_blobs(&name),
+            false => messages::backup_taken(&name),
+        };
         state.record(context, Action::BackupTaken, None, detail);
         Outcome::Done
     }

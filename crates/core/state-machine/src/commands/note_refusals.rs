@@ -1,6 +1,6 @@
 //! A node tells the cluster that somebody tries to get in.
 
-use ledger::Action;
+use ledger::{Action, messages};
 use serde::{Deserialize, Serialize};
 
 use crate::outcome::{Outcome, RefusalCode};
@@ -38,21 +38,17 @@ impl NoteRefusals {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
         let plain = |c: char| c.is_ascii_graphic() || c == ' ';
         if self.source.len() > MAX_SOURCE_BYTES || !self.source.chars().all(plain) {
-            let message =
-                format!("a source has at most {MAX_SOURCE_BYTES} visible ASCII characters");
+            let message = messages::invalid_source(&MAX_SOURCE_BYTES);
             return Outcome::refused(RefusalCode::Invalid, message);
         }
         let what = match self.entrance {
-            Entrance::Http => "bad user tokens over HTTP",
-            Entrance::Join => "bad join tokens",
-            Entrance::Connection => "connections of strangers",
+            Entrance::Http => messages::bad_user_tokens(),
+            Entrance::Join => messages::bad_join_tokens(),
+            Entrance::Connection => messages::unauthenticated_connections(),
         };
-        let mut detail = format!("{} {what} from {}", self.times, self.source);
+        let mut detail = messages::entry_refused(&self.times, &what, &self.source);
         if self.locked_out_ms > 0 {
-            detail.push_str(&format!(
-                ": locked out for {} s",
-                self.locked_out_ms / 1_000
-            ));
+            detail = messages::with_lockout(&detail, &(self.locked_out_ms / 1_000));
         }
         state.record(context, Action::EntryRefused, None, detail);
         Outcome::Done

@@ -1,6 +1,6 @@
 //! Somebody wants to go inside a running experiment: run a command there, sit at its terminal, reach its port.
 
-use ledger::Action;
+use ledger::{Action, messages};
 use serde::{Deserialize, Serialize};
 use types::AttemptToken;
 
@@ -29,28 +29,25 @@ impl OpenSession {
             return unknown_experiment(id);
         };
         if !may_steer(context.author, experiment) {
-            let message = format!(
-                "{id} belongs to {}: they or an admin can look inside",
-                experiment.author
-            );
+            let message = messages::not_owner_to_exec(&id, &experiment.author);
             return Outcome::refused(RefusalCode::NotAllowed, message);
         }
         if self.what.len() > Self::MAX_WHAT_BYTES {
-            let message = format!("what a session is for takes {} bytes", self.what.len());
+            let message = messages::session_purpose_too_long(&self.what.len());
             return Outcome::refused(RefusalCode::Invalid, message);
         }
         let attempt = experiment.current_attempt();
         let attempt = attempt.filter(|attempt| attempt.token == self.token);
         let rank = attempt.and_then(|attempt| attempt.rank(self.rank));
         let Some(rank) = rank.filter(|rank| !rank.ended && rank.started_at.is_some()) else {
-            let message = format!("rank {} of {id} does not run there any more", self.rank);
+            let message = messages::rank_not_running(&self.rank, &id);
             return Outcome::refused(RefusalCode::Stale, message);
         };
         let node = &rank.placement.node;
         let name = state
             .node(node)
             .map_or(node.short(), |record| record.facts.name.as_str());
-        let detail = format!("on {name}: {}", self.what);
+        let detail = messages::session_opened(&name, &self.what);
         state.record(context, Action::SessionOpened, Some(id), detail);
         Outcome::Done
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ledger::Action;
+use ledger::{Action, messages};
 use serde::{Deserialize, Serialize};
 use types::{ExperimentId, Role};
 
@@ -42,15 +42,16 @@ pub struct OrderExperiment {
 
 impl OrderExperiment {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
-        let experiment = match waiting_of(state, context, self.experiment, "reorder") {
-            Ok(experiment) => experiment,
-            Err(refused) => return refused,
-        };
+        let experiment =
+            match waiting_of(state, context, self.experiment, &messages::verb_reorder()) {
+                Ok(experiment) => experiment,
+                Err(refused) => return refused,
+            };
         let detail = match self.place {
-            LinePlace::First => "first of its queue".to_owned(),
-            LinePlace::Last => "last of its queue".to_owned(),
-            LinePlace::Before(other) => format!("before {other}"),
-            LinePlace::Ordinary => "by priority and age".to_owned(),
+            LinePlace::First => messages::ordered_first(),
+            LinePlace::Last => messages::ordered_last(),
+            LinePlace::Before(other) => messages::ordered_before(&other),
+            LinePlace::Ordinary => messages::order_reset(),
         };
         if let Some(refused) = self.refuse_passing(state, context, &experiment) {
             return refused;
@@ -93,9 +94,7 @@ impl OrderExperiment {
         }
         let other = line(state, of).find(|other| other.author.user != of.author.user)?;
         let (id, queue, user) = (of.id, &of.queue, &other.author.user);
-        let message = format!(
-            "{user} waits in queue {queue} too: an admin can put {id} in front; `muster priority {id} N`, up to {MAX_MEMBER_PRIORITY}, puts it before others of yours"
-        );
+        let message = messages::cannot_pass_others(&user, &queue, &id, &MAX_MEMBER_PRIORITY);
         Some(Outcome::refused(RefusalCode::NotAllowed, message))
     }
 }
@@ -140,9 +139,7 @@ fn before(
         return Err(refuse_before(state, of, other));
     };
     if at > MAX_SHIFTED {
-        let message = format!(
-            "{at} wait before {other}, more than the {MAX_SHIFTED} that can be shifted at once: put it first, or before one further in front"
-        );
+        let message = messages::too_many_to_shift(&at, &other, &MAX_SHIFTED);
         return Err(Outcome::refused(RefusalCode::Invalid, message));
     }
     let fence = line(state, of).nth(at).map_or(0, |one| one.rank);
@@ -159,12 +156,10 @@ fn refuse_before(state: &ClusterState, of: &Experiment, other: ExperimentId) -> 
     let (id, queue) = (of.id, &of.queue);
     let mut waiting = state.waiting().filter(|one| one.queue == *queue);
     if other != id && waiting.any(|one| one.id == other) {
-        let message = format!(
-            "{other} is of another class than {id}, and whole classes are served one after the other: `muster priority {id} N` changes it"
-        );
+        let message = messages::different_class(&other, &id);
         return Outcome::refused(RefusalCode::Invalid, message);
     }
-    let message = format!("{other} does not wait in queue {queue}: `muster ls` lists what does");
+    let message = messages::not_in_queue(&other, &queue);
     Outcome::refused(RefusalCode::NotWaiting, message)
 }
 
@@ -179,14 +174,19 @@ pub struct SetPriority {
 
 impl SetPriority {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
-        let mut experiment = match waiting_of(state, context, self.experiment, "reprioritise") {
+        let mut experiment = match waiting_of(
+            state,
+            context,
+            self.experiment,
+            &messages::verb_reprioritise(),
+        ) {
             Ok(experiment) => experiment,
             Err(refused) => return refused,
         };
         if let Some(refused) = refuse_high(context, self.priority) {
             return refused;
         }
-        let detail = format!("from {} to {}", experiment.priority, self.priority);
+        let detail = messages::changed(&experiment.priority, &self.priority);
         experiment.priority = self.priority;
         state.put(experiment);
         let id = Some(self.experiment);
@@ -200,9 +200,7 @@ impl SetPriority {
 /// A member gives no priority of a class that takes places of others.
 pub(super) fn refuse_high(context: &Context<'_>, priority: i32) -> Option<Outcome> {
     (priority > MAX_MEMBER_PRIORITY && context.author.role < Role::Admin).then(|| {
-        let message = format!(
-            "priority {priority} takes the places of others: a member gives at most {MAX_MEMBER_PRIORITY}, an admin any"
-        );
+        let message = messages::priority_too_high(&priority, &MAX_MEMBER_PRIORITY);
         Outcome::refused(RefusalCode::NotAllowed, message)
     })
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use ledger::Action;
+use ledger::{Action, Message, messages};
 use serde::{Deserialize, Serialize};
 use types::{
     AttemptToken, DurationMs, ExperimentId, LogIndex, NodeId, RankPlacement, Resources, Timestamp,
@@ -55,18 +55,18 @@ impl PlaceAttempt {
         };
         let next = u32::try_from(experiment.attempts.len() + 1).unwrap_or(u32::MAX);
         if !matches!(experiment.phase, ExperimentPhase::Queued { .. }) || self.attempt != next {
-            let message = format!("{id} is not waiting for attempt {}", self.attempt);
+            let message = messages::not_waiting_for_attempt(&id, &self.attempt);
             return Outcome::refused(RefusalCode::NotWaiting, message);
         }
         if let Some(why) = self.not_whole(experiment) {
             return Outcome::refused(RefusalCode::Invalid, why);
         }
-        if let Some(why) = state.held(experiment) {
+        if let Some(why) = state.hold_reason(experiment, state.time) {
             return Outcome::refused(RefusalCode::DoesNotFit, why);
         }
         let booked = self.ranks.iter().map(|(rank, _)| &rank.resources);
         if let Some(over) = state.over_limit(experiment, Holding::of_ranks(booked)) {
-            return Outcome::refused(RefusalCode::DoesNotFit, over.to_string());
+            return Outcome::refused(RefusalCode::DoesNotFit, Message::verbatim(over));
         }
         if let Some(why) = self.misfit(state, experiment) {
             return Outcome::refused(RefusalCode::DoesNotFit, why);
@@ -101,7 +101,7 @@ impl PlaceAttempt {
             context,
             Action::AttemptPlaced,
             Some(id),
-            format!("attempt {}: {}", self.attempt, self.reason),
+            messages::attempt_placed(&self.attempt, &self.reason),
         );
         context.events.push(Event::AttemptPlaced {
             token,
@@ -133,21 +133,16 @@ impl PlaceAttempt {
     }
 
     /// Why this is not a place for all of it, if so: each rank has a node of its own, and none is left out.
-    fn not_whole(&self, experiment: &Experiment) -> Option<String> {
+    fn not_whole(&self, experiment: &Experiment) -> Option<Message> {
         let wanted = experiment.spec.resources.nodes as usize;
         let nodes: BTreeSet<_> = self.ranks.iter().map(|(rank, _)| &rank.node).collect();
         (self.ranks.len() != wanted || nodes.len() != wanted).then(|| {
-            format!(
-                "{} is placed on {wanted} different nodes or on none, not on {} of {} ranks",
-                self.experiment,
-                nodes.len(),
-                self.ranks.len()
-            )
+            messages::incomplete_gang(&self.experiment, &wanted, &nodes.len(), &self.ranks.len())
         })
     }
 
     /// Why the ranks cannot all be booked, if so.
-    fn misfit(&self, state: &ClusterState, experiment: &Experiment) -> Option<String> {
+    fn misfit(&self, state: &ClusterState, experiment: &Experiment) -> Option<Message> {
         let user = &experiment.author.user;
         self.ranks.iter().find_map(|(rank, capacity)| {
             let name = match open(state, &rank.node, user) {
@@ -155,7 +150,7 @@ impl PlaceAttempt {
                 Err(why) => return Some(why),
             };
             if let Some(why) = not_alone(state, &rank.node, experiment) {
-                return Some(format!("{name} {why}"));
+                return Some(messages::node_unsuitable(&name, &why));
             }
             let mut booked = state.booking(&rank.node);
             for (whose, kept) in state.kept_on(&rank.node) {
@@ -164,7 +159,7 @@ impl PlaceAttempt {
                 }
             }
             let short = add(&mut booked, &rank.resources, &capacity.total)?;
-            Some(format!("{name} has not enough {short} left"))
+            Some(messages::node_full(&name, &short))
         })
     }
 }
@@ -174,32 +169,32 @@ pub(super) fn open<'a>(
     state: &'a ClusterState,
     id: &NodeId,
     user: &str,
-) -> Result<&'a NodeRecord, String> {
+) -> Result<&'a NodeRecord, Message> {
     let Some(node) = state.nodes.get(id) else {
-        return Err(format!("{id} is not a member any more"));
+        return Err(messages::node_left(&id));
     };
     let name = &node.facts.name;
     if node.draining {
-        return Err(format!("{name} takes no new attempts"));
+        return Err(messages::node_closed(&name));
     }
     match state.reserved(id).filter(|one| one.user != user) {
-        Some(reserved) => Err(format!("{name} is reserved for {}", reserved.user)),
+        Some(reserved) => Err(messages::node_is_reserved(&name, &reserved.user)),
         None => Ok(node),
     }
 }
 
 /// Why a node is not there for one that wants it alone, or beside such a one.
-fn not_alone(state: &ClusterState, node: &NodeId, experiment: &Experiment) -> Option<&'static str> {
+fn not_alone(state: &ClusterState, node: &NodeId, experiment: &Experiment) -> Option<Message> {
     let attempts = state.booking(node).attempts;
     let wants_all = |id| {
         let other = state.experiment(id);
         other.is_some_and(|other| other.spec.resources.exclusive)
     };
     if attempts.iter().any(|token| wants_all(token.experiment)) {
-        return Some("runs an experiment that asked to be alone there");
+        return Some(messages::node_exclusive());
     }
     let is_taken = experiment.spec.resources.exclusive && !attempts.is_empty();
-    is_taken.then_some("is not empty, and it asks to be alone")
+    is_taken.then_some(messages::node_not_empty())
 }
 
 /// Adds `want` to what is booked; names what there is then too little of.

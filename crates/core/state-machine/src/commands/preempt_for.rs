@@ -1,6 +1,6 @@
 //! The leader's decision that running attempts make room for an experiment.
 
-use ledger::Action;
+use ledger::{Action, Message, messages};
 use serde::{Deserialize, Serialize};
 use types::{AttemptToken, DurationMs, ExperimentId, LogIndex, RankPlacement};
 
@@ -39,11 +39,11 @@ impl PreemptFor {
         if !matches!(beneficiary.phase, ExperimentPhase::Queued { .. })
             || state.kept.contains_key(&id)
         {
-            let message = format!("{id} does not wait, or a place is being freed for it already");
+            let message = messages::cannot_preempt_for(&id);
             return Outcome::refused(RefusalCode::NotWaiting, message);
         }
         if self.places.len() != beneficiary.spec.resources.nodes as usize {
-            let message = format!("a place for {id} has one node for each rank");
+            let message = messages::incomplete_preemption(&id);
             return Outcome::refused(RefusalCode::Invalid, message);
         }
         if let Some(why) = self.cannot_use(state, beneficiary) {
@@ -63,7 +63,7 @@ impl PreemptFor {
                 there && victim.yields.is_none() && victim.id != id
             });
             let Some(victim) = current else {
-                let message = format!("{token} does not run there any more");
+                let message = messages::victim_not_running(&token);
                 return Outcome::refused(RefusalCode::Stale, message);
             };
             longest = longest.max(victim.spec.policy.stop_grace_ms);
@@ -75,10 +75,10 @@ impl PreemptFor {
             yielding.push(victim);
         }
         if yielding.is_empty() {
-            return Outcome::refused(RefusalCode::Invalid, "nobody is named who makes room");
+            return Outcome::refused(RefusalCode::Invalid, messages::no_victims());
         }
         for victim in yielding {
-            let detail = format!("makes room for {id}: {}", self.reason);
+            let detail = messages::attempt_preempted(&id, &self.reason);
             state.record(context, Action::AttemptPreempted, Some(victim.id), detail);
             state.put(victim);
         }
@@ -104,13 +104,13 @@ impl PreemptFor {
 
 impl PreemptFor {
     /// Why the beneficiary could not have the places if they were free, if so: then nobody is to go for it.
-    fn cannot_use(&self, state: &ClusterState, beneficiary: &Experiment) -> Option<String> {
-        if let Some(why) = state.held(beneficiary) {
+    fn cannot_use(&self, state: &ClusterState, beneficiary: &Experiment) -> Option<Message> {
+        if let Some(why) = state.hold_reason(beneficiary, state.time) {
             return Some(why);
         }
         let places = self.places.iter().map(|place| &place.resources);
         if let Some(over) = state.over_limit(beneficiary, Holding::of_ranks(places)) {
-            return Some(over.to_string());
+            return Some(Message::verbatim(over));
         }
         let user = &beneficiary.author.user;
         let mut nodes = self.places.iter().map(|place| &place.node);

@@ -1,6 +1,6 @@
 //! A person has what an experiment left deleted.
 
-use ledger::Action;
+use ledger::{Action, Message, messages};
 use serde::{Deserialize, Serialize};
 use types::{ExperimentId, Role};
 
@@ -23,16 +23,11 @@ impl PurgeOutputs {
         let id = self.experiment;
         match state.experiments.get(&id) {
             Some(experiment) if !may_steer(context.author, experiment) => {
-                let message = format!(
-                    "{id} belongs to {}: they or an admin can delete what it left",
-                    experiment.author
-                );
+                let message = messages::not_owner_to_purge(&id, &experiment.author);
                 return Outcome::refused(RefusalCode::NotAllowed, message);
             }
             Some(experiment) if experiment.is_live() => {
-                let message = format!(
-                    "{id} has not ended: stop it first (`muster stop {id}`), or let it end"
-                );
+                let message = messages::not_ended(&id);
                 return Outcome::refused(RefusalCode::Invalid, message);
             }
             Some(_) => {}
@@ -53,7 +48,7 @@ impl PurgeOutputs {
             context,
             Action::OutputsPurged,
             Some(id),
-            self.reason.clone(),
+            Message::verbatim(&self.reason),
         );
         Outcome::Done
     }

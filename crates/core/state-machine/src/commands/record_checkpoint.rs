@@ -1,5 +1,6 @@
 //! A node has a checkpoint of an attempt, on its copies.
 
+use ledger::messages;
 use serde::{Deserialize, Serialize};
 use types::{AttemptToken, Checkpoint, NodeId};
 
@@ -31,7 +32,7 @@ impl RecordCheckpoint {
         let attempt = experiment.current_attempt();
         let on = attempt.and_then(|attempt| attempt.rank_on(&self.node));
         if on != Some(0) {
-            let message = format!("the first rank of {} is not on {}", self.token, self.node);
+            let message = messages::first_rank_not_on_node(&self.token, &self.node);
             return Outcome::refused(RefusalCode::NotAllowed, message);
         }
         let known = experiment.checkpoints.last();

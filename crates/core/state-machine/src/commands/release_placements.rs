@@ -1,6 +1,6 @@
 //! The end of the hold after a new history began.
 
-use ledger::Action;
+use ledger::{Action, messages};
 use serde::{Deserialize, Serialize};
 use types::Incarnation;
 
@@ -19,19 +19,13 @@ pub struct ReleasePlacements {
 impl ReleasePlacements {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
         if self.incarnation != state.incarnation {
-            let message = format!(
-                "this is history {}, not {}",
-                state.incarnation.0, self.incarnation.0
-            );
+            let message = messages::wrong_incarnation(&state.incarnation.0, &self.incarnation.0);
             return Outcome::refused(RefusalCode::Stale, message);
         }
         let Some(hold) = state.placement_hold.take() else {
             return Outcome::Done;
         };
-        let detail = format!(
-            "after {}: no lease of the history before is left",
-            hold.length
-        );
+        let detail = messages::placements_released(&hold.length);
         state.record(context, Action::PlacementsReleased, None, detail);
         // Wakes the scheduler for everything that waits.
         context.events.push(Event::QueuesChanged);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ledger::Action;
+use ledger::{Action, Message, messages};
 use serde::{Deserialize, Serialize};
 use types::{Dollars, MachineOffer, ScalePolicy, Timestamp};
 
@@ -31,11 +31,11 @@ impl SetScalePolicy {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
         let policy = &self.policy;
         if policy.quiet_hours.0 > 23 || policy.quiet_hours.1 > 23 {
-            let message = "quiet hours are hours of the day: 0 to 23, UTC";
+            let message = messages::invalid_quiet_hours();
             return Outcome::refused(RefusalCode::Invalid, message);
         }
         if policy.user_percent > 100 {
-            let message = "the part of one user is at most 100 percent";
+            let message = messages::invalid_user_share();
             return Outcome::refused(RefusalCode::Invalid, message);
         }
         let mut queues = policy
@@ -43,7 +43,7 @@ impl SetScalePolicy {
             .iter()
             .map(|(queue, _)| queue);
         if let Some(unknown) = queues.find(|queue| !state.queues.contains_key(*queue)) {
-            let message = format!("there is no queue {unknown}");
+            let message = messages::unknown_budget_queue(&unknown);
             return Outcome::refused(RefusalCode::UnknownQueue, message);
         }
         if *policy == state.scale_policy {
@@ -58,16 +58,15 @@ impl SetScalePolicy {
             state.budget_notes.remove(&Budget::Month);
         }
         state.scale_policy = policy.clone();
-        let limit = |sum: u64, of: &str| match sum {
-            0 => format!("no limit {of}"),
-            sum => format!("{} {of}", Dollars(sum)),
+        let limit = |sum: u64, of: Message| match sum {
+            0 => messages::no_spending_limit(&of),
+            sum => messages::spending_limit(&Dollars(sum), &of),
         };
-        let detail = format!(
-            "at most {} machines, {}, {}, {}",
-            policy.max_instances,
-            limit(policy.max_microdollars_per_hour, "an hour"),
-            limit(policy.max_microdollars_per_day, "a day"),
-            limit(policy.max_microdollars_per_month, "a month"),
+        let detail = messages::scale_policy_changed(
+            &policy.max_instances,
+            &limit(policy.max_microdollars_per_hour, messages::per_hour()),
+            &limit(policy.max_microdollars_per_day, messages::per_day()),
+            &limit(policy.max_microdollars_per_month, messages::per_month()),
         );
         state.record(context, Action::ScalePolicyChanged, None, detail);
         context.events.push(Event::InstancesChanged);
@@ -95,8 +94,8 @@ impl PauseScaling {
             reason: reason.clone(),
         });
         let (action, detail) = match &self.reason {
-            Some(reason) => (Action::ScalingPaused, reason.clone()),
-            None => (Action::ScalingResumed, String::new()),
+            Some(reason) => (Action::ScalingPaused, Message::verbatim(reason)),
+            None => (Action::ScalingResumed, Message::default()),
         };
         state.record(context, action, None, detail);
         context.events.push(Event::InstancesChanged);
@@ -151,15 +150,12 @@ impl NoteOffers {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
         let is_new = !state.provider_offers.contains_key(&self.provider);
         if is_new && state.provider_offers.len() >= MAX_PROVIDERS {
-            let message = format!("at most {MAX_PROVIDERS} providers are remembered");
+            let message = messages::too_many_providers(&MAX_PROVIDERS);
             return Outcome::refused(RefusalCode::Invalid, message);
         }
         if self.offers.len() > MAX_OFFERS {
-            let message = format!(
-                "{} has {} offers: name at most {MAX_OFFERS} in its settings",
-                self.provider,
-                self.offers.len()
-            );
+            let message =
+                messages::too_many_offers(&self.provider, &self.offers.len(), &MAX_OFFERS);
             return Outcome::refused(RefusalCode::Invalid, message);
         }
         self.forget_changed(state);
@@ -242,11 +238,11 @@ pub struct SetPrices {
 impl SetPrices {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
         if self.prices.len() > MAX_PRICES {
-            let message = format!("a table has at most {MAX_PRICES} prices");
+            let message = messages::too_many_prices(&MAX_PRICES);
             return Outcome::refused(RefusalCode::Invalid, message);
         }
         state.prices = self.prices.iter().cloned().collect();
-        let detail = format!("{} prices", state.prices.len());
+        let detail = messages::prices_changed(&state.prices.len());
         state.record(context, Action::PricesChanged, None, detail);
         context.events.push(Event::InstancesChanged);
         Outcome::Done
@@ -301,11 +297,11 @@ impl NoteBudget {
 
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
         if state.is_budget_noted(self.budget, self.percent, context.now) {
-            return Outcome::refused(RefusalCode::Stale, "it was said already");
+            return Outcome::refused(RefusalCode::Stale, messages::budget_already_noted());
         }
         let noted = (Day::of(context.now), self.percent);
         state.budget_notes.insert(self.budget, noted);
-        let detail = self.text(state, context.now);
+        let detail = self.message(state, context.now);
         state.record(context, Action::BudgetAlert, None, detail);
         Outcome::Done
     }
@@ -313,21 +309,23 @@ impl NoteBudget {
     /// For people, with the sums.
     #[must_use]
     pub fn text(&self, state: &ClusterState, now: Timestamp) -> String {
+        self.message(state, now).text()
+    }
+
+    pub(crate) fn message(&self, state: &ClusterState, now: Timestamp) -> Message {
         let name = match self.budget {
-            Budget::Day => "day",
-            Budget::Month => "month",
+            Budget::Day => messages::day(),
+            Budget::Month => messages::month(),
         };
         let (spent, limit) = state.use_of_budget(self.budget, now);
-        let sums = format!("{} of {}", Dollars(spent), Dollars(limit));
+        let sums = messages::spent_of(&Dollars(spent), &Dollars(limit));
         let text = match self.percent {
-            Self::IN_THE_END => format!(
-                "all machines have ended, and the {name}'s budget for them is passed: {sums}"
-            ),
-            percent => format!("{percent} % of the {name}'s budget for machines is spent: {sums}"),
+            Self::IN_THE_END => messages::budget_exceeded(&name, &sums),
+            percent => messages::budget_spent(&percent, &name, &sums),
         };
         match spent.saturating_sub(limit) {
             0 => text,
-            over => format!("{text}, {} too much", Dollars(over)),
+            over => messages::with_excess(&text, &Dollars(over)),
         }
     }
 }

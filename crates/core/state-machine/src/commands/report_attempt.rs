@@ -1,7 +1,7 @@
 //! What a node says of an attempt that it runs.
 
 use bytes::Bytes;
-use ledger::Action;
+use ledger::{Action, messages};
 use serde::{Deserialize, Serialize};
 use types::{AttemptStart, AttemptToken, Cause, CauseKind, NodeId, SegmentRef};
 
@@ -86,9 +86,9 @@ impl ReportAttempt {
                 if !is_known_start {
                     attempt.note_start(self.rank, start, context.now);
                     let mut detail =
-                        format!("attempt {} on {}", self.token.attempt, self.node.short());
+                        messages::attempt_started(&self.token.attempt, &self.node.short());
                     if several {
-                        detail.push_str(&format!(", rank {}", self.rank));
+                        detail = messages::with_rank(&detail, &self.rank);
                     }
                     state.put(experiment);
                     state.record(
@@ -134,10 +134,7 @@ impl ReportAttempt {
     }
 
     fn refuse_sender(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
-        let message = format!(
-            "rank {} of {} is not on {}",
-            self.rank, self.token, self.node
-        );
+        let message = messages::rank_not_on_node(&self.rank, &self.token, &self.node);
         let id = Some(self.token.experiment);
         state.record(context, Action::StaleReport, id, message.clone());
         Outcome::refused(RefusalCode::NotAllowed, message)
@@ -154,10 +151,7 @@ pub(super) fn most_inline(attempt: &Attempt) -> usize {
 }
 
 pub(super) fn too_many_inline(inline_records: &Bytes) -> Outcome {
-    let message = format!(
-        "{} bytes of records belong into a blob",
-        inline_records.len()
-    );
+    let message = messages::inline_records_too_large(&inline_records.len());
     Outcome::refused(RefusalCode::Invalid, message)
 }
 
@@ -214,7 +208,7 @@ impl ClusterState {
             context,
             Action::AttemptEnded,
             Some(id),
-            format!("attempt {}: {cause}", token.attempt),
+            messages::attempt_ended(&token.attempt, &cause),
         );
         context.events.push(Event::AttemptEnded(token));
         let policy = &experiment.spec.policy;
@@ -248,7 +242,7 @@ impl ClusterState {
         cause: Cause,
     ) {
         let id = experiment.id;
-        let detail = cause.to_string();
+        let detail = messages::experiment_ended(&cause);
         experiment.moving = None;
         if cause.is_success() {
             experiment.checkpoints.clear(); // Nothing is to go on from there.

@@ -1,6 +1,6 @@
 //! The wish for a rented machine.
 
-use ledger::Action;
+use ledger::{Action, Message, messages};
 use serde::{Deserialize, Serialize};
 use types::{Dollars, DurationMs, ExperimentId, InstanceId, MachineOffer, Timestamp, TokenId};
 
@@ -37,13 +37,13 @@ pub struct RequestInstance {
 impl RequestInstance {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
         if let Some(paused) = &state.scale_paused {
-            let message = format!("no machines are rented for now: {} said so", paused.by);
+            let message = messages::scaling_paused(&paused.by);
             return Outcome::refused(RefusalCode::OverBudget, message);
         }
-        if let Some(why) = state.over_scale_limit(&self.offer, context.now) {
+        if let Some(why) = state.scale_limit_reason(&self.offer, context.now) {
             return Outcome::refused(RefusalCode::OverBudget, why);
         }
-        if let Some((_, why)) = state.is_closed(&self.offer.provider, context.now) {
+        if let Some((_, why)) = state.closed_reason(&self.offer.provider, context.now) {
             return Outcome::refused(RefusalCode::NotAllowed, why);
         }
         let token = CreateJoinToken {
@@ -57,11 +57,11 @@ impl RequestInstance {
             return made;
         }
         let id = InstanceId(context.index.0);
-        let detail = format!(
-            "{id}: {} at {} an hour: {}",
-            describe(&self.offer),
-            Dollars(self.offer.price_microdollars_per_hour),
-            self.reason
+        let detail = messages::instance_requested(
+            &id,
+            &describe(&self.offer),
+            &Dollars(self.offer.price_microdollars_per_hour),
+            &self.reason,
         );
         state.put_instance(Instance {
             id,
@@ -97,10 +97,14 @@ impl RequestInstance {
 }
 
 /// An offer as people read it.
-fn describe(offer: &MachineOffer) -> String {
-    let mut text = format!("{} of {}", offer.name, offer.provider);
+fn describe(offer: &MachineOffer) -> Message {
+    let mut text = messages::offer(&offer.name, &offer.provider);
     if !offer.zone.is_empty() {
-        text = format!("{text} in {}", offer.zone);
+        text = messages::in_zone(&text, &offer.zone);
     }
-    if offer.spot { text + ", spot" } else { text }
+    if offer.spot {
+        messages::spot(&text)
+    } else {
+        text
+    }
 }

@@ -1,6 +1,6 @@
 //! Secrets: set and removed. Only sealed values come here, and the ledger has none at all.
 
-use ledger::Action;
+use ledger::{Action, Message, messages};
 use serde::{Deserialize, Serialize};
 use types::{Role, SealedSecret, SecretValue, check_secret_name};
 
@@ -34,10 +34,10 @@ fn place(context: &Context<'_>, name: &str, shared: bool) -> SecretPlace {
 }
 
 /// For the ledger, which everybody reads: a user's own ones are not told by name.
-fn described(name: &str, shared: bool) -> String {
+fn described(name: &str, shared: bool) -> Message {
     match shared {
-        true => format!("{name}, shared with all members"),
-        false => "one of their own".to_owned(),
+        true => messages::shared_secret(&name),
+        false => messages::private_secret(),
     }
 }
 
@@ -47,27 +47,21 @@ fn foreign(context: &Context<'_>, name: &str, secret: &Secret) -> Option<Outcome
     if author.role == Role::Admin || author.user == secret.owner {
         return None;
     }
-    let message = format!(
-        "the shared secret {name} is {}'s: they or an admin can change it; without --shared you keep one of your own under that name",
-        secret.owner
-    );
+    let message = messages::not_owner_of_secret(&name, &secret.owner);
     Some(Outcome::refused(RefusalCode::NotAllowed, message))
 }
 
 impl SetSecret {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
-        let invalid = |message: String| Outcome::refused(RefusalCode::Invalid, message);
+        let invalid = |message| Outcome::refused(RefusalCode::Invalid, message);
         if let Err(error) = check_secret_name(&self.name) {
-            return invalid(error.to_string());
+            return invalid(Message::verbatim(error));
         }
         if self.value.sealed.len() > SecretValue::MAX_BYTES + MAX_SEAL_BYTES {
-            return invalid(format!("the secret {} is too long", self.name));
+            return invalid(messages::secret_too_long(&self.name));
         }
         if state.cluster != Some(self.value.key) {
-            return invalid(format!(
-                "the secret {} is sealed with the key of another cluster",
-                self.name
-            ));
+            return invalid(messages::secret_of_other_cluster(&self.name));
         }
         let place = place(context, &self.name, self.shared);
         let known = state.secrets.get(&place).cloned();
@@ -104,22 +98,17 @@ fn full(
     context: &Context<'_>,
     place: &SecretPlace,
     bytes: usize,
-) -> Option<String> {
+) -> Option<Message> {
     let others = || state.secrets().filter(|(other, _)| *other != place);
     let is_own = |secret: &Secret| secret.owner == context.author.user;
     if others().filter(|(_, secret)| is_own(secret)).count() >= MAX_SECRETS_OF_USER {
-        return Some(format!(
-            "{} has {MAX_SECRETS_OF_USER} secrets already: remove some with `muster secret rm`",
-            context.author.user
+        return Some(messages::too_many_secrets(
+            &context.author.user,
+            &MAX_SECRETS_OF_USER,
         ));
     }
     let held: usize = others().map(|(_, secret)| secret.value.sealed.len()).sum();
-    (held + bytes > MAX_ALL_BYTES).then(|| {
-        format!(
-            "the cluster keeps {} MiB of secrets, and that is all it does: remove some with `muster secret rm`",
-            MAX_ALL_BYTES >> 20
-        )
-    })
+    (held + bytes > MAX_ALL_BYTES).then(|| messages::secret_store_full(&(MAX_ALL_BYTES >> 20)))
 }
 
 /// Forgets a secret.
@@ -141,11 +130,9 @@ impl RemoveSecret {
                 name: name.clone(),
             };
             let message = match (self.shared, state.secrets.contains_key(&other)) {
-                (true, _) => format!("there is no shared secret {name}"),
-                (false, true) => format!(
-                    "{name} is a shared secret: `muster secret rm {name} --shared` removes it for all members"
-                ),
-                (false, false) => format!("{} has no secret {name}", context.author.user),
+                (true, _) => messages::unknown_shared_secret(&name),
+                (false, true) => messages::secret_is_shared(&name),
+                (false, false) => messages::unknown_private_secret(&context.author.user, &name),
             };
             return Outcome::refused(RefusalCode::UnknownSecret, message);
         };

@@ -1,6 +1,6 @@
 //! What people decide about a queue: paused, its part, its limits.
 
-use ledger::Action;
+use ledger::{Action, Message, messages};
 use serde::{Deserialize, Serialize};
 use types::QueueName;
 
@@ -41,10 +41,10 @@ impl PauseQueue {
         });
         let detail = match &paused {
             Some(word) if !word.reason.is_empty() => {
-                format!("{}: paused: {}", self.queue, word.reason)
+                messages::queue_paused_with_reason(&self.queue, &word.reason)
             }
-            Some(_) => format!("{}: paused", self.queue),
-            None => format!("{}: goes on", self.queue),
+            Some(_) => messages::queue_paused(&self.queue),
+            None => messages::queue_resumed(&self.queue),
         };
         change(state, context, Queue { paused, ..queue }, detail)
     }
@@ -75,7 +75,7 @@ impl ShapeQueue {
             && self.limits.is_none()
             && self.user_limits.is_none()
         {
-            let message = "say what to change of the queue: priority, weight or limits";
+            let message = messages::empty_queue_change();
             return Outcome::refused(RefusalCode::Invalid, message);
         }
         let by = context.author.to_string();
@@ -85,9 +85,12 @@ impl ShapeQueue {
         queue.weight = self.weight.unwrap_or(queue.weight);
         queue.limits = self.limits.unwrap_or(queue.limits);
         queue.user_limits = self.user_limits.unwrap_or(queue.user_limits);
-        let detail = format!(
-            "{}: priority {}, weight {}, at once {}; each user {}",
-            queue.name, queue.priority, queue.weight, queue.limits, queue.user_limits
+        let detail = messages::queue_changed(
+            &queue.name,
+            &queue.priority,
+            &queue.weight,
+            &queue.limits.to_string(),
+            &queue.user_limits.to_string(),
         );
         change(state, context, queue, detail)
     }
@@ -112,7 +115,7 @@ impl WeighUser {
         } else {
             state.user_weights.insert(self.user.clone(), self.weight);
         }
-        let detail = format!("{}: weight {}", self.user, self.weight);
+        let detail = messages::user_weight_changed(&self.user, &self.weight);
         state.record(context, Action::UserWeighed, None, detail);
         context.events.push(Event::QueuesChanged);
         Outcome::Done
@@ -121,7 +124,7 @@ impl WeighUser {
 
 fn refuse_weight(weight: u32) -> Option<Outcome> {
     (weight == 0 || weight > MAX_WEIGHT).then(|| {
-        let message = format!("a weight is a number from 1 to {MAX_WEIGHT}");
+        let message = messages::invalid_weight(&MAX_WEIGHT);
         Outcome::refused(RefusalCode::Invalid, message)
     })
 }
@@ -130,9 +133,7 @@ fn refuse_weight(weight: u32) -> Option<Outcome> {
 pub(super) fn refuse_user(user: &str) -> Option<Outcome> {
     let is_odd = |letter: char| letter.is_control() || letter.is_whitespace();
     (user.is_empty() || user.len() > MAX_USER_BYTES || user.contains(is_odd)).then(|| {
-        let message = format!(
-            "a user is named by 1 to {MAX_USER_BYTES} bytes without spaces, as before the last @ in `muster ls`"
-        );
+        let message = messages::invalid_user(&MAX_USER_BYTES);
         Outcome::refused(RefusalCode::Invalid, message)
     })
 }
@@ -141,7 +142,7 @@ fn change(
     state: &mut ClusterState,
     context: &mut Context<'_>,
     queue: Queue,
-    detail: String,
+    detail: Message,
 ) -> Outcome {
     state.queues.insert(queue.name.clone(), queue);
     state.reorder_waiting();
@@ -151,6 +152,6 @@ fn change(
 }
 
 pub(super) fn unknown_queue(queue: &QueueName) -> Outcome {
-    let message = format!("there is no queue {queue}: `muster queue ls` lists them");
+    let message = messages::unknown_queue(&queue);
     Outcome::refused(RefusalCode::UnknownQueue, message)
 }

@@ -1,6 +1,6 @@
 //! A person wants an experiment to end.
 
-use ledger::Action;
+use ledger::{Action, messages};
 use serde::{Deserialize, Serialize};
 use types::{Cause, CauseKind, Dollars, ExperimentId};
 
@@ -24,10 +24,7 @@ impl StopExperiment {
             return unknown_experiment(id);
         };
         if !may_steer(context.author, experiment) {
-            let message = format!(
-                "{id} belongs to {}: they or an admin can stop it",
-                experiment.author
-            );
+            let message = messages::not_owner_to_stop(&id, &experiment.author);
             return Outcome::refused(RefusalCode::NotAllowed, message);
         }
         let experiment = experiment.as_ref().clone();
@@ -52,7 +49,7 @@ impl EndOverCost {
         let limit = experiment.spec.policy.max_cost_microdollars;
         let cost = experiment.cost(context.now);
         if limit == 0 || cost < limit {
-            let message = format!("{id} has cost {} only", Dollars(cost));
+            let message = messages::below_cost_limit(&id, &Dollars(cost));
             return Outcome::refused(RefusalCode::Stale, message);
         }
         let experiment = experiment.as_ref().clone();
@@ -74,7 +71,7 @@ impl ClusterState {
             ExperimentPhase::Ended { cause, .. } => {
                 return Outcome::refused(
                     RefusalCode::AlreadyEnded,
-                    format!("{id} is over already: {cause}"),
+                    messages::already_ended(&id, &cause),
                 );
             }
             ExperimentPhase::Queued { .. } => {
@@ -90,7 +87,7 @@ impl ClusterState {
                     context,
                     Action::StopRequested,
                     Some(id),
-                    "while it was waiting",
+                    messages::stopped_while_waiting(),
                 );
                 self.end(context, experiment, cause);
             }
@@ -105,7 +102,7 @@ impl ClusterState {
                         context,
                         Action::StopRequested,
                         Some(id),
-                        "while it was running",
+                        messages::stopped_while_running(),
                     );
                     self.put(experiment);
                     context.events.extend(token.map(Event::AttemptChanged));

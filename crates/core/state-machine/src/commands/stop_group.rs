@@ -1,6 +1,6 @@
 //! A person wants a group of experiments to end.
 
-use ledger::Action;
+use ledger::{Action, messages};
 use serde::{Deserialize, Serialize};
 use types::{GroupId, Role};
 
@@ -19,15 +19,12 @@ impl StopGroup {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
         let id = self.group;
         let Some(group) = state.groups.get(&id).cloned() else {
-            let message = format!("there is no group {id} that can still change");
+            let message = messages::unknown_group(&id);
             return Outcome::refused(RefusalCode::UnknownGroup, message);
         };
         let author = context.author;
         if author.role != Role::Admin && author.user != group.author.user {
-            let message = format!(
-                "{id} belongs to {}: they or an admin can stop it",
-                group.author
-            );
+            let message = messages::not_owner_to_stop(&id, &group.author);
             return Outcome::refused(RefusalCode::NotAllowed, message);
         }
         let is_live = |id: &types::ExperimentId| {
@@ -36,14 +33,10 @@ impl StopGroup {
         };
         let live: Vec<_> = group.members.iter().copied().filter(is_live).collect();
         if live.is_empty() {
-            let message = format!("all experiments of {id} are over already");
+            let message = messages::group_already_ended(&id);
             return Outcome::refused(RefusalCode::AlreadyEnded, message);
         }
-        let detail = format!(
-            "{id}: {} of {} experiments",
-            live.len(),
-            group.members.len()
-        );
+        let detail = messages::group_stopped(&id, &live.len(), &group.members.len());
         state.record(context, Action::GroupStopRequested, None, detail);
         for experiment in live {
             let stopped = StopExperiment { experiment }.apply(state, context);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ledger::Action;
+use ledger::{Action, Message, messages};
 use serde::{Deserialize, Serialize};
 use types::{
     DurationMs, ExperimentId, ExperimentSpec, ResourceRequest, check_parameters, check_secret_uses,
@@ -44,7 +44,7 @@ impl SubmitExperiment {
         if let Some(refused) = refuse_high(context, self.spec.policy.priority) {
             return refused;
         }
-        if let Some(why) = state.missing_secret(&context.author.user, &self.spec) {
+        if let Some(why) = state.missing_secret_reason(&context.author.user, &self.spec) {
             return Outcome::refused(RefusalCode::UnknownSecret, why);
         }
         let id = free_id(state, context, &mut 0);
@@ -60,7 +60,7 @@ pub(super) fn queue(
     (id, spec): (ExperimentId, ExperimentSpec),
     group: Option<GroupPlace>,
 ) {
-    let name = spec.name.clone();
+    let name = Message::verbatim(&spec.name);
     let experiment = Experiment {
         id,
         group,
@@ -86,13 +86,13 @@ pub(super) fn queue(
 }
 
 /// Why there can be no such experiment, whatever the cluster is like.
-pub(super) fn check(spec: &ExperimentSpec) -> Result<(), String> {
+pub(super) fn check(spec: &ExperimentSpec) -> Result<(), Message> {
     let resources = &spec.resources;
     if spec.command.first().is_none_or(String::is_empty) {
-        return Err("the command is empty: write it after --".to_owned());
+        return Err(messages::empty_command());
     }
     if spec.name.is_empty() || spec.name.len() > 128 || spec.name.chars().any(char::is_control) {
-        return Err("a name has 1 to 128 characters, no control characters".to_owned());
+        return Err(messages::invalid_name());
     }
     let amounts = [
         resources.cpu_milli,
@@ -105,39 +105,32 @@ pub(super) fn check(spec: &ExperimentSpec) -> Result<(), String> {
         .chain([&resources.disk_bytes])
         .any(|amount| *amount > MAX_AMOUNT)
     {
-        return Err(format!("no machine has that much: {resources}"));
+        return Err(messages::resources_too_large(&resources.to_string()));
     }
     let most = ResourceRequest::MAX_NODES;
     if !(1..=most).contains(&resources.nodes) {
-        return Err(format!(
-            "an experiment runs on 1 to {most} nodes, not on {}: say so with --nodes",
-            resources.nodes
-        ));
+        return Err(messages::invalid_node_count(&most, &resources.nodes));
     }
     if resources.gpu_milli > 1_000 && !resources.gpu_milli.is_multiple_of(1_000) {
-        return Err("above one, GPUs are whole: --gpus 2".to_owned());
+        return Err(messages::fractional_gpus());
     }
     if spec.policy.stop_grace_ms > MAX_STOP_GRACE {
-        return Err(format!(
-            "{} is too long a time to end in after it was asked to: at most {MAX_STOP_GRACE}, since so long others wait for its place",
-            spec.policy.stop_grace_ms
+        return Err(messages::grace_too_long(
+            &spec.policy.stop_grace_ms,
+            &MAX_STOP_GRACE,
         ));
     }
     let outputs = spec.outputs.clone().checked();
-    outputs.map_err(|error| error.to_string())?;
-    check_parameters(&spec.parameters).map_err(|error| error.to_string())?;
-    check_secret_uses(&spec.sandbox.secrets, &spec.variables).map_err(|error| error.to_string())?;
+    outputs.map_err(Message::verbatim)?;
+    check_parameters(&spec.parameters).map_err(Message::verbatim)?;
+    check_secret_uses(&spec.sandbox.secrets, &spec.variables).map_err(Message::verbatim)?;
     let bytes = codec::encode(spec).len();
     if bytes > MAX_SPEC_BYTES {
-        return Err(format!(
-            "command, variables, parameters and outputs take {bytes} bytes, more than {MAX_SPEC_BYTES}: put them into a file of the source tree"
-        ));
+        return Err(messages::spec_too_large(&bytes, &MAX_SPEC_BYTES));
     }
     let bytes = spec.filled_bytes();
     if bytes > MAX_FILLED_BYTES {
-        return Err(format!(
-            "with the parameters in their places command and variables take {bytes} bytes, more than {MAX_FILLED_BYTES}: put long values into a file of the source tree"
-        ));
+        return Err(messages::filled_spec_too_large(&bytes, &MAX_FILLED_BYTES));
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ledger::Action;
+use ledger::{Action, Message, messages};
 use serde::{Deserialize, Serialize};
 use types::{ExperimentSpec, GroupId, codec};
 
@@ -47,12 +47,12 @@ impl SubmitGroup {
         if let Some(refused) = refuse_high(context, self.spec.policy.priority) {
             return refused;
         }
-        if let Some(why) = state.missing_secret(&context.author.user, &self.spec) {
+        if let Some(why) = state.missing_secret_reason(&context.author.user, &self.spec) {
             return Outcome::refused(RefusalCode::UnknownSecret, why);
         }
         let id = free_group(state, context);
         let name = self.spec.name.clone();
-        let detail = format!("{id}: {name}, {} experiments: {}", specs.len(), self.sweep);
+        let detail = messages::group_submitted(&id, &name, &specs.len(), &self.sweep);
         state.record(context, Action::GroupSubmitted, None, detail);
         let mut salt = 0;
         let mut members = Vec::with_capacity(specs.len());
@@ -76,31 +76,27 @@ impl SubmitGroup {
     }
 
     /// The experiments, or why there can be no such group.
-    fn specs(&self) -> Result<Vec<ExperimentSpec>, String> {
+    fn specs(&self) -> Result<Vec<ExperimentSpec>, Message> {
         let count = self.values.len();
         if !(1..=MAX_GROUP_MEMBERS).contains(&count) {
-            return Err(format!(
-                "a group has 1 to {MAX_GROUP_MEMBERS} experiments, not {count}"
-            ));
+            return Err(messages::invalid_group_size(&MAX_GROUP_MEMBERS, &count));
         }
         if self
             .values
             .iter()
             .any(|values| values.len() != self.varied.len())
         {
-            return Err("each experiment of a group needs one value for each parameter".to_owned());
+            return Err(messages::missing_sweep_value());
         }
         if self.sweep.len() > MAX_SWEEP_BYTES {
-            return Err(format!(
-                "the text of a sweep has at most {MAX_SWEEP_BYTES} bytes, not {}",
-                self.sweep.len()
+            return Err(messages::sweep_too_long(
+                &MAX_SWEEP_BYTES,
+                &self.sweep.len(),
             ));
         }
         let bytes = codec::encode(&self.spec).len().saturating_mul(count);
         if bytes > MAX_GROUP_BYTES {
-            return Err(format!(
-                "{count} experiments with this command and these variables take {bytes} bytes, more than {MAX_GROUP_BYTES}: put long texts into a file of the source tree"
-            ));
+            return Err(messages::group_too_large(&count, &bytes, &MAX_GROUP_BYTES));
         }
         let specs = (1..).zip(&self.values).map(|(number, values)| {
             let mut spec = self.spec.clone();

@@ -1,6 +1,6 @@
 //! Tokens of people: made with an end, noted when used, ended with their user.
 
-use ledger::Action;
+use ledger::{Action, messages};
 use serde::{Deserialize, Serialize};
 use types::{DurationMs, Role, Timestamp, TokenId};
 
@@ -35,20 +35,15 @@ pub struct IssueUserToken {
 impl IssueUserToken {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
         if state.user_tokens.contains_key(&self.id) {
-            return Outcome::refused(
-                RefusalCode::NameTaken,
-                format!("there is a token {} already", self.id),
-            );
+            return Outcome::refused(RefusalCode::NameTaken, messages::token_exists(&self.id));
         }
         if self.expires_at.is_some_and(|end| end <= context.now) {
-            let message = "a user token needs an end in the future";
+            let message = messages::user_token_expired();
             return Outcome::refused(RefusalCode::Invalid, message);
         }
         forget_expired(state, context.now);
         if state.user_tokens.len() >= MAX_USER_TOKENS {
-            let message = format!(
-                "there are {MAX_USER_TOKENS} user tokens already: revoke some, `muster user` lists them"
-            );
+            let message = messages::too_many_user_tokens(&MAX_USER_TOKENS);
             return Outcome::refused(RefusalCode::Invalid, message);
         }
         let token = UserToken {
@@ -65,11 +60,11 @@ impl IssueUserToken {
         };
         state.user_tokens.insert(self.id.clone(), token);
         state.user_token_terms.insert(self.id.clone(), terms);
-        let life = self.expires_at.map_or_else(
-            || "until revoked".to_owned(),
-            |end| format!("for {}", end.since(context.now)),
-        );
-        let detail = format!("{} for {} as {:?}, {life}", self.id, self.user, self.role);
+        let life = self.expires_at.map_or_else(messages::until_revoked, |end| {
+            messages::valid_for(&end.since(context.now))
+        });
+        let detail =
+            messages::user_token_issued(&self.id, &self.user, &format!("{:?}", self.role), &life);
         state.record(context, Action::UserTokenCreated, None, detail);
         context.events.push(Event::TokensChanged);
         Outcome::Done
@@ -108,7 +103,7 @@ impl RemoveUser {
             .collect();
         let secrets = forget_secrets_of(state, &self.user);
         if ids.is_empty() && secrets == 0 {
-            let message = format!("{} has no token: `muster user` lists who has", self.user);
+            let message = messages::user_has_no_token(&self.user);
             return Outcome::refused(RefusalCode::UnknownToken, message);
         }
         for id in &ids {
@@ -116,9 +111,9 @@ impl RemoveUser {
             state.user_token_terms.remove(id);
         }
         let names: Vec<_> = ids.iter().map(ToString::to_string).collect();
-        let mut detail = format!("{}: {}", self.user, names.join(", "));
+        let mut detail = messages::user_removed(&self.user, &names.join(", "));
         if secrets > 0 {
-            detail.push_str(&format!(" with {secrets} secrets of their own"));
+            detail = messages::with_secrets(&detail, &secrets);
         }
         state.record(context, Action::UserRemoved, None, detail);
         context.events.push(Event::TokensChanged);
@@ -136,7 +131,7 @@ pub struct NoteTokenUses {
 impl NoteTokenUses {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
         if self.uses.len() > MAX_USES {
-            let message = format!("at most {MAX_USES} uses are noted at once");
+            let message = messages::too_many_token_uses(&MAX_USES);
             return Outcome::refused(RefusalCode::Invalid, message);
         }
         for (id, at) in &self.uses {

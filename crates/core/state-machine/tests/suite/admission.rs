@@ -131,7 +131,7 @@ fn a_removed_user_has_no_token_left_and_others_keep_theirs() {
     assert_eq!(left, [token_id("u-3")]);
     let last = cluster.state.ledger().next_back().unwrap();
     assert_eq!(
-        (last.action, last.detail.as_str()),
+        (last.action, last.detail.text().as_str()),
         (Action::UserRemoved, "ann: u-1, u-2")
     );
     cluster.refuse(remove(), RefusalCode::UnknownToken);
@@ -175,7 +175,7 @@ fn refusals_are_written_down_in_words_that_fit_a_line() {
     let last = cluster.state.ledger().next_back().unwrap();
     assert_eq!(last.action, Action::EntryRefused);
     assert_eq!(
-        last.detail,
+        last.detail.text(),
         "20 bad join tokens from 192.0.2.7: locked out for 60 s"
     );
     for bad in ["a\nb", "\u{1b}[31m", &"x".repeat(129)] {

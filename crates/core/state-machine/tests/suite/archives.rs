@@ -94,7 +94,7 @@ fn replicas_seal_the_same_files_and_the_chain_spans_them() {
 fn a_changed_ledger_entry_breaks_the_chain_where_it_is() {
     let state = Cluster::founded().state;
     let mut entries: Vec<_> = state.ledger().cloned().collect();
-    entries[1].detail.push('!');
+    entries[1].detail = state_machine::Message::verbatim("forged");
     assert_eq!(verify_chain([0; 32], &entries), Err(entries[1].sequence));
 }
 

@@ -154,7 +154,7 @@ fn one_stop_ends_what_is_left_of_a_group() {
         .rev()
         .find(|entry| entry.action == Action::GroupStopRequested);
     assert!(
-        entry.unwrap().detail.contains("2 of 3 experiments"),
+        entry.unwrap().detail.text().contains("2 of 3 experiments"),
         "{entry:?}"
     );
     let by = "ann@nodea".to_owned();

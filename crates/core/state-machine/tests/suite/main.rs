@@ -26,6 +26,8 @@ mod histories;
 mod late;
 mod learned;
 #[cfg(test)]
+mod levels;
+#[cfg(test)]
 mod members;
 #[cfg(test)]
 mod moves;

@@ -172,7 +172,7 @@ fn only_admins_decide_about_machines_and_the_ledger_says_who() {
     cluster.by(author("ann", Role::Admin), drain(1, false));
     let entry = cluster.state.ledger().last().unwrap().clone();
     assert_eq!(entry.action, Action::NodeDrained);
-    assert!(entry.author.starts_with("ann@") && entry.detail.contains("new disk"));
+    assert!(entry.author.starts_with("ann@") && entry.detail.text().contains("new disk"));
 }
 
 #[test]

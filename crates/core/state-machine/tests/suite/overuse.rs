@@ -11,7 +11,7 @@ const GIB: u64 = 1 << 30;
 fn told(cluster: &Cluster) -> Vec<String> {
     let entries = cluster.state.ledger();
     let told = entries.filter(|entry| entry.action == Action::VramOveruse);
-    told.map(|entry| entry.detail.clone()).collect()
+    told.map(|entry| entry.detail.text()).collect()
 }
 
 fn known(cluster: &Cluster, token: AttemptToken) -> Vec<VramOveruse> {

@@ -16,8 +16,8 @@ use types::{
 };
 
 use crate::samples::{
-    Cluster, NODES, author, capacity, checkpoint, ended, facts, lose_rank, node, overuse, place,
-    put_data, queue_name, report_rank, resources, segment, spec, submit_group, token_id,
+    NODES, author, capacity, checkpoint, ended, facts, lose_rank, node, overuse, place, put_data,
+    queue_name, report_rank, resources, segment, spec, submit_group, token_id,
 };
 
 /// A command in the making: what it names is picked from the state when it is applied.
@@ -679,11 +679,14 @@ fn progress(before: &ClusterState, after: &ClusterState) -> Result<(), TestCaseE
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
 
     #[test]
-    fn any_log_gives_the_same_sound_state_everywhere(ops in prop::collection::vec((op(), prop::option::weighted(0.3, 0_u64..20)), 1..60), cut in any::<prop::sample::Index>()) {
-        let mut cluster = Cluster::founded();
+    fn any_log_gives_the_same_sound_state_everywhere(ops in prop::collection::vec((op(), prop::option::weighted(0.3, 0_u64..20)), 1..60), cut in any::<prop::sample::Index>(), upgraded in any::<bool>()) {
+        let mut cluster = crate::levels::upgraded_members();
+        if upgraded {
+            cluster.accept(Command::RaiseLevel(state_machine::RaiseLevel::LATEST));
+        }
         let mut outcomes: Vec<(RequestId, Outcome)> = Vec::new();
         for (op, sequence) in &ops {
             let (author, command) = command(&cluster.state, op);

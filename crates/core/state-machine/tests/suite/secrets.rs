@@ -52,7 +52,7 @@ fn ones_own_secret_is_nobody_elses_and_not_told() {
     let admin = cluster.by(author("root", Role::Admin), submit("TOKEN"));
     assert_eq!(refusal(&admin), Some(RefusalCode::UnknownSecret));
     assert_eq!(refusal(&cluster.by(member("ada"), submit("TOKEN"))), None);
-    let told = cluster.state.ledger().map(|entry| entry.detail.as_str());
+    let told = cluster.state.ledger().map(|entry| entry.detail.text());
     assert!(told.filter(|detail| detail.contains("TOKEN")).count() == 0);
 }
 

@@ -27,7 +27,10 @@ fn the_owner_goes_inside_while_it_runs_and_the_ledger_says_what_for() {
     let entry = cluster.state.ledger().last().unwrap();
     assert_eq!(entry.action, Action::SessionOpened);
     assert_eq!(entry.experiment, Some(token.experiment));
-    assert!(entry.detail.ends_with("runs: nvidia-smi"), "{entry:?}");
+    assert!(
+        entry.detail.text().ends_with("runs: nvidia-smi"),
+        "{entry:?}"
+    );
     cluster.accept(report(token, node(0), ended(CauseKind::Finished)));
     cluster.refuse(session(token, 0), RefusalCode::Stale);
 }

@@ -92,7 +92,10 @@ fn a_member_puts_nothing_in_front_of_what_others_wait_for() {
             unreachable!("{outcome:?}");
         };
         assert_eq!(refused.code, RefusalCode::NotAllowed);
-        assert!(refused.message.contains("muster priority"), "{refused:?}");
+        assert!(
+            refused.message.text().contains("muster priority"),
+            "{refused:?}"
+        );
     }
     assert_eq!(line(&cluster.state), [second, first, bobs]);
     for place in [LinePlace::Last, LinePlace::Ordinary] {
@@ -297,7 +300,7 @@ fn the_ledger_says_limits_in_words() {
         .state
         .ledger()
         .last()
-        .map(|entry| entry.detail.clone());
+        .map(|entry| entry.detail.text());
     assert_eq!(
         said.as_deref(),
         Some(

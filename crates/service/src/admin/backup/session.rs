@@ -85,7 +85,7 @@ impl Handle {
             made_at: now(),
             made_by: format!("{} ({})", self.inner.config.node_name, self.node_id()),
             program: env!("CARGO_PKG_VERSION").to_owned(),
-            data_level: codec::DATA_LEVEL,
+            data_level: state.data_level(),
             with_blobs,
         };
         let archives = state.archives().map(|(name, _)| name.to_owned()).collect();

@@ -9,7 +9,7 @@ use super::sheet::{Sheet, cell, lines, word};
 /// The table of nodes.
 pub(crate) fn nodes(view: &NodesView, look: &Look) -> String {
     let heads = [
-        "NAME", "ROLE", "WHY", "HEALTH", "CPUS", "MEMORY", "GPUS", "ATTEMPTS", "NOTES",
+        "NAME", "ROLE", "WHY", "HEALTH", "CPUS", "MEMORY", "GPUS", "ATTEMPTS", "VERSION", "NOTES",
     ];
     let mut sheet = Sheet::new(&heads, look);
     for node in &view.nodes {
@@ -33,6 +33,7 @@ pub(crate) fn nodes(view: &NodesView, look: &Look) -> String {
             cell(memory),
             lines(&gpus(&node.gpus)),
             lines(&attempts(node)),
+            cell(&node.version),
             lines(&notes(node)),
         ]);
     }
@@ -93,6 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[expect(clippy::too_many_lines, reason = "sample data")]
     fn nodes_show_what_is_booked_and_what_to_know() {
         let node = |name: &str, role: &str| NodeView {
             id: name.into(),
@@ -120,6 +122,7 @@ mod tests {
             declared: vec![],
             attempts: vec![],
             version: "0.1.0".into(),
+            data_level: 7,
             addresses: vec![],
             warnings: vec![],
         };
@@ -148,19 +151,20 @@ mod tests {
         third.suspicion = Some("it does not answer".into());
         third.disk = "full".into();
         let view = NodesView {
+            data_level: 7,
             nodes: vec![node("n1", "leader"), second, third],
             warnings: vec!["one machine's absence stops the cluster".into()],
         };
         let text = nodes(&view, &Look::plain_at(0));
         let expected = "\
-NAME    ROLE     WHY                  HEALTH  CPUS              MEMORY   GPUS                         ATTEMPTS    NOTES
-n1      leader   elected by 2 voters  live    0.5/4             1/8 GiB  -                            -
-n2      voter    elected by 2 voters  live    0.5/4 (declared)  1/8 GiB  0.5/1 NVIDIA H100 40/80 GiB  0a1b2c3d#1  round trip of 60 ms is over half the heartbeat
+NAME    ROLE     WHY                  HEALTH  CPUS              MEMORY   GPUS                         ATTEMPTS    VERSION  NOTES
+n1      leader   elected by 2 voters  live    0.5/4             1/8 GiB  -                            -           0.1.0
+n2      voter    elected by 2 voters  live    0.5/4 (declared)  1/8 GiB  0.5/1 NVIDIA H100 40/80 GiB  0a1b2c3d#1  0.1.0    round trip of 60 ms is over half the heartbeat
                                                                                                       9z8y7x6w#2
-laptop  learner  stands by            live    0.5/4             1/8 GiB  -                            takes none  draining: ann@n1: new disk
-                 it is drained                                                                                    pinned: worker, by ann@n1
-                                                                                                                  suspect: it does not answer
-                                                                                                                  disk full
+laptop  learner  stands by            live    0.5/4             1/8 GiB  -                            takes none  0.1.0    draining: ann@n1: new disk
+                 it is drained                                                                                             pinned: worker, by ann@n1
+                                                                                                                           suspect: it does not answer
+                                                                                                                           disk full
 warning: one machine's absence stops the cluster
 ";
         assert_eq!(text, expected, "\n{text}");
