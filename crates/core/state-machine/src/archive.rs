@@ -9,8 +9,8 @@ use ledger::LedgerEntry;
 use serde::{Deserialize, Serialize};
 use types::{BlobHash, ExperimentId, codec};
 
-use crate::ClusterState;
 use crate::records::Experiment;
+use crate::{ClusterState, archived_ids};
 
 /// Ledger entries in one archive file.
 pub const ARCHIVE_ENTRIES: usize = 4_096;
@@ -122,6 +122,11 @@ fn seal_experiments(state: &mut ClusterState) -> ArchiveFile {
         entries: &entries,
     };
     let number = state.experiment_archives.len();
+    if state.data_level() >= archived_ids::SINCE {
+        state
+            .archived_ids
+            .add(number, &archived_ids::ids_of(&entries));
+    }
     let file = make_file("experiments", number, &content, ids);
     let sealed = reference(&file, ARCHIVE_EXPERIMENTS);
     state.experiment_archives.push_back(sealed);

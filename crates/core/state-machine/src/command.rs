@@ -5,9 +5,9 @@ use types::{Author, RequestId, Timestamp};
 
 use crate::commands::{
     AcceptLate, AdmitNode, ChangeData, ChooseMirror, CreateJoinToken, CreateQueue, CreateUserToken,
-    DrainNode, EndOverCost, EvictNode, ExtendLease, FoundCluster, HoldExperiment, IssueUserToken,
-    KeepArtifacts, LabelNode, LoseAttempt, MigrateExperiment, MoveExperiment, NoteBackup,
-    NoteBudget, NoteInstance, NoteOffers, NoteRefusals, NoteTokenUses, OpenSession,
+    DrainNode, EndOverCost, EvictNode, ExtendLease, FoundCluster, HoldExperiment, IndexArchive,
+    IssueUserToken, KeepArtifacts, LabelNode, LoseAttempt, MigrateExperiment, MoveExperiment,
+    NoteBackup, NoteBudget, NoteInstance, NoteOffers, NoteRefusals, NoteTokenUses, OpenSession,
     OrderExperiment, PauseQueue, PauseScaling, PinRole, PlaceAttempt, PreemptFor, PurgeOutputs,
     PutData, RaiseLevel, ReapInstance, RecordCheckpoint, ReleaseExperiment, ReleasePlacements,
     RemoveNode, RemoveSecret, RemoveUser, ReplaceNode, ReportAttempt, RequestInstance, ReserveNode,
@@ -154,4 +154,6 @@ pub enum Command {
     ScaleToZero(ScaleToZero),
     /// Switch the cluster to a higher data level.
     RaiseLevel(RaiseLevel),
+    /// Reserve the ids of an archive that was sealed before data level 8.
+    IndexArchive(IndexArchive),
 }

@@ -9,6 +9,7 @@ mod evict_node;
 mod extend_lease;
 mod found_cluster;
 mod hold_experiment;
+mod index_archive;
 mod instances;
 mod keep_artifacts;
 mod late_report;
@@ -49,6 +50,7 @@ pub use evict_node::{EvictNode, EvictedAttempts, ReplaceNode};
 pub use extend_lease::ExtendLease;
 pub use found_cluster::FoundCluster;
 pub use hold_experiment::{HoldExperiment, ReleaseExperiment};
+pub use index_archive::IndexArchive;
 pub use instances::{Blame, InstanceNews, NoteInstance, ReapInstance};
 pub use keep_artifacts::KeepArtifacts;
 pub use lose_attempt::LoseAttempt;
@@ -167,6 +169,7 @@ impl Command {
             Self::RemoveSecret(command) => command.apply(state, context),
             Self::OpenSession(command) => command.apply(state, context),
             Self::RaiseLevel(command) => command.apply(state, context),
+            Self::IndexArchive(command) => command.apply(state),
             Self::ChooseMirror(command) => command.apply(state, context),
             Self::KeepArtifacts(command) => command.apply(state, context),
         }
@@ -233,6 +236,7 @@ impl Command {
             | Self::SetPrices(_)
             | Self::NoteBudget(_)
             | Self::EndOverCost(_)
+            | Self::IndexArchive(_)
             | Self::RaiseLevel(_)
             | Self::ReplaceNode(_) => Role::Admin,
         }

@@ -6,6 +6,7 @@
 #![deny(clippy::float_arithmetic, clippy::wildcard_enum_match_arm)]
 
 mod archive;
+mod archived_ids;
 mod bills;
 mod claimed_length;
 mod command;
@@ -43,15 +44,16 @@ pub use command::{Command, LogEntry};
 pub use commands::{
     AcceptLate, AdmitNode, AttemptReport, Blame, Budget, ChangeData, ChooseMirror, CreateJoinToken,
     CreateQueue, CreateUserToken, DataChange, DrainNode, EndOverCost, Entrance, EvictNode,
-    EvictedAttempts, ExtendLease, FoundCluster, HoldExperiment, InstanceNews, IssueUserToken,
-    KeepArtifacts, LabelNode, LinePlace, LoseAttempt, MAX_GROUP_MEMBERS, MAX_MEMBER_PRIORITY,
-    MigrateExperiment, MoveExperiment, NoteBackup, NoteBudget, NoteInstance, NoteOffers,
-    NoteRefusals, NoteTokenUses, OpenSession, OrderExperiment, PauseQueue, PauseScaling, PinRole,
-    PlaceAttempt, PreemptFor, PurgeOutputs, PutData, RaiseLevel, RankCapacity, ReapInstance,
-    RecordCheckpoint, ReleaseExperiment, ReleasePlacements, RemoveNode, RemoveSecret, RemoveUser,
-    ReplaceNode, ReportAttempt, RequestInstance, ReserveNode, RevokeToken, ScaleToZero,
-    SealSegment, SetPrices, SetPriority, SetScalePolicy, SetSecret, ShapeQueue, StopExperiment,
-    StopGroup, SubmitExperiment, SubmitGroup, UndrainNode, UpdateNode, WeighUser,
+    EvictedAttempts, ExtendLease, FoundCluster, HoldExperiment, IndexArchive, InstanceNews,
+    IssueUserToken, KeepArtifacts, LabelNode, LinePlace, LoseAttempt, MAX_GROUP_MEMBERS,
+    MAX_MEMBER_PRIORITY, MigrateExperiment, MoveExperiment, NoteBackup, NoteBudget, NoteInstance,
+    NoteOffers, NoteRefusals, NoteTokenUses, OpenSession, OrderExperiment, PauseQueue,
+    PauseScaling, PinRole, PlaceAttempt, PreemptFor, PurgeOutputs, PutData, RaiseLevel,
+    RankCapacity, ReapInstance, RecordCheckpoint, ReleaseExperiment, ReleasePlacements, RemoveNode,
+    RemoveSecret, RemoveUser, ReplaceNode, ReportAttempt, RequestInstance, ReserveNode,
+    RevokeToken, ScaleToZero, SealSegment, SetPrices, SetPriority, SetScalePolicy, SetSecret,
+    ShapeQueue, StopExperiment, StopGroup, SubmitExperiment, SubmitGroup, UndrainNode, UpdateNode,
+    WeighUser,
 };
 pub use copies::NamedBlobs;
 pub use data::{DataSet, DataVersion};

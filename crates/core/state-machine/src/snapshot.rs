@@ -13,6 +13,7 @@ use types::{
 };
 
 use crate::archive::{ARCHIVE_ENTRIES, ArchiveRef};
+use crate::archived_ids::ArchivedIds;
 use crate::bills::{CostKey, CostSum};
 use crate::claimed_length;
 use crate::commands::Budget;
@@ -116,6 +117,7 @@ pub(crate) struct SnapshotV1 {
     secrets: OrdMap<SecretPlace, Secret>,
     #[serde(deserialize_with = "claimed_length::map")]
     purged: OrdMap<ExperimentId, Word>,
+    archived_ids: Since<8, ArchivedIds>,
 }
 
 impl From<ClusterState> for Snapshot {
@@ -168,6 +170,7 @@ impl From<ClusterState> for Snapshot {
             budget_notes: state.budget_notes,
             secrets: state.secrets,
             purged: state.purged,
+            archived_ids: Since(state.archived_ids),
         }))
     }
 }
@@ -278,6 +281,7 @@ impl TryFrom<Snapshot> for ClusterState {
             budget_notes: stored.budget_notes,
             secrets: stored.secrets,
             purged: stored.purged,
+            archived_ids: stored.archived_ids.0,
             ..Self::default()
         };
         check(&state)?;

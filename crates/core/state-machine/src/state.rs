@@ -12,6 +12,7 @@ use types::{
 };
 
 use crate::archive::{self, ArchiveFile, ArchiveRef};
+use crate::archived_ids::ArchivedIds;
 use crate::bills::{CostKey, CostSum};
 use crate::command::LogEntry;
 use crate::commands::Budget;
@@ -99,6 +100,7 @@ pub struct ClusterState {
     pub(crate) secrets: OrdMap<SecretPlace, Secret>,
     /// Ended experiments whose outputs somebody had deleted.
     pub(crate) purged: OrdMap<ExperimentId, Word>,
+    pub(crate) archived_ids: ArchivedIds,
     // Derived from the fields above; rebuilt when a snapshot is read.
     pub(crate) waiting: OrdSet<WaitingKey>,
     pub(crate) active: OrdSet<ExperimentId>,

@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use membership::Health;
-use state_machine::{ClusterState, Command, NodeRecord, RaiseLevel};
+use state_machine::{
+    ArchiveContent, ClusterState, Command, IndexArchive, NodeRecord, RaiseLevel, decode_archive,
+};
 use tokio_util::sync::CancellationToken;
-use types::NodeId;
 use types::codec::{DATA_LEVEL, Requires};
+use types::{Author, NodeId};
 
-use crate::error::ServiceError;
+use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, view_now};
 use crate::rpc::peer_message::{PeerMessage, PeerReply};
 
@@ -40,6 +42,28 @@ impl Handle {
             self.propose_as_node(Command::RaiseLevel(RaiseLevel::LATEST))
                 .await?;
             tracing::info!(level = DATA_LEVEL, "data level raised");
+        }
+        while let Some((number, archive)) = self.consensus().state().unindexed_archive() {
+            let failed = |why: String| {
+                ServiceError::new(
+                    ErrorKind::Internal,
+                    "archive",
+                    format!("{}: {why}", archive.name),
+                )
+            };
+            let bytes = self
+                .consensus()
+                .archive(&archive.name)
+                .await
+                .map_err(|error| failed(error.to_string()))?;
+            let content = decode_archive(&bytes.unwrap_or_default())
+                .map_err(|error| failed(error.to_string()))?;
+            let ArchiveContent::Experiments { entries, .. } = content else {
+                return Err(failed("not an archive of experiments".to_owned()));
+            };
+            let command = Command::IndexArchive(IndexArchive::new(number, &entries));
+            self.propose(&Author::node(self.node_id().clone()), None, command)
+                .await?;
         }
         Ok(())
     }

@@ -148,7 +148,8 @@ pub(super) fn free_id(state: &ClusterState, context: &Context<'_>, salt: &mut u6
         let mut bits = [0; 8];
         bits.copy_from_slice(&hash.as_bytes()[..8]);
         let id = ExperimentId::from_bits(u64::from_le_bytes(bits));
-        if !state.experiments.contains_key(&id) {
+        if !state.experiments.contains_key(&id) && !state.archived_ids.experiments.contains_key(&id)
+        {
             return id;
         }
     }

@@ -125,7 +125,7 @@ fn free_group(state: &ClusterState, context: &Context<'_>) -> GroupId {
         let mut bits = [0; 8];
         bits.copy_from_slice(&hash.as_bytes()[..8]);
         let id = GroupId::from_bits(u64::from_le_bytes(bits));
-        if !state.groups.contains_key(&id) {
+        if !state.groups.contains_key(&id) && !state.archived_ids.groups.contains_key(&id) {
             return id;
         }
         salt += 1;

@@ -2,7 +2,8 @@
 
 use state_machine::{
     ARCHIVE_ENTRIES, ARCHIVE_EXPERIMENTS, ArchiveContent, ArchiveFile, ClusterState, Command,
-    LogEntry, Outcome, StopExperiment, SubmitExperiment, decode_archive, verify_chain,
+    IndexArchive, LogEntry, Outcome, RaiseLevel, StopExperiment, SubmitExperiment, decode_archive,
+    verify_chain,
 };
 use types::{Author, BlobHash, LogIndex, Timestamp, codec};
 
@@ -124,4 +125,56 @@ fn where_both_are_full_a_command_seals_one_file_and_the_next_the_other() {
     assert_eq!(first, format!("ledger-{:012}", before.len()));
     assert_eq!(sealed(submit()).1, "experiments-000000000000");
     assert_eq!(sealed(submit()).1, "");
+}
+
+/// Two log indexes from which the sample cluster derives the same 40-bit id, found by a birthday search.
+const COLLIDING: [u64; 2] = [179_078, 1_360_152];
+
+fn submit_at(state: &mut ClusterState, index: u64) -> types::ExperimentId {
+    let submit = Command::SubmitExperiment(Box::new(SubmitExperiment { spec: spec("x") }));
+    match state.apply(LogIndex(index), &entry(0, submit)).outcome {
+        Outcome::Submitted(id) => id,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn apply_next(state: &mut ClusterState, command: Command) {
+    let applied = state.apply(LogIndex(state.applied().0 + 1), &entry(0, command));
+    assert_eq!(applied.outcome, Outcome::Done);
+}
+
+#[test]
+fn the_id_of_an_archived_experiment_is_never_issued_again() {
+    for archived_before_upgrade in [false, true] {
+        let mut state = crate::levels::upgraded_members().state;
+        let raise = || Command::RaiseLevel(RaiseLevel::LATEST);
+        if !archived_before_upgrade {
+            apply_next(&mut state, raise());
+        }
+        let twin = submit_at(&mut state.clone(), COLLIDING[1]);
+        let experiment = submit_at(&mut state, COLLIDING[0]);
+        assert_eq!(experiment, twin, "the indexes collide");
+        apply_next(
+            &mut state,
+            Command::StopExperiment(StopExperiment { experiment }),
+        );
+        let (files, _) = long_history(&mut state, 2 * ARCHIVE_ENTRIES as u64);
+        assert!(state.experiment(experiment).is_none(), "it is archived");
+
+        apply_next(&mut state, raise());
+        assert_eq!(state.unindexed_archive().is_some(), archived_before_upgrade);
+        while let Some((number, archive)) = state.unindexed_archive() {
+            let file = files.iter().find(|file| file.name == archive.name).unwrap();
+            let Ok(ArchiveContent::Experiments { entries, .. }) = decode_archive(&file.bytes)
+            else {
+                panic!("{} holds experiments", file.name)
+            };
+            apply_next(
+                &mut state,
+                Command::IndexArchive(IndexArchive::new(number, &entries)),
+            );
+        }
+        let mut restored = codec::decode(&codec::encode(&state), usize::MAX).unwrap();
+        assert_ne!(submit_at(&mut restored, COLLIDING[1]), experiment);
+    }
 }

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use state_machine::{ArchiveContent, ClusterState, LogEntry, decode_archive};
+use state_machine::{
+    ArchiveContent, ClusterState, Command, IndexArchive, LogEntry, RaiseLevel, decode_archive,
+};
 use types::{BlobHash, CauseKind, RequestId, codec};
 
 use crate::samples::{Cluster, ended, every_command, log_entry, lose, node, report};
@@ -110,4 +112,27 @@ fn the_golden_snapshot_restores_and_goes_on() {
     let applied = restored.apply(index, &entry);
     assert_eq!(applied, original.entry(entry));
     assert_eq!(restored.state_hash(), original.state.state_hash());
+}
+
+#[test]
+fn level_8_keeps_its_bytes() {
+    let mut cluster = crate::levels::upgraded_members();
+    let raise = Command::RaiseLevel(RaiseLevel::To8(codec::Requires));
+    cluster.accept(raise.clone());
+    let finished = cluster.run(0);
+    cluster.accept(report(finished, node(0), ended(CauseKind::Finished)));
+    let experiments: Vec<_> = cluster.state.experiments().map(Arc::clone).collect();
+    let index = Command::IndexArchive(IndexArchive::new(0, &experiments));
+    let ledger: Vec<_> = cluster.state.ledger().cloned().collect();
+    let lines = [
+        differing("raise-level-8", &log_entry(raise)),
+        differing("index-archive", &log_entry(index)),
+        differing("ledger-8", &ledger),
+    ];
+    let lines: Vec<_> = lines.into_iter().flatten().collect();
+    assert!(
+        lines.is_empty(),
+        "stored bytes changed:\n{}",
+        lines.join("\n")
+    );
 }

@@ -5,7 +5,7 @@ use state_machine::{
 };
 use types::{NodeFacts, codec};
 
-use crate::samples::{Cluster, NODES, every_command, facts, log_entry, node, token_id};
+use crate::samples::{Cluster, NODES, every_command, facts, node, token_id};
 
 const RAISE: Command = Command::RaiseLevel(RaiseLevel::LATEST);
 
@@ -71,7 +71,7 @@ fn messages_are_stored_as_codes_and_the_chain_spans_the_upgrade() {
     );
     cluster.accept(RAISE);
     for (name, command) in every_command() {
-        if let Outcome::Refused(refusal) = cluster.entry(log_entry(command)).outcome {
+        if let Outcome::Refused(refusal) = cluster.apply(command) {
             assert!(!refusal.message.parts().is_empty(), "{name}: {refusal}");
         }
     }
