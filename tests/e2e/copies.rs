@@ -164,3 +164,40 @@ fn damage_that_nobody_reads_is_found_and_made_good_from_another_machine() {
     let aside = fs::read_to_string(path.with_extension("damaged")).unwrap();
     assert_eq!(aside, rotten, "kept for a person");
 }
+
+#[test]
+fn nothing_is_collected_while_a_referenced_tree_is_unreadable() {
+    let lab = Lab::new();
+    let a = lab.one();
+    let code = lab.path().join("code");
+    fs::create_dir(&code).unwrap();
+    fs::write(code.join("data.txt"), "the only copy").unwrap();
+    let id = a.submit_code(&code, &["--", "true"]);
+    let tree = blob(&a, &a.wait_end(&id).source.unwrap().tree);
+    let [file, orphan] =
+        ["the only copy", "orphan"].map(|text| types::BlobHash::of(text.as_bytes()).to_string());
+    assert_eq!(
+        a.http_put(&format!("/api/v1/blobs/{orphan}"), "orphan").0,
+        204
+    );
+    make_old(&a, &file);
+    make_old(&a, &orphan);
+    let collect = |case: &str| {
+        let output = a.muster(&["data", "gc"]);
+        assert!(blob(&a, &file).exists(), "{case}: the file is lost");
+        output.out + &output.err
+    };
+
+    let intact = lab.path().join("tree");
+    fs::rename(&tree, &intact).unwrap();
+    std::os::unix::fs::symlink(&tree, &tree).unwrap();
+    assert!(collect("read error").contains("no blobs are deleted"));
+    fs::remove_file(&tree).unwrap();
+    fs::write(&tree, "damaged").unwrap();
+    for case in ["damaged", "quarantined"] {
+        assert!(collect(case).contains("no blobs are deleted"), "{case}");
+    }
+    fs::rename(&intact, &tree).unwrap();
+    collect("repaired");
+    assert!(!blob(&a, &orphan).exists(), "collection resumes");
+}

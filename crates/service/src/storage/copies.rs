@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use blobs::{COPIES, Collected};
 use tokio_util::sync::CancellationToken;
-use types::{BlobHash, NodeId, SourceTree, codec};
+use types::{BlobHash, EnvironmentSpec, NodeId, SourceTree, codec};
 
 use crate::error::ServiceError;
 use crate::handle::{Handle, now};
@@ -70,6 +70,8 @@ struct Settled {
 pub(crate) struct Group {
     pub(crate) head: BlobHash,
     pub(crate) hashes: Vec<BlobHash>,
+    /// Why the files of the tree are unknown, if they are.
+    unreadable: Option<String>,
 }
 
 impl Handle {
@@ -120,8 +122,10 @@ impl Handle {
             return Ok(());
         }
         let mut failed: BTreeSet<NodeId> = BTreeSet::new();
+        let mut all_read = true;
         let mut offers: BTreeMap<NodeId, Vec<BlobHash>> = BTreeMap::new();
         for group in self.named_groups(&names).await? {
+            all_read &= group.unreadable.is_none();
             let homes = names.homes_of(&group.head);
             let copies = names.copies_of(&group.head, self.inner.config.copies.copies);
             let others = homes.iter().take(copies);
@@ -137,7 +141,7 @@ impl Handle {
         for (home, offer) in offers {
             self.offer(&home, &offer, &mut failed).await;
         }
-        settled.whole = failed.is_empty();
+        settled.whole = all_read && failed.is_empty();
         settled.names = Some(names);
         Ok(())
     }
@@ -156,7 +160,14 @@ impl Handle {
     pub(crate) async fn named_groups(&self, names: &BlobNames) -> Result<Vec<Group>, ServiceError> {
         let (store, names) = (self.inner.blobs.clone(), names.clone());
         let listed = tokio::task::spawn_blocking(move || {
-            let all = store.list()?;
+            // Damaged blobs last: one that is quarantined meanwhile is then in at least one of the lists.
+            let mut all = store.list()?;
+            all.extend(
+                store
+                    .damaged()?
+                    .into_iter()
+                    .filter(|hash| names.may_be_tree(hash)),
+            );
             let named = all.into_iter().filter(|hash| names.may_have(hash));
             let heads = named.map(|hash| (hash, names.may_be_tree(&hash)));
             Ok::<_, blobs::Error>(heads.collect::<Vec<_>>())
@@ -168,25 +179,35 @@ impl Handle {
         let mut groups = Vec::new();
         for (head, may_be_tree) in heads {
             let mut hashes = vec![head];
+            let mut unreadable = None;
             if may_be_tree {
-                hashes.extend(self.files_here(&head).await);
+                match self.files_here(&head).await {
+                    Ok(files) => hashes.extend(files),
+                    Err(why) => unreadable = Some(why),
+                }
             }
-            groups.push(Group { head, hashes });
+            if unreadable.is_some() {
+                hashes.retain(|hash| self.inner.blobs.has(hash));
+            }
+            groups.push(Group {
+                head,
+                hashes,
+                unreadable,
+            });
         }
         Ok(groups)
     }
 
-    /// The files of a tree that are here; none if it is no tree.
-    async fn files_here(&self, tree: &BlobHash) -> Vec<BlobHash> {
-        let Ok(Some(bytes)) = self.inner.blobs.get_bytes(tree, MAX_TREE_BYTES).await else {
-            return Vec::new(); // Larger than any tree, or damaged: then it is made again from another copy.
+    /// The files of a tree that are here, or why that is unknown.
+    async fn files_here(&self, tree: &BlobHash) -> Result<Vec<BlobHash>, String> {
+        let mut files = match self.inner.blobs.get_bytes(tree, MAX_TREE_BYTES).await {
+            Ok(Some(bytes)) => files_of(&bytes).map_err(|error| error.to_string())?,
+            Ok(None) => return Err("it is damaged or missing".to_owned()),
+            Err(blobs::Error::TooLarge { .. }) => Vec::new(), // No tree of this size is accepted.
+            Err(error) => return Err(error.to_string()),
         };
-        let Ok(tree) = codec::decode::<SourceTree>(&bytes, codec::MAX_MESSAGE_BYTES) else {
-            return Vec::new(); // A stranger that the filter took for a tree.
-        };
-        let mut files = tree_blobs(&tree);
         files.retain(|hash| self.inner.blobs.has(hash));
-        files
+        Ok(files)
     }
 
     /// Removes what is neither named nor pinned.
@@ -203,11 +224,18 @@ impl Handle {
         Ok(())
     }
 
-    /// What is here and named by something.
+    /// What is here and named by something. Fails if any referenced tree is unreadable: any blob could belong to it.
     async fn kept_blobs(&self) -> Result<BTreeSet<BlobHash>, ServiceError> {
         let names = self.blob_names().await?;
         let mut kept = BTreeSet::new();
         for group in self.named_groups(&names).await? {
+            if let Some(why) = group.unreadable {
+                let step = format!(
+                    "read the file list {}, so no blobs are deleted on this node",
+                    group.head
+                );
+                return Err(failed_to(&step, &why));
+            }
             kept.extend(group.hashes);
         }
         let own = self.clone();
@@ -231,4 +259,32 @@ impl Handle {
 fn failed_to(step: &str, error: &impl std::fmt::Display) -> ServiceError {
     let message = format!("cannot {step}: {error}");
     ServiceError::new(crate::error::ErrorKind::Internal, "copies", message)
+}
+
+/// The files of a blob that the filter of trees matched. The filter has false positives, which must not block
+/// collection; only a blob that is provably something else counts as one.
+fn files_of(bytes: &[u8]) -> Result<Vec<BlobHash>, codec::Error> {
+    let limit = codec::MAX_MESSAGE_BYTES;
+    match codec::decode::<SourceTree>(bytes, limit) {
+        Ok(tree) => Ok(tree_blobs(&tree)),
+        Err(_)
+            if !codec::is_record(bytes)
+                || codec::decode::<EnvironmentSpec>(bytes, limit).is_ok() =>
+        {
+            Ok(Vec::new())
+        }
+        Err(error) => Err(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_of_an_unknown_format_is_not_an_empty_tree() {
+        let unknown_variant = codec::encode(&u32::MAX);
+        assert!(files_of(&unknown_variant).is_err());
+        assert_eq!(files_of(b"an ordinary file").unwrap(), []);
+    }
 }
