@@ -7,6 +7,7 @@ use serde_json::Value;
 use service::view::SubmitReply;
 
 use crate::harness::{Lab, Node, run};
+use crate::upgrade::wait_upgraded;
 
 const MODEL: &str = "1,2,3\nlr=0.1\n";
 
@@ -105,7 +106,11 @@ fn a_released_data_directory_opens_whole() {
     );
     assert_eq!(a.logs("unreported"), "before\nafter\n");
     assert_eq!(output(&a, "unreported", "late.txt"), "kept\n");
+    wait_upgraded(&a);
     check_archived(&a, &a);
+    // The log now has entries of both levels.
+    a.kill();
+    a.up(&[]);
 
     // The hash of this record covers all before it, including those that this build replayed from the log.
     let export = path(&a, "now.jsonl");

@@ -1,0 +1,185 @@
+//! Rolling upgrade and rollback with a real build of the last release, which `RELEASED_MUSTER` names.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use service::view::{NodesView, SubmitReply};
+use types::codec::{DATA_LEVEL, OLDEST_LEVEL};
+
+use crate::harness::{
+    Lab, Node, PATIENCE, cluster_of, counted, counting, leader_and_others, read_lossy, wait_lines,
+    wait_until,
+};
+
+/// A binary and the data level that it supports.
+type Build = (PathBuf, u32);
+
+fn builds() -> [Build; 2] {
+    let released = std::env::var_os("RELEASED_MUSTER").expect("run by `.ci/run upgrade`");
+    [
+        (released.into(), OLDEST_LEVEL),
+        (env!("CARGO_BIN_EXE_muster").into(), DATA_LEVEL),
+    ]
+}
+
+fn machine(lab: &Lab, name: &str, build: &Build) -> Node {
+    let mut node = lab.machine(name);
+    node.binary.clone_from(&build.0);
+    node
+}
+
+/// Restarts a node with another build, and waits until the cluster has recorded its version.
+fn install(node: &mut Node, (binary, level): &Build) {
+    assert!(node.terminate().success());
+    node.binary.clone_from(binary);
+    node.up(&[]);
+    wait_until(PATIENCE, "the node is live with its new version", || {
+        let view: NodesView = serde_json::from_str(&node.muster(&["--json", "nodes"]).out).ok()?; // an election
+        let own = view.nodes.iter().find(|one| one.name == node.name)?;
+        let is_current = own.version.starts_with(env!("CARGO_PKG_VERSION"));
+        (own.health == "live" && is_current == (*level == DATA_LEVEL)).then_some(())
+    });
+}
+
+pub(crate) fn wait_upgraded(node: &Node) {
+    wait_until(PATIENCE, "the data directory has the new level", || {
+        (read_lossy(&node.data().join("level")).trim() == DATA_LEVEL.to_string()).then_some(())
+    });
+    assert_eq!(node.ask::<NodesView>(&["nodes"]).data_level, DATA_LEVEL);
+}
+
+fn wait_held_back_by(node: &Node, members: &str) {
+    wait_until(PATIENCE, members, || {
+        node.muster(&["nodes"])
+            .out
+            .contains(&format!("waiting for {members};"))
+            .then_some(())
+    });
+    assert_eq!(node.ask::<NodesView>(&["nodes"]).data_level, OLDEST_LEVEL);
+}
+
+/// Every node submits work for its neighbour and reads the result, and all replicas sign the same audit log.
+fn exercise(nodes: &[Node; 3]) {
+    for (node, next) in nodes.iter().zip(nodes.iter().cycle().skip(1)) {
+        let id = node.submit_to(&next.name, "echo $WORD");
+        let clone: SubmitReply = node.ask(&["clone", &id, "--env", "WORD=mixed"]);
+        assert_eq!(node.wait_end(&clone.id).summary.state, "finished");
+        assert_eq!(node.logs(&clone.id), "mixed\n");
+        node.muster(&["top"]).success();
+    }
+    let verified = nodes[0].muster(&["--json", "audit", "verify"]).success();
+    assert_eq!(verified.matches("\"signature\"").count(), 3, "{verified}");
+}
+
+/// Restarts leaders until `name` leads.
+fn make_leader(nodes: &[Node; 3], name: &str) {
+    wait_until(PATIENCE * 3, "the chosen node leads", || {
+        nodes[0].list();
+        let (leader, [other, _]) = leader_and_others(nodes);
+        if leader.name == name {
+            return Some(());
+        }
+        leader.kill();
+        other.list();
+        leader.up(&[]);
+        leader.list();
+        None
+    });
+}
+
+#[test]
+#[ignore = "needs the released build: .ci/run upgrade"]
+fn a_released_cluster_is_upgraded_node_by_node_while_it_works() {
+    let lab = Lab::new();
+    let [released, current] = builds();
+    let mut nodes = cluster_of(["a", "b", "c"].map(|name| machine(&lab, name, &released)));
+    let stop = lab.path().join("stop");
+    let jobs = nodes
+        .each_ref()
+        .map(|node| node.submit_to(&node.name, &counting(&stop)));
+    for job in &jobs {
+        wait_lines(&nodes[0], job, 1);
+    }
+
+    install(&mut nodes[1], &current);
+    wait_held_back_by(&nodes[1], "a (runs 0.1.0), c (runs 0.1.0)");
+    exercise(&nodes);
+    install(&mut nodes[2], &current);
+    make_leader(&nodes, "b");
+    exercise(&nodes);
+
+    // The released build takes over the log, the job and the backup of the new one.
+    let adopted = nodes[1].submit_to("b", &counting(&stop));
+    wait_lines(&nodes[0], &adopted, 1);
+    let backup = lab.path().join("backup").display().to_string();
+    nodes[1].muster(&["backup", &backup]).success();
+    install(&mut nodes[1], &released);
+    nodes[1].muster(&["backup", "verify", &backup]).success();
+    exercise(&nodes);
+
+    install(&mut nodes[1], &current);
+    wait_held_back_by(&nodes[1], "a (runs 0.1.0)");
+    install(&mut nodes[0], &current);
+    nodes.iter().for_each(wait_upgraded);
+    exercise(&nodes);
+    fs::write(&stop, "").unwrap();
+    for job in jobs.iter().chain([&adopted]) {
+        let detail = nodes[0].wait_end(job);
+        assert_eq!(
+            (&*detail.summary.state, detail.attempts.len()),
+            ("finished", 1)
+        );
+        counted(&nodes[0].logs(job));
+    }
+    train_digits_through_a_failover(&nodes);
+}
+
+/// The steps of `muster demo`, which itself always creates a new cluster.
+fn train_digits_through_a_failover(nodes: &[Node; 3]) {
+    let (leader, [runner, reader]) = leader_and_others(nodes);
+    let place = format!("machine={}", runner.name);
+    let id = reader.submit_code(
+        Path::new("examples/digits"),
+        &[
+            "--env-mode",
+            "none",
+            "--constraint",
+            &place,
+            "--",
+            "python3",
+            "train.py",
+        ],
+    );
+    wait_until(PATIENCE, "it trains", || {
+        reader.logs(&id).contains("metric:").then_some(())
+    });
+    leader.kill();
+    assert_eq!(reader.wait_end(&id).summary.state, "finished");
+    assert!(reader.logs(&id).contains("test accuracy 0.9"));
+}
+
+#[test]
+#[ignore = "needs the released build: .ci/run upgrade"]
+fn an_unreachable_member_delays_the_upgrade_and_old_builds_are_refused_after_it() {
+    let lab = Lab::new();
+    let [released, current] = builds();
+    let [mut a, mut laptop, late] =
+        ["a", "laptop", "late"].map(|name| machine(&lab, name, &released));
+    a.up(&["--new"]);
+    laptop.up(&["--no-work", "--join", &a.first_token()]);
+    install(&mut laptop, &current);
+    laptop.pause();
+    install(&mut a, &current);
+    wait_held_back_by(&a, "laptop (unreachable)");
+    laptop.resume();
+    wait_upgraded(&a);
+    wait_upgraded(&laptop);
+
+    let token: service::view::TokenCreated = a.ask(&["token", "new"]);
+    let said = late.up_in_vain(&["--join", &token.token]).failure(1);
+    assert!(said.contains("upgrade it first"), "{said}");
+    laptop.terminate();
+    laptop.binary = released.0;
+    let said = laptop.up_in_vain(&[]).failure(1);
+    assert!(said.contains("nothing was changed"), "{said}");
+}
