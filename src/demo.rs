@@ -17,10 +17,7 @@ use client::Client;
 use steps::Cluster;
 
 /// Longest time for the whole demonstration with `--exit`.
-const PATIENCE: Duration = Duration::from_secs(90);
-/// The same of that with a cloud.
-const CLOUD_PATIENCE: Duration = Duration::from_secs(300);
-
+const PATIENCE: Duration = Duration::from_secs(300);
 /// Flags of `muster demo`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct DemoFlags {
@@ -44,11 +41,6 @@ pub(crate) async fn run(flags: &DemoFlags) -> anyhow::Result<ExitCode> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut cluster = Cluster::new(&directory.0, program.clone(), processes, flags.port);
-    let patience = if flags.cloud {
-        CLOUD_PATIENCE
-    } else {
-        PATIENCE
-    };
     let steps = async {
         if !flags.cloud {
             return show(&mut cluster).await;
@@ -63,8 +55,8 @@ pub(crate) async fn run(flags: &DemoFlags) -> anyhow::Result<ExitCode> {
         cloud::show(&mut cluster).await
     };
     let shown = tokio::select! {
-        shown = tokio::time::timeout(patience, steps) => {
-            shown.unwrap_or_else(|_late| Err(anyhow::anyhow!("the demonstration took over {} s", patience.as_secs())))
+        shown = tokio::time::timeout(PATIENCE, steps) => {
+            shown.unwrap_or_else(|_late| Err(anyhow::anyhow!("the demonstration took over {} s", PATIENCE.as_secs())))
         }
         _ = interrupt.recv() => Err(anyhow::anyhow!("interrupted")),
         _ = terminate.recv() => Err(anyhow::anyhow!("told to end")),
@@ -141,7 +133,7 @@ async fn until<T, F>(what: &str, limit: Duration, mut look: impl FnMut() -> F) -
 where
     F: Future<Output = anyhow::Result<Option<T>>>,
 {
-    let deadline = Instant::now() + limit;
+    let began = Instant::now();
     let mut last = String::new();
     loop {
         match look().await {
@@ -149,9 +141,11 @@ where
             Ok(None) => {}
             Err(error) => last = format!(": {error:#}"),
         }
-        if Instant::now() > deadline {
+        if began.elapsed() > limit {
             bail!("waited {} s for {what}{last}", limit.as_secs());
         }
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        // Each poll starts a process, which competes with the training for the CPU.
+        let pause = (began.elapsed() / 20).max(Duration::from_millis(20));
+        tokio::time::sleep(pause.min(Duration::from_millis(250))).await;
     }
 }

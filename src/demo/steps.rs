@@ -12,7 +12,7 @@ use super::{Client, say, until};
 
 /// Time for a step on a slow, busy machine.
 const STEP: Duration = Duration::from_secs(30);
-/// Time for the training.
+/// Time for a quarter of the training, which takes about 4 s of one core.
 const TRAINING: Duration = Duration::from_secs(60);
 /// Time between asking a node to end and killing it.
 const GRACE: Duration = Duration::from_secs(3);
@@ -387,6 +387,16 @@ impl Cluster {
             .find(|node| node.alive && node.name != runner)
             .context("no other node is left")?;
         let client = &reader.client;
+        for quarter in 1..4 {
+            let epoch = example.epochs * quarter / 4;
+            let mark = format!("step={epoch}\n");
+            until(&format!("epoch {epoch}"), TRAINING, || async {
+                let logs = client.text(&["logs", id], &self.directory).await?;
+                Ok(logs.contains(&mark).then_some(()))
+            })
+            .await?;
+            say(&format!("training: epoch {epoch} of {}", example.epochs))?;
+        }
         let summary = until("the end of the training", TRAINING, || async {
             let shown = client.json(&["show", id], &self.directory).await?;
             Ok((!shown["summary"]["ended_at"].is_null()).then(|| shown["summary"].clone()))
