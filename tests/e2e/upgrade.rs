@@ -67,8 +67,8 @@ fn exercise(nodes: &[Node; 3]) {
         assert_eq!(node.logs(&clone.id), "mixed\n");
         node.muster(&["top"]).success();
     }
-    let verified = nodes[0].muster(&["--json", "audit", "verify"]).success();
-    assert_eq!(verified.matches("\"signature\"").count(), 3, "{verified}");
+    let verified = nodes[0].muster(&["audit", "verify"]).success();
+    assert_eq!(verified.matches("signed  by").count(), 3, "{verified}");
 }
 
 /// Restarts leaders until `name` leads.
@@ -160,19 +160,25 @@ fn train_digits_through_a_failover(nodes: &[Node; 3]) {
 
 #[test]
 #[ignore = "needs the released build: .ci/run upgrade"]
-fn an_unreachable_member_delays_the_upgrade_and_old_builds_are_refused_after_it() {
+fn only_a_busy_absent_worker_delays_the_upgrade_and_old_builds_are_refused_after_it() {
     let lab = Lab::new();
     let [released, current] = builds();
-    let [mut a, mut laptop, late] =
-        ["a", "laptop", "late"].map(|name| machine(&lab, name, &released));
+    let [mut a, mut busy, mut laptop, late] =
+        ["a", "busy", "laptop", "late"].map(|name| machine(&lab, name, &released));
     a.up(&["--new"]);
+    busy.up(&["--join", &a.first_token()]);
     laptop.up(&["--no-work", "--join", &a.first_token()]);
-    install(&mut laptop, &current);
+    a.wait_state(&a.submit_to("busy", "sleep 600"), &["running"]);
+    for node in [&mut busy, &mut laptop] {
+        install(node, &current);
+    }
+    busy.pause();
     laptop.pause();
     install(&mut a, &current);
-    wait_held_back_by(&a, "laptop (unreachable)");
-    laptop.resume();
+    wait_held_back_by(&a, "busy (unreachable)");
+    busy.resume();
     wait_upgraded(&a);
+    laptop.resume();
     wait_upgraded(&laptop);
 
     let token: service::view::TokenCreated = a.ask(&["token", "new"]);

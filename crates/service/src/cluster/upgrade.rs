@@ -78,17 +78,26 @@ impl Handle {
             return false;
         }
         let others = state.nodes().filter(|one| one.node != *self.node_id());
-        let answers = join_all(others.map(|one| self.confirms_level(&one.node))).await;
+        let answers = join_all(others.map(|one| self.confirms_level(state, &one.node))).await;
         // A member may have joined or rolled back meanwhile.
         answers.into_iter().all(|confirmed| confirmed)
             && self.consensus().state().nodes().eq(state.nodes())
     }
 
-    async fn confirms_level(&self, node: &NodeId) -> bool {
-        let answer = self
+    async fn confirms_level(&self, state: &ClusterState, node: &NodeId) -> bool {
+        match self
             .ask(node, &PeerMessage::DataLevel(Requires), CONFIRM_TIMEOUT)
-            .await;
-        matches!(answer, Ok(PeerReply::DataLevel(_, level)) if level >= DATA_LEVEL)
+            .await
+        {
+            Ok(answer) => matches!(answer, PeerReply::DataLevel(_, level) if level >= DATA_LEVEL),
+            Err(_unreachable) => !self.must_confirm(state, node),
+        }
+    }
+
+    /// Whether locking this member out would cost a vote or an attempt. For the others the recorded version suffices:
+    /// laptops and suspended machines are rarely all online at once.
+    fn must_confirm(&self, state: &ClusterState, node: &NodeId) -> bool {
+        self.consensus().voters().contains(node) || !state.booking(node).attempts.is_empty()
     }
 
     /// Names the members that hold an upgrade back.
@@ -105,8 +114,9 @@ impl Handle {
             if facts.data_level() < target {
                 return Some(format!("{} (runs {})", facts.name, facts.release()));
             }
-            (view.health(&node.node, view_now()) != Health::Live)
-                .then(|| format!("{} (unreachable)", facts.name))
+            (view.health(&node.node, view_now()) != Health::Live
+                && self.must_confirm(state, &node.node))
+            .then(|| format!("{} (unreachable)", facts.name))
         };
         let mut obstacles: Vec<_> = state.nodes().filter_map(obstacle).collect();
         obstacles.sort();
