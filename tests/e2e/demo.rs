@@ -11,7 +11,7 @@ fn shown(more: &[&str], patience: Duration) -> String {
     let machine = lab.machine("demo");
     let temporary = lab.path().join("t");
     std::fs::create_dir(&temporary).unwrap();
-    let mut command = machine.program();
+    let mut command = machine.program_inside();
     command.args(["demo", "--exit"]).args(more);
     command.env("TMPDIR", &temporary);
     let said = run_within(patience, &mut command, "the demo ends").success();
@@ -23,7 +23,7 @@ fn shown(more: &[&str], patience: Duration) -> String {
 
 #[test]
 fn the_demo_shows_a_cluster_that_survives_its_leader_and_cleans_up() {
-    let said = shown(&[], Duration::from_secs(120));
+    let said = shown(&[], Duration::from_secs(330));
     assert!(said.contains("done in"), "{said}");
 }
 

@@ -339,7 +339,7 @@ fn a_gpu_that_waits_for_data_is_told_while_it_runs() {
     world.gpus[place].processes = busy.collect();
     fake.set(&world).unwrap();
     // A minute to warm up, and two of idleness.
-    told_of(&node, &id, "data-starved", 5 * PATIENCE);
+    told_of(&node, &id, "data-starved", Duration::from_mins(5));
 }
 
 /// `cargo test --test e2e -- --ignored what_wastes_a_gpu`
@@ -356,6 +356,6 @@ fn what_wastes_a_gpu_is_told_while_it_runs() {
         &["sh", "-c", "while :; do seq 50000 | tail -1; sleep 1; done"],
     );
     let nothing = with_gpu(&node, &["sleep", "3000"]);
-    told_of(&node, &little, "gpu-underused", 15 * PATIENCE);
-    told_of(&node, &nothing, "no-progress", 5 * PATIENCE);
+    told_of(&node, &little, "gpu-underused", Duration::from_mins(15));
+    told_of(&node, &nothing, "no-progress", Duration::from_mins(5));
 }

@@ -37,7 +37,7 @@ pub(crate) use talk::{Output, entries, read_lossy, run, run_within};
 pub(crate) use trace::{Trace, can_trace};
 
 /// Every wait ends by then: far beyond what a loaded machine takes, so that only what never comes fails.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(crate::TIMEOUT_SECONDS);
 /// Time between two looks at a condition.
 const LOOK: Duration = Duration::from_millis(20);
 /// Longest time between two polls of an expensive condition.

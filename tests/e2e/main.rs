@@ -113,3 +113,6 @@ mod verify;
 /// These tests mostly wait for timers, so several share a core.
 #[cfg(test)]
 const CONCURRENT_CLUSTERS: usize = 8;
+/// A test may get only a small part of a core. This stays below the long lease of five minutes, which tests rely on.
+#[cfg(test)]
+const TIMEOUT_SECONDS: u64 = 180;

@@ -111,6 +111,7 @@ fn many_points_come_as_few_with_their_spikes() {
 }
 
 #[test]
+#[ignore = "floods a node with output: .ci/run slow"]
 fn metrics_outlive_a_flood_of_output_and_names_without_end_are_cut_off() {
     let lab = Lab::new();
     let a = lab.one();

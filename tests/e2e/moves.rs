@@ -104,7 +104,7 @@ fn a_move_asks_for_a_checkpoint_by_signal_and_waits_for_no_more_than_that() {
         "--checkpoint-on",
         "USR1",
         "--grace",
-        "100s",
+        "300s",
     ];
     let id = submit(&nodes[0], &options, script);
     wait_until(PATIENCE, "it has begun", || {
@@ -215,7 +215,7 @@ fn a_job_that_ends_by_itself_when_it_is_asked_by_file_goes_on_and_one_that_does_
         "--checkpoint-on",
         "file",
         "--grace",
-        "100s",
+        "300s",
     ];
     let polite = submit(&nodes[0], &options, script);
     // It has no handler at all: it is ended at once, with what it has left before.

@@ -99,6 +99,7 @@ fn a_flood_of_output_is_cut_and_marked_and_costs_no_election() {
 }
 
 #[test]
+#[ignore = "floods a node with output: .ci/run slow"]
 fn output_without_a_line_end_is_kept_in_pieces_and_bounded() {
     let lab = Lab::new();
     let node = lab.one();

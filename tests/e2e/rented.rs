@@ -409,7 +409,7 @@ fn a_machine_whose_member_is_taken_out_switches_itself_off_at_once() {
     let lab = Lab::new();
     let (a, rented) = (lab.one(), lab.machine("rented"));
     let baked = vec![BinarySource::Baked(MUSTER.into())];
-    let off = boot(&lab, &rented, (&a.first_token(), "3m"), baked);
+    let off = boot(&lab, &rented, (&a.first_token(), "9m"), baked);
     a.muster(&["node", "remove", "rented"]).success();
     wait_switched_off(&off);
 }

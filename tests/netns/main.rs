@@ -85,3 +85,6 @@ mod weather;
 /// A test has up to seven nodes and their clients.
 #[cfg(test)]
 const CONCURRENT_CLUSTERS: usize = 2;
+/// These tests have the machine to themselves.
+#[cfg(test)]
+const TIMEOUT_SECONDS: u64 = 60;

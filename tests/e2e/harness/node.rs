@@ -98,7 +98,7 @@ memory = \"4GiB\"
     }
 
     /// The same inside the machine's network. nsenter becomes the program: no process in between.
-    fn program_inside(&self) -> Command {
+    pub(crate) fn program_inside(&self) -> Command {
         // Linux divides CPU time between sessions first. In one session, the nodes of all tests together would get the
         // share of a single job, and miss their leases beside any job that is busy.
         let mut command = Command::new("setsid");

@@ -248,10 +248,20 @@ async fn check_reopened(directory: &Path, point: &str, before: &Crash) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_at_every_step_of_storage_replicas_come_back_whole_and_equal() {
-    let directory = tempfile::tempdir().unwrap();
+    // Most of the time passes in election timeouts, so three stores take the steps side by side.
+    let (lone, replicated): (Vec<_>, Vec<_>) = failpoint::NAMES
+        .iter()
+        .copied()
+        .partition(|point| replicas(point) == 1);
+    let (first, second) = replicated.split_at(replicated.len() / 2);
+    futures::future::join_all([&lone, first, second].map(crash_in_turn)).await;
+}
+
+/// Crashes one store at each of these steps, and checks it after each crash.
+async fn crash_in_turn(points: &[&'static str]) {
+    let used = tempfile::tempdir().unwrap();
     let mut before = Crash::default();
-    let lone = tempfile::tempdir().unwrap();
-    for point in failpoint::NAMES {
+    for &point in points {
         // The frequent ones at a moment of chance, which is printed; the rare ones at the first.
         let is_rare = ["archive", "truncate", "snapshot.before_adopt", "generation"]
             .iter()
@@ -262,7 +272,6 @@ async fn killed_at_every_step_of_storage_replicas_come_back_whole_and_equal() {
             rand::rng().random_range(1..40)
         };
         let is_lone = replicas(point) == 1;
-        let used = if is_lone { &lone } else { &directory };
         let (path, begun) = (used.path().to_owned(), std::time::Instant::now());
         let crash = tokio::task::spawn_blocking(move || crash_at(&path, point, nth));
         let crash = crash.await.unwrap();
