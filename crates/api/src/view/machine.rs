@@ -187,6 +187,6 @@ pub struct GpuProcess {
     pub vram_bytes: Option<u64>,
     /// Percent of the multiprocessors' time; none where the driver does not tell.
     pub utilisation_percent: Option<u8>,
-    /// The attempt that it belongs to, as [`OwnTree::attempt`] said; none for what others run.
+    /// The attempt that it belongs to; none for what others run.
     pub attempt: Option<String>,
 }
