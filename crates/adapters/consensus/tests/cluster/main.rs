@@ -5,6 +5,8 @@ mod compare;
 #[cfg(test)]
 mod copies;
 #[cfg(test)]
+mod crash;
+#[cfg(test)]
 #[cfg(debug_assertions)]
 mod crash_points;
 #[cfg(test)]
@@ -13,6 +15,8 @@ mod damage;
 mod descriptors;
 #[cfg(test)]
 mod harness;
+#[cfg(test)]
+mod offline;
 #[cfg(test)]
 mod reads;
 #[cfg(test)]

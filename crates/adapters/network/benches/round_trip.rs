@@ -1,4 +1,4 @@
-//! Measures calls between two members on loopback: `cargo run --release -p network --example round_trip`.
+//! Measures calls between two members on loopback: `cargo bench -p network --bench round_trip`.
 
 #![expect(
     clippy::print_stdout,

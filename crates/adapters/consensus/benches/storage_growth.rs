@@ -3,7 +3,7 @@
 //! Each experiment is submitted, placed and started, and ends with a cause and a sealed segment; every tenth fails and
 //! runs a second time.
 //!
-//! `cargo run --release -p consensus --example storage_growth [experiments] [directory]`
+//! `cargo bench -p consensus --bench storage_growth -- [experiments] [directory]`
 
 #![expect(
     clippy::print_stdout,
@@ -351,7 +351,7 @@ async fn measure(handle: &Handle, node: &NodeId, experiments: usize, root: &Path
 
 #[tokio::main]
 async fn main() -> Done {
-    let mut arguments = std::env::args().skip(1);
+    let mut arguments = std::env::args().skip(1).filter(|one| one != "--bench");
     let experiments: usize = arguments
         .next()
         .map_or(Ok(1_000_000), |text| text.parse())?;

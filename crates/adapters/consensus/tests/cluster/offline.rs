@@ -1,8 +1,5 @@
 //! Stores that are read, replaced and made while no replica runs on them.
 
-// Integration tests are always built for tests; the attribute says so to clippy, which allows more there.
-#![cfg(test)]
-
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
@@ -18,7 +15,7 @@ use state_machine::{
 use types::{Author, ClusterId, DurationMs, Incarnation, LogIndex, NodeFacts, NodeId, Timestamp};
 
 /// Nobody else is there.
-struct Alone;
+pub(crate) struct Alone;
 
 impl Transport for Alone {
     fn call(

@@ -1,6 +1,6 @@
 //! Latency and rate of proposals over three replicas in one process, with real fdatasyncs.
 //!
-//! `cargo run --release -p consensus --example commit_latency [directory]`
+//! `cargo bench -p consensus --bench commit_latency -- [directory]`
 
 #![expect(
     clippy::print_stdout,
@@ -157,7 +157,8 @@ fn resident_mib() -> Result<u64, Box<dyn std::error::Error>> {
 
 #[tokio::main]
 async fn main() -> Outcome {
-    let root = std::env::args_os().nth(1).map_or_else(
+    let mut arguments = std::env::args_os().skip(1);
+    let root = arguments.find(|one| one != "--bench").map_or_else(
         || std::env::temp_dir().join(format!("commit-latency-{}", std::process::id())),
         PathBuf::from,
     );
