@@ -298,7 +298,15 @@ fn a_gang_larger_than_the_cluster_waits_or_is_refused_with_the_reason() {
     assert!(!why.possible_ever, "{why:?}");
     let never = "this cluster could never run it: it asks for 1 cpus, 1 GiB memory, on each of 2 nodes, all at once, and 1 of its 1 nodes could run a part of it";
     assert!(why.summary.starts_with(never), "{why:?}");
-    let refused = node.muster(&["run", "--nodes", "2", "--fail-if-impossible", "--", "true"]);
+    let refused = node.muster(&[
+        "run",
+        "--no-source",
+        "--nodes",
+        "2",
+        "--fail-if-impossible",
+        "--",
+        "true",
+    ]);
     assert!(refused.code != 0, "{}", refused.out);
     assert!(
         refused
@@ -307,7 +315,7 @@ fn a_gang_larger_than_the_cluster_waits_or_is_refused_with_the_reason() {
         "{}",
         refused.err
     );
-    let too_many = node.muster(&["run", "--nodes", "65", "--", "true"]);
+    let too_many = node.muster(&["run", "--no-source", "--nodes", "65", "--", "true"]);
     assert!(too_many.err.contains("1 to 64 nodes"), "{}", too_many.err);
     // A second machine, and it runs.
     let second = lab.machine("b");

@@ -22,6 +22,7 @@ mod talk;
 mod trace;
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -46,6 +47,9 @@ const MAX_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const MOST_LABS: usize = crate::CONCURRENT_CLUSTERS;
 /// Lines of each log that a failed test prints.
 const TAIL_LINES: usize = 60;
+/// A directory of each lab that comes first in `PATH`.
+const STUBS: &str = "stubs";
+
 /// Looks until `condition` gives something.
 pub(crate) fn wait_until<T>(
     patience: Duration,
@@ -145,15 +149,25 @@ impl Lab {
         // Under /tmp: the path of a socket has at most 108 bytes.
         let directory = tempfile::Builder::new()
             .prefix("muster-")
-            .tempdir_in("/tmp");
+            .tempdir_in("/tmp")
+            .expect("a directory for the test");
+        hide_container_runtimes(&directory.path().join(STUBS));
         Self {
-            directory: directory.expect("a directory for the test"),
+            directory,
             _turns: turns,
         }
     }
 
     pub(crate) fn path(&self) -> &Path {
         self.directory.path()
+    }
+
+    /// A copy of a directory of `examples/`. git refuses to read the checkout itself if another user owns it.
+    pub(crate) fn example(&self, name: &str) -> PathBuf {
+        let mut copy = Command::new("cp");
+        copy.arg("-R").arg(Path::new("examples").join(name));
+        run(copy.arg(self.path()), "cp").success();
+        self.path().join(name)
     }
 
     /// A machine with a name, nothing on it yet.
@@ -171,6 +185,15 @@ impl Lab {
     /// A cluster of three voters, `a`, `b` and `c`; `a` made it.
     pub(crate) fn three(&self) -> [Node; 3] {
         cluster_of(["a", "b", "c"].map(|name| self.machine(name)))
+    }
+}
+
+/// Every node probes the host's container runtimes at startup, which costs more CPU time than the startup itself. Only
+/// the executor's own tests run images.
+fn hide_container_runtimes(stubs: &Path) {
+    std::fs::create_dir(stubs).unwrap();
+    for runtime in ["podman", "docker", "apptainer"] {
+        std::os::unix::fs::symlink("/bin/false", stubs.join(runtime)).unwrap();
     }
 }
 
@@ -228,6 +251,11 @@ impl Drop for Lab {
         let ended = processes::end_all(|facts| facts.belongs_below(self.path()));
         assert!(ended || std::thread::panicking(), "processes are left");
         processes::remove_cgroups(self.path());
+        // Only root can delete from the read-only directories of environments and data sets.
+        if std::fs::remove_dir_all(self.path()).is_err() {
+            let mut chmod = Command::new("chmod");
+            run(chmod.args(["-R", "u+rwX"]).arg(self.path()), "chmod");
+        }
     }
 }
 

@@ -308,9 +308,7 @@ fn who_cannot_be_moved_is_told_why_and_goes_on() {
 fn the_example_comes_to_the_same_numbers_however_often_it_is_moved() {
     let lab = Lab::new();
     let nodes = lab.three();
-    let source = std::path::Path::new("examples/resume")
-        .canonicalize()
-        .unwrap();
+    let source = lab.example("resume");
     let submit = |pause: &str, steps: &str| {
         let own = [
             "run",

@@ -3,8 +3,9 @@
 use std::fs;
 use std::process::Command;
 
+use serde::de::DeserializeOwned;
 use serde_json::Value;
-use service::view::SubmitReply;
+use service::view::{SubmitReply, TokenCreated};
 
 use crate::harness::{Lab, Node, run};
 use crate::upgrade::wait_upgraded;
@@ -66,6 +67,15 @@ fn output(node: &Node, id: &str, file: &str) -> String {
     node.muster(&["get", id, file, "--to", "-"]).success()
 }
 
+/// Runs a command as `root`, who owns the fixture's secret, whichever user runs the test.
+fn ask_as_owner<T: DeserializeOwned>(node: &Node, arguments: &[&str]) -> T {
+    let created: TokenCreated = node.ask(&["user", "add", "root"]);
+    let mut command = node.program();
+    command.env("MUSTER_TOKEN", created.token);
+    command.args(["--json", "--node", &format!("http://{}", node.tcp())]);
+    serde_json::from_str(&run(command.args(arguments), "muster").success()).unwrap()
+}
+
 /// Reads the archived experiments and reruns them, which needs their code, secret, data set and checkpoint.
 fn check_archived(node: &Node, home: &Node) {
     let archived = id(home, "archived");
@@ -76,10 +86,13 @@ fn check_archived(node: &Node, home: &Node) {
     );
     assert!(node.logs(&archived).ends_with("1999\n2000\n"));
     assert_eq!(output(node, &archived, "model.txt"), MODEL);
-    let rerun: SubmitReply = node.ask(&["rerun", &archived]);
+    let rerun: SubmitReply = ask_as_owner(node, &["rerun", &archived]);
     assert_eq!(node.wait_end(&rerun.id).summary.state, "finished");
     assert_eq!(output(node, &rerun.id, "model.txt"), MODEL);
-    let resumed: SubmitReply = node.ask(&["rerun", &id(home, "resumable"), "--from-checkpoint"]);
+    let resumed: SubmitReply = ask_as_owner(
+        node,
+        &["rerun", &id(home, "resumable"), "--from-checkpoint"],
+    );
     node.wait_end(&resumed.id);
     assert!(node.logs(&resumed.id).ends_with("41\n"));
 }
@@ -94,7 +107,7 @@ fn a_released_data_directory_opens_whole() {
     }
     assert_contains(&a.ask(&["data", "ls"]), &expected(&a, "data"), "data");
     assert_contains(
-        &a.ask(&["secret", "ls"]),
+        &ask_as_owner(&a, &["secret", "ls"]),
         &expected(&a, "secrets"),
         "secrets",
     );

@@ -92,14 +92,18 @@ fn figures_at_the_ends_of_their_range_stop_nothing() {
         r#"{{"priority":{},"weight":1000000,"limits":{limits},"user_limits":{limits}}}"#,
         i32::MIN
     );
-    let reserve = format!(r#"{{"user":"root","for_ms":{most}}}"#);
     let go = lab.path().join("go");
     block(&a, &go, &[]);
     let waits = a.submit(&["--cpus", "4", "--priority", "-2147483648", "--", "true"]);
+    let user = a.show(&waits).summary.user;
+    let reserve = format!(r#"{{"user":"{user}","for_ms":{most}}}"#);
     for (path, body) in [
         ("/api/v1/queues/default/shape", shape.as_str()),
         ("/api/v1/nodes/a/reserve", &reserve),
-        ("/api/v1/users/root/weight", r#"{"weight":1000000}"#),
+        (
+            &format!("/api/v1/users/{user}/weight"),
+            r#"{"weight":1000000}"#,
+        ),
         (
             &format!("/api/v1/experiments/{waits}/priority"),
             r#"{"priority":2147483647}"#,

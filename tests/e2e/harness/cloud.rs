@@ -111,7 +111,8 @@ pub(crate) fn wait_history(
     is_so: impl Fn(&[InstanceView]) -> bool,
 ) -> Vec<InstanceView> {
     wait_until(PATIENCE, what, || {
-        let instances = history(node);
+        let ScaleHistoryView { instances, .. } =
+            node.poll("/api/v1/scale/history", &["scale", "history"]);
         is_so(&instances).then_some(instances)
     })
 }

@@ -15,7 +15,7 @@ use service::view::{
 
 use super::processes::{ProcessFacts, end_all, signal_all};
 use super::talk::{Output, exchange, read_lossy, run};
-use super::{PATIENCE, lock, wait_until};
+use super::{PATIENCE, STUBS, lock, wait_until};
 
 /// Speaks up about what the nodes decide, not about what their libraries do.
 const LOG_FILTER: &str = "warn,muster=debug,service=debug,consensus=debug,network=debug,executor=debug,blobs=debug,rest=debug";
@@ -124,7 +124,9 @@ memory = \"4GiB\"
             .env("MUSTER_LOG", LOG_FILTER)
             .stdin(Stdio::null());
         if let Some(path) = std::env::var_os("PATH") {
-            command.env("PATH", path);
+            let stubs = self.home.with_file_name(STUBS);
+            let directories = std::iter::once(stubs).chain(std::env::split_paths(&path));
+            command.env("PATH", std::env::join_paths(directories).unwrap());
         }
         command
     }
@@ -322,6 +324,19 @@ memory = \"4GiB\"
         read.unwrap_or_else(|error| panic!("{arguments:?} printed {text:?}: {error}"))
     }
 
+    /// Reads what [`Self::ask`] would, but saves the cost of a process while the node answers at once.
+    pub(crate) fn poll<T: DeserializeOwned>(&self, path: &str, arguments: &[&str]) -> T {
+        let response = UnixStream::connect(&self.socket).ok().map(|stream| {
+            stream.set_read_timeout(Some(PATIENCE)).unwrap();
+            exchange(stream, "GET", path, &[], "")
+        });
+        match response {
+            Some((200, body)) => serde_json::from_str(&body).unwrap(),
+            // The command line retries during an election or a restart, and explains other errors.
+            _ => self.ask(arguments),
+        }
+    }
+
     /// Submits without code; gives the id.
     pub(crate) fn submit(&self, arguments: &[&str]) -> String {
         let mut whole = vec!["run", "--no-source"];
@@ -411,8 +426,9 @@ memory = \"4GiB\"
 
     /// Waits until an experiment is in one of these states.
     pub(crate) fn wait_state(&self, experiment: &str, states: &[&str]) -> ExperimentDetail {
+        let path = format!("/api/v1/experiments/{experiment}");
         wait_until(PATIENCE, &format!("{experiment} is {states:?}"), || {
-            let detail = self.show(experiment);
+            let detail: ExperimentDetail = self.poll(&path, &["show", experiment]);
             states
                 .contains(&detail.summary.state.as_str())
                 .then_some(detail)
