@@ -199,7 +199,8 @@ fn a_provider_that_is_away_for_a_while_costs_time_and_no_machine() {
     let done = a.wait_end(&id);
     assert_eq!(done.summary.state, "finished", "{:?}", done.cause);
     assert_eq!(history(&a).len(), 1);
-    a.muster(&["scale", "end", &history(&a)[0].id]).success();
+    // The autoscaler may already have terminated the idle machine.
+    a.muster(&["scale", "to-zero"]).success();
     wait_history(&a, "it is gone", all_gone);
 }
 

@@ -131,15 +131,15 @@ fn a_released_cluster_is_upgraded_node_by_node_while_it_works() {
         );
         counted(&nodes[0].logs(job));
     }
-    train_digits_through_a_failover(&nodes);
+    train_digits_through_a_failover(&nodes, &lab.example("digits"));
 }
 
 /// The steps of `muster demo`, which itself always creates a new cluster.
-fn train_digits_through_a_failover(nodes: &[Node; 3]) {
+fn train_digits_through_a_failover(nodes: &[Node; 3], digits: &Path) {
     let (leader, [runner, reader]) = leader_and_others(nodes);
     let place = format!("machine={}", runner.name);
     let id = reader.submit_code(
-        Path::new("examples/digits"),
+        digits,
         &[
             "--env-mode",
             "none",
@@ -167,7 +167,11 @@ fn only_a_busy_absent_worker_delays_the_upgrade_and_old_builds_are_refused_after
         ["a", "busy", "laptop", "late"].map(|name| machine(&lab, name, &released));
     a.up(&["--new"]);
     busy.up(&["--join", &a.first_token()]);
-    laptop.up(&["--no-work", "--join", &a.first_token()]);
+    // Not `--no-work`: a restart without that flag would make a cluster of three voters.
+    for setting in ["MUSTER_TAKES_WORK", "MUSTER_MAY_VOTE"] {
+        laptop.variables.push((setting.into(), "false".into()));
+    }
+    laptop.up(&["--join", &a.first_token()]);
     a.wait_state(&a.submit_to("busy", "sleep 600"), &["running"]);
     for node in [&mut busy, &mut laptop] {
         install(node, &current);

@@ -4,6 +4,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use executor::{
@@ -183,7 +184,7 @@ async fn attend(
         panic!("{kind:?} leads to no holder");
     };
     let (mut arrived, mut shown) = (BytesMut::new(), String::new());
-    let mut is_answered = false;
+    let (mut is_answered, deadline) = (false, Instant::now() + PATIENCE);
     loop {
         while let Some(frame) = SessionFrame::take(&mut arrived).unwrap() {
             match frame {
@@ -201,9 +202,19 @@ async fn attend(
             stream.write_all(&said).await.unwrap();
             is_answered = true;
         }
-        let read = tokio::time::timeout(PATIENCE, stream.read_buf(&mut arrived)).await;
-        let length = read.unwrap_or_else(|_late| panic!("no more than {shown:?}"));
-        assert!(length.unwrap() > 0, "no end after {shown:?}");
+        let read = tokio::time::timeout(Duration::from_secs(1), stream.read_buf(&mut arrived));
+        if let Ok(length) = read.await {
+            assert!(length.unwrap() > 0, "no end after {shown:?}");
+            continue;
+        }
+        assert!(Instant::now() < deadline, "no more than {shown:?}");
+        // The docker client handles SIGWINCH only after it has sent the first size, and misses a resize before that.
+        if is_answered && let Some(resize @ SessionFrame::Size(_)) = answer.first() {
+            let mut said = BytesMut::new();
+            SessionFrame::Size(size(1, 1)).write(&mut said);
+            resize.write(&mut said);
+            drop(stream.write_all(&said).await); // The session may just have ended; the next read tells.
+        }
     }
 }
 

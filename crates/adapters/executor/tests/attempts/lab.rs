@@ -296,11 +296,11 @@ pub(crate) fn processes_with(lab: &Lab, number: u32) -> Vec<u32> {
     found
 }
 
-/// Cgroups of the lab's attempts that were not removed; waits a moment for the holder's last act.
+/// Cgroups of the lab's attempts that were not removed; waits for the holder to remove them.
 pub(crate) async fn cgroup_leftovers(lab: &Lab) -> Vec<PathBuf> {
     let hash = blake3::hash(lab.config().directory.as_os_str().as_encoded_bytes());
     let prefix = format!("muster-{}", &hash.to_hex()[..8]);
-    let deadline = Instant::now() + Duration::from_secs(3);
+    let deadline = Instant::now() + PATIENCE;
     loop {
         let mut left = Vec::new();
         find(Path::new("/sys/fs/cgroup"), &prefix, 5, &mut left);
