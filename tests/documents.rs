@@ -1,17 +1,19 @@
-//! What the documents promise exists: every test that they name is a test of this repository.
+//! The documents refer only to tests, files and headings that exist.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
+
 /// Documents that name tests, each as `` `a_name_with_underscores` ``.
-const NAMING_TESTS: [&str; 2] = ["docs/faults.md", "docs/track-record.md"];
+const NAMING_TESTS: [&str; 2] = ["docs/faults.md", "ARCHITECTURE.md"];
 /// Rows of the table of faults.
 const FAULTS: usize = 71;
 /// Directories without sources of ours.
 const SKIPPED: [&str; 3] = ["target", ".git", "corpus"];
 
-fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
+fn sources(directory: &Path, wanted: &str, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(directory).expect("a directory of the repository") {
         let path = entry.expect("an entry").path();
         let name = path
@@ -20,8 +22,11 @@ fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
             .to_string_lossy()
             .into_owned();
         if path.is_dir() && !SKIPPED.contains(&name.as_str()) {
-            sources(&path, found);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            sources(&path, wanted, found);
+        } else if path
+            .extension()
+            .is_some_and(|extension| extension == wanted)
+        {
             found.push(path);
         }
     }
@@ -52,7 +57,7 @@ fn tests_in(text: &str) -> Vec<String> {
 /// Names of all tests, and of the fuzz targets.
 fn tests(root: &Path) -> BTreeSet<String> {
     let mut files = Vec::new();
-    sources(root, &mut files);
+    sources(root, "rs", &mut files);
     let mut names = BTreeSet::new();
     for file in files {
         let text = fs::read_to_string(&file).expect("a source");
@@ -151,4 +156,55 @@ fn the_table_of_faults_has_all_its_rows_in_order() {
         assert_eq!(cells, 5, "four cells: {line}");
         assert!(!line.ends_with("|  |"), "shown by nothing: {line}");
     }
+}
+
+/// The anchors that GitHub generates for the headings of a page.
+fn anchors(page: &str) -> Vec<String> {
+    let (mut anchors, mut heading) = (Vec::new(), None::<String>);
+    for event in Parser::new(page) {
+        match (event, &mut heading) {
+            (Event::Start(Tag::Heading { .. }), _) => heading = Some(String::new()),
+            (Event::Text(text) | Event::Code(text), Some(anchor)) => {
+                let kept = |c: char| c.is_alphanumeric() || "-_".contains(c);
+                let words = text.to_lowercase().replace(' ', "-");
+                anchor.extend(words.matches(kept));
+            }
+            (Event::End(TagEnd::Heading(_)), _) => anchors.extend(heading.take()),
+            _ => {}
+        }
+    }
+    anchors
+}
+
+#[test]
+fn every_relative_link_leads_to_a_file_and_a_heading() {
+    let mut pages = Vec::new();
+    sources(&root(), "md", &mut pages);
+    let (mut checked, mut broken) = (0, Vec::new());
+    for page in pages {
+        let text = fs::read_to_string(&page).unwrap();
+        for event in Parser::new_ext(&text, Options::ENABLE_TABLES) {
+            let Event::Start(Tag::Link { dest_url, .. } | Tag::Image { dest_url, .. }) = event
+            else {
+                continue;
+            };
+            if dest_url.contains("://") {
+                continue;
+            }
+            let (path, anchor) = dest_url.split_once('#').unwrap_or((&dest_url, ""));
+            let target = match path {
+                "" => page.clone(),
+                _ => page.with_file_name(path),
+            };
+            let has_anchor = |text: String| anchors(&text).iter().any(|one| one == anchor);
+            let found = match anchor {
+                "" => target.exists(),
+                _ => fs::read_to_string(&target).is_ok_and(has_anchor),
+            };
+            checked += 1;
+            broken.extend((!found).then(|| format!("{}: {dest_url}", page.display())));
+        }
+    }
+    assert!(checked > 50, "only {checked} links were found");
+    assert!(broken.is_empty(), "{broken:#?}");
 }
