@@ -1,10 +1,11 @@
 //! Room that is kept for who waits in front, and who may use it meanwhile (EASY backfill: Lifka, "The ANL/IBM SP
 //! scheduling system", JSSPP 1995).
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use state_machine::{ClusterState, Experiment};
-use types::{DurationMs, ExperimentId, NodeId, Resources, Timestamp};
+use types::{DurationMs, ExperimentId, NodeId, RankPlacement, Resources, Timestamp};
 
 use crate::company::{Company, circle};
 use crate::fit::{Who, could_ever_fit, fits};
@@ -13,22 +14,22 @@ use crate::offer::NodeOffer;
 /// When what runs on each node is expected to end.
 pub(crate) struct Ends<'a> {
     /// By node: first end in front, with what it frees; none: nobody knows when.
-    by_node: BTreeMap<&'a NodeId, Vec<End<'a>>>,
+    by_node: BTreeMap<Cow<'a, NodeId>, Vec<End<'a>>>,
 }
 
-type End<'a> = (Option<Timestamp>, &'a Resources);
+type End<'a> = (Option<Timestamp>, Cow<'a, Resources>);
 
 impl<'a> Ends<'a> {
     pub(crate) fn of(state: &'a ClusterState) -> Self {
-        let mut by_node: BTreeMap<&NodeId, Vec<End<'_>>> = BTreeMap::new();
+        let mut by_node: BTreeMap<_, Vec<End<'_>>> = BTreeMap::new();
         for (experiment, attempt) in state.active() {
             let duration = experiment.spec.policy.duration();
             for rank in attempt.ranks.iter().filter(|rank| !rank.ended) {
                 let begun = rank.started_at.unwrap_or(attempt.placed_at);
                 let end = duration.map(|duration| Timestamp(begun.0.saturating_add(duration.0)));
                 let placement = &rank.placement;
-                let ends = by_node.entry(&placement.node).or_default();
-                ends.push((end, &placement.resources));
+                let ends = by_node.entry(Cow::Borrowed(&placement.node)).or_default();
+                ends.push((end, Cow::Borrowed(&placement.resources)));
             }
         }
         for ends in by_node.values_mut() {
@@ -36,6 +37,13 @@ impl<'a> Ends<'a> {
             ends.sort_by_key(|(end, _)| end.unwrap_or(NEVER));
         }
         Self { by_node }
+    }
+
+    /// Adds a placement that is not in the state yet.
+    pub(crate) fn add(&mut self, placement: RankPlacement, end: Option<Timestamp>) {
+        let ends = self.by_node.entry(Cow::Owned(placement.node)).or_default();
+        let at = ends.partition_point(|(other, _)| other.unwrap_or(NEVER) <= end.unwrap_or(NEVER));
+        ends.insert(at, (end, Cow::Owned(placement.resources)));
     }
 
     /// Those on a node, the first in front.

@@ -38,6 +38,8 @@ pub(crate) struct Round<'a> {
     /// Whether somebody who waits in front was looked at already.
     somebody_waits: bool,
     ends: Option<Ends<'a>>,
+    /// Placements of this round and their expected ends, until they are added to `ends`.
+    placed: Vec<(RankPlacement, Option<Timestamp>)>,
     misfits: Misfits<'a>,
     /// Who may keep the second copy of records.
     mirrors: Mirrors,
@@ -74,6 +76,7 @@ impl<'a> Round<'a> {
             kept: BTreeMap::new(),
             somebody_waits: false,
             ends: None,
+            placed: Vec::new(),
             misfits: Misfits::new(by_user),
             now,
         }
@@ -178,6 +181,10 @@ impl<'a> Round<'a> {
             self.lots.add(choice.at, experiment);
             self.book(choice, experiment.spec.resources.exclusive, duration);
         }
+        let end = duration.map(|duration| Timestamp(self.now.0.saturating_add(duration.0)));
+        let ranks = placement.ranks.iter();
+        self.placed
+            .extend(ranks.map(|(rank, _)| (rank.clone(), end)));
         placement
     }
 
@@ -410,6 +417,9 @@ impl<'a> Round<'a> {
         let state = self.state;
         let who = self.who(experiment);
         let ends = self.ends.get_or_insert_with(|| Ends::of(state));
+        for (placement, end) in self.placed.drain(..) {
+            ends.add(placement, end);
+        }
         let kept = &self.kept;
         let offers = self.packing.offers().iter().enumerate();
         let others = offers.filter(|(at, _)| !kept.contains_key(at));

@@ -607,6 +607,18 @@ fn a_preferred_node_is_taken_if_it_fits() {
     assert_eq!(leader.home(one).as_deref(), Some("b"));
 }
 
+#[test]
+fn a_node_is_reserved_behind_a_placement_of_the_same_round() {
+    let mut leader = Leader::of(vec![report("a", 8, 64, &[])]);
+    let minute = || timed(DurationMs::from_secs(60));
+    let short = leader.submit_by("ann", ask(3, 1), minute());
+    leader.submit_by("bob", ask(6, 1), minute());
+    leader.submit_by("cat", ask(3, 1), Policy::default());
+    let round = leader.round();
+    let placed: Vec<_> = round.iter().map(|place| place.experiment).collect();
+    assert_eq!(placed, [short], "cat's would delay bob's without a bound");
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
 
@@ -620,8 +632,13 @@ proptest! {
     ) {
         let mut leader = Leader::of(vec![report("a", 8, 64, &[])]);
         let minutes = |minutes: u64| DurationMs::from_secs(60 * minutes);
+        let mut unbooked = 8;
         for (cpus, time) in running {
-            leader.submit_by("ann", ask(cpus, 1), timed(minutes(time)));
+            // One that had to wait could be first in line itself.
+            if cpus <= unbooked {
+                unbooked -= cpus;
+                leader.submit_by("ann", ask(cpus, 1), timed(minutes(time)));
+            }
         }
         leader.place();
         let first = leader.submit_by("bob", ask(large, 1), timed(minutes(10)));
