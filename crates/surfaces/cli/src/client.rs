@@ -1,5 +1,6 @@
 //! HTTP with one node, over its Unix socket or TCP.
 
+mod early_response;
 mod lines;
 mod locate;
 mod payload;
@@ -22,6 +23,7 @@ use serde::de::DeserializeOwned;
 use tls::Trust;
 use tokio::net::{TcpStream, UnixStream};
 
+use self::early_response::EarlyResponse;
 use crate::error::Error;
 use crate::globals::Globals;
 use crate::surroundings::Surroundings;
@@ -239,7 +241,8 @@ impl Client {
             step: "asking",
             source,
         };
-        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
+        let stream = TokioIo::new(EarlyResponse(stream));
+        let (mut sender, connection) = hyper::client::conn::http1::handshake(stream)
             .await
             .map_err(broken)?;
         // Its error is also the error of the request or of its body, which are looked at.

@@ -126,3 +126,25 @@ async fn a_copy_that_is_being_made_is_waited_for_beyond_the_window() {
     assert!(limit(Request::json("/data", &()).making_copies()) > 600);
     assert!(limit(Request::json("/data", &())) < 60);
 }
+
+#[tokio::test]
+async fn a_rejection_is_read_although_the_upload_was_cut_off() {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    let (own, mut node) = UnixStream::pair().unwrap();
+    let reject = async move {
+        node.read_exact(&mut [0; 4]).await.unwrap();
+        // The client's next write fails before there is a response to read.
+        let std = node.into_std().unwrap();
+        std.shutdown(std::net::Shutdown::Read).unwrap();
+        let mut node = UnixStream::from_std(std).unwrap();
+        node.read_to_end(&mut Vec::new()).await.unwrap();
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        let response = b"HTTP/1.1 409 Conflict\r\ncontent-length: 0\r\n\r\n";
+        drop(node.write_all(response).await); // A client that gave up fails the assertion below.
+    };
+    let client = Client::at(Address::Socket("unused".into()));
+    let body = Bytes::from(vec![0; 8 << 20]);
+    let request = client.complete(Request::new(Method::PUT, "/x".to_owned(), body));
+    let (response, ()) = tokio::join!(client.exchange(own, request.unwrap()), reject);
+    assert_eq!(response.unwrap().status(), StatusCode::CONFLICT);
+}
