@@ -28,6 +28,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &["types", "state-machine", "membership", "scheduler"],
     ),
     ("diagnosis", &["types"]),
+    ("formats", &[]),
     // shared by server and client
     ("api", &["types", "ledger", "signature"]),
     // adapters do; only consensus knows the state machine, because it applies it
@@ -37,18 +38,19 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // its own crate: another outside technology, and another place than the members' disks
     ("far-store", &["types"]),
     // the holder says why it ended: nobody else has all the facts
-    ("executor", &["types", "diagnosis"]),
+    ("executor", &["types", "diagnosis", "formats"]),
     // what XID events mean is told in one place
     ("telemetry", &["types", "api", "diagnosis", "fake-nvml"]),
     ("provisioner", &["types"]),
     // a process of its own; the protocol that it speaks is provisioner's
-    ("provisioner-ec2", &["types", "provisioner"]),
+    ("provisioner-ec2", &["types", "provisioner", "formats"]),
     // the one door, and who stands before it
     (
         "service",
         &[
             "types",
             "ledger",
+            "formats",
             "api",
             "signature",
             "state-machine",
@@ -67,7 +69,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("rest", &["types", "api", "signature", "service"]),
-    ("cli", &["types", "api", "signature"]),
+    ("cli", &["types", "api", "signature", "formats"]),
     // the binary connects everything
     (
         "muster",
@@ -104,6 +106,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "simulations",
         &[
             "types",
+            "formats",
             "state-machine",
             "membership",
             "agent",
@@ -174,7 +177,15 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("indicatif", &["cli"]),
     ("figment", &["muster"]),
     // files of parameters
-    ("serde-saphyr", &["cli"]),
+    ("granit-parser", &["cli"]),
+    ("toml_edit", &["cli"]),
+    ("shlex", &["cli", "executor"]),
+    ("ignore", &["executor"]),
+    ("csv", &["formats"]),
+    ("encoding_rs", &["formats"]),
+    ("globset", &["formats"]),
+    ("prost", &["formats"]),
+    ("regex", &["formats"]),
     // settings of programs beside the node
     ("toml", &["cli", "provisioner", "provisioner-ec2"]),
     // the cloud's kit never gets into the node
@@ -315,14 +326,16 @@ fn the_table_itself_keeps_the_rooms_apart() {
             "core" | "api" => may(&["core"]),
             // Other programs that speak its protocol.
             "adapters" if name.starts_with("provisioner-") => {
-                assert_eq!(*allowed, ["types", "provisioner"]);
+                assert_eq!(*allowed, ["types", "provisioner", "formats"]);
             }
-            "adapters" => may(&["core", "api", "tests"]),
-            "service" => may(&["core", "api", "adapters"]),
-            "surfaces" if *name == "cli" => assert_eq!(*allowed, ["types", "api", "signature"]),
+            "adapters" => may(&["core", "api", "formats", "tests"]),
+            "service" => may(&["core", "api", "formats", "adapters"]),
+            "surfaces" if *name == "cli" => {
+                assert_eq!(*allowed, ["types", "api", "signature", "formats"])
+            }
             "surfaces" => may(&["core", "api", "service"]),
-            "patched" | "tests" => may(&[]),
-            _ if *name == "simulations" => may(&["core"]),
+            "formats" | "patched" | "tests" => may(&[]),
+            _ if *name == "simulations" => may(&["core", "formats"]),
             _ => assert_eq!(*name, "muster", "an unknown room"),
         }
     }

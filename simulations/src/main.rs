@@ -394,7 +394,7 @@ fn kueue(sizes: &[SizeName]) -> anyhow::Result<ExitCode> {
 
 fn read_trace(nodes: &Path, tasks: &Path) -> anyhow::Result<Trace> {
     let read = |path: &Path| {
-        std::fs::read_to_string(path).with_context(|| format!("reading {}", path.display()))
+        formats::text::read(path).with_context(|| format!("reading {}", path.display()))
     };
     let both = || format!("{} with {}", nodes.display(), tasks.display());
     Trace::read(&read(nodes)?, &read(tasks)?).with_context(both)

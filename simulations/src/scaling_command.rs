@@ -40,7 +40,7 @@ pub(crate) struct Arguments {
 /// Prints a line for each policy.
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     let read = |path: &Path| {
-        std::fs::read_to_string(path).with_context(|| format!("reading {}", path.display()))
+        formats::text::read(path).with_context(|| format!("reading {}", path.display()))
     };
     let named = arguments.families.iter().filter(|one| !one.is_empty());
     let families: Vec<_> = named.cloned().collect();

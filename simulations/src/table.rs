@@ -1,6 +1,6 @@
 //! Files of comma separated fields with a line of names first: traces of clusters, lists of tasks and prices.
 
-use std::collections::BTreeMap;
+use formats::table;
 
 /// A file that is no table of the kind that is wanted.
 #[derive(Debug, thiserror::Error)]
@@ -25,6 +25,9 @@ pub enum TableError {
         /// Largest.
         most: u64,
     },
+    /// A row does not match the header.
+    #[error(transparent)]
+    Shape(#[from] table::TableError),
     /// Nothing after the first line.
     #[error("there is nothing after the first line")]
     Empty,
@@ -33,80 +36,86 @@ pub enum TableError {
     NoGpus,
 }
 
-/// Lines of fields.
-pub(crate) struct Table<'t> {
+/// A CSV table and the columns that are wanted of it.
+pub(crate) struct Table {
     /// Names and where they are; a column that may be missing is nowhere.
     columns: Vec<(&'static str, Option<usize>)>,
-    lines: Vec<(usize, Vec<&'t str>)>,
+    rows: Vec<table::Row>,
 }
 
-/// One of them.
+/// One row, whose cells are numbered as the wanted columns.
 pub(crate) struct Row<'r> {
     columns: &'r [(&'static str, Option<usize>)],
-    line: usize,
-    fields: &'r [&'r str],
+    cells: &'r table::Row,
 }
 
-impl<'t> Table<'t> {
+impl Table {
     pub(crate) fn read(
-        text: &'t str,
+        text: &str,
         wanted: &[&'static str],
         optional: &[&'static str],
     ) -> Result<Self, TableError> {
-        let mut lines = (1..).zip(text.lines());
-        let (_, head) = lines.next().unwrap_or((1, ""));
-        let names: BTreeMap<_, _> = head.split(',').map(str::trim).zip(0_usize..).collect();
-        let found = |name: &&'static str| (*name, names.get(name).copied());
-        let columns: Vec<_> = wanted.iter().chain(optional).map(found).collect();
-        let missing = columns
-            .iter()
-            .take(wanted.len())
-            .find(|(_, at)| at.is_none());
-        if let Some((missing, _)) = missing {
-            return Err(TableError::Column {
-                wanted: wanted.join(","),
-                missing,
-            });
+        let table = table::Table::parse(text)?;
+        if let Some(missing) = wanted.iter().find(|name| table.column(name).is_none()) {
+            let wanted = wanted.join(",");
+            return Err(TableError::Column { wanted, missing });
         }
-        let lines: Vec<_> = lines
-            .filter(|(_, line)| !line.trim().is_empty())
-            .map(|(number, line)| (number, line.split(',').map(str::trim).collect()))
-            .collect();
-        if lines.is_empty() {
+        if table.rows.is_empty() {
             return Err(TableError::Empty);
         }
-        Ok(Self { columns, lines })
+        let columns = wanted
+            .iter()
+            .chain(optional)
+            .map(|name| (*name, table.column(name)));
+        Ok(Self {
+            columns: columns.collect(),
+            rows: table.rows,
+        })
     }
 
     pub(crate) fn rows<T>(
         &self,
         row: impl Fn(Row<'_>) -> Result<T, TableError>,
     ) -> Result<Vec<T>, TableError> {
-        let rows = self.lines.iter().map(|(line, fields)| {
-            row(Row {
-                columns: &self.columns,
-                line: *line,
-                fields,
-            })
-        });
-        rows.collect()
+        let columns = &self.columns;
+        self.rows
+            .iter()
+            .map(|cells| row(Row { columns, cells }))
+            .collect()
     }
 }
 
 impl Row<'_> {
     pub(crate) fn text(&self, column: usize) -> &str {
-        let (_, at) = self.columns[column];
-        at.and_then(|at| self.fields.get(at)).copied().unwrap_or("")
+        self.columns[column].1.map_or("", |at| self.cells.text(at))
     }
 
+    /// A whole number, also if it is written as `3.0`.
     pub(crate) fn number(&self, column: usize, most: u64) -> Result<u64, TableError> {
-        let text = self.text(column);
-        let number = text.parse().ok().filter(|number| *number <= most); // told below
-        number.ok_or_else(|| TableError::Number {
-            line: self.line,
-            column: self.columns[column].0,
-            text: text.to_owned(),
-            most,
-        })
+        let at = self.columns[column].1.filter(|at| {
+            self.cells
+                .number(*at)
+                .is_some_and(|number| number.fract() == 0.0)
+        });
+        self.checked(column, at.and_then(|at| self.cells.scaled(at, 1.0)), most)
+    }
+
+    /// A price in millionths of a dollar.
+    pub(crate) fn microdollars(&self, column: usize) -> Result<u64, TableError> {
+        let price = self.columns[column]
+            .1
+            .and_then(|at| self.cells.scaled(at, 1e6));
+        self.checked(column, price, 1_000_000_000_000)
+    }
+
+    fn checked(&self, column: usize, number: Option<u64>, most: u64) -> Result<u64, TableError> {
+        number
+            .filter(|number| *number <= most)
+            .ok_or_else(|| TableError::Number {
+                line: usize::try_from(self.cells.line).unwrap_or(usize::MAX),
+                column: self.columns[column].0,
+                text: self.text(column).to_owned(),
+                most,
+            })
     }
 }

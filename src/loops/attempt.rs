@@ -4,14 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use executor::{Data, Phase, Restored, StartAttempt};
+use executor::{Phase, StartAttempt};
 use service::{ErrorKind, Handle, ServiceError, now};
 use state_machine::{AttemptEnd, AttemptReport, Command, ReportAttempt};
 use tokio_util::sync::CancellationToken;
-use types::{
-    AttemptToken, BlobHash, Cause, CauseKind, DurationMs, Environment, EnvironmentSpec,
-    GivenSecret, SegmentRef, SourceTree, WantedAttempt,
-};
+use types::{AttemptToken, Cause, CauseKind, DurationMs, Environment, SegmentRef, WantedAttempt};
 
 /// Records of a short attempt that travel inside its report.
 const MAX_INLINE_RECORDS: usize = 4 << 10;
@@ -45,33 +42,20 @@ impl Preparing {
         tracing::info!(%token, name = wanted.spec.name, "starting attempt");
         let prepared = tokio::select! {
             () = cancel.cancelled() => return true,
-            fetched = fetch_all(handle, &wanted) => fetched,
+            fetched = fetch_all(handle, wanted) => fetched,
         };
         let started = match prepared {
-            Ok(((tree, files, variables), environment, (restored, data, secrets))) => {
+            Ok(mut start) => {
                 let Some((deadline_boottime_ms, _)) = lock(&self.under_way).remove(&token) else {
                     return true;
                 };
-                if let Some(kind) = handle.broken_gpu(&wanted.resources) {
+                if let Some(kind) = handle.broken_gpu(&start.wanted.resources) {
                     let evidence = vec!["it had not started yet".to_owned()];
                     let end = AttemptEnd::bare(Cause::new(kind, evidence), now());
                     lock(&self.failed).insert(token, end);
                     return true;
                 }
-                let start = StartAttempt {
-                    gpu_microdollars_per_hour: handle.gpu_price(handle.node_id()),
-                    gpus: handle.gpu_names(&wanted.resources),
-                    memory_limit: handle.open_memory(&wanted),
-                    wanted,
-                    tree,
-                    files,
-                    environment,
-                    restored,
-                    data,
-                    deadline_boottime_ms,
-                    variables,
-                    secrets,
-                };
+                start.deadline_boottime_ms = deadline_boottime_ms;
                 handle
                     .executor()
                     .start_attempt(start)
@@ -146,7 +130,7 @@ async fn report_of(
     known: executor::Ended,
 ) -> Result<AttemptReport, ServiceError> {
     handle.keep_last_checkpoint(&token, &known.cause).await;
-    let outputs = handle.keep_outputs(&token).await?;
+    let outputs = handle.keep_outputs(&token, rank, &known.cause).await?;
     let cause = handle.with_gpu_facts(token, known.started_at, known.cause);
     let cause = cause.await;
     let end = AttemptEnd {
@@ -175,42 +159,38 @@ async fn report_of(
     })
 }
 
-/// A source tree, the files of it, and the variables that this node adds.
-type Source = (
-    Option<SourceTree>,
-    BTreeMap<BlobHash, std::path::PathBuf>,
-    Vec<(String, String)>,
-);
-
-/// What else it gets: what it goes on from, data sets, secrets.
-type Additions = (Option<Restored>, Vec<Data>, Vec<GivenSecret>);
-
-/// What the attempt needs from the cluster, on this node.
-async fn fetch_all(
-    handle: &Handle,
-    wanted: &WantedAttempt,
-) -> Result<(Source, Option<EnvironmentSpec>, Additions), ServiceError> {
-    let source = fetch(handle, wanted).await?;
-    let restored = handle.restored(wanted).await?;
-    let data = handle.data_of(wanted).await?;
-    let environment = match &wanted.spec.environment {
-        Environment::Host => None,
-        Environment::Locked(named) => Some(handle.environment_to_build(named).await?),
+/// Brings what the attempt needs from the cluster to this node. The caller sets the lease deadline.
+async fn fetch_all(handle: &Handle, wanted: WantedAttempt) -> Result<StartAttempt, ServiceError> {
+    let mut variables = handle.gang_variables(&wanted)?;
+    variables.extend(handle.report_variables(&wanted));
+    let (tree, files) = match &wanted.spec.source {
+        Some(source) => handle
+            .bring_tree(source.tree)
+            .await
+            .map(|(tree, files)| (Some(tree), files))?,
+        None => (None, BTreeMap::new()),
     };
-    // Last: whoever is cancelled before never had them.
-    let secrets = handle.secrets_of(wanted).await?;
-    Ok((source, environment, (restored, data, secrets)))
-}
-
-/// The source tree and its files.
-async fn fetch(handle: &Handle, wanted: &WantedAttempt) -> Result<Source, ServiceError> {
-    let mut variables = handle.gang_variables(wanted)?;
-    variables.extend(handle.report_variables(wanted));
-    let Some(source) = &wanted.spec.source else {
-        return Ok((None, BTreeMap::new(), variables));
-    };
-    let (tree, files) = handle.bring_tree(source.tree).await?;
-    Ok((Some(tree), files, variables))
+    Ok(StartAttempt {
+        tree,
+        files,
+        variables,
+        restored: handle.restored(&wanted).await?,
+        earlier_outputs: handle.earlier_outputs(&wanted).await?,
+        data: handle.data_of(&wanted).await?,
+        prerequisites: handle.prerequisite_outputs(&wanted).await?,
+        environment: match &wanted.spec.environment {
+            Environment::Host => None,
+            Environment::Locked(named) => Some(handle.environment_to_build(named).await?),
+        },
+        // After all other fetches, so that an attempt cancelled earlier never had them.
+        secrets: handle.secrets_of(&wanted).await?,
+        gpu_microdollars_per_hour: handle.gpu_price(handle.node_id()),
+        gpus: handle.gpu_names(&wanted.resources),
+        gpus_by_number: wanted.spec.sandbox.container.is_empty() && handle.gpu_numbers_match_cuda(),
+        memory_limit: handle.open_memory(&wanted),
+        deadline_boottime_ms: 0,
+        wanted,
+    })
 }
 
 /// All records of an ended attempt: inline when few, else as blobs on their copies.

@@ -102,14 +102,18 @@ impl Membership {
         {
             tracing::warn!(%error, "the mark of an unused cluster could not be removed");
         }
-        let stale = list
+        let listed = list
             .members
             .iter()
-            .any(|member| member.node == *self.handle.node_id() && member.facts != self.facts);
-        if stale {
+            .find(|member| member.node == *self.handle.node_id());
+        let newer = listed.and_then(|member| {
+            Some(service::with_observed_address(&self.facts, &member.facts))
+                .filter(|facts| *facts != member.facts)
+        });
+        if let Some(facts) = newer {
             let update = UpdateNode {
                 node: self.handle.node_id().clone(),
-                facts: self.facts.clone(),
+                facts,
             };
             if let Err(error) = self
                 .handle

@@ -207,7 +207,7 @@ sys.exit(3)
 fn a_program_names_and_prints_artifacts_on_standard_output() {
     let lab = Lab::new();
     let a = lab.one();
-    let id = a.submit(&["--", "python3", "-c", PRINTER]);
+    let id = a.submit(&["--no-outputs", "--", "python3", "-c", PRINTER]);
     a.wait_end(&id);
     let said = a.muster(&["logs", &id]).err;
     for why in [

@@ -57,15 +57,19 @@ open(os.path.join(directory, 'index.html'), 'w').write('<a href=endless-1.0.tar.
 "#;
 
 /// A package index on loopback: a directory, served by Python.
-struct Index {
+pub(crate) struct Index {
     root: PathBuf,
     server: Child,
-    url: String,
+    pub(crate) url: String,
 }
 
 impl Index {
-    fn new(lab: &Lab) -> Self {
-        let root = lab.path().join("index");
+    pub(crate) fn new(lab: &Lab) -> Self {
+        Self::at(lab.path())
+    }
+
+    pub(crate) fn at(directory: &Path) -> Self {
+        let root = directory.join("index");
         fs::create_dir_all(root.join("simple")).unwrap();
         let mut server = Command::new("python3")
             .args(["-u", "-m", "http.server", "0", "--bind", "127.0.0.1"])
@@ -93,12 +97,12 @@ impl Index {
     }
 
     /// Offers a package; the SHA-256 of its wheel.
-    fn offer(&self, name: &str, version: &str) -> String {
+    pub(crate) fn offer(&self, name: &str, version: &str) -> String {
         make_wheel(&self.root, name, version)
     }
 
     /// A node that knows no other index.
-    fn told(&self, mut node: Node) -> Node {
+    pub(crate) fn told(&self, mut node: Node) -> Node {
         node.variables
             .push(("PIP_INDEX_URL".to_owned(), self.url.clone()));
         node
@@ -148,7 +152,7 @@ fn build_lines(node: &Node, id: &str) -> String {
     lines.collect()
 }
 
-fn builds_begun(node: &Node) -> usize {
+pub(crate) fn builds_begun(node: &Node) -> usize {
     node.log().matches("building an environment").count()
 }
 
@@ -436,24 +440,6 @@ fn code_without_a_list_has_the_packages_that_it_imports_here() {
     fs::write(code.join("show.py"), "import sys; print(sys.prefix)\n").unwrap();
     let plain = submit("show.py");
     assert!(plain.err.contains("the machine's own: "), "{plain:?}");
-}
-
-#[test]
-fn a_package_of_the_code_has_its_extras_its_version_and_its_programs() {
-    let lab = Lab::new();
-    let index = Index::new(&lab);
-    index.offer("tiny", "1.0");
-    let a = index.told(lab.machine("a"));
-    a.up(&["--new"]);
-    let code = project(&lab, "code", "-e .[more]\n");
-    let about = "[project]\nname = \"own-tools\"\nversion = \"1.2\"\ndependencies = []\n[project.optional-dependencies]\nmore = [\"tiny\"]\n[project.scripts]\nown-show = \"own:main\"\n";
-    fs::write(code.join("pyproject.toml"), about).unwrap();
-    let program = "import importlib.metadata, tiny\ndef main():\n    print(tiny.version, importlib.metadata.version('own-tools'))\n";
-    fs::write(code.join("own.py"), program).unwrap();
-    let id = a.submit_code(&code, &["--", "own-show"]);
-    let detail = a.wait_end(&id);
-    assert_eq!(detail.summary.state, "finished", "{detail:?}");
-    assert_eq!(a.logs(&id), "1.0 1.2\n");
 }
 
 /// Does what `conda env update` does, with packages that it invents.

@@ -114,10 +114,17 @@ fn a_dirty_checkout_runs_on_a_machine_that_never_saw_it() {
     let (directory, files) = rest.split_last().unwrap();
     assert_eq!(
         files,
-        [".gitignore", "experiments", "new.txt", "tracked.txt"]
+        [
+            ".git",
+            ".gitignore",
+            "experiments",
+            "new.txt",
+            "tracked.txt"
+        ]
     );
     assert!(
-        directory.starts_with(&*c.data().to_string_lossy()),
+        directory.starts_with(types::WORKSPACE_PATH)
+            || directory.starts_with(&*c.data().to_string_lossy()),
         "{directory}"
     );
     assert!(directory.ends_with("/experiments/first"), "{directory}");

@@ -54,10 +54,7 @@ fn an_attempt_says_what_it_ran_on_and_with_and_two_are_compared() {
     assert_eq!(facts.locale, "C.UTF-8");
     let recorded = |name: &str| facts.variables.iter().find(|(known, _)| known == name);
     assert_eq!(recorded("PYTHONHASHSEED").unwrap().1, "1");
-    assert_eq!(
-        recorded("CUDA_VISIBLE_DEVICES").unwrap().1,
-        facts.gpus[0].uuid
-    );
+    assert_eq!(recorded("CUDA_VISIBLE_DEVICES").unwrap().1, "0");
     assert_eq!(recorded("PASSWORD"), None, "it is on no list");
 
     let page = node.muster(&["show", &first]).success();

@@ -302,10 +302,9 @@ fn who_shares_a_gpu_goes_through_mps_where_it_runs_and_nobody_else_does() {
 }
 
 /// The GPU of this experiment falls off the bus.
-fn lose(fake: &Fake, world: &mut World, uuid: &str) -> usize {
+fn lose(fake: &Fake, world: &mut World, number: &str) -> usize {
     let gpus = &mut world.gpus;
-    let place = gpus.iter().position(|gpu| gpu.uuid == uuid);
-    let place = place.expect("it is one of them");
+    let place: usize = number.parse().expect("GPUs are numbered while all respond");
     gpus[place].xids.push(79);
     gpus[place].lost = true;
     fake.set(world).expect("the file is written");

@@ -81,9 +81,13 @@ fn work_goes_around_what_others_run_and_its_processes_are_told_apart() {
     let (pid, visible) = said.trim().split_once(' ').unwrap();
     let mut visible: Vec<_> = visible.split(',').collect();
     visible.sort_unstable();
-    let free = world.gpus.iter().map(|gpu| gpu.uuid.as_str());
-    let free: Vec<_> = free.filter(|uuid| *uuid != taken).collect();
-    assert_eq!(visible, free, "by uuid, and not the one that is taken");
+    let free = world
+        .gpus
+        .iter()
+        .enumerate()
+        .filter(|(_, gpu)| gpu.uuid != taken);
+    let free: Vec<_> = free.map(|(number, _)| number.to_string()).collect();
+    assert_eq!(visible, free, "by number, and not the one that is taken");
 
     // What the experiment uses is its own; what a neighbour takes beside it is not.
     let mine = Process {
@@ -179,14 +183,14 @@ fn first_cause(node: &Node, id: &str) -> CauseView {
     cause.expect("it ended")
 }
 
-/// Place of the GPU that a running experiment printed the uuid of.
+/// Place of the GPU whose number or UUID a running experiment printed.
 fn place_of_its_gpu(node: &Node, id: &str, world: &World) -> usize {
     let uuid = wait_until(PATIENCE, "it has said which it sees", || {
         let said = node.logs(id);
         said.strip_suffix('\n').map(str::to_owned)
     });
     let place = world.gpus.iter().position(|gpu| gpu.uuid == uuid);
-    place.unwrap_or_else(|| panic!("{uuid} is no GPU"))
+    place.unwrap_or_else(|| uuid.parse().unwrap())
 }
 
 #[test]

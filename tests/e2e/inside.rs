@@ -85,7 +85,12 @@ fn a_command_runs_inside_an_experiment_on_another_node_and_ends_with_it() {
     let seen = exec(&["sh", "-c", "echo $COLOUR $MUSTER_EXPERIMENT_ID; pwd"]).success();
     let (variables, directory) = seen.split_once('\n').unwrap();
     assert_eq!(variables, format!("blue {id}"));
-    assert!(directory.trim().ends_with("/work"), "{directory}");
+    assert!(
+        ["/work", types::WORKSPACE_PATH]
+            .iter()
+            .any(|end| directory.trim().ends_with(end)),
+        "{directory}"
+    );
     let missing = exec(&["no-such-program"]).failure(127);
     assert!(missing.contains("no-such-program"), "{missing}");
 

@@ -104,6 +104,8 @@ mod sweeps;
 #[cfg(test)]
 mod top;
 #[cfg(test)]
+mod training;
+#[cfg(test)]
 mod upgrade;
 #[cfg(test)]
 mod usage;

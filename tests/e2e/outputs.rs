@@ -140,7 +140,7 @@ fn what_is_too_large_or_outside_is_refused_with_what_to_do() {
     );
     let missing = a.muster(&["get", &id, "big"]).failure(1);
     assert!(missing.contains("--list"), "{missing}");
-    for bad in ["../x", "/etc/passwd", ".", "a/../../b"] {
+    for bad in ["../x", "/etc/passwd", "a/../../b"] {
         let whole = ["run", "--no-source", "--output", bad, "--", "true"];
         let refused = a.muster(&whole).failure(1);
         assert!(refused.contains("cannot be an output"), "{refused}");
@@ -148,7 +148,7 @@ fn what_is_too_large_or_outside_is_refused_with_what_to_do() {
     let without = submit(&a, &[], "true");
     a.wait_end(&without);
     let nothing = a.muster(&["get", &without]).failure(1);
-    assert!(nothing.contains("muster run --output PATH"), "{nothing}");
+    assert!(nothing.contains("wrote no files"), "{nothing}");
     let elsewhere = lab.path().join("to");
     fs::create_dir(&elsewhere).unwrap();
     fs::write(elsewhere.join("small"), "mine").unwrap();

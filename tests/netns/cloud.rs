@@ -24,8 +24,7 @@ fn provider_at(lab: &NetLab, address: &str) -> String {
 }
 
 /// A host that a node of the office, which has not started, rents: its node starts when the provider is asked for it.
-fn rented_by(lab: &NetLab, office: &Node) -> Node {
-    let machine = lab.host("m");
+fn rented_by(lab: &NetLab, office: &Node, (machine, public): (Node, Option<String>)) -> Node {
     let namespace = lab.lan.namespace("m");
     let start = lab.shared().join("start");
     let line = format!(
@@ -44,12 +43,26 @@ fn rented_by(lab: &NetLab, office: &Node) -> Node {
     let text = format!(
         "{}\n[providers.cloud]\nprogram = \"python3\"\narguments = [{:?}, {:?}, {:?}]\n[renting]\nlist_every = \"1s\"\n",
         std::fs::read_to_string(&settings).unwrap(),
-        provider_at(lab, &machine.listen),
+        provider_at(lab, public.as_ref().unwrap_or(&machine.listen)),
         lab.shared().join("machines.json"),
         start,
     );
     std::fs::write(&settings, text).unwrap();
     machine
+}
+
+/// A host that listens on a private address, to which its public one is translated, as on EC2. Also returns the public one.
+fn behind_one_to_one_nat(lab: &NetLab) -> (Node, Option<String>) {
+    let mut machine = lab.host("m");
+    let public = std::mem::replace(&mut machine.listen, "10.88.0.2:7718".to_owned());
+    let ip = public.split(':').next().unwrap();
+    lab.lan.in_host("m", "addr add 10.88.0.2/32 dev lo\n");
+    let rules = format!(
+        "nft 'add table ip nat; add chain ip nat pre {{ type nat hook prerouting priority -100; }}; add rule ip nat pre ip daddr {ip} dnat to 10.88.0.2; \
+         add chain ip nat post {{ type nat hook postrouting priority 100; }}; add rule ip nat post oifname \"eth0\" snat to {ip}'"
+    );
+    in_namespace(lab, "m", &rules);
+    (machine, Some(public))
 }
 
 fn may_rent_one(office: &Node) {
@@ -81,15 +94,32 @@ fn a_rented_machine_joins_a_cluster_behind_a_router_and_works() {
         "router",
         "nft 'add table ip gate; add chain ip gate in { type filter hook forward priority 0; }; add rule ip gate in iifname \"eth0\" ct state new drop'",
     );
-    let machine = rented_by(&lab, &office);
+    let machine = rented_by(&lab, &office, behind_one_to_one_nat(&lab));
     office.up(&["--new"]);
     may_rent_one(&office);
-    let command = ["--", "sh", "-c", "echo from the cloud"];
-    let id = office.submit(&[&IN_THE_CLOUD[..], &command].concat());
+    let code = lab.shared().join("code");
+    std::fs::create_dir(&code).unwrap();
+    let script = "echo $MUSTER_ATTEMPT >> ckpt/state; echo weights > model.pt; echo from the cloud; test $MUSTER_ATTEMPT = 2";
+    std::fs::write(code.join("train.sh"), script).unwrap();
+    let command = [
+        "--retries",
+        "1",
+        "--checkpoint",
+        "ckpt",
+        "--",
+        "sh",
+        "train.sh",
+    ];
+    let id = office.submit_code(&code, &[&IN_THE_CLOUD[..], &command].concat());
     let done = office.wait_end(&id);
     assert_eq!(done.summary.state, "finished", "{done:?}");
-    assert_eq!(office.logs(&id), "from the cloud\n");
+    assert!(office.logs(&id).ends_with("from the cloud\n"));
     wait_given_back(&office, &machine);
+    let fetch = |path| office.muster(&["get", &id, path, "--to", "-"]).success();
+    assert_eq!(
+        [fetch("model.pt"), fetch("ckpt/state")],
+        ["weights\n", "1\n2\n"]
+    );
 }
 
 /// The machine works on, alone, until its lease is over; the office neither forgets it nor rents another beyond the limit.
@@ -97,7 +127,7 @@ fn a_rented_machine_joins_a_cluster_behind_a_router_and_works() {
 fn a_cut_between_office_and_cloud_costs_an_attempt_and_no_machine() {
     let Some(lab) = NetLab::new() else { return };
     let office = ["a", "b", "c"].map(|name| lab.host(name));
-    let machine = rented_by(&lab, &office[0]);
+    let machine = rented_by(&lab, &office[0], (lab.host("m"), None));
     found(&office);
     let [a, b, c] = &office;
     may_rent_one(b);

@@ -24,6 +24,7 @@ pub use api::{self as view, audit};
 pub use cloud::providers::Providers;
 pub use cloud::rent::alerts::Alert;
 pub use cloud::rent::{RentTimes, Renting};
+pub use cluster::join::with_observed_address;
 pub use cluster::way_home::look_for_leader;
 pub use error::{ErrorKind, ServiceError};
 pub use experiments::verification;

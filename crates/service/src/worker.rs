@@ -5,7 +5,8 @@ pub(crate) mod checkpoints;
 pub(crate) mod gang;
 pub(crate) mod gpu_facts;
 pub(crate) mod gpu_watch;
-pub(crate) mod running_artifacts;
+pub(crate) mod results;
+mod running_artifacts;
 pub(crate) mod sessions;
 
 use std::sync::Mutex;

@@ -1,6 +1,6 @@
 //! Jobs and prices out of files.
 
-use types::{DurationMs, MachineOffer, OfferedGpu, ResourceRequest, Timestamp, parse_dollars};
+use types::{DurationMs, MachineOffer, OfferedGpu, ResourceRequest, Timestamp};
 
 use super::spot::Zone;
 use crate::table::{Row, Table, TableError};
@@ -111,9 +111,10 @@ fn offer(
     boot: DurationMs,
     price: usize,
 ) -> Result<Option<MachineOffer>, TableError> {
-    let Ok(price) = parse_dollars(row.text(price)) else {
-        return Ok(None); // No price is listed.
-    };
+    if row.text(price).is_empty() {
+        return Ok(None);
+    }
+    let price = row.microdollars(price)?;
     if row.text(1) != "amd64" {
         return Ok(None);
     }

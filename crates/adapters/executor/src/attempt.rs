@@ -3,3 +3,4 @@
 pub(crate) mod attempt_directory;
 pub(crate) mod protocol;
 pub(crate) mod stored;
+pub(crate) mod workspace_plan;

@@ -8,12 +8,15 @@ mod build;
 pub(crate) mod conda;
 mod flight;
 mod index;
+mod installer;
 pub(crate) mod order;
 mod own;
 mod plan;
+pub(crate) mod project;
 mod proxied;
 mod python;
 mod shelf;
+mod source;
 mod tools;
 mod upstream;
 
@@ -28,7 +31,7 @@ use python::Python;
 use shelf::Shelf;
 use tokio::sync::{OnceCell, mpsc, watch};
 use tools::Tools;
-use types::{EnvironmentSpec, GivenSecret, codec};
+use types::{EnvironmentSpec, EnvironmentSpecV1, GivenSecret, codec};
 
 use crate::checks::Check;
 use crate::sandbox::probe::Program;
@@ -39,6 +42,7 @@ pub(crate) use flight::{Failure, Line};
 pub(crate) use order::BuildOrder;
 pub use proxied::PackageIndex;
 pub(crate) use shelf::Built;
+pub(crate) use source::Source;
 pub use upstream::{IndexError, OfferedFile};
 
 /// Where environments are and what they may cost.
@@ -82,6 +86,9 @@ pub(crate) struct Provided {
     pub(crate) python: Option<PathBuf>,
     /// It was there already.
     pub(crate) cached: bool,
+    /// The directory of uv, if the node installed it.
+    pub(crate) uv_directory: Option<PathBuf>,
+    job: build::Job,
 }
 
 /// All environments of this node.
@@ -212,25 +219,21 @@ impl Environments {
     /// longer, and the last who waited ends the build.
     pub(crate) async fn provide(
         self: &Arc<Self>,
-        spec: &EnvironmentSpec,
+        (spec, source): (&EnvironmentSpec, impl FnOnce() -> Option<Source>),
         confinement: &Confinement,
         variables: &[(String, String)],
         (secrets, say): (&Arc<[GivenSecret]>, &mpsc::Sender<Vec<Line>>),
     ) -> Result<(Provided, Pin), Failure> {
         let EnvironmentSpec::V1(wanted) = spec;
         let python = self.python(&wanted.python, variables, say).await?;
-        let user = confinement.account.as_ref().map(|account| account.uid);
-        let built_from = (
-            (wanted.kind, &wanted.files, &wanted.requirements),
-            (&wanted.extras, &wanted.groups),
-            (&wanted.packages, &python.executable, &python.version),
-            (&python.platform, user),
-        );
-        let hash = blake3::hash(&codec::encode(&built_from)).to_hex();
-        let key = &hash[..shelf::KEY_LENGTH];
+        let source = plan::has_file(wanted, EnvironmentSpec::LOCAL)
+            .then(source)
+            .flatten();
+        let key = &cache_key(wanted, source.as_ref(), &python, confinement);
         let pin = self.pin(key);
         let job = build::Job {
             spec: wanted.clone(),
+            source: source.map(Arc::new),
             key: key.to_owned(),
             python,
             confinement: confinement.clone(),
@@ -272,6 +275,8 @@ impl Environments {
                         path: self.shelf.environment(key),
                         built,
                         cached,
+                        uv_directory: self.tools.own_uv_directory(),
+                        job,
                     };
                     return Ok((provided, pin));
                 }
@@ -372,6 +377,25 @@ impl Environments {
             Err(error) => tracing::error!(%error, "collecting environments failed"),
         }
     }
+}
+
+fn cache_key(
+    spec: &EnvironmentSpecV1,
+    source: Option<&Source>,
+    python: &Python,
+    confinement: &Confinement,
+) -> String {
+    let user = confinement.account.as_ref().map(|account| account.uid);
+    let mut built_from = codec::encode(&(
+        (spec.kind, &spec.files, &spec.requirements),
+        (&spec.extras, &spec.groups),
+        (&spec.packages, &python.executable, &python.version),
+        (&python.platform, user),
+    ));
+    if let Some(source) = source {
+        built_from.extend(codec::encode(&source.manifests()));
+    }
+    blake3::hash(&built_from).to_hex()[..shelf::KEY_LENGTH].to_owned()
 }
 
 /// Passes the lines of a build on until it is over.

@@ -20,7 +20,7 @@ pub fn holder_messages(bytes: &[u8]) {
     });
 }
 
-/// What a job prints, cut anywhere.
+/// What a job prints, cut anywhere, or writes as an event file.
 pub fn job_output(bytes: &[u8]) {
     let (cut, output) = bytes
         .split_first()
@@ -33,6 +33,9 @@ pub fn job_output(bytes: &[u8]) {
         "cut at {cut}"
     );
     explain_end(output);
+    let events =
+        formats::events::EventReader::default().read(std::io::Cursor::new(output), usize::MAX);
+    assert!(events.is_ok(), "an event file in memory is always readable");
 }
 
 /// Why a job ended that said this last.

@@ -38,6 +38,7 @@ use types::GivenSecret;
 
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::stored::WholeOrder;
+use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::environments::order::ROLE_BUILD;
 use crate::os::clock::boottime_ms;
 use crate::sandbox::probe::ROLE_VARIABLE;
@@ -134,6 +135,9 @@ fn hold_attempt(directory: &AttemptDirectory) -> Result<(), HoldError> {
         true => Vec::new(),
         false => take_secrets().map_err(HoldError::Secrets)?,
     };
+    let plan = WorkspacePlan::read(directory)
+        .map_err(HoldError::Spawn)?
+        .unwrap_or_default();
     let job = job::Job::spawn(&order.1, &secrets, order.0.terminal).map_err(HoldError::Spawn)?;
     let node = node_connection().map_err(HoldError::Socket)?;
     let hidden = Hidden::new(&secrets);
@@ -148,9 +152,17 @@ fn hold_attempt(directory: &AttemptDirectory) -> Result<(), HoldError> {
     }
     drop(secrets);
     let artifacts = keeper::Keeper::new(directory.clone(), order.0.working_directory.clone());
-    let console = console::Console::new(order.0.stop_rule.clone(), hidden, artifacts);
+    let lines = metric::RecordLines::new(&plan.metric_patterns);
+    let is_path_unstable = !plan.is_mounted && !plan.checkpoint.is_empty();
+    let files =
+        metric::files::MetricFiles::follow(directory.work(), plan).map_err(HoldError::Records)?;
+    let console =
+        console::Console::new(order.0.stop_rule.clone(), hidden, artifacts, (lines, files));
     let (job, node) = ((job, console), (listener, node, door));
-    let supervisor = supervisor::Supervisor::new(directory.clone(), order, job, node)?;
+    let mut supervisor = supervisor::Supervisor::new(directory.clone(), order, job, node)?;
+    if is_path_unstable {
+        supervisor.say("warning: this node cannot mount the working directory at a fixed path, so absolute paths in checkpoints will not match after a move; see `muster doctor`");
+    }
     supervisor.run()?;
     drop(lock);
     Ok(())
@@ -225,6 +237,8 @@ fn chain(error: &dyn std::error::Error) -> String {
 #[cfg(fuzzing)]
 pub(crate) fn fuzz_records(pieces: &[&[u8]]) -> Vec<String> {
     let mut lines = metric::RecordLines::default();
-    let told = pieces.iter().flat_map(|piece| lines.take(piece));
+    let told = pieces
+        .iter()
+        .flat_map(|piece| lines.take(types::ConsoleStream::Stdout, piece));
     told.map(|told| format!("{told:?}")).collect()
 }

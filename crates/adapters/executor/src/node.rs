@@ -14,6 +14,7 @@ mod prepare;
 mod runner;
 mod sessions;
 mod surroundings;
+mod workspace;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -1,8 +1,11 @@
 //! The files of a job: code, data sets, checkpoints, outputs and artifacts.
 
 pub(crate) mod artifacts;
+pub(crate) mod carry_over;
 pub(crate) mod checkpoints;
 pub(crate) mod data;
+pub(crate) mod ignored;
 pub(crate) mod layout;
+pub(crate) mod mount_point;
 pub(crate) mod outputs;
 pub(crate) mod start;

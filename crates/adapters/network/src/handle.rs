@@ -220,6 +220,15 @@ impl Handle {
         self.shared.bulk_pipes.call(to, request, deadline).await
     }
 
+    /// Connects to a member on bulk, unless a connection exists. The caller bounds the wait.
+    ///
+    /// # Errors
+    /// Not a member, or not reachable.
+    pub async fn connect_bulk(&self, to: &NodeId) -> Result<(), CallError> {
+        let bulk = &self.shared.bulk;
+        bulk.connect(to, bulk.member(to)?).await
+    }
+
     /// Opens a byte stream to a member on bulk. The caller bounds the wait.
     ///
     /// # Errors

@@ -1,7 +1,6 @@
 //! What machines cost on demand, by a table: EC2's own list of prices is a service of its own, with gigabytes.
 
 use std::collections::BTreeMap;
-use std::fs;
 
 use crate::error::Error;
 use crate::settings::Settings;
@@ -31,7 +30,7 @@ impl Prices {
                 })
             }
             Some(path) => {
-                let text = fs::read_to_string(path).map_err(|source| Error::Read {
+                let text = formats::text::read(path).map_err(|source| Error::Read {
                     path: path.clone(),
                     source,
                 })?;
@@ -55,32 +54,32 @@ impl Prices {
     }
 
     fn parse(table: &str, text: &str) -> Result<Self, Error> {
-        let wrong = |line: usize, what: &str| Error::Prices {
+        let wrong = |line: u64, what: String| Error::Prices {
             table: table.to_owned(),
-            line: line + 1,
-            what: what.to_owned(),
+            line: usize::try_from(line).unwrap_or(usize::MAX),
+            what,
         };
-        let mut lines = text.lines().enumerate();
-        let (_, head) = lines.next().ok_or_else(|| wrong(0, "it is empty"))?;
-        let column = |name: &str| head.split(',').position(|column| column.starts_with(name));
+        let csv = formats::table::Table::parse(text)
+            .map_err(|error| wrong(error.line, error.to_string()))?;
+        let column = |name: &str| {
+            csv.header
+                .iter()
+                .position(|column| column.to_lowercase().starts_with(name))
+        };
         let (Some(name), Some(price)) = (column(TYPE_COLUMN), column(PRICE_COLUMN)) else {
             return Err(wrong(
-                0,
-                "columns instance_type and ondemand_usd_h are needed",
+                1,
+                "columns instance_type and ondemand_usd_h are needed".to_owned(),
             ));
         };
         let mut prices = BTreeMap::new();
-        for (number, line) in lines.filter(|(_, line)| !line.trim().is_empty()) {
-            let cells: Vec<_> = line.split(',').map(str::trim).collect();
-            let (Some(name), Some(text)) = (cells.get(name), cells.get(price)) else {
-                return Err(wrong(number, "it has too few columns"));
-            };
-            if text.is_empty() {
-                continue; // Known, not priced.
-            }
-            let price = types::parse_dollars(text);
-            let price = price.map_err(|e| wrong(number, &e.to_string()))?;
-            prices.insert((*name).to_owned(), price);
+        // A type without a price is known, but not offered.
+        for row in csv.rows.iter().filter(|row| !row.text(price).is_empty()) {
+            let not_a_price = || wrong(row.line, format!("{:?} is not a price", row.text(price)));
+            prices.insert(
+                row.text(name).to_owned(),
+                row.scaled(price, 1e6).ok_or_else(not_a_price)?,
+            );
         }
         Ok(Self(prices))
     }

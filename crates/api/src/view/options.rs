@@ -131,10 +131,18 @@ options! {
     vram_overuse: Option<String> => set(Option<String>),
     /// A rule by which it ends itself, such as `loss > 2 after step 1000`.
     stop_when: Option<String> => set(Option<String>),
+    /// Regular expressions that find metrics in console output. Named groups are metrics; the group `step` is their step.
+    metric_patterns: Vec<String> => add(Vec<String>),
+    /// Experiments or sweeps that must succeed first, as `ID` or `ID:PATH`. Their outputs appear read-only at `PATH` and at
+    /// `MUSTER_AFTER_DIR`. Several ids may be joined with commas.
+    after: Vec<String> => list(Vec<String>),
     /// Most that it may cost, millionths of a dollar: it is ended then. Default: no limit.
     max_cost_microdollars: Option<u64> => set(Option<u64>),
-    /// Files and directories that are kept when it ends, relative to where the command starts.
+    /// Files, directories and globs to keep, relative to where the command starts. The default, also written `.`, is every
+    /// file that the job creates or changes.
     outputs: Vec<String> => add(Vec<String>),
+    /// Keep no files when `outputs` is empty.
+    no_outputs: bool => set(Option<bool>),
     /// Most bytes of all of these; default 10 GiB.
     output_max_bytes: Option<u64> => set(Option<u64>),
     /// So long after its end all that it left is kept, milliseconds; default: for good.

@@ -90,6 +90,9 @@ pub struct ProviderView {
 pub struct ScaleView {
     /// What may be rented.
     pub policy: ScalePolicyView,
+    /// Imported prices by instance type, in millionths of a dollar per hour.
+    #[serde(default)]
+    pub prices: Vec<(String, u64)>,
     /// Who wants none to be rented for now, and why.
     pub paused: Option<String>,
     /// Who can be asked.

@@ -98,6 +98,7 @@ impl ClusterState {
         by_history
             .or_else(by_person)
             .or_else(by_queue)
+            .or_else(|| self.pending_prerequisite(&experiment.spec))
             .or_else(by_refusal)
     }
 

@@ -25,6 +25,7 @@ mod new_history;
 mod offers;
 mod outcome;
 mod overuse;
+mod prerequisites;
 mod price_history;
 mod queries;
 mod queue;

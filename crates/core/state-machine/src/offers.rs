@@ -168,6 +168,11 @@ impl Quota<'_> {
 }
 
 impl ClusterState {
+    /// The owner's prices by instance type, in millionths of a dollar per hour.
+    pub fn imported_prices(&self) -> impl Iterator<Item = (&String, &u64)> {
+        self.prices.iter()
+    }
+
     /// All that providers offer, whether it is to be had now or not: as large as such machines were that joined, with their
     /// boot times and the prices of the owner's table.
     #[must_use]

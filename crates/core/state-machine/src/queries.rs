@@ -276,6 +276,7 @@ impl ClusterState {
     /// An experiment as a node is to run it: on a rented machine the owner of the bill may end what does nothing.
     fn spec_on(&self, node: &NodeId, experiment: &Experiment) -> ExperimentSpec {
         let mut spec = experiment.spec.as_ref().clone();
+        spec.fill_paths();
         let own = &mut spec.policy.idle_limit_ms;
         let rented = self.instance_of(node).zip(self.nodes.get(node));
         let is_rented = rented.is_some_and(|(one, record)| !one.is_of_the_house(record));

@@ -95,9 +95,16 @@ impl EnvironmentSpec {
     /// Largest encoded description: a lock of a thousand packages has 2 MiB, local packages come on top.
     pub const MAX_BYTES: u64 = 16 << 20;
 
-    /// Directory with what Python is to know of projects that are imported from the code: for each a `.dist-info` with its name,
-    /// version and entry points.
+    /// Directory of generated `.dist-info` metadata. Only descriptions stored by release 0.1 have it.
     pub const OWN: &str = "muster-own";
+
+    /// Requirements that are paths in the source tree, relative to its root. If this file exists, the build runs in a copy of
+    /// the tree, and every local package that the installer finds is installed again for each attempt.
+    pub const LOCAL: &str = "muster-local.txt";
+
+    /// Editable projects of the source tree whose dependencies are listed elsewhere. They are installed for each attempt; if
+    /// that fails, the job imports them from `import_paths`.
+    pub const EDITABLE: &str = "muster-editable.txt";
 
     /// File with versions that packages must have, as pip reads constraints.
     pub const PINS: &str = "muster-pins.txt";

@@ -5,11 +5,25 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::codec::Since;
 use crate::{
-    BlobHash, Checkpoint, CheckpointRequest, DataUse, DurationMs, Environment, NodeId, Origin,
-    Outputs, QueueName, ResourceRequest, Sandbox, StopRule, codec, fill_parameters, filled_length,
-    parameter_variable,
+    BlobHash, Checkpoint, CheckpointRequest, DataUse, DurationMs, Environment, ExperimentId,
+    NodeId, Origin, Outputs, QueueName, ResourceRequest, Sandbox, StopRule, codec, fill_parameters,
+    filled_length, parameter_variable,
 };
+
+/// Where every attempt sees its working tree, on nodes that can create a mount namespace or a container. `/var/tmp` exists
+/// on every machine and needs no privileges.
+pub const WORKSPACE_PATH: &str = "/var/tmp/muster-workspace";
+
+/// An experiment or sweep that must succeed before another experiment starts.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Prerequisite {
+    /// The experiment, or the members of the sweep.
+    pub experiments: Vec<ExperimentId>,
+    /// Where their outputs appear, relative to the directory in which the command starts; may be empty.
+    pub path: String,
+}
 
 /// The code that an experiment runs, as content-addressed blobs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,6 +106,8 @@ pub struct Policy {
     pub stop_rule: Option<StopRule>,
     /// Most that its attempts may cost together, in millionths of a dollar; 0: no limit.
     pub max_cost_microdollars: u64,
+    /// Regular expressions that find metrics in its console output.
+    pub metric_patterns: Since<8, Vec<String>>,
 }
 
 impl Policy {
@@ -119,6 +135,7 @@ impl Default for Policy {
             overuse: Overuse::Warn,
             stop_rule: None,
             max_cost_microdollars: 0,
+            metric_patterns: Since::default(),
         }
     }
 }
@@ -160,9 +177,28 @@ pub struct ExperimentSpec {
     pub origin: Option<Origin>,
     /// What its first attempt goes on from: a checkpoint of that experiment.
     pub begins_from: Option<Checkpoint>,
+    /// What must succeed before it starts.
+    pub after: Since<8, Vec<Prerequisite>>,
 }
 
 impl ExperimentSpec {
+    /// The experiments that must succeed before it starts.
+    pub fn prerequisites(&self) -> impl Iterator<Item = ExperimentId> {
+        self.after.iter().flat_map(|one| &one.experiments).copied()
+    }
+
+    /// Substitutes parameters in the output and checkpoint paths. The results need validation.
+    pub fn fill_paths(&mut self) {
+        let paths = self.outputs.paths.iter_mut();
+        for path in paths.chain([&mut self.policy.checkpoint_directory]) {
+            let filled = fill_parameters(path, &self.parameters);
+            if filled != *path {
+                let trimmed = filled.trim_start_matches("./").trim_end_matches('/');
+                trimmed.clone_into(path);
+            }
+        }
+    }
+
     /// The command as it is run: parameters in their places.
     #[must_use]
     pub fn filled_command(&self) -> Vec<String> {

@@ -47,7 +47,9 @@ pub use environment::{
     Environment, EnvironmentFile, EnvironmentKind, EnvironmentRef, EnvironmentSpec,
     EnvironmentSpecV1, narrowed_python, python_fits,
 };
-pub use experiment::{ExperimentSpec, Overuse, ParseOveruseError, Policy, SourceTreeRef};
+pub use experiment::{
+    ExperimentSpec, Overuse, ParseOveruseError, Policy, Prerequisite, SourceTreeRef, WORKSPACE_PATH,
+};
 pub use facts::{AttemptFacts, AttemptStart, GpuFact};
 pub use group::{GroupId, Origin};
 pub use ids::{

@@ -2,17 +2,21 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::codec::Since;
 use crate::{BlobHash, DurationMs, TreePathError, validate_tree_path};
 
 /// Paths that a person wants to have when an attempt has ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outputs {
-    /// Files and directories, relative to where the command starts; at most [`Outputs::MAX_PATHS`].
+    /// Files, directories and globs, relative to where the command starts; at most [`Outputs::MAX_PATHS`]. Empty means
+    /// [`Outputs::CHANGED`].
     pub paths: Vec<String>,
     /// Most bytes of all of them; 0: [`Outputs::DEFAULT_MAX_BYTES`].
     pub max_bytes: u64,
     /// So long after the end of the experiment all that it left is kept, checkpoints and artifacts too; 0: for good.
     pub kept_for: DurationMs,
+    /// Keep nothing when `paths` is empty.
+    pub disabled: Since<8, bool>,
 }
 
 /// The outputs that are asked for make no sense.
@@ -41,12 +45,23 @@ pub enum OutputsError {
 }
 
 impl Outputs {
+    /// The path that selects every file that the job created or changed. Users write `.`, which older replicas reject.
+    pub const CHANGED: &str = "**";
     /// Most paths: a directory is one, whatever is in it.
     pub const MAX_PATHS: usize = 64;
     /// What is kept of an attempt unless a person wants more: a few checkpoints of a large model.
     pub const DEFAULT_MAX_BYTES: u64 = 10 << 30;
     /// Files, links and empty directories that are kept of one attempt: more belongs into an archive file.
     pub const MAX_FILES: usize = 10_000;
+
+    /// The paths to keep, with the default filled in.
+    #[must_use]
+    pub fn selection(&self) -> Vec<String> {
+        match self.paths.is_empty() && !*self.disabled {
+            true => vec![Self::CHANGED.to_owned()],
+            false => self.paths.clone(),
+        }
+    }
 
     /// The limit that counts.
     #[must_use]
@@ -130,8 +145,7 @@ mod tests {
         let paths = paths.iter().map(|path| (*path).to_owned()).collect();
         let outputs = Outputs {
             paths,
-            max_bytes: 0,
-            kept_for: DurationMs(0),
+            ..Outputs::default()
         };
         outputs.checked().map(|outputs| outputs.paths)
     }

@@ -211,20 +211,20 @@ pub fn parse_bytes(text: &str) -> Result<u64, ParseResourceError> {
         .find(|c: char| !c.is_ascii_digit() && c != '.')
         .unwrap_or(text.len());
     let (number, unit) = text.split_at(split);
-    let size: u64 = match unit.trim() {
+    let size: u64 = match unit.trim().to_ascii_lowercase().as_str() {
         // `16` of memory was never meant to be bytes.
         "" if (1..SMALLEST_BARE).contains(&number.parse::<u64>().unwrap_or(0)) => {
             return Err(error());
         }
-        "" | "B" => 1,
-        "KiB" | "K" => 1 << 10,
-        "MiB" | "M" => 1 << 20,
-        "GiB" | "G" => 1 << 30,
-        "TiB" | "T" => 1 << 40,
-        "KB" | "kB" => 1_000,
-        "MB" => 1_000_000,
-        "GB" => 1_000_000_000,
-        "TB" => 1_000_000_000_000,
+        "" | "b" => 1,
+        "kib" | "ki" | "k" => 1 << 10,
+        "mib" | "mi" | "m" => 1 << 20,
+        "gib" | "gi" | "g" => 1 << 30,
+        "tib" | "ti" | "t" => 1 << 40,
+        "kb" => 1_000,
+        "mb" => 1_000_000,
+        "gb" => 1_000_000_000,
+        "tb" => 1_000_000_000_000,
         _ => return Err(error()),
     };
     let milli = parse_milli(number).ok_or_else(error)?;
@@ -265,7 +265,7 @@ pub fn parse_gpus(text: &str) -> Result<u64, ParseResourceError> {
     }
 }
 
-fn parse_milli(text: &str) -> Option<u64> {
+pub(crate) fn parse_milli(text: &str) -> Option<u64> {
     let (whole, part) = text.split_once('.').unwrap_or((text, ""));
     let digits = |s: &str| s.bytes().all(|b| b.is_ascii_digit());
     if whole.is_empty() || part.len() > 3 || !digits(whole) || !digits(part) {
@@ -288,6 +288,10 @@ mod tests {
         assert_eq!(parse_bytes("1GiB"), Ok(1 << 30));
         assert_eq!(parse_bytes("1.5GiB"), Ok(3 << 29));
         assert_eq!(parse_bytes("2GB"), Ok(2_000_000_000));
+        assert_eq!(parse_bytes("2gb"), Ok(2_000_000_000));
+        for text in ["16g", "16Gi", "16384m"] {
+            assert_eq!(parse_bytes(text), Ok(16 << 30), "{text}");
+        }
         assert_eq!(parse_cpus("0.5"), Ok(500));
         assert_eq!(parse_gpus("2"), Ok(2_000));
         for bad in [

@@ -74,35 +74,69 @@ impl fmt::Display for DurationMs {
     }
 }
 
-/// The text is no duration such as `500ms`, `30s`, `10m`, `2h` or `7d`.
+/// The text is not a duration.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error(
-    "{text:?} is not a duration: write a whole number and a unit, such as 500ms, 30s, 10m, 2h or 7d"
+    "{text:?} is not a duration: write a number and a unit, such as 500ms, 30s, 1h30m, 1.5h or 7d, or [DAYS-]HH:MM:SS"
 )]
 pub struct ParseDurationError {
     /// What was given.
     pub text: String,
 }
 
-/// Parses `500ms`, `30s`, `10m`, `2h`, `7d`.
+/// Parses `90m`, `1.5h`, `1h30m`, `2 days`, or Slurm's `1:30:00` and `2-00:00:00`. Units ignore case.
 ///
 /// # Errors
-/// The text has no number, no unit, or does not fit.
+/// A number or a unit is missing, or the duration is too long.
 pub fn parse_duration(text: &str) -> Result<DurationMs, ParseDurationError> {
-    let error = || ParseDurationError {
+    let lower = text.trim().to_ascii_lowercase();
+    let parsed = match lower.contains(':') {
+        true => clock_ms(&lower),
+        false => terms_ms(&lower),
+    };
+    parsed.map(DurationMs).ok_or_else(|| ParseDurationError {
         text: text.to_owned(),
+    })
+}
+
+/// `[DAYS-]HH:MM:SS`. Two fields are rejected: people read `1:30` as hours, Slurm as minutes.
+fn clock_ms(text: &str) -> Option<u64> {
+    let (days, clock) = text.split_once('-').unwrap_or(("0", text));
+    let fields: Vec<&str> = std::iter::once(days).chain(clock.split(':')).collect();
+    let [days, hours, minutes, seconds] = fields[..] else {
+        return None;
     };
-    let digits = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(error)?;
-    let number: u64 = text[..digits].parse().map_err(|_not_a_number| error())?;
-    let unit = match &text[digits..] {
-        "ms" => 1,
-        "s" => 1_000,
-        "m" | "min" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        _ => return Err(error()),
-    };
-    number.checked_mul(unit).map(DurationMs).ok_or_else(error)
+    let is_number = |field: &&str| field.parse::<u64>().is_ok();
+    let all_numbers = fields.iter().all(is_number);
+    all_numbers.then(|| terms_ms(&format!("{days}d{hours}h{minutes}m{seconds}s")))?
+}
+
+/// The sum of one or more terms such as `1.5h`.
+fn terms_ms(mut text: &str) -> Option<u64> {
+    let mut sum = None;
+    while !text.is_empty() {
+        let (number, rest) = text.split_at(text.find(|c: char| c.is_ascii_alphabetic())?);
+        let end = rest.find(|c: char| !c.is_ascii_alphabetic());
+        let (unit, rest) = rest.split_at(end.unwrap_or(rest.len()));
+        let unit_ms: u128 = match unit {
+            "ms" => 1,
+            "s" | "sec" | "secs" | "second" | "seconds" => 1_000,
+            "m" | "min" | "mins" | "minute" | "minutes" => 60_000,
+            "h" | "hr" | "hrs" | "hour" | "hours" => 3_600_000,
+            "d" | "day" | "days" => 86_400_000,
+            "w" | "week" | "weeks" => 604_800_000,
+            _ => return None,
+        };
+        let number = number.trim();
+        let milli = match number.parse::<u64>() {
+            Ok(whole) => u128::from(whole) * 1_000,
+            Err(_) => u128::from(crate::resources::parse_milli(number)?),
+        };
+        let term = u64::try_from(milli * unit_ms / 1_000).ok()?; // Too long is an error like any other.
+        sum = Some(term.checked_add(sum.unwrap_or(0))?);
+        text = rest;
+    }
+    sum
 }
 
 #[cfg(test)]
@@ -113,7 +147,27 @@ mod tests {
     fn durations_parse_and_print() {
         assert_eq!(parse_duration("2h"), Ok(DurationMs(7_200_000)));
         assert_eq!(parse_duration("500ms"), Ok(DurationMs(500)));
-        for bad in ["", "h", "2", "-2h", "2 hours", "99999999999999999999d"] {
+        for text in [
+            "1h30m",
+            "1.5h",
+            "1:30:00",
+            "0-01:30:00",
+            "90M",
+            "1 h 30 min",
+        ] {
+            assert_eq!(parse_duration(text), Ok(DurationMs(5_400_000)), "{text}");
+        }
+        assert_eq!(parse_duration("1w"), parse_duration("7-00:00:00"));
+        for bad in [
+            "",
+            "h",
+            "2",
+            "-2h",
+            "1:30",
+            "1h30",
+            "2 moons",
+            "99999999999999999999d",
+        ] {
             assert!(parse_duration(bad).is_err(), "{bad}");
         }
         assert_eq!(DurationMs(200_000).to_string(), "3 min 20 s");

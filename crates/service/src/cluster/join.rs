@@ -129,11 +129,7 @@ impl Handle {
         let Some(seen) = source.parse::<Ipv4Addr>().ok().filter(|_| is_rented) else {
             return facts; // Or it is seen through something that has no address.
         };
-        NodeFacts {
-            control_addresses: also_at(facts.control_addresses, seen),
-            bulk_addresses: also_at(facts.bulk_addresses, seen),
-            ..facts
-        }
+        seen_at(facts, seen)
     }
 
     async fn admit(
@@ -269,6 +265,32 @@ fn farewell(state: &ClusterState, node: &NodeId) -> Option<String> {
         message = format!("{message}: {}", was.reason);
     }
     Some(message)
+}
+
+fn seen_at(facts: NodeFacts, seen: Ipv4Addr) -> NodeFacts {
+    NodeFacts {
+        control_addresses: also_at(facts.control_addresses, seen),
+        bulk_addresses: also_at(facts.bulk_addresses, seen),
+        ..facts
+    }
+}
+
+/// A node's own facts, plus the public address at which it was seen when it joined. A cloud translates that address, so it
+/// is on none of the node's interfaces.
+#[must_use]
+pub fn with_observed_address(own: &NodeFacts, listed: &NodeFacts) -> NodeFacts {
+    let last = listed
+        .control_addresses
+        .last()
+        .and_then(|address| address.split('/').nth(2));
+    let observed = last
+        .and_then(|ip| ip.parse().ok())
+        .map(|ip| seen_at(own.clone(), ip)); // Only IPv4 is observed.
+    let is_listed = |facts: &NodeFacts| {
+        facts.control_addresses == listed.control_addresses
+            && facts.bulk_addresses == listed.bulk_addresses
+    };
+    observed.filter(is_listed).unwrap_or_else(|| own.clone())
 }
 
 /// The addresses, and the same ports at `seen`.

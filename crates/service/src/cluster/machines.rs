@@ -59,6 +59,17 @@ impl Handle {
         names.unwrap_or_default()
     }
 
+    /// Whether CUDA, in PCI order, numbers the GPUs as this node does: every card responds and none is partitioned.
+    #[must_use]
+    pub fn gpu_numbers_match_cuda(&self) -> bool {
+        let look = self.inner.telemetry.gpu_look();
+        let is_whole =
+            |gpu: &telemetry::GpuHealth| gpu.problem.is_none() && gpu.uuid.starts_with("GPU-");
+        look.age.is_some()
+            && look.gpus.len() == self.inner.telemetry.machine().gpus.len()
+            && look.gpus.iter().all(is_whole)
+    }
+
     /// A GPU of a booking that cannot be used any more, and why; none: all can, or no driver tells.
     #[must_use]
     pub fn broken_gpu(&self, resources: &Resources) -> Option<CauseKind> {

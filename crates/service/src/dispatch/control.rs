@@ -86,6 +86,9 @@ impl Handle {
             PeerMessage::Dial { node, to } => {
                 PeerReply::Reached(self.answer_dial(&node, &to).await)
             }
+            PeerMessage::DialBulk(_) => {
+                PeerReply::Reached(self.inner.network.connect_bulk(from).await.is_ok())
+            }
             PeerMessage::Reach { node, within } => {
                 PeerReply::Reached(self.answer_reach(&node, within).await)
             }

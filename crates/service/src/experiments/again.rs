@@ -10,7 +10,7 @@ use types::{
 
 use crate::error::{ErrorKind, ServiceError};
 use crate::experiments::places::{unknown_places, useless_parameters};
-use crate::experiments::spec_request::spec_of;
+use crate::experiments::spec_request::{check_filled_paths, spec_of};
 use crate::experiments::spec_views::request_of;
 use crate::experiments::submit::key_reused;
 use crate::handle::Handle;
@@ -144,7 +144,12 @@ impl Handle {
                 let preferred = self.preferred(&changes.prefer_nodes)?;
                 let goes_on = changes.from_checkpoint;
                 let data = self.resolve_data(&changes.data)?;
+                let after = self.resolve_prerequisites(&changes.after).await?;
                 let mut spec = cloned(&original.spec, original.id, *changes)?;
+                check_filled_paths(&spec, std::iter::empty())?;
+                if !after.is_empty() {
+                    *spec.after = after;
+                }
                 replace_data(&mut spec.data, data)?;
                 spec.begins_from = self.begins_from(&original, goes_on)?;
                 as_it_ran(&original, &mut spec);
@@ -294,7 +299,14 @@ fn cloned(
     changes: CloneRequest,
 ) -> Result<ExperimentSpec, ServiceError> {
     let memory_open = original.resources.memory_open && changes.resources.memory_bytes.is_none();
-    let mut spec = spec_of(request_of(original).with_changes(changes))?;
+    let mut request = request_of(original);
+    if changes.no_outputs == Some(true) {
+        request.outputs.clear();
+    } else if !changes.outputs.is_empty() {
+        // They are added to the default selection too.
+        request.outputs = original.outputs.selection();
+    }
+    let mut spec = spec_of(request.with_changes(changes))?;
     spec.resources.memory_open = memory_open;
     // Other constraints than before are no other packages.
     let constraints = &mut spec.resources.constraints;
@@ -306,6 +318,7 @@ fn cloned(
     let mut policy = spec.policy;
     policy.expected_ms = original.policy.expected_ms;
     Ok(ExperimentSpec {
+        after: original.after.clone(),
         data: original.data.clone(),
         prefer_nodes: original.prefer_nodes.clone(),
         origin: Some(Origin::Clone(id)),

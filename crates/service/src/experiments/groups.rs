@@ -11,6 +11,7 @@ use types::{Author, GroupId, RequestId, Role};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::experiments::places::unknown_places;
+use crate::experiments::spec_request::check_filled_paths;
 use crate::experiments::sweep::{Choice, choose, parse};
 use crate::handle::Handle;
 use crate::records::metrics::Metrics;
@@ -162,7 +163,10 @@ impl Handle {
         };
         let chosen = choose(&parsed, choice, MAX_GROUP_MEMBERS).map_err(wrong)?;
         let fail_if_impossible = request.experiment.fail_if_impossible;
-        let (mut spec, learned) = self.spec_for(request.experiment)?;
+        let (mut spec, learned) = self.spec_for(request.experiment).await?;
+        for row in &chosen.rows {
+            check_filled_paths(&spec, chosen.names.iter().cloned().zip(row.iter().cloned()))?;
+        }
         self.check_secrets(author, request_id, &spec).await?;
         let mut warnings = self
             .prospects(request_id, &spec.resources, fail_if_impossible)

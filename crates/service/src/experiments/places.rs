@@ -18,6 +18,9 @@ pub(crate) fn unknown_places(spec: &ExperimentSpec) -> Vec<String> {
         .collect();
     let texts = spec.command.iter();
     let texts = texts.chain(spec.variables.iter().map(|(_, value)| value));
+    let texts = texts
+        .chain(&spec.outputs.paths)
+        .chain([&spec.policy.checkpoint_directory]);
     let mut unknown: Vec<&str> = Vec::new();
     for place in texts.flat_map(|text| parameter_places(text)) {
         if !names.contains(&place) && !unknown.contains(&place) {

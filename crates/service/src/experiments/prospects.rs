@@ -6,19 +6,22 @@ use types::{ExperimentSpec, RequestId, ResourceRequest};
 use crate::cloud::rent::is_rentable;
 use crate::error::{ErrorKind, ServiceError};
 use crate::experiments::learning::Unstated;
-use crate::experiments::spec_request::spec_of;
+use crate::experiments::spec_request::{check_filled_paths, spec_of};
 use crate::handle::{Handle, view_now};
 
 impl Handle {
     /// What a request asks for, with what earlier runs teach about the rest, and that in words.
-    pub(crate) fn spec_for(
+    pub(crate) async fn spec_for(
         &self,
         request: SubmitRequest,
     ) -> Result<(ExperimentSpec, Vec<String>), ServiceError> {
         let unstated = Unstated::of(&request);
         let preferred = self.preferred(&request.prefer_nodes)?;
         let data = self.resolve_data(&request.data)?;
+        let after = self.resolve_prerequisites(&request.after).await?;
         let mut spec = spec_of(request)?;
+        check_filled_paths(&spec, std::iter::empty())?;
+        *spec.after = after;
         spec.prefer_nodes = preferred;
         spec.data = data;
         let state = self.inner.consensus.state();

@@ -151,7 +151,7 @@ impl Handle {
             stop_when: stop_rule.map(ToString::to_string).unwrap_or_default(),
             cost_microdollars: experiment.cost(self.cluster_time()),
             max_cost_microdollars: spec.policy.max_cost_microdollars,
-            outputs: spec.outputs.paths.clone(),
+            outputs: crate::experiments::spec_views::output_texts(&spec.outputs),
             data: spec.data.iter().map(data_request).collect(),
             working_directory: spec.working_directory.clone(),
             variables: spec.variables.clone(),

@@ -1,6 +1,8 @@
 //! What a request asks for, as an experiment is written down: defaults and checks that need no state.
 
 use api::{ResourcesView, SubmitRequest};
+use formats::metric_pattern::MetricPattern;
+use types::codec::Since;
 use types::{
     BlobHash, CheckpointRequest, DurationMs, ExperimentSpec, Outputs, Policy, QueueName,
     ResourceRequest, Sandbox, SourceTreeRef, validate_tree_path,
@@ -23,8 +25,13 @@ pub(crate) fn spec_of(request: SubmitRequest) -> Result<ExperimentSpec, ServiceE
     let sandbox = sandbox_of(&request)?;
     let mut resources = resources_of(request.resources)?;
     resources.constraints.extend(sandbox.labels());
+    let stored_path = |path: String| match path.as_str() {
+        "." | "./" => Outputs::CHANGED.to_owned(),
+        _ => path,
+    };
     let outputs = Outputs {
-        paths: request.outputs,
+        paths: request.outputs.into_iter().map(stored_path).collect(),
+        disabled: Since(request.no_outputs),
         max_bytes: request.output_max_bytes.unwrap_or(0),
         kept_for: DurationMs(request.outputs_kept_ms.unwrap_or(0)),
     };
@@ -61,6 +68,7 @@ pub(crate) fn spec_of(request: SubmitRequest) -> Result<ExperimentSpec, ServiceE
     check_words(&request.variables, &request.command)?;
     Ok(ExperimentSpec {
         begins_from: None,
+        after: Since::default(), // Resolved by the leader.
         name,
         command: request.command,
         source: source.transpose()?,
@@ -81,6 +89,23 @@ pub(crate) fn spec_of(request: SubmitRequest) -> Result<ExperimentSpec, ServiceE
         outputs: outputs.map_err(|error| invalid(&error.to_string()))?,
         origin: None,
     })
+}
+
+/// Validates the output and checkpoint paths as they are after substitution of the parameters, `varied` ones included.
+pub(crate) fn check_filled_paths(
+    spec: &ExperimentSpec,
+    varied: impl Iterator<Item = (String, String)>,
+) -> Result<(), ServiceError> {
+    let mut filled = spec.clone();
+    filled.parameters.extend(varied);
+    filled.fill_paths();
+    check_checkpoint_directory(&filled.policy.checkpoint_directory)?;
+    checkpoint_directory_of(&filled.policy.checkpoint_directory)?;
+    filled
+        .outputs
+        .checked()
+        .map(drop)
+        .map_err(|error| invalid(&error.to_string()))
 }
 
 /// Whether a process can be started with these.
@@ -118,7 +143,13 @@ fn policy_of(request: &SubmitRequest) -> Result<Policy, ServiceError> {
             .map_err(|error: types::StopRuleError| invalid(&error.to_string()))
     });
     check_checkpoint_directory(&request.checkpoint_directory)?;
+    for pattern in &request.metric_patterns {
+        pattern
+            .parse::<MetricPattern>()
+            .map_err(|error| invalid(&error.to_string()))?;
+    }
     Ok(Policy {
+        metric_patterns: Since(request.metric_patterns.clone()),
         overuse: overuse.map_err(|error| invalid(&error.to_string()))?,
         retries_node_lost: request
             .retries_node_lost
@@ -131,7 +162,7 @@ fn policy_of(request: &SubmitRequest) -> Result<Policy, ServiceError> {
             .stop_grace_ms
             .map_or(default.stop_grace_ms, DurationMs),
         priority: request.priority,
-        checkpoint_directory: checkpoint_directory_of(request)?,
+        checkpoint_directory: checkpoint_directory_of(&request.checkpoint_directory)?,
         checkpoint_request: checkpoint_request_of(request)?,
         stop_rule: stop_rule.transpose()?,
         max_cost_microdollars: request.max_cost_microdollars.unwrap_or(0),
@@ -140,8 +171,7 @@ fn policy_of(request: &SubmitRequest) -> Result<Policy, ServiceError> {
 }
 
 /// Below the directory in which the command starts, or an absolute one, which all machines share.
-fn checkpoint_directory_of(request: &SubmitRequest) -> Result<String, ServiceError> {
-    let named = request.checkpoint_directory.as_str();
+fn checkpoint_directory_of(named: &str) -> Result<String, ServiceError> {
     if named.is_empty() || named.starts_with('/') {
         return Ok(named.to_owned());
     }

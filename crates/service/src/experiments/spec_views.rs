@@ -1,7 +1,9 @@
 //! What a person asked for, in the form in which it was asked.
 
 use api::{DataRequest, OriginView, ResourcesView, SourceView, SubmitRequest};
-use types::{DataUse, ExperimentSpec, Origin, ResourceRequest, Sandbox, SourceTreeRef};
+use types::{
+    DataUse, ExperimentSpec, Origin, Outputs, Prerequisite, ResourceRequest, Sandbox, SourceTreeRef,
+};
 
 use crate::auth::secrets::secret_request;
 use crate::storage::environment::environment_view;
@@ -59,6 +61,30 @@ pub(crate) fn data_request(used: &DataUse) -> DataRequest {
     }
 }
 
+/// Output paths as `--output` takes them.
+pub(crate) fn output_texts(outputs: &Outputs) -> Vec<String> {
+    let text = |path: &String| {
+        if path == Outputs::CHANGED {
+            ".".to_owned()
+        } else {
+            path.clone()
+        }
+    };
+    outputs.paths.iter().map(text).collect()
+}
+
+fn prerequisite_text(prerequisite: &Prerequisite) -> String {
+    let ids: Vec<String> = prerequisite
+        .experiments
+        .iter()
+        .map(ToString::to_string)
+        .collect();
+    match prerequisite.path.as_str() {
+        "" => ids.join(","),
+        path => format!("{}:{path}", ids.join(",")),
+    }
+}
+
 /// The request that asks for just this. Learned estimates are not part of a request.
 pub(crate) fn request_of(spec: &ExperimentSpec) -> SubmitRequest {
     let policy = &spec.policy;
@@ -89,7 +115,10 @@ pub(crate) fn request_of(spec: &ExperimentSpec) -> SubmitRequest {
         vram_overuse: Some(policy.overuse.to_string()),
         stop_when: rule.map(ToString::to_string),
         max_cost_microdollars: Some(policy.max_cost_microdollars),
-        outputs: spec.outputs.paths.clone(),
+        metric_patterns: policy.metric_patterns.to_vec(),
+        after: spec.after.iter().map(prerequisite_text).collect(),
+        outputs: output_texts(&spec.outputs),
+        no_outputs: *spec.outputs.disabled,
         output_max_bytes: Some(spec.outputs.max_bytes),
         outputs_kept_ms: Some(spec.outputs.kept_for.0),
         mounts: mount_texts(&spec.sandbox),

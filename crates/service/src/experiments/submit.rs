@@ -88,7 +88,7 @@ impl Handle {
         request: SubmitRequest,
     ) -> Result<SubmitReply, ServiceError> {
         let fail_if_impossible = request.fail_if_impossible;
-        let (spec, learned) = self.spec_for(request)?;
+        let (spec, learned) = self.spec_for(request).await?;
         self.check_secrets(author, request_id, &spec).await?;
         let name = spec.name.clone();
         let prospects = self.prospects(request_id, &spec.resources, fail_if_impossible);

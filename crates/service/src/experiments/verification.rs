@@ -1,6 +1,7 @@
 //! Whether a repetition of an experiment came to the same: what both left is read, judged, and signed by this node, so that
 //! the answer can be kept and checked anywhere.
 
+mod files;
 mod judge;
 
 use std::collections::BTreeMap;
@@ -11,6 +12,7 @@ use signature::to_hex;
 use state_machine::{Attempt, Experiment, ExperimentPhase};
 use types::{Environment, NodeId};
 
+use self::files::keep_comparable;
 use self::judge::{Key, Limits, Points, metrics, outputs, verdict};
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, now};
@@ -60,16 +62,21 @@ impl Handle {
             );
         }
         let (first, second) = (last_attempt(&original)?, last_attempt(&repeat)?);
-        let metrics = metrics(
-            &self.all_points(&original, first).await?,
-            &self.all_points(&repeat, second).await?,
-            &limits,
+        let mut points = (
+            self.all_points(&original, first).await?,
+            self.all_points(&repeat, second).await?,
         );
-        let outputs = outputs(
-            &self.all_outputs(caller, &original).await?,
-            &self.all_outputs(caller, &repeat).await?,
-            &limits,
+        let mut files = (
+            self.all_outputs(caller, &original).await?,
+            self.all_outputs(caller, &repeat).await?,
         );
+        self.replace_event_files(&mut files.0, &mut points.0)
+            .await?;
+        self.replace_event_files(&mut files.1, &mut points.1)
+            .await?;
+        keep_comparable(&original.spec, &mut files);
+        let metrics = metrics(&points.0, &points.1, &limits);
+        let outputs = outputs(&files.0, &files.1, &limits);
         let end = different_end(&original, &repeat);
         let (verdict, summary) = verdict(end.as_ref(), &metrics, &outputs);
         let runs = (

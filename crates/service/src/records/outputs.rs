@@ -52,21 +52,6 @@ struct Keeping {
 }
 
 impl Handle {
-    /// Stores what an ended attempt of this node left, here and on a storage node; none if it was asked for nothing.
-    ///
-    /// # Errors
-    /// Its directory cannot be read, or not even the list of it can be stored: to be tried again.
-    pub async fn keep_outputs(
-        &self,
-        token: &AttemptToken,
-    ) -> Result<Option<KeptOutputs>, ServiceError> {
-        let left = self.inner.executor.left_by(token).await;
-        let Some(left) = left.map_err(|error| internal(&error))? else {
-            return Ok(None);
-        };
-        self.keep_left(token, left, BTreeMap::new()).await.map(Some)
-    }
-
     /// Stores files of an attempt of this node, here and on a storage node. `known`: files by their paths whose content is
     /// stored already.
     pub(crate) async fn keep_left(
@@ -239,7 +224,8 @@ impl Handle {
         self.describe_artifacts(&mut view.entries).await;
         if attempt.end.is_none() {
             let paths = experiment.spec.outputs.paths.iter();
-            let later = paths.filter(|path| !tells_of(&view, path));
+            let is_plain = |path: &&String| !path.contains(['*', '?', '[', '{']);
+            let later = paths.filter(is_plain).filter(|path| !tells_of(&view, path));
             let later = later.map(|path| {
                 format!("{path} (it still runs: kept once nobody writes to it for 30 s)")
             });
@@ -291,10 +277,10 @@ fn attempt_with_outputs(
     let missing = |message: String, hint: String| {
         ServiceError::new(ErrorKind::NotFound, "no-outputs", message).hint(hint)
     };
-    if experiment.spec.outputs.paths.is_empty() {
+    if experiment.spec.outputs.selection().is_empty() {
         return Err(missing(
-            format!("nothing is kept of {id}: it was submitted without outputs"),
-            "say what it leaves when you submit it: muster run --output PATH".to_owned(),
+            format!("{id} has no outputs: it was submitted with --no-outputs"),
+            format!("muster clone {id} --output . runs it again and keeps its files"),
         ));
     }
     let attempts = experiment.attempts.iter();
@@ -309,7 +295,9 @@ fn attempt_with_outputs(
     }
     let which = number.map_or_else(String::new, |number| format!(" of attempt {number}"));
     Err(missing(
-        format!("nothing was kept{which} of {id}: it did not end where its directory is"),
+        format!(
+            "no outputs{which} of {id}: it wrote no files in its working directory, or its node was lost"
+        ),
         format!("muster show {id} says how its attempts ended"),
     ))
 }

@@ -58,7 +58,15 @@ impl Handle {
         deadline: Duration,
     ) -> Result<BulkReply, ServiceError> {
         let bytes = Bytes::from(codec::encode(message));
-        let answer = self.inner.network.bulk_call(to, bytes, deadline).await;
+        let end = tokio::time::Instant::now() + deadline;
+        let answer = match tokio::time::timeout_at(end, self.connect_bulk(to)).await {
+            Ok(Err(error)) => Err(error),
+            // After a timeout the call reports its own.
+            Ok(Ok(())) | Err(_) => {
+                let left = end.saturating_duration_since(tokio::time::Instant::now());
+                self.inner.network.bulk_call(to, bytes, left).await
+            }
+        };
         let answer = answer.map_err(|error| {
             ServiceError::new(ErrorKind::Unavailable, "unreachable", error.to_string())
         })?;

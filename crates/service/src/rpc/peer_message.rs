@@ -117,6 +117,8 @@ pub enum PeerMessage {
     },
     /// Which data level does the running process support?
     DataLevel(Requires<8>),
+    /// The sender cannot dial the receiver on the bulk plane, and asks to be dialled.
+    DialBulk(Requires<8>),
 }
 
 /// The answer to a lease request.

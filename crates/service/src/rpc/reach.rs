@@ -60,6 +60,41 @@ impl Handle {
         network.rpc(to, request, left).await
     }
 
+    /// Connects on the bulk plane. A member behind NAT, such as an office seen from a rented machine, is asked over the control
+    /// plane to dial this node. The caller bounds the wait.
+    pub(crate) async fn connect_bulk(&self, to: &NodeId) -> Result<(), CallError> {
+        let network = &self.inner.network;
+        // A replica is connected to every member that is up.
+        if self.data_level() < 8 || (self.is_replica() && !self.is_connected(to)) {
+            return network.connect_bulk(to).await;
+        }
+        let mut direct = std::pin::pin!(network.connect_bulk(to));
+        let failed = match tokio::time::timeout(DIAL_BACK_AFTER, &mut direct).await {
+            Ok(Err(failed @ CallError::Unreachable { .. })) => Some(failed),
+            Ok(done) => return done,
+            Err(_slow) => None,
+        };
+        let ask = Bytes::from(codec::encode(&PeerMessage::DialBulk(codec::Requires)));
+        let asked = self.rpc(to, ask, DIAL_BACK);
+        let outcome = match failed {
+            Some(failed) => asked.await.map_err(|_also_unreachable| failed),
+            None => tokio::select! {
+                done = &mut direct => return done,
+                answer = asked => match answer {
+                    Ok(answer) => Ok(answer),
+                    Err(_no_control_link) => return direct.await,
+                },
+            },
+        };
+        outcome?;
+        if network.connect_bulk(to).await.is_ok() {
+            return Ok(());
+        }
+        // The other side may see the connection a moment before this one does.
+        tokio::time::sleep(DIAL_BACK_AFTER).await;
+        network.connect_bulk(to).await
+    }
+
     /// Whether a member dialled this node, told by a replica after a pause.
     async fn ask_to_be_dialled(&self, node: &NodeId) -> bool {
         tokio::time::sleep(DIAL_BACK_AFTER).await;

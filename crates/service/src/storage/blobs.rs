@@ -283,8 +283,11 @@ impl Handle {
     ) -> Result<network::BulkStream, ServiceError> {
         let unavailable =
             |message: String| ServiceError::new(ErrorKind::Unavailable, "unreachable", message);
-        match tokio::time::timeout(STREAM_PATIENCE, self.inner.network.open_bulk_stream(node)).await
-        {
+        let open = async {
+            self.connect_bulk(node).await?;
+            self.inner.network.open_bulk_stream(node).await
+        };
+        match tokio::time::timeout(STREAM_PATIENCE, open).await {
             Ok(opened) => opened.map_err(|error| unavailable(error.to_string())),
             Err(_late) => Err(unavailable(format!("{node} opened no stream in time"))),
         }

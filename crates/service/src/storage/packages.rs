@@ -27,6 +27,7 @@ const REST: Duration = Duration::from_secs(30);
 const READERS: usize = 4;
 /// Most offers that are remembered between a page and its files: two of the largest builds.
 const MAX_OFFERS: usize = 50_000;
+const METADATA: &str = ".metadata";
 
 /// A line of a project's page.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,6 +40,8 @@ pub struct PackageLine {
     pub requires_python: String,
     /// Taken back by its author.
     pub yanked: bool,
+    /// Its metadata can be fetched without the file, so that installers need not download every candidate.
+    pub has_metadata: bool,
 }
 
 /// What is remembered of packages.
@@ -90,12 +93,16 @@ impl Handle {
             kept.extend(self.kept_by(&project, Whom::Others).await);
         }
         let mut lines: BTreeMap<String, PackageLine> = BTreeMap::new();
-        for (_, package) in kept {
+        for (_, package) in kept
+            .into_iter()
+            .filter(|(_, one)| !one.filename.ends_with(METADATA))
+        {
             let line = PackageLine {
                 filename: package.filename.clone(),
                 sha256: package.sha256,
                 requires_python: package.requires_python,
                 yanked: false,
+                has_metadata: false,
             };
             lines.insert(package.filename, line);
         }
@@ -107,6 +114,7 @@ impl Handle {
                         sha256: file.sha256,
                         requires_python: file.requires_python,
                         yanked: file.yanked,
+                        has_metadata: file.has_metadata,
                     };
                     lines.insert(file.filename, line);
                 }
@@ -128,6 +136,7 @@ impl Handle {
                     "{project} is on no machine of the cluster, and the package index does not answer: {why}"
                 ),
             )),
+            (true, Some(IndexError::Transient(why))) => Err(transient(&why)),
             (true, Some(IndexError::NotFound) | None) => Err(ServiceError::new(
                 ErrorKind::NotFound,
                 "unknown-package",
@@ -147,8 +156,12 @@ impl Handle {
     ) -> Result<(u64, tokio::fs::File), ServiceError> {
         let project = checked(project)?;
         check_filename(filename)?;
-        let key = (project.clone(), filename.to_owned());
+        let key = (
+            project.clone(),
+            filename.trim_end_matches(METADATA).to_owned(),
+        );
         let offer = lock(&self.inner.storage.packages.offers).get(&key).cloned();
+        let offer = offer.and_then(|offer| as_file(offer, filename));
         let sha256 = offer.as_ref().map_or("", |offer| offer.sha256.as_str());
         let fits = |package: &KeptPackage| {
             package.filename == filename && (sha256.is_empty() || package.sha256 == sha256)
@@ -227,7 +240,7 @@ impl Handle {
                 let silent = (tokio::time::Instant::now(), why.clone());
                 *lock(&packages.silent) = Some(silent);
             }
-            Err(IndexError::NotFound) => {}
+            Err(IndexError::NotFound | IndexError::Transient(_)) => {}
         }
         offered
     }
@@ -235,8 +248,7 @@ impl Handle {
     async fn offer_of(&self, project: &str, filename: &str) -> Result<OfferedFile, ServiceError> {
         let offered = self.offers(project).await;
         let offered = offered.map_err(|error| no_file(filename, &error.to_string()))?;
-        let mut fitting = offered.into_iter().filter(|file| file.filename == filename);
-        let found = fitting.next();
+        let found = offered.into_iter().find_map(|file| as_file(file, filename));
         found.ok_or_else(|| no_file(filename, "no index and no member has it"))
     }
 
@@ -250,7 +262,10 @@ impl Handle {
         let path = packages.kept.incoming().map_err(|error| failed(&error))?;
         let fetched = async {
             let downloaded = self.executor().download_package(&offer.url, &path).await;
-            downloaded.map_err(|error| no_file(&offer.filename, &error.to_string()))?;
+            downloaded.map_err(|error| match error {
+                IndexError::Transient(why) => transient(&why),
+                other => no_file(&offer.filename, &other.to_string()),
+            })?;
             let sha256 = sha256_of(path.clone()).await?;
             if !offer.sha256.is_empty() && offer.sha256 != sha256 {
                 let why = "what came is not what its index says: its SHA-256 differs";
@@ -355,6 +370,33 @@ fn no_file(filename: &str, why: &str) -> ServiceError {
 fn failed(error: &impl std::fmt::Display) -> ServiceError {
     let message = format!("packages cannot be kept here: {error}");
     ServiceError::new(ErrorKind::Internal, "packages", message)
+}
+
+/// The offer itself, or that of its metadata, if `filename` names one of them.
+fn as_file(offer: OfferedFile, filename: &str) -> Option<OfferedFile> {
+    match filename.strip_prefix(&offer.filename)? {
+        "" => Some(offer),
+        METADATA => {
+            let (path, query) = offer
+                .url
+                .split_at(offer.url.find('?').unwrap_or(offer.url.len()));
+            Some(OfferedFile {
+                filename: filename.to_owned(),
+                url: format!("{path}{METADATA}{query}"),
+                sha256: String::new(),
+                ..offer
+            })
+        }
+        _ => None,
+    }
+}
+
+fn transient(why: &str) -> ServiceError {
+    ServiceError::new(
+        ErrorKind::Unavailable,
+        "index-failing",
+        format!("the package index is failing: {why}"),
+    )
 }
 
 #[cfg(test)]

@@ -12,8 +12,8 @@ use state_machine::{Command, RecordCheckpoint};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 use types::{
-    AttemptToken, BlobHash, Cause, CauseKind, Checkpoint, DurationMs, SourceTree, TreeEntryKind,
-    WantedAttempt,
+    AttemptToken, BlobHash, Cause, CauseKind, Checkpoint, DurationMs, SourceTree, TreeEntry,
+    TreeEntryKind, WantedAttempt,
 };
 
 use crate::error::{CHECKPOINT_MISSING, ErrorKind, ServiceError};
@@ -52,6 +52,8 @@ pub(crate) struct Watched {
     kept: Vec<FileStamp>,
     /// When that was.
     kept_at: Option<Instant>,
+    /// The list of that.
+    tree: Option<BlobHash>,
     /// Names of the files in that.
     hashes: BTreeMap<FileStamp, (BlobHash, u64)>,
     /// Since then there is something that is not kept.
@@ -192,12 +194,7 @@ impl Handle {
             let line = format!("left out of checkpoints: {line}");
             self.say_once(token, line).await;
         }
-        let known = {
-            let watched = lock(&self.inner.worker.checkpoints);
-            let hashes = watched.get(token).map(|one| &one.hashes);
-            let same = |stamp: &FileStamp| Some((stamp.path.clone(), *hashes?.get(stamp)?));
-            stamps.iter().filter_map(same).collect()
-        };
+        let known = self.stored_already(token, &stamps);
         let kept = self.keep_left(token, left, known).await?;
         let again = look().await.map_err(|error| internal(&error))?;
         if without(&logs, again.stamps) != stamps || !kept.left_out.is_empty() {
@@ -218,6 +215,7 @@ impl Handle {
             let named = |stamp: &FileStamp| Some((stamp.clone(), *names.get(&stamp.path)?));
             one.hashes = stamps.iter().filter_map(named).collect();
             one.kept = stamps;
+            one.tree = Some(kept.tree);
             one.kept_at = Some(begun);
             one.news_since = None;
             one.rests_until = Some(Instant::now() + begun.elapsed() * REST_FACTOR);
@@ -322,17 +320,52 @@ impl Handle {
             let own = attempts.find(|attempt| attempt.token == *token);
             own.and_then(own_directory)
         };
-        let was_killed = cause.evidence.iter().any(|line| line.contains("killed by"));
-        let may_be_whole = matches!(
-            cause.kind,
-            CauseKind::Stopped { .. } | CauseKind::ExitCode(_) | CauseKind::TimeLimit
-        );
-        let Some(directory) = directory.filter(|_| may_be_whole && !was_killed) else {
+        let Some(directory) = directory.filter(|_| exited_by_itself(cause) && !cause.is_success())
+        else {
             return;
         };
         if let Err(error) = self.look_at(token, &directory, false).await {
             tracing::warn!(%token, %error, "the last checkpoint was not kept");
         }
+    }
+
+    /// The checkpoint files to list among the outputs of an ended attempt, and what is missing of them. After a kill these are
+    /// the last complete ones, because the files on disk may be half written.
+    pub(super) async fn final_checkpoint(
+        &self,
+        token: &AttemptToken,
+        cause: &Cause,
+    ) -> Result<(Vec<TreeEntry>, Vec<String>), ServiceError> {
+        let last = lock(&self.inner.worker.checkpoints)
+            .get(token)
+            .and_then(|one| one.tree);
+        if let Some(tree) = last.filter(|_| !exited_by_itself(cause)) {
+            let SourceTree::V1 { entries, .. } = self.source_tree(tree, &[]).await?;
+            return Ok((entries, Vec::new()));
+        }
+        let mut found = self
+            .executor()
+            .checkpoint_of(token)
+            .await
+            .map_err(|error| internal(&error))?;
+        if found.stamps.is_empty() {
+            found.left.entries.clear();
+        }
+        Ok(self
+            .store_left(token, found.left, self.stored_already(token, &found.stamps))
+            .await)
+    }
+
+    /// Hash and length of those files that are unchanged since the last checkpoint.
+    fn stored_already(
+        &self,
+        token: &AttemptToken,
+        stamps: &[FileStamp],
+    ) -> BTreeMap<String, (BlobHash, u64)> {
+        let watched = lock(&self.inner.worker.checkpoints);
+        let hashes = watched.get(token).map(|one| &one.hashes);
+        let same = |stamp: &FileStamp| Some((stamp.path.clone(), *hashes?.get(stamp)?));
+        stamps.iter().filter_map(same).collect()
     }
 
     /// Whether an attempt of this node can be moved now and hardly loses work: it is asked for a checkpoint first, or has just
@@ -408,6 +441,16 @@ impl Handle {
             attempt: checkpoint.attempt,
         }))
     }
+}
+
+/// Whether the job had the time to finish writing.
+fn exited_by_itself(cause: &Cause) -> bool {
+    let was_killed = cause.evidence.iter().any(|line| line.contains("killed by"));
+    let was_orderly = matches!(
+        cause.kind,
+        CauseKind::Stopped { .. } | CauseKind::ExitCode(_) | CauseKind::TimeLimit
+    );
+    cause.is_success() || (was_orderly && !was_killed)
 }
 
 fn without(logs: &BTreeSet<String>, mut stamps: Vec<FileStamp>) -> Vec<FileStamp> {

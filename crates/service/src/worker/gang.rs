@@ -95,8 +95,11 @@ fn variables(wanted: &WantedAttempt, host: &str, port: u16) -> Vec<(String, Stri
         ("PET_MASTER_ADDR", host),
         ("PET_MASTER_PORT", port),
     ];
+    // With these set, Lightning assumes that a launcher has started one process for each GPU.
+    let is_misleading = |name: &str| wanted.resources.gpus.len() > 1 && name.starts_with("LOCAL_");
     named
         .into_iter()
+        .filter(|(name, _)| !is_misleading(name))
         .map(|(name, value)| (name.to_owned(), value))
         .collect()
 }

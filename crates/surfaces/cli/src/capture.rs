@@ -9,6 +9,7 @@ mod listing;
 mod stat_cache;
 mod walk;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -36,6 +37,8 @@ pub(crate) struct CaptureOptions {
     pub(crate) max_tree_bytes: u64,
     /// Where hashes of unchanged files are remembered.
     pub(crate) cache_directory: Option<PathBuf>,
+    /// The command. A script that it names is captured even if git ignores it.
+    pub(crate) command: Vec<String>,
 }
 
 /// A snapshot of code.
@@ -59,6 +62,18 @@ pub(crate) struct Capture {
     pub(crate) working_directory: String,
     /// What the user should know.
     pub(crate) warnings: Vec<String>,
+    paths: BTreeSet<String>,
+}
+
+impl Capture {
+    /// Whether a file or directory is captured. The path is relative to the root.
+    pub(crate) fn contains(&self, path: &str) -> bool {
+        let below = format!("{path}/");
+        let first_below = self.paths.range(below.clone()..).next();
+        path.is_empty()
+            || self.paths.contains(path)
+            || first_below.is_some_and(|other| other.starts_with(&below))
+    }
 }
 
 /// Bytes to store.
@@ -111,10 +126,13 @@ fn capture_of(
 ) -> Result<Capture, Error> {
     let root = checkout.as_ref().map_or(directory, Checkout::root);
     let rules = ignore_rules(root)?;
-    let listing = match &checkout {
+    let mut listing = match &checkout {
         Some(checkout) => checkout.list(&rules)?,
         None => walk::list(root, &rules, is_data)?,
     };
+    if let Some(checkout) = &checkout {
+        checkout.add_ignored_scripts(directory, &options.command, &mut listing)?;
+    }
     let (mut found, mut warnings) = entries::look_at(root, &listing, &rules, is_data)?;
     let lfs_missing = match &checkout {
         Some(_) => lfs::replace_pointers(root, &mut found)?,
@@ -123,7 +141,12 @@ fn capture_of(
     entries::check_sizes(&found, options)?;
 
     let mut cache = StatCache::load(options.cache_directory.as_deref(), root);
-    let (hashes, changes) = std::thread::scope(|scope| {
+    let (hashes, changes, metadata) = std::thread::scope(|scope| {
+        let metadata = scope.spawn(|| {
+            checkout
+                .as_ref()
+                .map(|checkout| checkout.metadata(&listing.repositories, &rules))
+        });
         let changes = scope.spawn(|| match &checkout {
             Some(checkout) => {
                 let changes =
@@ -134,7 +157,11 @@ fn capture_of(
         });
         let hashes = hash::hash_files(&found, &mut cache, progress);
         let changes = changes.join().expect("git's thread does not panic");
-        Ok((hashes?, changes?))
+        Ok((
+            hashes?,
+            changes?,
+            metadata.join().expect("git's thread does not panic"),
+        ))
     })?;
     warnings.extend(cache.save());
 
@@ -150,6 +177,10 @@ fn capture_of(
         ..assembly.git_facts(changes, untracked)
     });
     warnings.extend(git.iter().flat_map(missing_parts));
+    if let Some(metadata) = metadata {
+        warnings.extend(metadata.warnings);
+        assembly.add_generated(metadata.files);
+    }
     let captured = assembly.finish(git, working_directory, warnings);
     Ok(Capture {
         root: root.to_owned(),
@@ -191,6 +222,18 @@ impl Assembly {
         };
         let path = found.path.clone();
         self.entries.push(TreeEntry { path, kind });
+    }
+
+    /// Files that are not the user's, and are not counted.
+    fn add_generated(&mut self, files: Vec<(String, Vec<u8>)>) {
+        for (path, content) in files {
+            let kind = TreeEntryKind::File {
+                bytes: content.len() as u64,
+                hash: self.hold(content.into()),
+                executable: false,
+            };
+            self.entries.push(TreeEntry { path, kind });
+        }
     }
 
     /// The command starts in this directory, even if nothing in it is captured.
@@ -241,6 +284,7 @@ impl Assembly {
         }
         self.entries.sort_by(|a, b| a.path.cmp(&b.path));
         let entries = std::mem::take(&mut self.entries);
+        let paths = entries.iter().map(|entry| entry.path.clone()).collect();
         let encoded = types::codec::encode(&SourceTree::V1 { entries, git });
         let tree = self.hold(encoded.into());
         Capture {
@@ -253,6 +297,7 @@ impl Assembly {
             remote,
             working_directory,
             warnings,
+            paths,
         }
     }
 }
@@ -288,8 +333,7 @@ fn first_few(names: &[&str]) -> String {
 
 /// The untracked paths that are captured.
 fn untracked(listing: &Listing, entries: &[TreeEntry]) -> Vec<String> {
-    let captured: std::collections::BTreeSet<&str> =
-        entries.iter().map(|entry| entry.path.as_str()).collect();
+    let captured: BTreeSet<&str> = entries.iter().map(|entry| entry.path.as_str()).collect();
     let paths = listing.paths.iter().filter(|path| path.untracked);
     let texts = paths.filter_map(|path| std::str::from_utf8(&path.bytes).ok()); // others are refused before
     texts
@@ -300,7 +344,7 @@ fn untracked(listing: &Listing, entries: &[TreeEntry]) -> Vec<String> {
 
 fn ignore_rules(root: &Path) -> Result<IgnoreRules, Error> {
     let path = root.join(IGNORE_FILE);
-    match std::fs::read_to_string(&path) {
+    match formats::text::read(&path) {
         Ok(text) => IgnoreRules::parse(&text),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(IgnoreRules::default()),
         Err(source) => Err(Error::Source {

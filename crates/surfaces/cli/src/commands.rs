@@ -16,6 +16,7 @@ mod get;
 mod logs;
 mod ls;
 mod metrics;
+mod moment;
 mod node;
 mod nodes;
 mod options;
@@ -27,6 +28,7 @@ mod secret;
 mod show;
 mod steer;
 mod stop;
+mod sweep_members;
 mod token;
 mod top;
 mod usage;
@@ -77,7 +79,7 @@ pub enum Command {
     Metrics(metrics::Arguments),
     /// Print the output of an experiment
     Logs(logs::Arguments),
-    /// Fetch what an experiment left: the paths of `run --output`
+    /// Download the outputs of an experiment or a sweep
     Get(get::Arguments),
     /// Add a file to what a running experiment leaves: a plot, a table, a text
     Artifact(artifact::Arguments),

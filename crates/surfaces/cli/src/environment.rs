@@ -6,8 +6,8 @@ mod detect;
 mod extras;
 mod imports;
 mod live;
+mod local;
 mod locks;
-mod own;
 mod poetry;
 mod requirements;
 mod workspace;
@@ -82,6 +82,34 @@ impl Found {
             summary: summary.into(),
             warnings: Vec::new(),
         }
+    }
+
+    /// Rejects a local requirement that is not part of the submitted code.
+    ///
+    /// # Errors
+    /// It is missing or ignored.
+    pub(crate) fn check_local_paths(
+        &self,
+        is_submitted: impl Fn(&str) -> bool,
+    ) -> Result<(), Error> {
+        let files = self.spec.iter().flat_map(|spec| &spec.files);
+        for file in files.filter(|file| file.path == EnvironmentSpec::LOCAL) {
+            let text = String::from_utf8_lossy(&file.content);
+            let mut paths = text
+                .lines()
+                .filter_map(local::Local::parse)
+                .map(|local| local.path);
+            if let Some(path) = paths.find(|path| !is_submitted(path.trim_start_matches("./"))) {
+                return Err(problem(
+                    format!("the requirements name {path}, which is missing or ignored"),
+                    format!(
+                        "commit it, or add `!{}` to .musterignore",
+                        path.trim_start_matches("./")
+                    ),
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// As it is submitted; none: the machine's own.

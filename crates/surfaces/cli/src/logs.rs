@@ -2,6 +2,7 @@
 
 mod follower;
 mod printer;
+pub(crate) mod progress_bars;
 
 use api::LogItem;
 use hyper::Method;

@@ -30,13 +30,16 @@ pub fn read_secret_file(path: &Path) -> Result<String, Error> {
             mode,
         });
     }
-    let mut text = String::new();
+    let mut bytes = Vec::new();
     let mut start = file.by_ref().take(MAX_BYTES + 1);
-    start.read_to_string(&mut text).map_err(failed)?;
-    if text.len() as u64 > MAX_BYTES {
+    start.read_to_end(&mut bytes).map_err(failed)?;
+    if bytes.len() as u64 > MAX_BYTES {
         return Err(failed(io::ErrorKind::FileTooLarge.into()));
     }
-    Ok(text.trim().to_owned())
+    Ok(formats::text::decode(&bytes)
+        .map_err(failed)?
+        .trim()
+        .to_owned())
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr
 use types::SecretValue;
 
 use crate::error::Error;
+use crate::terminal::Terminal;
 
 /// Ctrl-C.
 const INTERRUPT: u8 = 3;
@@ -22,7 +23,11 @@ const ERASE: [u8; 2] = [8, 127];
 ///
 /// # Errors
 /// It cannot be read, or is none.
-pub(crate) fn read(file: Option<&Path>, name: &str) -> Result<SecretValue, Error> {
+pub(crate) fn read(
+    file: Option<&Path>,
+    name: &str,
+    terminal: &Terminal,
+) -> Result<SecretValue, Error> {
     let bytes = match file.filter(|path| *path != Path::new("-")) {
         Some(path) => File::open(path)
             .and_then(read_all)
@@ -34,10 +39,14 @@ pub(crate) fn read(file: Option<&Path>, name: &str) -> Result<SecretValue, Error
         None if io::stdin().is_terminal() => ask(name).map_err(Error::Prompt)?,
         None => read_all(io::stdin().lock()).map_err(Error::Prompt)?,
     };
-    let text = String::from_utf8(bytes).map_err(|_not_text| Error::Secret {
+    let text = decoded(bytes).ok_or_else(|| Error::Secret {
         problem: "it is no text, which alone a variable can carry: keep it as base64".to_owned(),
     })?;
-    SecretValue::new(without_end(text)).map_err(|error| Error::Secret {
+    let text = without_end(text);
+    if text.trim_matches([' ', '\t']) != text {
+        terminal.warn("the value begins or ends with a space, which is kept");
+    }
+    SecretValue::new(text).map_err(|error| Error::Secret {
         problem: error.to_string(),
     })
 }
@@ -52,9 +61,10 @@ fn read_all(from: impl Read) -> io::Result<Vec<u8>> {
 
 /// The end of a single line is its editor's, not the secret's; that of a key file belongs to it.
 fn without_end(text: String) -> String {
-    match text.strip_suffix('\n') {
-        Some(line) if !line.contains('\n') => line.strip_suffix('\r').unwrap_or(line).to_owned(),
-        Some(_) | None => text,
+    let line = text.trim_end_matches(['\r', '\n']);
+    match line.contains('\n') {
+        true => text,
+        false => line.to_owned(),
     }
 }
 
@@ -111,6 +121,16 @@ fn typed(keys: &mut impl Read) -> io::Result<Vec<u8>> {
     Ok(line)
 }
 
+/// Unlike other text files, a secret keeps its line ends and is never guessed to be in a legacy encoding.
+fn decoded(bytes: Vec<u8>) -> Option<String> {
+    // An error means that it is not text.
+    match bytes.as_slice() {
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => formats::text::decode(&bytes).ok(),
+        [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8(rest.to_vec()).ok(),
+        _ => String::from_utf8(bytes).ok(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -121,6 +141,7 @@ mod tests {
             ("hunter2\n", "hunter2"),
             ("hunter2\r\n", "hunter2"),
             ("hunter2", "hunter2"),
+            ("hunter2\n\n", "hunter2"),
             (" hunter2 ", " hunter2 "),
             ("BEGIN\nabc\nEND\n", "BEGIN\nabc\nEND\n"),
         ] {
@@ -135,5 +156,12 @@ mod tests {
         assert_eq!(line("aé\x7fb\n".as_bytes()).unwrap(), b"ab");
         let error = line(b"hun\x03").unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::Interrupted);
+    }
+
+    #[test]
+    fn a_byte_order_mark_is_not_part_of_the_value() {
+        for bytes in [&b"\xef\xbb\xbfab"[..], b"\xff\xfea\0b\0"] {
+            assert_eq!(decoded(bytes.to_vec()).as_deref(), Some("ab"));
+        }
     }
 }

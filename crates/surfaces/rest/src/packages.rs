@@ -118,12 +118,15 @@ async fn file(
     }
 }
 
-/// Always as an answer that is not tried again: pip repeats others five times, and this node has asked everybody.
+/// Installers retry a 503. Everything else is final, because this node has asked every index and member.
 fn refused(error: &ServiceError) -> Response {
     tracing::info!(%error, "a build wants a package that is not to be had");
     let mut text = error.message.clone();
     text.push('\n');
-    (StatusCode::NOT_FOUND, text).into_response()
+    match error.code == "index-failing" {
+        true => (StatusCode::SERVICE_UNAVAILABLE, text).into_response(),
+        false => (StatusCode::NOT_FOUND, text).into_response(),
+    }
 }
 
 fn json_page(project: &str, lines: &[PackageLine]) -> String {
@@ -140,6 +143,9 @@ fn json_page(project: &str, lines: &[PackageLine]) -> String {
         });
         if !line.requires_python.is_empty() {
             file["requires-python"] = json!(line.requires_python);
+        }
+        if line.has_metadata {
+            file["core-metadata"] = json!(true);
         }
         file
     };
@@ -159,9 +165,14 @@ fn html_page(project: &str, lines: &[PackageLine]) -> String {
             python => format!(" data-requires-python=\"{}\"", escaped(python)),
         };
         let yanked = if line.yanked { " data-yanked=\"\"" } else { "" };
+        let metadata = if line.has_metadata {
+            " data-core-metadata=\"true\""
+        } else {
+            ""
+        };
         let name = escaped(&line.filename);
         format!(
-            "<a href=\"/files/{project}/{name}{}\"{python}{yanked}>{name}</a><br>\n",
+            "<a href=\"/files/{project}/{name}{}\"{python}{yanked}{metadata}>{name}</a><br>\n",
             escaped(&hash)
         )
     };
@@ -212,6 +223,7 @@ mod tests {
     #[test]
     fn both_forms_of_a_page_say_the_same() {
         let lines = [PackageLine {
+            has_metadata: false,
             filename: "tiny-1.0-py3-none-any.whl".to_owned(),
             sha256: "00".repeat(32),
             requires_python: ">=3.8".to_owned(),

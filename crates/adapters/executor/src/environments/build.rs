@@ -5,7 +5,7 @@ use std::fs::Permissions;
 use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::{ExitStatus, Stdio};
+use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -22,6 +22,7 @@ use super::order::BuildOrder;
 use super::plan::{self, Builder, Places};
 use super::python::Python;
 use super::shelf::{self, Built};
+use super::source::Source;
 use super::{Environments, conda, index, proxied};
 use crate::environments::order::ROLE_BUILD;
 use crate::os::accounts::{give, make_passable};
@@ -42,6 +43,8 @@ const MAX_LINE_BYTES: u64 = 64 << 10;
 #[derive(Clone, Debug)]
 pub(super) struct Job {
     pub(super) spec: EnvironmentSpecV1,
+    /// The code, if the requirements refer to it.
+    pub(super) source: Option<Arc<Source>>,
     pub(super) key: String,
     pub(super) python: Python,
     pub(super) confinement: Confinement,
@@ -106,13 +109,17 @@ async fn built(
     };
     let steps = plan::steps(&job.spec, &builder, &job.python, &places)
         .map_err(|why| Failure::Lacking(vec![why]))?;
-    let order = environments.order(job, steps, &places, variables);
+    let mut order = environments.order(job, steps, &places.scratch, variables);
+    order.writes.push(plan::text(&places.environment));
     let (own, copy) = (Arc::clone(environments), job.clone());
     blocking(move || own.lay_out(&copy, &order)).await?;
-    let (status, last) = run(environments, job, journal, cancel).await?;
-    if !status.success() {
-        return Err(Failure::Build(evidence(&last)));
-    }
+    run(
+        environments,
+        (job, &environments.shelf.place(&job.key)),
+        journal,
+        cancel,
+    )
+    .await?;
     let (own, key, python) = (
         Arc::clone(environments),
         job.key.clone(),
@@ -171,22 +178,26 @@ async fn uv_or_pip(
 
 impl Environments {
     /// Variables of the programs: the machine's, and where packages are.
-    async fn variables(&self, job: &Job) -> Vec<(String, String)> {
+    pub(super) async fn variables(&self, job: &Job) -> Vec<(String, String)> {
         let mut variables = job.variables.clone();
         let settings = index::settings(&job.python, &self.index, &job.variables).await;
         variables.extend(proxied::through(self.config.index.as_ref(), settings));
+        if proxied::names_own_index(&job.spec) {
+            // Unlike pip, uv prefers these to the `--index-url` of a requirements file.
+            variables.retain(|(name, _)| name != "UV_DEFAULT_INDEX" && name != "UV_INDEX_URL");
+        }
         variables
     }
 
-    fn order(
+    pub(super) fn order(
         &self,
         job: &Job,
         steps: Vec<Vec<String>>,
-        places: &Places,
+        directory: &Path,
         mut variables: Vec<(String, String)>,
     ) -> BuildOrder {
         let text = |path: &Path| path.to_string_lossy().into_owned();
-        let scratch = |name: &str| text(&places.scratch.join(name));
+        let scratch = |name: &str| text(&directory.join(name));
         let own = |name: &str, value: String| (name.to_owned(), value);
         variables.extend([
             own("HOME", scratch("home")),
@@ -212,7 +223,8 @@ impl Environments {
             variables,
             working_directory: scratch("files"),
             confinement,
-            writes: vec![text(&places.environment), text(&places.scratch)],
+            writes: vec![text(directory)],
+            workspace: None,
         }
     }
 
@@ -227,6 +239,9 @@ impl Environments {
         }
         let environment = self.shelf.environment(&job.key);
         std::fs::create_dir(&environment)?;
+        if let Some(source) = &job.source {
+            source.copy_to(&scratch.join("files"))?;
+        }
         for file in &job.spec.files {
             let path = scratch.join("files").join(&file.path);
             if let Some(parent) = path.parent() {
@@ -254,17 +269,17 @@ impl Environments {
     }
 }
 
-/// Runs the order until it ends, is cancelled or takes too long; its last lines.
-async fn run(
+/// Runs the order stored in `place` until it ends, is cancelled or takes too long.
+pub(super) async fn run(
     environments: &Environments,
-    job: &Job,
+    (job, place): (&Job, &Path),
     journal: &Journal,
     cancel: &CancellationToken,
-) -> Result<(ExitStatus, VecDeque<String>), Failure> {
+) -> Result<(), Failure> {
     let failed = |error: io::Error| Failure::machine("the build cannot be run", &error);
     let mut child = Command::new(&environments.program.path)
         .args(&environments.program.arguments)
-        .arg(environments.shelf.place(&job.key))
+        .arg(place)
         .env(ROLE_VARIABLE, ROLE_BUILD)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -313,7 +328,8 @@ async fn run(
     drop(leash);
     match stopped {
         Some(failure) => Err(failure),
-        None => Ok((status, last)),
+        None if status.success() => Ok(()),
+        None => Err(Failure::Build(evidence(&last))),
     }
 }
 
@@ -355,7 +371,7 @@ async fn read_lines(
     }
 }
 
-async fn blocking<T: Send + 'static>(
+pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, Failure> {
     match tokio::task::spawn_blocking(work).await {

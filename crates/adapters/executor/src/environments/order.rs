@@ -21,6 +21,8 @@ pub(crate) struct BuildOrder {
     pub(crate) confinement: Confinement,
     /// Directories that they write to.
     pub(crate) writes: Vec<String>,
+    /// The working tree to mount where jobs see it.
+    pub(crate) workspace: Option<String>,
 }
 
 impl BuildOrder {

@@ -1,4 +1,4 @@
-//! Projects that are imported from the code: an environment knows them by name, version and entry points, as if they were installed.
+//! Reruns of experiments from release 0.1, whose descriptions hold generated metadata instead of installing the project.
 
 use std::path::Path;
 

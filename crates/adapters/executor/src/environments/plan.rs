@@ -3,8 +3,10 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use types::{EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1};
+use types::{EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1};
 
+use super::installer::Installer;
+use super::project::has_project;
 use super::python::Python;
 use super::{conda, own};
 use crate::os::durable_file;
@@ -70,6 +72,29 @@ pub(super) fn steps(
     if let Some(step) = own::step(&places.interpreter(), spec, &places.files()) {
         steps.insert(1, step); // Where others need it by its name, no index is asked for it.
     }
+    let has_local_lines =
+        |file: &EnvironmentFile| file.path == EnvironmentSpec::LOCAL && !file.content.is_empty();
+    if matches!(builder, Builder::Conda(_)) && spec.files.iter().any(has_local_lines) {
+        // They come from requirements files that the conda file includes.
+        let pip = [
+            &places.interpreter(),
+            "-m",
+            "pip",
+            "install",
+            "-r",
+            EnvironmentSpec::LOCAL,
+        ];
+        steps.push(words(&pip));
+    }
+    if has_project(spec) {
+        let uv = match builder {
+            Builder::Uv(uv) => Some(uv.as_path()),
+            Builder::Pip | Builder::Conda(_) => None,
+        };
+        steps.push(conda::if_python(
+            Installer::new(uv, &places.environment).detach(&places.files()),
+        ));
+    }
     let mut list = words(&[
         &places.interpreter(),
         "-I",
@@ -125,7 +150,7 @@ fn with_uv(
             export.extend(["--group".to_owned(), group.clone()]);
         }
         for package in local_packages(spec) {
-            // The command imports them from its code.
+            // Each attempt installs them from its own code.
             export.extend(["--no-emit-package".to_owned(), package]);
         }
         steps.push(export);
@@ -146,7 +171,11 @@ fn with_uv(
     for file in requirements {
         install.extend(["--requirements".to_owned(), file]);
     }
-    steps.push(install);
+    steps.push(with_local(
+        spec,
+        &Installer::new(Some(Path::new(uv)), &places.environment),
+        install,
+    ));
     for package in &spec.packages {
         let path = text(&places.files().join(package));
         steps.push(words(&[
@@ -208,7 +237,11 @@ fn with_pip(
         }
         install.extend(["--requirement".to_owned(), file]);
     }
-    steps.push(install);
+    steps.push(with_local(
+        spec,
+        &Installer::new(None, &places.environment),
+        install,
+    ));
     for package in &spec.packages {
         let path = text(&places.files().join(package));
         steps.push(words(&[
@@ -223,6 +256,21 @@ fn with_pip(
         ]));
     }
     Ok(steps)
+}
+
+fn with_local(
+    spec: &EnvironmentSpecV1,
+    installer: &Installer,
+    install: Vec<String>,
+) -> Vec<String> {
+    match has_file(spec, EnvironmentSpec::LOCAL) {
+        true => installer.with_local(install),
+        false => install,
+    }
+}
+
+pub(super) fn has_file(spec: &EnvironmentSpecV1, path: &str) -> bool {
+    spec.files.iter().any(|file| file.path == path)
 }
 
 fn given(spec: &EnvironmentSpecV1, places: &Places) -> Vec<String> {
@@ -293,11 +341,11 @@ pub(super) fn read_packages(places: &Places) -> io::Result<Vec<(String, String)>
     Ok(written.lines().filter_map(pair).collect())
 }
 
-fn words(words: &[&str]) -> Vec<String> {
+pub(super) fn words(words: &[&str]) -> Vec<String> {
     words.iter().map(|word| (*word).to_owned()).collect()
 }
 
-fn text(path: &Path) -> String {
+pub(super) fn text(path: &Path) -> String {
     path.to_string_lossy().into_owned() // the data directory is text, which was checked at the start
 }
 

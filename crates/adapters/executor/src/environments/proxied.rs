@@ -52,6 +52,22 @@ pub(super) fn through(
     settings
 }
 
+/// Whether a requirements file replaces the default index. PyPI itself is still reached through the node.
+pub(super) fn names_own_index(spec: &types::EnvironmentSpecV1) -> bool {
+    let is_index = |line: &str| {
+        let line = line.trim_start();
+        ["-i ", "-ihttp", "--index-url"]
+            .iter()
+            .any(|option| line.starts_with(option))
+            && !["://pypi.org/", "://pypi.python.org/"]
+                .iter()
+                .any(|host| line.contains(host))
+    };
+    spec.files
+        .iter()
+        .any(|file| String::from_utf8_lossy(&file.content).lines().any(is_index))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -130,6 +130,11 @@ impl Tools {
         self.directory.join("uv")
     }
 
+    /// Where the uv is that the node installed, if it did.
+    pub(super) fn own_uv_directory(&self) -> Option<PathBuf> {
+        Some(self.own_directory().join("bin")).filter(|directory| directory.is_dir())
+    }
+
     /// The program, if it is there.
     pub(super) fn known(&self, variables: &[(String, String)]) -> Option<PathBuf> {
         let path = variables.iter().rev().find(|(name, _)| name == "PATH");

@@ -17,6 +17,7 @@ const WORDS_VARIABLE: &str = "MUSTER_INDEX_WORDS";
 const DEFAULT_INDEX: &str = "https://pypi.org/simple";
 /// The program's word for a project that no index has.
 const NOT_FOUND: i32 = 3;
+const TRANSIENT: i32 = 5;
 /// Longest time for a page; a node without a way out is told so within it.
 const PAGE_PATIENCE: Duration = Duration::from_secs(60);
 /// Longest time for a file: 3 GB at 20 Mbit/s.
@@ -40,6 +41,8 @@ pub struct OfferedFile {
     pub requires_python: String,
     /// Taken back by its author.
     pub yanked: bool,
+    /// The index serves its metadata separately, at the URL plus `.metadata` (PEP 658).
+    pub has_metadata: bool,
 }
 
 /// Why an index gives nothing.
@@ -51,6 +54,9 @@ pub enum IndexError {
     /// Nobody answers, or not as an index does.
     #[error("{0}")]
     Unreachable(String),
+    /// An index keeps failing in a way that usually passes, such as 503.
+    #[error("{0}")]
+    Transient(String),
 }
 
 impl Environments {
@@ -141,7 +147,10 @@ fn succeeded(output: Output) -> Result<Vec<u8>, IndexError> {
     let said = String::from_utf8_lossy(&output.stderr);
     let line = said.lines().rfind(|line| !line.trim().is_empty());
     let line = line.unwrap_or("the program that reads it failed without a word");
-    Err(IndexError::Unreachable(line.to_owned()))
+    Err(match output.status.code() {
+        Some(TRANSIENT) => IndexError::Transient(line.to_owned()),
+        _ => IndexError::Unreachable(line.to_owned()),
+    })
 }
 
 /// Addresses of the indexes, the first first; none where there is to be none.

@@ -111,6 +111,7 @@ fn stepped(directory: &Path) -> io::Result<u8> {
     let own = Own {
         kept: &writes,
         temporary: None,
+        workspace: order.workspace.as_deref().map(Path::new),
     };
     give_up_rights(&order.confinement, &own)?;
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));

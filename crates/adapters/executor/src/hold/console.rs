@@ -3,6 +3,7 @@
 mod flood;
 mod tail;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use types::{ConsoleStream, MetricPoint, RecordBody, StopRule};
 use self::flood::{Allowance, Verdict};
 use self::tail::{Tail, place};
 use super::keeper::Keeper;
+use super::metric::files::MetricFiles;
 use super::metric::{RecordLines, Told};
 use super::points::{self, PointQuota};
 use super::recorder::Recorder;
@@ -29,6 +31,9 @@ const MAX_CONSOLE_BYTES: usize = 64 << 10;
 pub(super) struct Console {
     buffer: Vec<u8>,
     lines: RecordLines,
+    files: MetricFiles,
+    /// Metrics that the job printed or sent. The same names in its files would double their curves.
+    reported: BTreeSet<String>,
     artifacts: Keeper,
     /// Of lines that cannot be read only the first is told.
     has_said_unread: bool,
@@ -41,6 +46,8 @@ pub(super) struct Console {
     allowances: [Allowance; 2],
     points: PointQuota,
     stop_rule: Option<StopRule>,
+    /// The metric of the rule has had no point yet.
+    awaits_rule_metric: bool,
     /// What the rule to stop by found, until it is taken.
     met_rule: Option<String>,
     /// Finds secrets in standard output, in standard error, and in what comes by requests; none: it has none.
@@ -52,11 +59,15 @@ impl Console {
         stop_rule: Option<StopRule>,
         hidden: Option<Arc<Hidden>>,
         artifacts: Keeper,
+        (lines, files): (RecordLines, MetricFiles),
     ) -> Self {
         let stream = |hidden: &Arc<Hidden>| HiddenStream::new(Arc::clone(hidden));
         Self {
             buffer: vec![0; MAX_CONSOLE_BYTES],
-            lines: RecordLines::default(),
+            lines,
+            files,
+            reported: BTreeSet::new(),
+            awaits_rule_metric: stop_rule.is_some(),
             artifacts,
             has_said_unread: false,
             losses: LossWatch::default(),
@@ -134,24 +145,60 @@ impl Console {
             });
         }
         // Also of what is dropped: metrics have a quota of their own.
-        if stream == ConsoleStream::Stdout {
-            for told in self.lines.take(bytes) {
-                match told {
-                    Told::Scalar(scalar) => self.take_scalar(scalar, recorder),
-                    Told::Unread(line) if !self.has_said_unread => {
-                        self.has_said_unread = true;
-                        let line: String = line.chars().take(100).collect();
-                        let hint = "write it as `metric: loss=0.5 accuracy=0.9 step=3` (said once)";
-                        say(recorder, &format!("{line:?} is no line of metrics: {hint}"));
-                    }
-                    Told::Unread(_) => {}
-                    Told::Artifact(printed) => {
-                        if let Err(line) = self.artifacts.take(printed) {
-                            say(recorder, &line);
-                        }
+        self.take_lines(stream, bytes, recorder);
+    }
+
+    fn take_lines(&mut self, stream: ConsoleStream, bytes: &[u8], recorder: &mut Recorder) {
+        for told in self.lines.take(stream, bytes) {
+            match told {
+                Told::Scalar(scalar) => self.take_reported(scalar, recorder),
+                Told::Unread(line) if !self.has_said_unread => {
+                    self.has_said_unread = true;
+                    let line: String = line.chars().take(100).collect();
+                    let hint = "write `metric: loss=0.5 accuracy=0.9 step=3` (shown once)";
+                    say(
+                        recorder,
+                        &format!("skipped what is not name=number in {line:?}: {hint}"),
+                    );
+                }
+                Told::Unread(_) => {}
+                Told::Artifact(printed) => {
+                    if let Err(line) = self.artifacts.take(printed) {
+                        say(recorder, &line);
                     }
                 }
             }
+        }
+    }
+
+    /// Records what was read from metric files, while the disk keeps up.
+    pub(super) fn read_files(&mut self, recorder: &mut Recorder) {
+        while !recorder.is_full()
+            && let Ok(batch) = self.files.batches.try_recv()
+        {
+            self.take_batch(batch, recorder);
+        }
+    }
+
+    fn take_batch(&mut self, batch: Vec<MetricPoint>, recorder: &mut Recorder) {
+        for point in batch {
+            if !self.reported.contains(&point.name)
+                && let Some(scalar) = self.scalar_of(point)
+            {
+                self.take_scalar(scalar, recorder);
+            }
+        }
+    }
+
+    /// Warns, once, if the metric of the stop rule has not appeared.
+    pub(super) fn warn_of_unused_rule(&mut self, recorder: &mut Recorder) {
+        if let Some(rule) = self.stop_rule.as_ref().filter(|_| self.awaits_rule_metric) {
+            let (metric, seen) = (&rule.metric, self.points.some_names());
+            let line = format!(
+                "warning: --stop-when '{rule}' has no effect, because the job has reported no metric {metric:?} (seen: {seen})"
+            );
+            say(recorder, &line);
+            self.awaits_rule_metric = false;
         }
     }
 
@@ -164,20 +211,33 @@ impl Console {
 
     /// Takes points that came by a request.
     pub(super) fn take_points(&mut self, points: Vec<MetricPoint>, recorder: &mut Recorder) {
-        for mut point in points {
-            if let Some((_, hidden)) = &self.hidden {
-                point.name = hidden.hide(&point.name).into_owned();
+        for point in points {
+            if let Some(scalar) = self.scalar_of(point) {
+                self.take_reported(scalar, recorder);
             }
-            if !MetricPoint::is_name(&point.name) {
-                continue;
-            }
-            let scalar = RecordBody::Scalar {
-                name: point.name,
-                step: point.step,
-                value_bits: point.value_bits,
-            };
-            self.take_scalar(scalar, recorder);
         }
+    }
+
+    /// `None` if its name is invalid.
+    fn scalar_of(&self, mut point: MetricPoint) -> Option<RecordBody> {
+        if let Some((_, hidden)) = &self.hidden {
+            point.name = hidden.hide(&point.name).into_owned();
+        }
+        MetricPoint::is_name(&point.name).then_some(RecordBody::Scalar {
+            name: point.name,
+            step: point.step,
+            value_bits: point.value_bits,
+        })
+    }
+
+    fn take_reported(&mut self, scalar: RecordBody, recorder: &mut Recorder) {
+        if let RecordBody::Scalar { name, .. } = &scalar
+            && self.reported.len() < points::MAX_NAMES
+            && !self.reported.contains(name)
+        {
+            self.reported.insert(name.clone());
+        }
+        self.take_scalar(scalar, recorder);
     }
 
     /// Takes a point of a metric, wherever it came from.
@@ -207,6 +267,10 @@ impl Console {
         };
         let value = f64::from_bits(*value_bits);
         self.losses.see(name, *step, value);
+        self.awaits_rule_metric &= self
+            .stop_rule
+            .as_ref()
+            .is_none_or(|rule| rule.metric != *name);
         let Some(rule) = self.stop_rule.take_if(|rule| rule.ends(name, *step, value)) else {
             return;
         };
@@ -225,7 +289,13 @@ impl Console {
                 let rest = streams[place(stream)].finish();
                 self.take(stream, &rest, recorder);
             }
+            self.take_lines(stream, b"\n", recorder);
         }
+        self.files.finish();
+        while let Ok(batch) = self.files.batches.recv() {
+            self.take_batch(batch, recorder);
+        }
+        self.warn_of_unused_rule(recorder);
         for allowance in &mut self.allowances {
             mark(recorder, allowance.take_dropped());
         }

@@ -25,6 +25,7 @@ use super::init::{News, ToHolder};
 use super::launch::{LaunchError, become_user, input};
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::stored::OrderV1;
+use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::durable_file;
 use crate::sandbox::containers::{ContainerKind, ContainerOrder, ContainerProgram};
 use crate::sandbox::probe::ROLE_VARIABLE;
@@ -73,6 +74,7 @@ impl ContainerOrder {
 /// All that the arguments of a container program are made of.
 struct Setting<'a> {
     directory: &'a AttemptDirectory,
+    plan: &'a WorkspacePlan,
     order: &'a OrderV1,
     confinement: &'a Confinement,
     container: &'a ContainerOrder,
@@ -84,7 +86,7 @@ struct Setting<'a> {
 
 /// Runs the command in its image and returns when it is over.
 pub(super) fn run(
-    directory: &AttemptDirectory,
+    (directory, plan): (&AttemptDirectory, &WorkspacePlan),
     order: &OrderV1,
     (confinement, container, secrets): (&Confinement, &ContainerOrder, &[GivenSecret]),
     working_directory: &Path,
@@ -92,6 +94,7 @@ pub(super) fn run(
 ) -> Result<(), LaunchError> {
     let mut setting = Setting {
         directory,
+        plan,
         order,
         confinement,
         container,
@@ -381,11 +384,11 @@ impl Setting<'_> {
                 add("--user", format!("{}:{}", user.as_raw(), group.as_raw()));
             }
         }
-        for (path, read_only) in self.places() {
+        for (source, path, read_only) in self.places() {
             let how = if read_only { ",readonly" } else { "" };
             add(
                 "--mount",
-                format!("type=bind,source={path},destination={path}{how}"),
+                format!("type=bind,source={source},destination={path}{how}"),
             );
         }
         all.extend(container.gpu_arguments());
@@ -399,9 +402,9 @@ impl Setting<'_> {
         all
     }
 
-    /// What is seen of the machine, where it is on the machine, and whether it is only read.
-    fn places(&self) -> Vec<(String, bool)> {
-        let own = [self.directory.work(), self.directory.temporary()];
+    /// Bind mounts: the path on the machine, the path in the container, and whether it is read-only.
+    fn places(&self) -> Vec<(String, String, bool)> {
+        let own = self.plan.writable(self.directory);
         let own = own.iter().map(|path| (text(path), false));
         let data = self
             .confinement
@@ -410,7 +413,16 @@ impl Setting<'_> {
             .map(|path| (path.clone(), true));
         let mounts = self.container.mounts.iter();
         let mounts = mounts.map(|mount| (mount.path.clone(), mount.read_only));
-        own.chain(data).chain(mounts).collect()
+        let same_path = own.chain(data).chain(mounts);
+        let same_path = same_path.map(|(path, read_only)| (path.clone(), path, read_only));
+        let workspace = (
+            text(&self.directory.work()),
+            types::WORKSPACE_PATH.to_owned(),
+            false,
+        );
+        same_path
+            .chain(self.plan.is_mounted.then_some(workspace))
+            .collect()
     }
 }
 

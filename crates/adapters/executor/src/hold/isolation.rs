@@ -18,6 +18,8 @@ use rustix::thread::{
 };
 use sys_mount::{Mount, MountFlags, PropagationType};
 
+use types::WORKSPACE_PATH;
+
 use crate::sandbox::protection::Confinement;
 
 /// Room for the cover: some directory names.
@@ -34,6 +36,8 @@ pub(super) struct Own<'a> {
     pub(super) kept: &'a [PathBuf],
     /// The one that becomes `/tmp`.
     pub(super) temporary: Option<&'a Path>,
+    /// The one that is mounted at [`WORKSPACE_PATH`].
+    pub(super) workspace: Option<&'a Path>,
 }
 
 /// Makes children of this process the first ones of a process namespace, and runs `make`, which makes one. This process
@@ -61,9 +65,9 @@ pub(super) fn enter_as_user() -> io::Result<()> {
 /// Covers what a job is not to see. This process must have one thread; where the job is kept apart it is the first of its
 /// process namespace.
 pub(super) fn cover(confinement: &Confinement, own: &Own<'_>) -> io::Result<()> {
-    let Some(hidden) = confinement.hidden.as_deref().map(Path::new) else {
+    if confinement.hidden.is_none() && own.workspace.is_none() {
         return Ok(());
-    };
+    }
     if rustix::process::geteuid().is_root() {
         unshare(UnshareFlags::NEWNS)?;
         // What is mounted here stays here; what the machine mounts later is seen.
@@ -72,6 +76,14 @@ pub(super) fn cover(confinement: &Confinement, own: &Own<'_>) -> io::Result<()> 
     } else if !confinement.is_apart {
         enter_namespaces(UnshareFlags::NEWNS)?;
     }
+    let workspace = own.workspace.map(File::open).transpose()?;
+    if let Some(hidden) = &confinement.hidden {
+        hide(Path::new(hidden), confinement, own)?;
+    }
+    workspace.map_or(Ok(()), |tree| show(&tree, Path::new(WORKSPACE_PATH)))
+}
+
+fn hide(hidden: &Path, confinement: &Confinement, own: &Own<'_>) -> io::Result<()> {
     let visible = confinement.visible.iter().map(Path::new);
     let kept: Vec<&Path> = own.kept.iter().map(PathBuf::as_path).collect();
     let open = |path: &&Path| File::open(path);

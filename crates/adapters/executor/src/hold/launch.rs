@@ -17,6 +17,7 @@ use super::isolation::{self, Own};
 use super::{ROLE_FIRST, chain, container, log, writes};
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::stored::{MAX_STORED_BYTES, OrderV1};
+use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::accounts::Account;
 use crate::os::durable_file;
 use crate::sandbox::probe::ROLE_VARIABLE;
@@ -130,10 +131,13 @@ fn become_job(
         let taken = rustix::process::ioctl_tiocsctty(io::stdout());
         taken.map_err(|error| preparation(&format!("its terminal is not its own: {error}")))?;
     }
-    let kept = [directory.work(), directory.temporary()];
+    let plan = WorkspacePlan::read(directory).map_err(|error| failed(&error))?;
+    let plan = plan.unwrap_or_default();
+    let kept = plan.writable(directory);
     let own = Own {
         kept: &kept,
         temporary: Some(&kept[1]),
+        workspace: plan.is_mounted.then_some(&kept[0]),
     };
     if confinement.container.is_none() {
         give_up_rights(confinement, &own).map_err(|error| failed(&error))?;
@@ -157,7 +161,7 @@ fn become_job(
         waited
             .map_err(|error| preparation(&format!("its terminal cannot be looked at: {error}")))?;
     }
-    let working_directory = working_directory(directory, order);
+    let working_directory = working_directory(directory, order, &plan);
     let working_directory = working_directory.map_err(|error| LaunchError::WorkingDirectory {
         error: format!("{}: {error}", order.working_directory),
     })?;
@@ -168,7 +172,7 @@ fn become_job(
     };
     if let (Some(container), Some(holder)) = (&confinement.container, &mut holder) {
         let what = (confinement, container, secrets);
-        return container::run(directory, order, what, &working_directory, holder);
+        return container::run((directory, &plan), order, what, &working_directory, holder);
     }
     let mut command = Command::new(program);
     command
@@ -211,11 +215,11 @@ fn is_child_of_holder() -> bool {
 
 /// Gives up what a job must not have of its node and of its machine.
 pub(super) fn give_up_rights(confinement: &Confinement, own: &Own<'_>) -> io::Result<()> {
+    isolation::cover(confinement, own)
+        .map_err(|error| io::Error::other(format!("mounting the job's directories: {error}")))?;
     if confinement.account.is_none() && confinement.hidden.is_none() {
         return Ok(());
     }
-    isolation::cover(confinement, own)
-        .map_err(|error| io::Error::other(format!("hiding the node's directory: {error}")))?;
     if let Some(account) = &confinement.account {
         become_user(account)
             .map_err(|error| io::Error::other(format!("becoming {}: {error}", account.name)))?;
@@ -272,13 +276,18 @@ pub(super) const HOLDER_VARIABLE: &str = "MUSTER_HOLD_PARENT";
 pub(super) fn working_directory(
     directory: &AttemptDirectory,
     order: &OrderV1,
+    plan: &WorkspacePlan,
 ) -> io::Result<PathBuf> {
     let work = directory.work().canonicalize()?;
     let wanted = work.join(&order.working_directory).canonicalize()?;
-    if !wanted.starts_with(&work) {
-        return Err(io::Error::other("it is outside the source tree"));
+    match wanted.strip_prefix(&work) {
+        Ok(inside) => Ok(plan
+            .visible_root(directory)
+            .components()
+            .chain(inside.components())
+            .collect()),
+        Err(_) => Err(io::Error::other("it is outside the source tree")),
     }
-    Ok(wanted)
 }
 
 fn preparation(error: &str) -> LaunchError {

@@ -1,22 +1,22 @@
-//! Lines on standard output that are records: `metric: loss=0.25 accuracy=0.9 step=120`, or a JSON object that has a step:
-//! `{"step": 120, "loss": 0.25, "val": {"accuracy": 0.9}}`; and those that name or hold an artifact.
+//! Console lines that carry metrics or artifacts: `metric: loss=0.25 step=120`, a JSON object with a step, a printed Python
+//! dict, or a match of the experiment's own patterns.
 
+mod fields;
+pub(super) mod files;
 mod json;
 
 use std::collections::BTreeMap;
 
-use types::{MetricPoint, RecordBody};
+use formats::metric_pattern::MetricPattern;
+use types::{ConsoleStream, MetricPoint, RecordBody};
 
+use self::fields::Fields;
 use super::printed::{self, Printed};
 
 /// Longest line that is looked at: one with a text or a table, others are short.
 const MAX_LINE_BYTES: usize = 64 << 10;
 /// Most metrics whose steps are counted: more names are a mistake.
 const MAX_COUNTED: usize = 1_000;
-/// What such a line starts with.
-const PREFIX: &[u8] = b"metric:";
-/// What a line of JSON starts with.
-const JSON_PREFIX: &[u8] = b"{";
 
 /// What a line says that is a record.
 #[derive(Clone, Debug, PartialEq)]
@@ -25,64 +25,92 @@ pub(super) enum Told {
     Scalar(RecordBody),
     /// An artifact.
     Artifact(Printed),
-    /// A line that begins as one of metrics and is none.
+    /// A `metric:` line with a field that is not `name=number`.
     Unread(String),
 }
 
-/// Puts lines together from whatever pieces the pipe gave.
+/// Assembles lines from whatever pieces the pipes give.
 #[derive(Debug, Default)]
 pub(super) struct RecordLines {
-    partial: Vec<u8>,
-    /// The line in hand cannot be a record: wait for its end.
-    skip: bool,
+    /// The unfinished line of standard output and of standard error.
+    partial: [Vec<u8>; 2],
+    patterns: Vec<MetricPattern>,
     /// The next step of metrics whose lines have none.
     steps: BTreeMap<String, i64>,
 }
 
 impl RecordLines {
-    /// Takes console bytes and returns what the lines that they complete say.
-    pub(super) fn take(&mut self, bytes: &[u8]) -> Vec<Told> {
+    pub(super) fn new(patterns: &[String]) -> Self {
+        Self {
+            // They were validated at submission.
+            patterns: patterns.iter().flat_map(|text| text.parse()).collect(),
+            ..Self::default()
+        }
+    }
+
+    /// Takes console bytes and returns what the lines that they complete say. A carriage return ends a line too.
+    pub(super) fn take(&mut self, stream: ConsoleStream, bytes: &[u8]) -> Vec<Told> {
+        let is_stdout = stream == ConsoleStream::Stdout;
+        let is_end = |byte: &u8| matches!(byte, b'\n' | b'\r');
+        let mut line = std::mem::take(&mut self.partial[usize::from(!is_stdout)]);
         let mut told = Vec::new();
-        for piece in bytes.split_inclusive(|&byte| byte == b'\n') {
-            let (content, complete) = match piece.strip_suffix(b"\n") {
-                Some(content) => (content, true),
-                None => (piece, false),
-            };
-            self.extend(content);
-            if complete {
-                if !self.skip {
-                    let line = String::from_utf8_lossy(&self.partial).into_owned();
-                    if line.starts_with('{') {
-                        told.extend(json::parse(&line));
-                    } else {
-                        told.extend(self.parse(&line));
-                        told.extend(printed::parse(&line).map(Told::Artifact));
-                    }
+        for piece in bytes.split_inclusive(is_end) {
+            if line.len() <= MAX_LINE_BYTES {
+                line.extend(piece.iter().take(MAX_LINE_BYTES + 1 - line.len()));
+            }
+            if piece.last().is_some_and(is_end) {
+                // Every built-in form has a colon.
+                if line.len() <= MAX_LINE_BYTES
+                    && (line.contains(&b':') || !self.patterns.is_empty())
+                {
+                    told.extend(self.parse(String::from_utf8_lossy(&line).trim_end(), is_stdout));
                 }
-                self.partial.clear();
-                self.skip = false;
+                line.clear();
             }
         }
+        self.partial[usize::from(!is_stdout)] = line;
         told
     }
 
-    /// What a line with metrics says, if it is one.
-    fn parse(&mut self, line: &str) -> Vec<Told> {
-        let Some(words) = line.trim_end().strip_prefix("metric:") else {
-            return Vec::new();
-        };
-        let Some((step, points)) = parse(words) else {
-            return vec![Told::Unread(line.trim_end().to_owned())];
-        };
-        let mut scalar = |(name, value): (String, f64)| {
-            let step = step.unwrap_or_else(|| self.next_step(&name));
-            Told::Scalar(RecordBody::Scalar {
-                name,
-                step,
-                value_bits: value.to_bits(),
-            })
-        };
-        points.into_iter().map(&mut scalar).collect()
+    fn parse(&mut self, line: &str, is_stdout: bool) -> Vec<Told> {
+        if is_stdout && line.starts_with('{') {
+            let told = json::parse(line);
+            if !told.is_empty() {
+                return told;
+            }
+        }
+        if let Some(artifact) = printed::parse(line).filter(|_| is_stdout) {
+            return vec![Told::Artifact(artifact)];
+        }
+        let line = fields::without_escapes(line);
+        let matched = self
+            .patterns
+            .iter()
+            .map(|pattern| Fields::of(pattern.fields(&line)));
+        let mut found: Vec<Fields> = matched.filter(|fields| !fields.values.is_empty()).collect();
+        if found.is_empty() {
+            found.extend(fields::metric_line(&line).or_else(|| fields::python_dict(&line)));
+        }
+        let is_odd = |fields: &Fields| fields.has_odd || fields.values.is_empty();
+        let mut told = Vec::new();
+        if line.starts_with(fields::PREFIX) && found.iter().any(is_odd) {
+            told.push(Told::Unread(line.to_string()));
+        }
+        for Fields { step, values, .. } in found {
+            for (name, value) in values
+                .into_iter()
+                .filter(|(name, _)| MetricPoint::is_name(name))
+            {
+                let step = step.unwrap_or_else(|| self.next_step(&name));
+                let value_bits = value.to_bits();
+                told.push(Told::Scalar(RecordBody::Scalar {
+                    name,
+                    step,
+                    value_bits,
+                }));
+            }
+        }
+        told
     }
 
     /// Counts the lines of a metric: a curve needs steps.
@@ -95,46 +123,6 @@ impl RecordLines {
         *next += 1;
         step
     }
-
-    fn extend(&mut self, content: &[u8]) {
-        if self.skip {
-            return;
-        }
-        let room = MAX_LINE_BYTES.saturating_sub(self.partial.len());
-        let too_long = content.len() > room;
-        self.partial
-            .extend_from_slice(&content[..content.len().min(room)]);
-        let begins = |prefix: &[u8]| {
-            let seen = self.partial.len().min(prefix.len());
-            self.partial[..seen] == prefix[..seen]
-        };
-        let is_wanted = [PREFIX, JSON_PREFIX, printed::PREFIX.as_bytes()]
-            .into_iter()
-            .any(begins);
-        if too_long || !is_wanted {
-            self.skip = true;
-            self.partial.clear();
-        }
-    }
-}
-
-/// Names and values.
-type Values = Vec<(String, f64)>;
-
-/// Step, if there is one, and points of what follows the prefix; none unless every word is `name=number`.
-fn parse(words: &str) -> Option<(Option<i64>, Values)> {
-    let (mut step, mut points) = (None, Vec::new());
-    for word in words.split_ascii_whitespace() {
-        let (name, value) = word.split_once('=')?;
-        if name == "step" {
-            step = Some(value.parse().ok()?); // No step: no such line.
-            continue;
-        }
-        let number = value.parse::<f64>().ok()?; // as above
-        points.push((name.to_owned(), number));
-    }
-    let all_named = points.iter().all(|(name, _)| MetricPoint::is_name(name));
-    (all_named && !points.is_empty()).then_some((step, points))
 }
 
 #[cfg(test)]
@@ -155,8 +143,8 @@ mod tests {
             b"epoch 1\nmetric: loss=0.5 val/acc=1e-1 step=3\nmetric: oops\nartifact: a.png\n";
         for cut in 0..text.len() {
             let mut lines = RecordLines::default();
-            let mut found = lines.take(&text[..cut]);
-            found.extend(lines.take(&text[cut..]));
+            let mut found = lines.take(ConsoleStream::Stdout, &text[..cut]);
+            found.extend(lines.take(ConsoleStream::Stdout, &text[cut..]));
             let plot = Told::Artifact(printed::parse("artifact: a.png").unwrap());
             assert_eq!(
                 found,
@@ -173,7 +161,10 @@ mod tests {
     #[test]
     fn lines_without_a_step_are_counted_by_metric() {
         let mut lines = RecordLines::default();
-        let found = lines.take(b"metric: a=1\nmetric: b=1\nmetric: a=2 b=3\nmetric: a=3 step=9\n");
+        let found = lines.take(
+            ConsoleStream::Stdout,
+            b"metric: a=1\nmetric: b=1\nmetric: a=2 b=3\nmetric: a=3 step=9\n",
+        );
         let expected = [
             ("a", 0, 1.0),
             ("b", 0, 1.0),
@@ -200,8 +191,8 @@ not {"step": 7, "loss": 3}
 "#;
         for cut in [0, 1, 20, 100, text.len()] {
             let mut lines = RecordLines::default();
-            let mut found = lines.take(&text[..cut]);
-            found.extend(lines.take(&text[cut..]));
+            let mut found = lines.take(ConsoleStream::Stdout, &text[..cut]);
+            found.extend(lines.take(ConsoleStream::Stdout, &text[cut..]));
             let found: Vec<String> = found.iter().map(|scalar| format!("{scalar:?}")).collect();
             let expected = [
                 scalar("loss", 3, 0.5),
@@ -220,8 +211,11 @@ not {"step": 7, "loss": 3}
         let mut lines = RecordLines::default();
         let mut long = b"metric: ".to_vec();
         long.resize(1 << 20, b'x');
-        assert!(lines.take(&long).is_empty());
-        assert!(lines.partial.capacity() <= 2 * MAX_LINE_BYTES);
-        assert_eq!(lines.take(b"\nmetric: a=1\n"), [scalar("a", 0, 1.0)]);
+        assert!(lines.take(ConsoleStream::Stdout, &long).is_empty());
+        assert!(lines.partial[0].capacity() <= 2 * MAX_LINE_BYTES);
+        assert_eq!(
+            lines.take(ConsoleStream::Stdout, b"\nmetric: a=1\n"),
+            [scalar("a", 0, 1.0)]
+        );
     }
 }

@@ -10,7 +10,7 @@ const BURST_POINTS: u64 = 4_000_000;
 /// Kept on average beyond that.
 const POINTS_PER_SECOND: u64 = 2_000;
 /// Different names: a metric for each layer of a large model, and no name for each sample.
-const MAX_NAMES: usize = 2_000;
+pub(super) const MAX_NAMES: usize = 2_000;
 
 /// What an attempt may still report.
 #[derive(Debug)]
@@ -71,6 +71,15 @@ impl PointQuota {
             _ => std::mem::take(&mut self.dropped),
         };
         Verdict::Keep((dropped > 0).then(|| format!("{dropped} points of metrics were dropped")))
+    }
+
+    /// The first few names, for a message.
+    pub(super) fn some_names(&self) -> String {
+        let names: Vec<&str> = self.names.iter().take(10).map(String::as_str).collect();
+        match names.is_empty() {
+            true => "none".to_owned(),
+            false => names.join(", "),
+        }
     }
 
     fn fill(&mut self, now_ms: u64) {

@@ -55,6 +55,7 @@ fn hidden(directory: &Path, is_apart: bool) -> io::Result<()> {
     let own = Own {
         kept: &[],
         temporary: None,
+        workspace: None,
     };
     isolation::cover(&confinement, &own)?;
     let left = std::fs::read_dir(directory)?.count();

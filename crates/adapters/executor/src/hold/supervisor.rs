@@ -3,6 +3,7 @@
 
 mod attending;
 mod finishing;
+mod signal_order;
 mod stopping;
 mod waiting;
 
@@ -36,6 +37,8 @@ use stopping::Stopping;
 const TELL_INTERVAL_MS: u64 = 20;
 /// Stacks that were asked for are written within this time.
 const ANSWERS_LIMIT_MS: u64 = 3_000;
+/// A job that has not reported the metric of its stop rule by then probably never will.
+const RULE_WARNING_MS: u64 = 15 * 60_000;
 /// How long the pipes may stay open after the tree is gone: someone outside it holds them.
 const DRAIN_LIMIT_MS: u64 = 1_000;
 
@@ -177,6 +180,11 @@ impl Supervisor {
         self.gather(|| self.job.inside_tree())
     }
 
+    /// Adds a line to the job's output.
+    pub(super) fn say(&mut self, line: &str) {
+        say(&mut self.recorder, line);
+    }
+
     /// Runs until the end is durable and told.
     pub(super) fn run(mut self) -> Result<(), HoldError> {
         loop {
@@ -234,6 +242,10 @@ impl Supervisor {
                 self.failure
                     .get_or_insert((CauseKind::HolderFailed, problem));
             }
+        }
+        self.console.read_files(&mut self.recorder);
+        if now_ms >= self.job.started_boottime_ms + RULE_WARNING_MS {
+            self.console.warn_of_unused_rule(&mut self.recorder);
         }
         match self.console.take_met_rule() {
             Some(rule) => {

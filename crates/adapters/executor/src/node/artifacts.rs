@@ -6,9 +6,13 @@ use std::path::PathBuf;
 use types::AttemptToken;
 
 use super::handle::Handle;
+use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::attempt::stored::OrderV1;
+use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::error::Error;
 use crate::workspace::artifacts;
 use crate::workspace::checkpoints::{self, CheckpointLook};
+use crate::workspace::outputs::{self, Left};
 
 impl Handle {
     /// Keeps a copy of the file at `content` as an artifact of a running attempt; one of the same name is replaced.
@@ -55,15 +59,66 @@ impl Handle {
             let Some(order) = attempt.directory.read_order()? else {
                 return Ok(CheckpointLook::default());
             };
-            let (work, below) = (attempt.directory.work(), order.working_directory);
-            let (start, mut wanted) = (work.join(&below), order.outputs);
-            let is_there = |path: &String| start.join(path).symlink_metadata().is_ok();
-            wanted.paths.retain(is_there);
-            if wanted.paths.is_empty() {
-                return Ok(CheckpointLook::default());
-            }
-            Ok(checkpoints::look_for((&work, &below), &wanted, None))
+            let left = selected_outputs(&attempt.directory, &order, false).unwrap_or_default();
+            let work = attempt.directory.work();
+            Ok(checkpoints::stamped(
+                (&work, &order.working_directory),
+                left,
+                None,
+            ))
         });
         found.await.map_err(Error::Task)?
     }
+
+    /// The checkpoint path of an attempt as it is now; empty if the attempt has none in its working tree.
+    ///
+    /// # Errors
+    /// The attempt is not known here, or its order cannot be read.
+    pub async fn checkpoint_of(&self, token: &AttemptToken) -> Result<CheckpointLook, Error> {
+        match self.plan(token).await?.checkpoint {
+            path if path.is_empty() => Ok(CheckpointLook::default()),
+            path => self.look_at_checkpoint(token, path).await,
+        }
+    }
+
+    /// Whether the outputs of an earlier attempt were restored into this attempt's working tree.
+    ///
+    /// # Errors
+    /// The attempt is not known here.
+    pub async fn has_earlier_outputs(&self, token: &AttemptToken) -> Result<bool, Error> {
+        Ok(self.plan(token).await?.has_earlier_outputs)
+    }
+
+    async fn plan(&self, token: &AttemptToken) -> Result<WorkspacePlan, Error> {
+        let attempt = self.attempt(token)?;
+        let plan = tokio::task::spawn_blocking(move || plan_of(&attempt.directory));
+        Ok(plan.await.map_err(Error::Task)?.unwrap_or_default())
+    }
+}
+
+/// An unreadable plan has an empty baseline, so that no result is lost.
+fn plan_of(directory: &AttemptDirectory) -> Option<WorkspacePlan> {
+    WorkspacePlan::read(directory).unwrap_or_else(|error| {
+        tracing::warn!(%error, path = %directory.root.display(), "cannot read the workspace plan");
+        Some(WorkspacePlan::default())
+    })
+}
+
+/// `None` if there is nothing to keep or report. Missing paths are reported only at the end.
+pub(super) fn selected_outputs(
+    directory: &AttemptDirectory,
+    order: &OrderV1,
+    has_ended: bool,
+) -> Option<Left> {
+    let (work, below) = (directory.work(), &order.working_directory);
+    let plan = plan_of(directory);
+    let mut wanted = order.outputs.clone();
+    if plan.is_some() {
+        wanted.paths = wanted.selection();
+    }
+    let mut left = outputs::find_with((&work, below), &wanted, &plan.unwrap_or_default());
+    if !has_ended {
+        left.left_out.retain(|line| !outputs::is_absence(line));
+    }
+    (!left.entries.is_empty() || !left.left_out.is_empty()).then_some(left)
 }

@@ -11,7 +11,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use types::{AttemptToken, GpuUse, Timestamp};
 
 use super::points::Lots;
-use super::prepare::{PrepareError, make_directories, never_ran, prepare};
+use super::prepare::{PrepareError, never_ran, prepare};
 use super::sessions::MAX_CONNECTIONS;
 use super::surroundings::Recorded;
 use super::{AttemptStatus, Event, GpuTenant, Phase, Shared, adopt, build};
@@ -154,17 +154,16 @@ pub(super) async fn launch(
     start: Box<StartAttempt>,
     mut requests: mpsc::Receiver<Request>,
 ) {
-    let packages = match build::packages(&shared, &attempt, &start, &mut requests).await {
-        Ok(packages) => packages,
+    let start = Arc::from(start);
+    let built = build::workspace_and_packages(&shared, &attempt, &start, &mut requests);
+    let (workspace, packages) = match built.await {
+        Ok(built) => built,
         Err(error) => return end_unstarted(&shared, &attempt, &error).await,
     };
     let prepared = {
         let (shared, attempt) = (Arc::clone(&shared), Arc::clone(&attempt));
         tokio::task::spawn_blocking(move || {
-            if start.environment.is_none() {
-                make_directories(&attempt)?;
-            }
-            prepare(&shared, &attempt, &start, packages.as_ref())
+            prepare(&shared, &attempt, &start, workspace, packages.as_ref())
         })
     };
     let started = match prepared.await {

@@ -5,13 +5,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::mpsc;
-use types::{EnvironmentKind, EnvironmentSpec, GivenSecret, Record, RecordBody, encode_frame};
+use types::{
+    EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, GivenSecret, Record, RecordBody,
+    encode_frame,
+};
 
 use super::attempt::Attempt;
 use super::prepare::{PrepareError, make_directories};
+use super::workspace::{self, Workspace};
 use super::{Event, Shared};
 use crate::attempt::protocol::Request;
-use crate::environments::{Line, Provided};
+use crate::environments::project::{PREFIX_VARIABLE, has_project};
+use crate::environments::{Line, Provided, Source};
 use crate::os::accounts::open_path;
 use crate::os::clock::{boottime_ms, wall_clock};
 use crate::records::segment::{SegmentFile, SegmentLimits, SegmentWriter};
@@ -35,6 +40,10 @@ pub(super) struct Packages {
     pub(super) python_directory: Option<String>,
     /// What is in it, name and version.
     pub(super) installed: Vec<(String, String)>,
+    /// Where uv is, if the node installed it.
+    pub(super) uv_directory: Option<String>,
+    /// Where the packages of the attempt's own code are installed.
+    project: Option<String>,
     /// Where the command imports from besides, absolute.
     import_paths: Vec<String>,
     /// It is an environment of conda.
@@ -45,8 +54,24 @@ impl Packages {
     /// Makes them the ones that a command finds first.
     pub(super) fn add_to(&self, variables: &mut Vec<(String, String)>) {
         for (_, value) in variables.iter_mut().filter(|(name, _)| name == "PATH") {
-            *value = format!("{}/bin:{value}", self.path);
+            let programs = self
+                .project
+                .iter()
+                .chain([&self.path])
+                .map(|prefix| format!("{prefix}/bin"));
+            let directories = programs
+                .chain([value.clone()])
+                .chain(self.uv_directory.clone());
+            *value = directories.collect::<Vec<_>>().join(":");
         }
+        variables.extend(
+            self.project
+                .iter()
+                .map(|prefix| (PREFIX_VARIABLE.to_owned(), prefix.clone())),
+        );
+        // `uv run` would otherwise build a second environment in the working tree.
+        variables.push(("UV_PROJECT_ENVIRONMENT".to_owned(), self.path.clone()));
+        variables.push(("UV_NO_SYNC".to_owned(), "1".to_owned()));
         variables.push((VARIABLE.to_owned(), self.path.clone()));
         if self.is_conda {
             variables.push(("CONDA_PREFIX".to_owned(), self.path.clone()));
@@ -57,54 +82,101 @@ impl Packages {
     }
 }
 
-/// Builds or finds them; none if the attempt runs with those of the machine. Ends early when the attempt is stopped or
-/// its lease is over.
-pub(super) async fn packages(
+/// Provides the environment, materializes the working tree and installs the project. Ends early when the attempt is stopped
+/// or its lease is over. There are no packages if the attempt uses those of the machine.
+pub(super) async fn workspace_and_packages(
     shared: &Arc<Shared>,
     attempt: &Arc<Attempt>,
-    start: &StartAttempt,
+    start: &Arc<StartAttempt>,
     requests: &mut mpsc::Receiver<Request>,
-) -> Result<Option<Packages>, PrepareError> {
-    let Some(spec) = &start.environment else {
-        return Ok(None);
-    };
+) -> Result<(Workspace, Option<Packages>), PrepareError> {
     let own = Arc::clone(attempt);
-    let made = tokio::task::spawn_blocking(move || make_directories(&own)).await;
-    made.map_err(|panicked| PrepareError::Directory(std::io::Error::other(panicked)))??;
+    blocking(move || make_directories(&own)).await?;
+    let materialize = || {
+        let (shared, attempt, start) = (Arc::clone(shared), Arc::clone(attempt), Arc::clone(start));
+        blocking(move || workspace::materialize(&shared, &attempt.directory, &start))
+    };
+    let Some(spec) = &start.environment else {
+        return Ok((materialize().await?, None));
+    };
     let (say, lines) = mpsc::channel(LINES_WAITING);
     let notes = Notes::new(shared, attempt);
     let writing = tokio::task::spawn_blocking(move || notes.run(lines));
-    let secrets: Arc<[GivenSecret]> = start.secrets.clone().into();
-    let provided = {
-        let provide = async {
-            let (confinement, variables) = surroundings(shared, start).await?;
-            let environments = &shared.environments;
-            let provided = environments.provide(spec, &confinement, &variables, (&secrets, &say));
-            provided.await.map_err(PrepareError::Environment)
+    let environments = &shared.environments;
+    let provide = async {
+        let (confinement, variables) = surroundings(shared, start).await?;
+        let secrets: Arc<[GivenSecret]> = start.secrets.clone().into();
+        let source = || {
+            start.tree.clone().map(|tree| Source {
+                tree,
+                files: start.files.clone(),
+            })
         };
-        tokio::pin!(provide);
-        loop {
-            let left = attempt.known().deadline_boottime_ms;
-            let left = left.saturating_sub(boottime_ms() + shared.config.stop_margin.0);
-            tokio::select! {
-                provided = &mut provide => break provided,
-                // A later deadline or a stop; which, is known already.
-                Some(_request) = requests.recv() => {
-                    if let Some(reason) = attempt.known().stop.clone() {
-                        break Err(PrepareError::Stopped(reason));
-                    }
-                }
-                () = tokio::time::sleep(Duration::from_millis(left)) => break Err(PrepareError::LeaseOver),
-            }
-        }
+        let provided =
+            environments.provide((spec, source), &confinement, &variables, (&secrets, &say));
+        provided.await.map_err(PrepareError::Environment)
     };
+    let all_steps = async {
+        let (provided, pin) = unless_stopped(shared, attempt, requests, provide).await?;
+        attempt.known().pin = Some(pin);
+        let workspace = materialize().await?;
+        let EnvironmentSpec::V1(spec) = spec;
+        let mut packages = packages_in(attempt, spec, &provided, &workspace);
+        if has_project(spec) {
+            let paths = workspace.project_paths(&attempt.directory);
+            let install = async {
+                environments
+                    .install_project(&provided, &paths, &say)
+                    .await
+                    .map_err(PrepareError::Environment)
+            };
+            if unless_stopped(shared, attempt, requests, install).await? {
+                packages.import_paths.clear();
+            }
+            packages.project = Some(text(&paths.prefix));
+        }
+        Ok((workspace, Some(packages)))
+    };
+    let outcome = all_steps.await;
     drop(say);
     if let Err(error) = writing.await {
         tracing::error!(%error, token = %attempt.token, "writing down what the build says failed");
     }
-    let (provided, pin) = provided?;
-    attempt.known().pin = Some(pin);
-    Ok(Some(packages_in(attempt, spec, &provided)))
+    outcome
+}
+
+async fn unless_stopped<T>(
+    shared: &Shared,
+    attempt: &Attempt,
+    requests: &mut mpsc::Receiver<Request>,
+    work: impl Future<Output = Result<T, PrepareError>>,
+) -> Result<T, PrepareError> {
+    tokio::pin!(work);
+    loop {
+        let left = attempt.known().deadline_boottime_ms;
+        let left = left.saturating_sub(boottime_ms() + shared.config.stop_margin.0);
+        tokio::select! {
+            done = &mut work => return done,
+            // A later deadline or a stop; which, is known already.
+            Some(_request) = requests.recv() => {
+                if let Some(reason) = attempt.known().stop.clone() {
+                    return Err(PrepareError::Stopped(reason));
+                }
+            }
+            () = tokio::time::sleep(Duration::from_millis(left)) => return Err(PrepareError::LeaseOver),
+        }
+    }
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, PrepareError> + Send + 'static,
+) -> Result<T, PrepareError> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(|panicked| PrepareError::Directory(std::io::Error::other(panicked)))?
+}
+
+fn text(path: &std::path::Path) -> String {
+    path.to_string_lossy().into_owned() // the data directory is text
 }
 
 /// What its build becomes and sees. Whose account it is a directory service may have to say, which takes its time or hangs.
@@ -128,19 +200,24 @@ async fn surroundings(
     asked.await.map_err(panicked)
 }
 
-fn packages_in(attempt: &Attempt, spec: &EnvironmentSpec, provided: &Provided) -> Packages {
-    let EnvironmentSpec::V1(spec) = spec;
+fn packages_in(
+    attempt: &Attempt,
+    spec: &EnvironmentSpecV1,
+    provided: &Provided,
+    workspace: &Workspace,
+) -> Packages {
     tracing::info!(
         token = %attempt.token, key = provided.built.key, cached = provided.cached,
         packages = provided.built.packages.len(), build_ms = provided.built.build_ms, "environment ready"
     );
-    let work = attempt.directory.work();
-    let text = |path: &std::path::Path| path.to_string_lossy().into_owned(); // the data directory is text
+    let work = workspace.plan.visible_root(&attempt.directory);
     Packages {
         path: text(&provided.path),
         python: provided.built.python.clone(),
         python_directory: provided.python.as_deref().map(text),
         installed: provided.built.packages.clone(),
+        uv_directory: provided.uv_directory.as_deref().map(text),
+        project: None,
         is_conda: spec.kind == EnvironmentKind::Conda,
         import_paths: spec
             .import_paths

@@ -8,6 +8,7 @@ use crate::node::Config;
 use crate::os::accounts::person;
 use crate::sandbox::containers::Containers;
 use crate::sandbox::protection::{JobUser, Protection};
+use crate::workspace::mount_point;
 
 /// A sync that takes longer than this delays records and, on the disk of the log, elections.
 const SLOW_SYNC: Duration = Duration::from_millis(100);
@@ -17,6 +18,7 @@ pub(crate) fn of_protection(protection: &Protection, config: &Config) -> Vec<Che
     let mut checks = vec![
         Check::ok("run as", protection.describe()),
         of_keys(protection, config),
+        of_workspace(protection),
     ];
     checks.extend(of_people(protection));
     checks.push(match (protection.is_apart(), &protection.not_apart) {
@@ -66,6 +68,20 @@ fn of_keys(protection: &Protection, config: &Config) -> Check {
         (None, None) => Check::ok(
             "keys",
             "closed to the user that experiments run as, who sees the names of other experiments",
+        ),
+    }
+}
+
+fn of_workspace(protection: &Protection) -> Check {
+    match protection.is_apart() || (protection.can_mount && mount_point::prepare().is_ok()) {
+        true => Check::ok(
+            "working directory",
+            format!("always {}", types::WORKSPACE_PATH),
+        ),
+        false => Check::weak(
+            "working directory",
+            "differs between attempts, so absolute paths in checkpoints break",
+            "run the node as root, or allow unprivileged user namespaces",
         ),
     }
 }

@@ -11,8 +11,25 @@ use crate::os::accounts::{Account, open_path};
 use crate::os::python;
 use crate::workspace::start::StartAttempt;
 
-/// What is passed on from the node's own environment, besides `LC_*`.
-const INHERITED: [&str; 4] = ["PATH", "HOME", "USER", "LANG"];
+/// Variables of the node that name something on its machine, which a container does not have.
+const MACHINE_VARIABLES: [&str; 15] = [
+    "PATH",
+    "HOME",
+    "USER",
+    "SSL_CERT_FILE",
+    "SSL_CERT_DIR",
+    "REQUESTS_CA_BUNDLE",
+    "CURL_CA_BUNDLE",
+    "GIT_SSL_CAINFO",
+    "AWS_CA_BUNDLE",
+    "NODE_EXTRA_CA_CERTS",
+    "HF_HOME",
+    "HF_HUB_CACHE",
+    "HF_DATASETS_CACHE",
+    "TORCH_HOME",
+    "KERAS_HOME",
+];
+const PROXIES: [&str; 4] = ["http_proxy", "https_proxy", "all_proxy", "no_proxy"];
 /// Where programs are if the node was started without `PATH`.
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
@@ -25,12 +42,50 @@ const SHARED_MEMORY: &str = "/dev/shm";
 pub(super) fn host_variables() -> Vec<(String, String)> {
     let mut variables: Vec<(String, String)> = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?))) // not text: not passed on
-        .filter(|(name, _value)| INHERITED.contains(&name.as_str()) || name.starts_with("LC_"))
+        .filter(|(name, _value)| {
+            MACHINE_VARIABLES.contains(&name.as_str()) || applies_in_images(name)
+        })
         .collect();
     if !variables.iter().any(|(name, _value)| name == "PATH") {
         variables.push(("PATH".to_owned(), DEFAULT_PATH.to_owned()));
     }
+    if variables.iter().any(|(name, _)| is_proxy(name)) {
+        // A job reaches its own node, and its own workers, directly.
+        let given = variables
+            .iter()
+            .find(|(name, _)| name.eq_ignore_ascii_case("no_proxy"));
+        let given = given
+            .map(|(_, hosts)| hosts.as_str())
+            .filter(|hosts| !hosts.is_empty());
+        let hosts = match given {
+            Some("*") => "*".to_owned(),
+            _ => given
+                .into_iter()
+                .chain(["localhost,127.0.0.1"])
+                .collect::<Vec<_>>()
+                .join(","),
+        };
+        variables.extend(["no_proxy", "NO_PROXY"].map(|name| (name.to_owned(), hosts.clone())));
+    }
     variables
+}
+
+fn is_proxy(name: &str) -> bool {
+    PROXIES.contains(&name.to_ascii_lowercase().as_str())
+}
+
+/// The node's locale, proxy and model hub settings. Its tokens are never passed on.
+pub(super) fn applies_in_images(name: &str) -> bool {
+    let is_hub = name.starts_with("HF_HUB_")
+        && !name.ends_with("_TOKEN")
+        && !MACHINE_VARIABLES.contains(&name);
+    let named = [
+        "LANG",
+        "HF_ENDPOINT",
+        "HF_DATASETS_OFFLINE",
+        "TRANSFORMERS_OFFLINE",
+    ];
+    named.contains(&name) || name.starts_with("LC_") || is_proxy(name) || is_hub
 }
 
 /// The whole environment of an attempt, later ones first to win: host, defaults, the experiment's, the
@@ -67,12 +122,14 @@ pub(super) fn variables(
     variables.push(own("OMP_NUM_THREADS", threads.to_string()));
     if !resources.gpus.is_empty() {
         let numbers = resources.gpus.iter().map(|share| share.index.0.to_string());
-        let visible = match start.gpus.is_empty() {
+        let visible = match start.gpus.is_empty() || start.gpus_by_number {
             true => numbers.collect(),
             false => start.gpus.clone(),
         };
         variables.push(own("CUDA_DEVICE_ORDER", "PCI_BUS_ID".to_owned()));
         variables.push(own("CUDA_VISIBLE_DEVICES", visible.join(",")));
+        // Otherwise torchrun starts one worker, whatever the number of GPUs.
+        variables.push(own("PET_NPROC_PER_NODE", resources.gpus.len().to_string()));
     } else {
         // Who forgot to ask for one is not to land on another's.
         variables.push(own("CUDA_VISIBLE_DEVICES", String::new()));

@@ -15,7 +15,6 @@ use super::{AttemptStatus, GpuTenant, Phase, Shared, checks};
 use crate::attempt::protocol::{Request, StopReason};
 use crate::checks::Check;
 use crate::error::Error;
-use crate::os::beneath;
 use crate::os::remove_tree::remove_tree;
 use crate::records::segment::{self, SealedSegment};
 use crate::records::tail::{MAX_READ_BYTES, TailRead};
@@ -387,9 +386,7 @@ impl Handle {
             let Some(order) = attempt.directory.read_order()? else {
                 return Ok(None); // It never came to a start.
             };
-            let (work, below) = (attempt.directory.work(), &order.working_directory);
-            let asked = !order.outputs.paths.is_empty();
-            let left = asked.then(|| outputs::find((&work, below), &order.outputs));
+            let left = super::artifacts::selected_outputs(&attempt.directory, &order, true);
             Ok(artifacts::add_to(left, &attempt.directory))
         });
         found.await.map_err(Error::Task)?
@@ -408,7 +405,7 @@ impl Handle {
             if let Some(artifact) = artifacts::open(&attempt.directory, &path) {
                 return Ok(artifact);
             }
-            beneath::open((&work, &below), &path).map_err(|source| Error::Read {
+            outputs::open((&work, &below), &path).map_err(|source| Error::Read {
                 path: work.join(&below).join(&path),
                 source,
             })

@@ -1,33 +1,33 @@
 //! From a wanted attempt to a running holder: directory, order, source tree, process. Blocking.
 
-use std::fs::Permissions;
 use std::io::{self, Write as _};
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
 use tokio::process::{Child, Command};
-use types::{Cause, CauseKind, GivenSecret, codec};
+use types::{Cause, CauseKind, GivenSecret, WORKSPACE_PATH, codec};
 
+use super::Shared;
 use super::attempt::Attempt;
 use super::build::Packages;
-use super::environment::{mps_mounts, variables};
+use super::environment::{applies_in_images, mps_mounts, variables};
 use super::surroundings::Recorded;
-use super::{Shared, mounts};
+use super::workspace::Workspace;
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::protocol::StopReason;
 use crate::attempt::stored::{Ended, Order, OrderV1};
+use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::environments::Failure;
-use crate::os::accounts::{Account, closed_to, give, make_passable};
+use crate::os::accounts::closed_to;
 use crate::os::clock::{boottime_ms, wall_clock};
-use crate::os::{durable_file, python};
+use crate::os::durable_file;
 use crate::sandbox::containers::{ContainerKind, ContainerOrder};
 use crate::sandbox::protection::Confinement;
 use crate::secrets::delivery;
-use crate::workspace::layout::{LayoutError, lay_out};
+use crate::workspace::layout::LayoutError;
 use crate::workspace::start::StartAttempt;
 use crate::workspace::{checkpoints, data};
 
@@ -166,37 +166,23 @@ pub(super) fn prepare(
     shared: &Shared,
     attempt: &Attempt,
     start: &StartAttempt,
+    mut workspace: Workspace,
     packages: Option<&Packages>,
 ) -> Result<Started, PrepareError> {
     let directory = &attempt.directory;
-    if start.wanted.spec.command.is_empty() {
-        return Err(PrepareError::NoCommand);
-    }
-    mounts::check(&start.wanted.spec.sandbox.mounts, shared).map_err(PrepareError::Mount)?;
-    if let Some(tree) = &start.tree {
-        lay_out(tree, &start.files, &directory.work()).map_err(PrepareError::Layout)?;
-    }
-    checkpoints::prepare(start, directory).map_err(PrepareError::Layout)?;
-    python::lay_out(&directory.temporary()).map_err(PrepareError::Directory)?;
-    let mut confinement = shared
-        .protection
-        .confine(&start.wanted, shared.config.max_processes);
-    let mps = shared.config.mps_directory.to_str(); // not text: no variable names it
-    confinement.shown.extend(mps.map(str::to_owned));
-    confinement.shares_memory = shared.config.mps_directory.is_dir();
-    confinement
-        .visible
-        .extend(packages.map(|packages| packages.path.clone()));
-    let python = packages.and_then(|packages| packages.python_directory.clone());
-    confinement.visible.extend(python);
-    if !start.wanted.spec.sandbox.container.is_empty() {
-        confinement = in_container(shared, start, confinement)?;
-    }
-    let may_link = data::may_link(&confinement, &start.data);
-    data::prepare(start, directory, may_link).map_err(PrepareError::Layout)?;
-    confinement.visible.extend(data::visible(start, directory));
-    if let Some(account) = &confinement.account {
-        hand_over(directory, account).map_err(PrepareError::Directory)?;
+    workspace.seal(directory).map_err(PrepareError::Directory)?;
+    let Workspace {
+        mut confinement,
+        plan,
+        ..
+    } = workspace;
+    if let Some(packages) = packages {
+        let tools = [&packages.python_directory, &packages.uv_directory]
+            .into_iter()
+            .flatten();
+        confinement
+            .visible
+            .extend(tools.chain([&packages.path]).cloned());
     }
     // After the layout, which may outlast a lease that is renewed meanwhile.
     let deadline_boottime_ms = attempt.known().deadline_boottime_ms;
@@ -204,12 +190,21 @@ pub(super) fn prepare(
         shared,
         directory,
         start,
-        (deadline_boottime_ms, &confinement),
+        (deadline_boottime_ms, &confinement, &plan),
         packages,
     );
-    let saved = checkpoints::variables(start, directory);
-    order.variables.extend(saved);
+    let root = plan.visible_root(directory);
+    order
+        .variables
+        .extend(checkpoints::variables(start, directory, &root));
     order.variables.extend(data::variables(start, directory));
+    if !plan.is_mounted {
+        // The command line rewrites paths into the checkout to the usual mount.
+        let values = order.variables.iter_mut().map(|(_, value)| value);
+        for text in values.chain(&mut order.command) {
+            *text = text.replace(WORKSPACE_PATH, &root.to_string_lossy());
+        }
+    }
     attempt.known().recorded = Some(Recorded::new(
         &shared.config.recorded_variables,
         &order.variables,
@@ -234,6 +229,23 @@ pub(super) fn prepare(
         tracing::warn!(%error, path = %directory.root.display(), "order is not durable");
     }
     Ok(started)
+}
+
+/// What the job becomes and sees, before its data sets and packages are added.
+pub(super) fn confinement(
+    shared: &Shared,
+    start: &StartAttempt,
+) -> Result<Confinement, PrepareError> {
+    let mut confinement = shared
+        .protection
+        .confine(&start.wanted, shared.config.max_processes);
+    let mps = shared.config.mps_directory.to_str(); // not text: no variable names it
+    confinement.shown.extend(mps.map(str::to_owned));
+    confinement.shares_memory = shared.config.mps_directory.is_dir();
+    match start.wanted.spec.sandbox.container.is_empty() {
+        true => Ok(confinement),
+        false => in_container(shared, start, confinement),
+    }
 }
 
 /// What runs in an image sees nothing that is not shown to it.
@@ -275,21 +287,11 @@ fn in_container(
     })
 }
 
-/// Gives the job's user what is the job's, and the way to it.
-fn hand_over(directory: &AttemptDirectory, account: &Account) -> io::Result<()> {
-    make_passable(&directory.root)?;
-    for path in [directory.work(), directory.temporary()] {
-        give(&path, account)?;
-        std::fs::set_permissions(&path, Permissions::from_mode(0o700))?;
-    }
-    std::fs::set_permissions(directory.records(), Permissions::from_mode(0o700))
-}
-
 fn order(
     shared: &Shared,
     directory: &AttemptDirectory,
     start: &StartAttempt,
-    (deadline_boottime_ms, confinement): (u64, &Confinement),
+    (deadline_boottime_ms, confinement, plan): (u64, &Confinement, &WorkspacePlan),
     packages: Option<&Packages>,
 ) -> OrderV1 {
     let wanted = &start.wanted;
@@ -298,19 +300,17 @@ fn order(
         .to_str()
         .expect("the attempts directory is text, and the rest is made of digits and letters");
     let machine_name = machine_name(shared, directory);
-    let in_image: Vec<(String, String)>;
-    let (host, account) = match &confinement.container {
-        None => (&shared.host_variables, confinement.account.as_ref()),
-        Some(_) => {
-            // Programs and homes are those of the image; it may write there only.
-            let language =
-                |(name, _): &&(String, String)| name == "LANG" || name.starts_with("LC_");
-            let kept = shared.host_variables.iter().filter(language).cloned();
-            let home = [("HOME".to_owned(), temporary.to_owned())];
-            in_image = kept.chain(home).collect();
-            (&in_image, None)
-        }
-    };
+    let mut host = shared.host_variables.clone();
+    if confinement.container.is_some() {
+        host.retain(|(name, _)| applies_in_images(name));
+    }
+    if plan.cache.is_some() {
+        host.push(("HOME".to_owned(), temporary.to_owned()));
+    }
+    let account = confinement
+        .account
+        .as_ref()
+        .filter(|_| confinement.container.is_none());
     OrderV1 {
         token: wanted.token,
         rank: wanted.rank,
@@ -321,7 +321,7 @@ fn order(
         checkpoint_request: wanted.spec.policy.checkpoint_request,
         secrets: start.secrets.iter().map(|one| one.used.clone()).collect(),
         variables: variables(
-            host,
+            &host,
             start,
             (temporary, &machine_name),
             account,

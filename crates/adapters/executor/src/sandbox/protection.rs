@@ -106,6 +106,8 @@ pub(crate) struct Protection {
     account: Option<Account>,
     hidden: Option<String>,
     is_apart: bool,
+    /// Jobs and builds can have a mount namespace.
+    pub(crate) can_mount: bool,
     /// Why experiments are not kept from each other's processes; none: they are, or it is not wanted.
     pub(crate) not_apart: Option<String>,
     /// Whether the kernel lets a process say where it will write.
@@ -140,6 +142,7 @@ impl Protection {
             account: None,
             hidden: None,
             is_apart: false,
+            can_mount: false,
             not_apart: None,
             limits_writes: probe::can_limit_writes(holder),
             warning: None,
@@ -157,6 +160,8 @@ impl Protection {
         {
             protection.hide(private, holder, wish.apart);
         }
+        protection.can_mount = protection.hidden.is_some()
+            || (is_root && probe::can_hide(holder, attempts, Depth::Hidden).is_ok());
         Ok(protection)
     }
 

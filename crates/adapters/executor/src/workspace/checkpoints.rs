@@ -10,8 +10,8 @@ use rustix::fs::OFlags;
 use types::{BlobHash, Outputs, SourceTree};
 
 use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::os::process_tree;
 use crate::os::remove_tree::remove_tree;
-use crate::os::{beneath, process_tree};
 use crate::workspace::layout::{LayoutError, lay_out};
 use crate::workspace::outputs::{self, Left, LeftKind};
 use crate::workspace::start::StartAttempt;
@@ -20,6 +20,11 @@ use crate::workspace::start::StartAttempt;
 const MAX_BYTES: u64 = 160 << 30;
 /// Access mode in the flags of `/proc/<pid>/fdinfo`: anything but reading (`O_ACCMODE`).
 const ACCESS_MODE: u32 = 0o3;
+
+/// Extensions of single-file checkpoints, besides those of models.
+const FILE_EXTENSIONS: [&str; 12] = [
+    "csv", "dat", "db", "gz", "json", "npy", "sqlite", "state", "tar", "txt", "yaml", "zip",
+];
 
 /// A checkpoint that an attempt goes on from.
 #[derive(Clone, Debug)]
@@ -81,16 +86,15 @@ pub(crate) fn look(at: (&Path, &str), directory: &str, holder: Option<u32>) -> C
         max_bytes: MAX_BYTES,
         ..Outputs::default()
     };
-    look_for(at, &wanted, holder)
+    stamped(at, outputs::find(at, &wanted), holder)
 }
 
-/// The same for several paths, within a limit of their own.
-pub(crate) fn look_for(
+/// Adds the stamps of what was found, and which files are open for writing.
+pub(crate) fn stamped(
     (work, below): (&Path, &str),
-    wanted: &Outputs,
+    left: Left,
     holder: Option<u32>,
 ) -> CheckpointLook {
-    let left = outputs::find((work, below), wanted);
     let files = left.entries.iter().filter_map(|entry| match entry.kind {
         LeftKind::File { .. } => Some(&entry.path),
         LeftKind::Symlink { .. } | LeftKind::Directory => None,
@@ -114,7 +118,7 @@ pub(crate) fn look_for(
 }
 
 fn stamp(at: (&Path, &str), path: &str) -> io::Result<FileStamp> {
-    let facts = beneath::open(at, path)?.metadata()?;
+    let facts = outputs::open(at, path)?.metadata()?;
     Ok(FileStamp {
         path: path.to_owned(),
         bytes: facts.len(),
@@ -176,13 +180,15 @@ pub(crate) fn request(directory: &AttemptDirectory) -> io::Result<()> {
 
 /// The directory that the submitter named, if it is one of the attempt's own: an absolute one is elsewhere, on storage that
 /// all machines share.
-fn own_directory(start: &StartAttempt) -> Option<&str> {
+pub(crate) fn own_directory(start: &StartAttempt) -> Option<&str> {
     let named = start.wanted.spec.policy.checkpoint_directory.as_str();
     (!named.is_empty() && !named.starts_with('/')).then_some(named)
 }
 
-fn start_directory(start: &StartAttempt, directory: &AttemptDirectory) -> PathBuf {
-    directory.work().join(&start.wanted.spec.working_directory)
+/// Whether a checkpoint path that does not exist yet names a file, which must not be created as a directory.
+fn names_file(path: &str) -> bool {
+    let extension = path.rsplit_once('.').map_or("", |(_, extension)| extension);
+    outputs::is_model(path) || FILE_EXTENSIONS.contains(&extension)
 }
 
 /// Makes the directory of checkpoints, with what the attempt goes on from. What the source tree has there goes: it is of
@@ -194,23 +200,31 @@ pub(crate) fn prepare(
     let Some(named) = own_directory(start) else {
         return Ok(());
     };
-    let root = start_directory(start, directory);
+    types::validate_tree_path(named).map_err(LayoutError::Path)?;
+    let root = directory.work().join(&start.wanted.spec.working_directory);
     let place = root.join(named);
     let failed = |source| LayoutError::Make {
         path: named.to_owned(),
         source,
     };
     if let Some(restored) = &start.restored {
-        remove_tree(&place).map_err(failed)?;
-        lay_out(&restored.tree, &restored.files, &root)?;
+        match place.is_file() {
+            true => fs::remove_file(&place).map_err(failed)?,
+            false => remove_tree(&place).map_err(failed)?,
+        }
+        return lay_out(&restored.tree, &restored.files, &root);
     }
-    fs::create_dir_all(&place).map_err(failed)
+    let parent = place
+        .parent()
+        .filter(|_| names_file(named) || place.is_file());
+    fs::create_dir_all(parent.unwrap_or(&place)).map_err(failed)
 }
 
-/// What tells a job where to save its work and what it goes on from.
+/// What tells a job where to save its work and what it goes on from. It sees its working tree at `root`.
 pub(crate) fn variables(
     start: &StartAttempt,
     directory: &AttemptDirectory,
+    root: &Path,
 ) -> Vec<(String, String)> {
     let named = &start.wanted.spec.policy.checkpoint_directory;
     if named.is_empty() {
@@ -219,7 +233,11 @@ pub(crate) fn variables(
     let text = |path: PathBuf| path.to_string_lossy().into_owned(); // the data directory is text
     let own = |name: &str, value: String| (name.to_owned(), value);
     // Joining an absolute path gives just that.
-    let place = start_directory(start, directory).join(named);
+    let path = Path::new(&start.wanted.spec.working_directory).join(named);
+    let mut place = root.join(&path);
+    if own_directory(start).is_some() && !directory.work().join(&path).is_dir() {
+        place.pop();
+    }
     let mut variables = vec![
         own("MUSTER_CHECKPOINT_DIR", text(place)),
         own("MUSTER_CHECKPOINT_REQUEST", text(request_file(directory))),

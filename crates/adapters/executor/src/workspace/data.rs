@@ -25,6 +25,11 @@ pub struct Data {
     pub files: BTreeMap<BlobHash, PathBuf>,
 }
 
+impl Data {
+    /// The outputs of a prerequisite are named by this directory and its id. No data set can have this name.
+    pub const PREREQUISITES: &str = ".after";
+}
+
 /// Where an attempt has its data sets: not below its work, which is the job's to change.
 fn root(directory: &AttemptDirectory) -> PathBuf {
     directory.root.join("data")
@@ -46,7 +51,7 @@ pub(crate) fn prepare(
     directory: &AttemptDirectory,
     may_link: bool,
 ) -> Result<(), LayoutError> {
-    for data in &start.data {
+    for data in start.data.iter().chain(&start.prerequisites) {
         let place = root(directory).join(&data.used.name);
         let failed = |source| LayoutError::Make {
             path: data.used.name.clone(),
@@ -104,13 +109,65 @@ fn close_directories(tree: &SourceTree, place: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// A link at `path` below the directory in which the command starts; what the source has there is left alone, and named.
+/// Links `path`, relative to the directory in which the command starts, to a data set.
 fn lead_there(place: &Path, work: &Path, path: &str) -> io::Result<()> {
     let link = work.join(path);
+    let mut existing = link
+        .ancestors()
+        .skip(1)
+        .filter_map(|path| path.canonicalize().ok()); // The rest is created.
+    let work = work.canonicalize()?;
+    if !existing
+        .next()
+        .is_some_and(|parent| parent.starts_with(&work))
+    {
+        return Err(io::Error::other(
+            "a link leads out of the working directory",
+        ));
+    }
     if let Some(parent) = link.parent() {
         std::fs::create_dir_all(parent)?;
     }
-    symlink(place, link)
+    link_over(place, &link)
+}
+
+/// Replaces a placeholder with a link. A directory that holds real files gets links to the entries of the data set instead.
+fn link_over(target: &Path, link: &Path) -> io::Result<()> {
+    let Ok(found) = link.symlink_metadata() else {
+        return symlink(target, link);
+    };
+    if is_placeholder(link)? {
+        match found.is_dir() {
+            true => std::fs::remove_dir_all(link)?,
+            false => std::fs::remove_file(link)?,
+        }
+        return symlink(target, link);
+    }
+    if !found.is_dir() || !target.symlink_metadata()?.is_dir() {
+        let name = link.file_name().unwrap_or_default().display();
+        let message = format!("both the code and the data set have {name}");
+        return Err(io::Error::new(io::ErrorKind::AlreadyExists, message));
+    }
+    for entry in std::fs::read_dir(target)? {
+        let entry = entry?;
+        link_over(&entry.path(), &link.join(entry.file_name()))?;
+    }
+    Ok(())
+}
+
+/// A file that only keeps a directory in git, or a directory of such files.
+fn is_placeholder(path: &Path) -> io::Result<bool> {
+    if !path.symlink_metadata()?.is_dir() {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let names = [".gitkeep", ".keep", ".gitignore", ".placeholder", ".empty"];
+        return Ok(names.contains(&&*name) || name.to_lowercase().starts_with("readme"));
+    }
+    for entry in std::fs::read_dir(path)? {
+        if !is_placeholder(&entry?.path())? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// What tells a job where its data sets are.
@@ -123,13 +180,24 @@ pub(crate) fn variables(
         let place = place.to_string_lossy().into_owned(); // the data directory is text
         (data.used.variable(), place)
     });
-    named.collect()
+    let after = match start.prerequisites.as_slice() {
+        [] => None,
+        [only] => Some(root(directory).join(&only.used.name)),
+        _ => Some(root(directory).join(Data::PREREQUISITES)),
+    };
+    let after = after.map(|path| {
+        (
+            "MUSTER_AFTER_DIR".to_owned(),
+            path.to_string_lossy().into_owned(),
+        )
+    });
+    named.chain(after).collect()
 }
 
 /// What a job must see although the node's directory is hidden from it.
 pub(crate) fn visible(start: &StartAttempt, directory: &AttemptDirectory) -> Option<String> {
     let place = root(directory).to_string_lossy().into_owned(); // as above
-    (!start.data.is_empty()).then_some(place)
+    (!start.data.is_empty() || !start.prerequisites.is_empty()).then_some(place)
 }
 
 #[cfg(test)]

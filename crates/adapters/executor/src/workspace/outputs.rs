@@ -1,16 +1,24 @@
-//! What an ended attempt left of what it was asked for: found below its directory, never through a link, and read the
-//! same way.
+//! Selects the outputs of an attempt in its working tree, within the limits.
 
-use std::collections::BTreeSet;
+mod priority;
+pub(crate) mod walk;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{AtFlags, Dir, FileType, readlinkat, statat};
+use formats::path_pattern::PathPattern;
 use rustix::io::Errno;
-use types::{Bytes as Size, Outputs, link_stays_inside};
+use types::{Bytes as Size, Outputs, WORKSPACE_PATH, link_stays_inside, validate_tree_path};
 
-use crate::os::beneath::{open_directory, open_start, parent_of};
+use self::walk::{Found, Seen, Walk};
+use crate::attempt::workspace_plan::WorkspacePlan;
+use crate::os::beneath::{open_start, parent_of};
+
+pub(crate) use priority::is_model;
+
+/// Prefix of outputs outside the directory in which the command started. The rest is the path from the root of the tree.
+pub(crate) const OUTSIDE: &str = "@root/";
 
 /// Something that an attempt left.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,52 +59,165 @@ pub struct Left {
     pub lacks_files: bool,
 }
 
-/// Depth of directories that is followed: the path of a deeper file no tool likes either.
-const MAX_DEPTH: usize = 64;
-/// Entries that are looked at: as many as may be kept, and as many again that may not.
-const MAX_SEEN: usize = 4 * Outputs::MAX_FILES;
+/// Candidates that are held in memory before those of the lowest priority are dropped.
+const MAX_CANDIDATES: usize = 4 * Outputs::MAX_FILES;
+const MAX_NOTES: usize = 1_000;
 
-/// Looks for `outputs` below the directory in which the command started, which is `below` in `work`.
-pub(crate) fn find((work, below): (&Path, &str), outputs: &Outputs) -> Left {
-    let mut walk = Walk {
-        limit_bytes: outputs.limit_bytes(),
-        ..Walk::default()
-    };
-    let start = work.join(below);
-    walk.starts = start.canonicalize().into_iter().chain([start]).collect();
-    match open_start(work, below) {
-        Ok(root) => {
-            for path in &outputs.paths {
-                walk.take_path(&root, path);
-            }
-        }
-        Err(error) => walk.leave_out_file(&format!("all of it ({error})")),
+const ABSENT: &str = "it is not there";
+
+/// Whether a line of [`Left::left_out`] reports a path that does not exist.
+pub(crate) fn is_absence(line: &str) -> bool {
+    line.trim_end_matches(')').ends_with(ABSENT)
+}
+
+/// Whether `path` is `ancestor` or lies below it. An empty ancestor contains nothing.
+pub(crate) fn is_within(path: &str, ancestor: &str) -> bool {
+    !ancestor.is_empty() && Path::new(path).starts_with(ancestor)
+}
+
+/// Opens an output by the path under which it was found.
+pub(crate) fn open((work, below): (&Path, &str), path: &str) -> io::Result<std::fs::File> {
+    match path.strip_prefix(OUTSIDE).filter(|_| !below.is_empty()) {
+        Some(from_root) => crate::os::beneath::open((work, ""), from_root),
+        None => crate::os::beneath::open((work, below), path),
     }
-    walk.finish()
+}
+
+/// Finds the paths that `outputs` names. The command started in `below`, relative to `work`.
+pub(crate) fn find(at: (&Path, &str), outputs: &Outputs) -> Left {
+    find_with(at, outputs, &WorkspacePlan::default())
+}
+
+/// The same, where [`Outputs::CHANGED`] selects what differs from the baseline of `plan`.
+pub(crate) fn find_with(
+    (work, below): (&Path, &str),
+    outputs: &Outputs,
+    plan: &WorkspacePlan,
+) -> Left {
+    let start = work.join(below);
+    let mounted = Path::new(WORKSPACE_PATH).join(below);
+    let mut selection = Selection {
+        starts: start
+            .canonicalize()
+            .into_iter()
+            .chain([start, mounted])
+            .collect(),
+        ..Selection::default()
+    };
+    for path in &outputs.paths {
+        let added = match path.as_str() {
+            Outputs::CHANGED => selection.add_changed((work, below), plan),
+            path => selection.add_named((work, below), path),
+        };
+        if let Err(error) = added {
+            selection.leave_out_file(&format!("{path} ({})", why(&error)));
+        }
+    }
+    selection.finish(outputs.limit_bytes())
 }
 
 #[derive(Debug, Default)]
-struct Walk {
-    limit_bytes: u64,
-    bytes: u64,
-    seen: usize,
+struct Selection {
+    candidates: BTreeMap<String, Found>,
+    /// Files beyond [`Outputs::MAX_FILES`], and one of them as an example.
+    surplus: (usize, String),
     entries: Vec<LeftEntry>,
     left_out: Vec<String>,
     lacks_files: bool,
-    /// Names of the directory in which the command started: whole paths of links begin with one.
+    /// Names of the directory in which the command started: absolute links begin with one.
     starts: Vec<PathBuf>,
 }
 
-impl Walk {
-    fn take_path(&mut self, root: &OwnedFd, path: &str) {
-        match parent_of(root, path) {
-            Ok((parent, name)) => self.take(&parent, name, path, 0),
-            Err(error) => self.leave_out_file(&format!("{path} ({})", why(&error))),
+impl Selection {
+    fn add_changed(
+        &mut self,
+        (work, below): (&Path, &str),
+        plan: &WorkspacePlan,
+    ) -> io::Result<()> {
+        let renamed = |path: &str| match path
+            .strip_prefix(below)
+            .and_then(|rest| rest.strip_prefix('/'))
+        {
+            _ if below.is_empty() => path.to_owned(),
+            Some(inside) => inside.to_owned(),
+            None => format!("{OUTSIDE}{path}"),
+        };
+        let visit = |path: &str, seen: Seen| {
+            let is_result = match &seen {
+                Seen::Entry(found) => {
+                    path != below && !plan.baseline.contains(&found.fingerprint(path))
+                }
+                Seen::Special => false,
+                Seen::Unreadable(_) => true,
+            };
+            let path = renamed(path);
+            if is_result && !is_within(&path, &plan.checkpoint) {
+                self.add(&path, seen);
+            }
+        };
+        Walk::without_caches(visit).tree(&open_start(work, "")?)
+    }
+
+    /// A path that exists is taken literally, even if it looks like a glob.
+    fn add_named(&mut self, (work, below): (&Path, &str), path: &str) -> io::Result<()> {
+        validate_tree_path(path).map_err(io::Error::other)?;
+        let start = open_start(work, below)?;
+        let literal = parent_of(&start, path).and_then(|(parent, name)| {
+            Walk::new(|path, seen| self.add(path, seen)).entry(&parent, name, path)
+        });
+        let Some(pattern) = PathPattern::parse(path).filter(|_| literal.is_err()) else {
+            return literal;
+        };
+        let mut matched = false;
+        let visit = |path: &str, seen| {
+            let parents = path.match_indices('/').map(|(end, _)| &path[..end]);
+            if parents.chain([path]).any(|path| pattern.matches(path)) {
+                matched = true;
+                self.add(path, seen);
+            }
+        };
+        Walk::without_caches(visit).tree(&start)?;
+        match matched {
+            true => Ok(()),
+            false => Err(Errno::NOENT.into()),
         }
     }
 
+    fn add(&mut self, path: &str, seen: Seen) {
+        match seen {
+            Seen::Entry(mut found) => {
+                if let LeftKind::Symlink { target } = &mut found.kind
+                    && let Some(relative) = from_its_place(path, target, &self.starts)
+                {
+                    *target = relative;
+                }
+                self.candidates.insert(path.to_owned(), found);
+            }
+            Seen::Special => self.leave_out(&format!("{path} (no file: a pipe, socket or device)")),
+            Seen::Unreadable(error) => self.leave_out_file(&format!("{path} ({})", why(&error))),
+        }
+        if self.candidates.len() > MAX_CANDIDATES {
+            self.candidates = self.best_candidates().into_iter().collect();
+        }
+    }
+
+    /// Takes the candidates in order of priority, and counts those beyond the limit.
+    fn best_candidates(&mut self) -> Vec<(String, Found)> {
+        let mut sorted = priority::sorted(std::mem::take(&mut self.candidates));
+        if let Some((example, _)) = sorted.get(Outputs::MAX_FILES) {
+            self.surplus = (
+                self.surplus.0 + sorted.len() - Outputs::MAX_FILES,
+                example.clone(),
+            );
+        }
+        sorted.truncate(Outputs::MAX_FILES);
+        sorted
+    }
+
     fn leave_out(&mut self, line: &str) {
-        self.left_out.push(line.to_owned());
+        if self.left_out.len() < MAX_NOTES {
+            self.left_out.push(line.to_owned());
+        }
     }
 
     fn leave_out_file(&mut self, line: &str) {
@@ -104,117 +225,28 @@ impl Walk {
         self.leave_out(line);
     }
 
-    /// Takes what is called `name` in `parent`.
-    fn take(&mut self, parent: &OwnedFd, name: &str, path: &str, depth: usize) {
-        self.seen += 1;
-        if self.seen > MAX_SEEN {
-            return;
-        }
-        if let Err(error) = self.try_take(parent, name, path, depth) {
-            // Whoever asked for it by its name is told; a temporary file has gone its way.
-            if depth > 0 && error.kind() == io::ErrorKind::NotFound {
-                return;
-            }
-            self.leave_out_file(&format!("{path} ({})", why(&error)));
-        }
-    }
-
-    fn try_take(
-        &mut self,
-        parent: &OwnedFd,
-        name: &str,
-        path: &str,
-        depth: usize,
-    ) -> io::Result<()> {
-        let found = statat(parent, name, AtFlags::SYMLINK_NOFOLLOW)?;
-        let kind = match FileType::from_raw_mode(found.st_mode) {
-            FileType::Directory => return self.take_directory(parent, name, path, depth),
-            FileType::RegularFile => {
-                let bytes = u64::try_from(found.st_size).unwrap_or(0);
-                let sum = self.bytes.saturating_add(bytes);
-                if sum > self.limit_bytes {
-                    let (size, limit) = (Size(bytes), Size(self.limit_bytes));
+    fn finish(mut self, limit_bytes: u64) -> Left {
+        let mut free_bytes = limit_bytes;
+        for (path, Found { kind, .. }) in self.best_candidates() {
+            if let LeftKind::File { bytes, .. } = kind {
+                if bytes > free_bytes {
+                    let (size, limit) = (Size(bytes), Size(limit_bytes));
                     self.leave_out_file(&format!("{path} ({size}): the outputs of an attempt may take {limit}, which --output-limit raises"));
-                    return Ok(());
+                    continue;
                 }
-                self.bytes = sum;
-                let executable = found.st_mode & 0o111 != 0;
-                LeftKind::File { bytes, executable }
+                free_bytes -= bytes;
             }
-            FileType::Symlink => {
-                let target = readlinkat(parent, name, Vec::new())?;
-                let target = target.into_string().map_err(io::Error::other)?;
-                let target = from_its_place(path, &target, &self.starts).unwrap_or(target);
-                LeftKind::Symlink { target }
-            }
-            _ => {
-                self.leave_out(&format!("{path} (no file: a pipe, socket or device)"));
-                return Ok(());
-            }
-        };
-        self.keep(path, kind);
-        Ok(())
-    }
-
-    fn take_directory(
-        &mut self,
-        parent: &OwnedFd,
-        name: &str,
-        path: &str,
-        depth: usize,
-    ) -> io::Result<()> {
-        if depth >= MAX_DEPTH {
-            self.leave_out_file(&format!("{path} (below {MAX_DEPTH} directories)"));
-            return Ok(());
+            self.entries.push(LeftEntry { path, kind });
         }
-        let directory = open_directory(parent, name)?;
-        let mut names = BTreeSet::new();
-        for entry in Dir::read_from(&directory)? {
-            let entry = entry?;
-            match entry.file_name().to_str() {
-                Ok("." | "..") => {}
-                Ok(name) => drop(names.insert(name.to_owned())),
-                Err(_not_text) => {
-                    let name = entry.file_name().to_string_lossy();
-                    self.leave_out_file(&format!("{path}/{name} (its name is not UTF-8)"));
-                }
-            }
-            if names.len() > MAX_SEEN {
-                break;
-            }
-        }
-        if names.is_empty() {
-            self.keep(path, LeftKind::Directory);
-        }
-        for name in names {
-            self.take(&directory, &name, &format!("{path}/{name}"), depth + 1);
-        }
-        Ok(())
-    }
-
-    fn keep(&mut self, path: &str, kind: LeftKind) {
-        let path = path.to_owned();
-        self.entries.push(LeftEntry { path, kind });
-    }
-
-    fn finish(mut self) -> Left {
         self.entries.sort_by(|a, b| a.path.cmp(&b.path));
         self.drop_links_out();
-        let over = self.entries.len().saturating_sub(Outputs::MAX_FILES);
-        if over > 0 || self.seen > MAX_SEEN {
-            self.entries.truncate(Outputs::MAX_FILES);
-            self.lacks_files = true;
-            let more = match self.seen > MAX_SEEN {
-                true => "more".to_owned(),
-                false => format!("{over} more"),
-            };
+        if let (count @ 1.., example) = &self.surplus {
             let most = Outputs::MAX_FILES;
-            self.left_out.insert(
-                0,
-                format!(
-                    "{more} files: an attempt may leave {most}; pack them into one, as with tar"
-                ),
+            let line = format!(
+                "{count} more files, such as {example}: the limit is {most}; put them into an archive"
             );
+            self.left_out.insert(0, line);
+            self.lacks_files = true;
         }
         Left {
             entries: self.entries,
@@ -266,7 +298,7 @@ fn from_its_place(path: &str, target: &str, starts: &[PathBuf]) -> Option<String
 
 fn why(error: &io::Error) -> String {
     match Errno::from_io_error(error) {
-        Some(Errno::NOENT) => "it is not there".to_owned(),
+        Some(Errno::NOENT) => ABSENT.to_owned(),
         Some(Errno::LOOP | Errno::NOTDIR) => {
             "a link or a file is where a directory should be".to_owned()
         }

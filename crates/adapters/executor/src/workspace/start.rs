@@ -27,12 +27,23 @@ pub struct StartAttempt {
     pub memory_limit: Option<u64>,
     /// What it goes on from; none: from the beginning.
     pub restored: Option<Restored>,
+    /// The outputs of the attempt before it, if it resumes.
+    pub earlier_outputs: Option<Restored>,
     /// Data sets that it reads.
     pub data: Vec<Data>,
+    /// The outputs of the experiments that it waited for.
+    pub prerequisites: Vec<Data>,
+    /// Its GPUs may be named by their numbers, which more programs understand than UUIDs.
+    pub gpus_by_number: bool,
     /// More variables; they win over those of the experiment.
     pub variables: Vec<(String, String)>,
     /// What an hour of one GPU of this machine costs, in millionths of a dollar; 0: not said.
     pub gpu_microdollars_per_hour: u64,
     /// Secrets that its command and the build of its environment get as variables.
     pub secrets: Vec<GivenSecret>,
+}
+
+/// Whether the supervisor reads metrics from a file of this name or path.
+pub(crate) fn is_metric_file(path: &str) -> bool {
+    formats::events::is_event_file(path) || path.rsplit('/').next() == Some("metrics.csv")
 }

@@ -218,6 +218,9 @@ pub(crate) fn start_of(number: u32, command: Vec<String>) -> StartAttempt {
         memory_limit: None,
         gpu_microdollars_per_hour: 0,
         restored: None,
+        earlier_outputs: None,
+        prerequisites: Vec::new(),
+        gpus_by_number: false,
         data: Vec::new(),
         wanted: WantedAttempt {
             token: token(number),

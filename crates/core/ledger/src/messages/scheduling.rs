@@ -44,4 +44,6 @@ catalog! {
     start_failed() = "its last machine could not start it";
     checkpoint_unreachable() = "no machine that answers has the checkpoint that it was to go on from";
     retry_pending(why, left) = "{why}: tried again in {left}";
+    prerequisite_pending(id) = "it starts when {id} has succeeded";
+    prerequisite_failed(id) = "--after {id}: that experiment did not succeed; `muster why {id}` has the cause";
 }

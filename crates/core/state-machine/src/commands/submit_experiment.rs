@@ -47,6 +47,9 @@ impl SubmitExperiment {
         if let Some(why) = state.missing_secret_reason(&context.author.user, &self.spec) {
             return Outcome::refused(RefusalCode::UnknownSecret, why);
         }
+        if let Some(why) = state.failed_prerequisite(&self.spec) {
+            return Outcome::refused(RefusalCode::Invalid, why);
+        }
         let id = free_id(state, context, &mut 0);
         queue(state, context, (id, self.spec.clone()), None);
         Outcome::Submitted(id)

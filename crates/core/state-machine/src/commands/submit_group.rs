@@ -50,6 +50,9 @@ impl SubmitGroup {
         if let Some(why) = state.missing_secret_reason(&context.author.user, &self.spec) {
             return Outcome::refused(RefusalCode::UnknownSecret, why);
         }
+        if let Some(why) = state.failed_prerequisite(&self.spec) {
+            return Outcome::refused(RefusalCode::Invalid, why);
+        }
         let id = free_group(state, context);
         let name = self.spec.name.clone();
         let detail = messages::group_submitted(&id, &name, &specs.len(), &self.sweep);

@@ -103,7 +103,9 @@ pub(crate) fn spec(name: &str) -> ExperimentSpec {
         queue: QueueName::default(),
         policy: Policy::default(),
         sandbox: types::Sandbox::default(),
+        after: Default::default(),
         outputs: types::Outputs {
+            disabled: Default::default(),
             paths: vec!["out/model.pt".to_owned()],
             max_bytes: 1 << 30,
             kept_for: DurationMs(7),

@@ -105,6 +105,10 @@ impl Handle {
                 .map(|node| node_ref(state, node).name)
                 .collect(),
             policy: policy_view(state.scale_policy()),
+            prices: state
+                .imported_prices()
+                .map(|(name, price)| (name.clone(), *price))
+                .collect(),
             paused: state.scale_paused().map(ToString::to_string),
             alerts: self.scale_alerts(state),
             providers,

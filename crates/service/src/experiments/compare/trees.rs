@@ -63,7 +63,8 @@ pub(super) async fn added_files(
 fn by_path(tree: SourceTree) -> BTreeMap<String, TreeEntryKind> {
     let SourceTree::V1 { entries, .. } = tree;
     let pair = |entry: types::TreeEntry| (entry.path, entry.kind);
-    entries.into_iter().map(pair).collect()
+    let is_code = |entry: &types::TreeEntry| entry.path.split('/').all(|part| part != ".git");
+    entries.into_iter().filter(is_code).map(pair).collect()
 }
 
 /// How one path differs; its text is left out where it is longer than `left`.

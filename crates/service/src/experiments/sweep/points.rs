@@ -112,8 +112,8 @@ fn point(values: &Values, at: u64, count: u64) -> String {
             let at = usize::try_from(at).unwrap_or(usize::MAX);
             values.get(at).cloned().unwrap_or_default()
         }
-        Values::Range { from, .. } if at == 0 => number(*from),
-        Values::Range { to, .. } if at + 1 == count => number(*to),
+        Values::Range { scale, from, .. } if at == 0 => typed(*scale, *from),
+        Values::Range { scale, to, .. } if at + 1 == count => typed(*scale, *to),
         Values::Range {
             scale, from, to, ..
         } => between(*scale, (*from, *to), fraction(at, count - 1)),
@@ -203,7 +203,16 @@ fn between(scale: Scale, (from, to): (f64, f64), part: f64) -> String {
         Scale::Whole => return number((from + part * (to - from)).round()),
     };
     let short = format!("{value:.*e}", DIGITS - 1).parse();
-    number(short.unwrap_or(value))
+    typed(scale, short.unwrap_or(value))
+}
+
+/// A float keeps its point, because Hydra and other typed parsers read `1` as an integer.
+fn typed(scale: Scale, value: f64) -> String {
+    let text = number(value);
+    match scale == Scale::Whole || text.contains(['.', 'e']) {
+        true => text,
+        false => text + ".0",
+    }
 }
 
 /// As people and programs read it: `0.001`, `1e-5`.
@@ -261,8 +270,14 @@ mod tests {
                 "0.1 64"
             ]
         );
-        assert_eq!(grid_of("a=lin:0..1:5"), ["0", "0.25", "0.5", "0.75", "1"]);
-        assert_eq!(grid_of("a=lin:0..1:4"), ["0", "0.333333", "0.666667", "1"]);
+        assert_eq!(
+            grid_of("a=lin:0..1:5"),
+            ["0.0", "0.25", "0.5", "0.75", "1.0"]
+        );
+        assert_eq!(
+            grid_of("a=lin:0..1:4"),
+            ["0.0", "0.333333", "0.666667", "1.0"]
+        );
         assert_eq!(grid_of("a=log:1e-6..1e-4:3"), ["1e-6", "1e-5", "0.0001"]);
         assert_eq!(grid_of("a=int:-1..2"), ["-1", "0", "1", "2"]);
         assert_eq!(grid_of("a=int:1..100:4"), ["1", "34", "67", "100"]);
@@ -271,6 +286,16 @@ mod tests {
             ["1", "2", "3"],
             "no more than there are"
         );
+        assert_eq!(
+            grid_of("w=[64, 32],[8,[4]] s=null,.inf"),
+            [
+                "[64, 32] null",
+                "[64, 32] .inf",
+                "[8,[4]] null",
+                "[8,[4]] .inf"
+            ]
+        );
+        assert_eq!(grid_of("open=(,["), ["(", "["]);
         assert_eq!(grid_of("a=0.12345678"), ["0.12345678"], "as it is written");
     }
 

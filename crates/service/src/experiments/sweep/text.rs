@@ -62,7 +62,10 @@ pub(crate) fn parse(text: &str) -> Result<Parsed, SweepError> {
         return Err(SweepError::TooLong { limit: MAX_BYTES });
     }
     let mut parsed = Parsed::new();
-    for part in text.split_whitespace() {
+    for part in split_outside_brackets(text, char::is_whitespace)
+        .into_iter()
+        .filter(|part| !part.is_empty())
+    {
         let error = |why: String| SweepError::Part {
             part: part.to_owned(),
             why,
@@ -90,6 +93,24 @@ pub(crate) fn parse(text: &str) -> Result<Parsed, SweepError> {
     }
 }
 
+/// Keeps `[64, 32]`, `(1,2)` and `{a: 1}` whole. Brackets that are never closed are ordinary characters.
+fn split_outside_brackets(text: &str, is_separator: fn(char) -> bool) -> Vec<&str> {
+    let (mut parts, mut start, mut depth) = (Vec::new(), 0, 0_usize);
+    for (at, c) in text.char_indices() {
+        match c {
+            '[' | '(' | '{' => depth += 1,
+            ']' | ')' | '}' => depth = depth.saturating_sub(1),
+            c if depth == 0 && is_separator(c) => {
+                parts.push(&text[start..at]);
+                start = at + c.len_utf8();
+            }
+            _ => {}
+        }
+    }
+    parts.extend(text[start..].split(|c| depth > 0 && is_separator(c)));
+    parts
+}
+
 fn values_of(text: &str) -> Result<Values, String> {
     let range = text
         .split_once(':')
@@ -97,7 +118,10 @@ fn values_of(text: &str) -> Result<Values, String> {
     if let Some((scale, word, rest)) = range {
         return range_of(scale, word, rest);
     }
-    let values: Vec<String> = text.split(',').map(str::to_owned).collect();
+    let values: Vec<String> = split_outside_brackets(text, |c| c == ',')
+        .into_iter()
+        .map(str::to_owned)
+        .collect();
     if values.iter().any(String::is_empty) {
         return Err(
             "a value is empty: write values with single commas between, as in 32,64".to_owned(),

@@ -41,12 +41,14 @@ impl Handle {
     ) {
         let mut rest = Duration::ZERO;
         loop {
+            let started = std::time::Instant::now();
             let stored = self.keep_settled(token, known, told).await;
             if !self.still_runs(token) {
                 return;
             }
             let pause = match stored {
-                Ok(None) => REST,
+                // Scanning a tree of many files takes at most a hundredth of the time.
+                Ok(None) => REST.max(started.elapsed() * 100).min(LONG_REST * 30),
                 Ok(Some(bytes)) => {
                     rest = (rest + REST).min(LONG_REST);
                     rest_after(bytes, rest)

@@ -157,6 +157,9 @@ impl Handle {
         signed: &SignedTicket,
     ) -> Result<Entered, ServiceError> {
         let node = &ticket.node;
+        self.connect_bulk(node)
+            .await
+            .map_err(|error| unreachable(node, &error.to_string()))?;
         let stream = self.inner.network.open_session_stream(node).await;
         let mut stream = stream.map_err(|error| unreachable(node, &error.to_string()))?;
         let broken = |error: std::io::Error| unreachable(node, &error.to_string());

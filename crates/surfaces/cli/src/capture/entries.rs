@@ -199,6 +199,8 @@ fn link_target(root: &Path, location: &Path, path: &str) -> Result<Result<String
             problem: "it is a link to a path that is not UTF-8",
         });
     };
+    let relative = from_link(root, &target, path);
+    let text = relative.as_deref().unwrap_or(text);
     // A link to nothing, or to itself, leads nowhere; its text alone decides.
     let followed_out = location
         .canonicalize()
@@ -207,6 +209,19 @@ fn link_target(root: &Path, location: &Path, path: &str) -> Result<Result<String
         return Ok(Err(text.to_owned()));
     }
     Ok(Ok(text.to_owned()))
+}
+
+/// The relative form of an absolute link into the tree.
+fn from_link(root: &Path, target: &Path, path: &str) -> Option<String> {
+    let real = target
+        .is_absolute()
+        .then(|| target.canonicalize().unwrap_or_else(|_| target.to_owned()))?;
+    let inside = real.strip_prefix(root).ok()?.to_str()?; // Otherwise it leads out.
+    let up = "../".repeat(path.matches('/').count());
+    Some(format!(
+        "{up}{}",
+        if inside.is_empty() { "." } else { inside }
+    ))
 }
 
 /// The target's text, from the link's directory, never climbs above the root.

@@ -1,6 +1,7 @@
 //! What git says about a checkout. git is run by its arguments, without hooks, filesystem monitor or locks.
 
 mod command;
+mod metadata;
 mod remote;
 
 use std::ffi::OsStr;
@@ -23,6 +24,7 @@ const LISTING_LIMIT_BYTES: u64 = 64 << 20;
 const ANSWER_LIMIT_BYTES: u64 = 1 << 20;
 /// Deepest submodule in a submodule; beyond, something is wrong.
 const SUBMODULE_DEPTH: usize = 16;
+const SCRIPT_EXTENSIONS: [&str; 3] = [".py", ".sh", ".ipynb"];
 /// git's mode of a submodule.
 const SUBMODULE_MODE: &[u8] = b"160000";
 
@@ -68,9 +70,53 @@ impl Checkout {
     pub(super) fn list(&self, rules: &IgnoreRules) -> Result<Listing, Error> {
         let mut listing = Listing::default();
         self.list_below(&[], 0, &mut listing)?;
-        let patterns = rules.taken_back();
+        self.add_ignored(&rules.taken_back(), &mut listing)?;
+        Ok(listing)
+    }
+
+    /// Adds the ignored scripts that a command names. In an ignored directory, the scripts beside them are added too.
+    pub(super) fn add_ignored_scripts(
+        &self,
+        directory: &Path,
+        command: &[String],
+        listing: &mut Listing,
+    ) -> Result<(), Error> {
+        let is_script = |word: &&String| {
+            SCRIPT_EXTENSIONS
+                .iter()
+                .any(|extension| word.ends_with(extension))
+        };
+        let scripts = command
+            .iter()
+            .filter(is_script)
+            .flat_map(|word| directory.join(word).canonicalize());
+        let mut patterns = Vec::new();
+        for script in scripts {
+            let Some(path) = script.strip_prefix(&self.root).ok().and_then(Path::to_str) else {
+                continue; // Outside the checkout.
+            };
+            let is_listed = |prefix: &str| {
+                listing
+                    .paths
+                    .iter()
+                    .any(|listed| listed.bytes.starts_with(prefix.as_bytes()))
+            };
+            let parent = path.trim_end_matches(|c| c != '/');
+            if !is_listed(parent) {
+                patterns.extend(
+                    SCRIPT_EXTENSIONS.map(|extension| format!(":(glob){parent}*{extension}")),
+                );
+            }
+            if !is_listed(path) {
+                patterns.push(format!(":(literal){path}"));
+            }
+        }
+        self.add_ignored(&patterns, listing)
+    }
+
+    fn add_ignored(&self, patterns: &[String], listing: &mut Listing) -> Result<(), Error> {
         if patterns.is_empty() {
-            return Ok(listing);
+            return Ok(());
         }
         let mut arguments = vec![
             "ls-files",
@@ -94,7 +140,7 @@ impl Checkout {
                 limit: MAX_TREE_ENTRIES,
             });
         }
-        Ok(listing)
+        Ok(())
     }
 
     fn list_below(&self, prefix: &[u8], depth: usize, listing: &mut Listing) -> Result<(), Error> {

@@ -63,6 +63,7 @@ impl Place {
 
     fn options(&self) -> CaptureOptions {
         CaptureOptions {
+            command: Vec::new(),
             directory: self.path().to_owned(),
             max_file_bytes: 256 << 20,
             max_tree_bytes: 2 << 30,
@@ -103,6 +104,7 @@ impl Capture {
             .0
             .into_iter()
             .map(|entry| entry.path)
+            .filter(|path| !path.split('/').any(|part| part == ".git"))
             .collect()
     }
 

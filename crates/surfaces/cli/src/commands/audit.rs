@@ -4,9 +4,6 @@ use std::path::{Path, PathBuf};
 
 use api::audit::ChainCheck;
 use api::{LedgerEntryView, LedgerHead, LedgerPage};
-use jiff::civil::Date;
-use jiff::tz::TimeZone;
-use jiff::{SignedDuration, Timestamp};
 
 use super::{READ_WINDOW, Session};
 use crate::audit_file::{AuditFile, AuditWriter};
@@ -47,7 +44,7 @@ pub struct Arguments {
     #[arg(long)]
     action: Option<String>,
     /// Only from this time on, as `2026-11-24T12:00Z`, `2026-11-24` or `3h` (ago)
-    #[arg(long, value_parser = since)]
+    #[arg(long, value_parser = super::moment::parse)]
     since: Option<u64>,
     /// At most so many entries, the newest
     #[arg(long, default_value_t = 100)]
@@ -62,24 +59,6 @@ impl Arguments {
             _ => None,
         }
     }
-}
-
-/// A point in time: a timestamp, a day, or how long ago.
-fn since(text: &str) -> Result<u64, String> {
-    let ago = text
-        .parse::<SignedDuration>()
-        .ok()
-        .map(|ago| Timestamp::now() - ago);
-    let day = || {
-        let day = text.parse::<Date>().ok()?;
-        Some(day.to_zoned(TimeZone::system()).ok()?.timestamp())
-    };
-    let at = ago.or_else(|| text.parse().ok()).or_else(day);
-    at.and_then(|at: Timestamp| u64::try_from(at.as_millisecond()).ok())
-        .ok_or_else(|| {
-            "write a time as 2026-11-24T12:00Z, a day as 2026-11-24, or how long ago as 3h or 48h"
-                .to_owned()
-        })
 }
 
 pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), Error> {
@@ -181,20 +160,4 @@ async fn follow(
     }
     check.finish(&head).map_err(broken)?;
     Ok(head)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_time_is_a_timestamp_a_day_or_how_long_ago() {
-        assert_eq!(since("1970-01-01T00:00:05Z"), Ok(5_000));
-        assert!(since("2026-11-24").is_ok());
-        let hour = since("1h").unwrap();
-        let now = since("0s").unwrap();
-        assert!((3_599_000..3_601_000).contains(&(now - hour)));
-        assert!(since("yesterday").unwrap_err().contains("3h"));
-        assert!(since("1900-01-01T00:00Z").is_err(), "before the epoch");
-    }
 }

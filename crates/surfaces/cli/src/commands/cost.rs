@@ -14,8 +14,8 @@ pub struct Arguments {
     #[arg(long, value_name = "user|queue|node|day|experiment", default_value = "user",
         value_parser = ["user", "queue", "node", "day", "experiment"])]
     by: String,
-    /// How far back, in whole days, UTC (default: today)
-    #[arg(long, value_name = "TIME", value_parser = types::parse_duration)]
+    /// From this day on, such as 2026-12-01 or 7d (ago); costs are kept by whole UTC days (default: today)
+    #[arg(long, value_name = "TIME", value_parser = how_far_back)]
     since: Option<DurationMs>,
     /// Comma-separated lines for other programs
     #[arg(long)]
@@ -33,4 +33,13 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
         }
     };
     session.show(&path, "a bill", text).await
+}
+
+/// Rounded down by a minute, so that the node's clock cannot put the start of a day into the day before.
+fn how_far_back(text: &str) -> Result<DurationMs, String> {
+    types::parse_duration(text).or_else(|_not_a_duration| {
+        let at = super::moment::parse_in(text, jiff::tz::TimeZone::UTC)?;
+        let now = jiff::Timestamp::now().as_millisecond().unsigned_abs();
+        Ok(DurationMs(now.saturating_sub(at + 60_000)))
+    })
 }

@@ -213,6 +213,7 @@ async fn put(
 ) -> Result<(), Error> {
     let limit = |text| parse_bytes(text).unwrap_or(u64::MAX);
     let options = CaptureOptions {
+        command: Vec::new(),
         directory: directory.to_owned(),
         max_file_bytes: limit(MAX_FILE),
         max_tree_bytes: limit(MAX_ALL),

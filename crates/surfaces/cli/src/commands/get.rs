@@ -4,22 +4,22 @@ use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use api::{OutputView, OutputsView};
+use api::{GroupView, OutputView, OutputsView};
+use bytes::Bytes;
 use hyper::Method;
 use types::{link_stays_inside, validate_tree_path};
 
-use super::{READ_WINDOW, Session};
+use super::{Session, sweep_members};
 use crate::client::{Payload, Request, encode, next_piece, parse};
 use crate::download::{Download, make_link, place};
 use crate::error::Error;
 use crate::output;
-use crate::output::amounts::bytes;
-use crate::retry::while_unavailable;
+use crate::output::amounts::{bytes, plain};
 
 /// Options of `muster get`.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Id, the start of one, or a name
+    /// An experiment (id, start of an id, or name), or the id of a sweep
     experiment: String,
     /// Only this file, or what is below this directory
     path: Option<String>,
@@ -34,13 +34,74 @@ pub struct Arguments {
     list: bool,
 }
 
-pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), Error> {
-    let mut path = format!("/experiments/{}/outputs", encode(&arguments.experiment));
-    if let Some(attempt) = arguments.attempt {
-        path.push_str(&format!("?attempt={attempt}"));
+async fn read_list(id: &str, arguments: &Arguments, session: &Session) -> Result<Bytes, Error> {
+    let query = arguments
+        .attempt
+        .map_or_else(String::new, |attempt| format!("?attempt={attempt}"));
+    session
+        .read(&format!("/experiments/{}/outputs{query}", encode(id)))
+        .await
+}
+
+/// Each experiment goes into a directory with its id as the name.
+async fn run_for_sweep(
+    sweep: &GroupView,
+    arguments: &Arguments,
+    session: &Session,
+) -> Result<(), Error> {
+    let to = arguments
+        .to
+        .clone()
+        .unwrap_or_else(|| PathBuf::from(&sweep.summary.id));
+    if to == Path::new("-") {
+        return Err(Error::NotOneFile {
+            count: sweep.experiments.len(),
+        });
     }
-    let get = async || session.client.get(&path).await;
-    let bytes = while_unavailable(READ_WINDOW, &session.terminal, get).await?;
+    let reports = sweep_members::for_each(sweep, session, async |member| {
+        let view: OutputsView = parse(
+            &read_list(&member.id, arguments, session).await?,
+            "a list of outputs",
+        )?;
+        let wanted = select(&view, arguments.path.as_deref())?;
+        if arguments.list {
+            let part = OutputsView {
+                entries: wanted.into_iter().cloned().collect(),
+                ..view.clone()
+            };
+            return Ok((
+                output::outputs(&part, &session.terminal.look()),
+                serde_json::json!(part),
+            ));
+        }
+        let parameters: Vec<_> = member
+            .parameters
+            .iter()
+            .map(|(name, value)| format!("{name}={value}"))
+            .collect();
+        download(
+            &view,
+            &wanted,
+            (&to.join(&member.id), &plain(&parameters.join(" "))),
+            session,
+        )
+        .await
+    });
+    let (texts, documents): (Vec<_>, Vec<_>) =
+        reports.await?.into_iter().map(|(_, report)| report).unzip();
+    match session.terminal.json {
+        true => session
+            .terminal
+            .print(&sweep_members::json(sweep, &documents)),
+        false => session.terminal.print(&texts.join("\n")),
+    }
+}
+
+pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), Error> {
+    if let Some(sweep) = sweep_members::sweep(&arguments.experiment, session).await? {
+        return run_for_sweep(&sweep, arguments, session).await;
+    }
+    let bytes = read_list(&arguments.experiment, arguments, session).await?;
     if arguments.list && arguments.path.is_none() {
         return session.print(&bytes, "a list of outputs", output::outputs);
     }
@@ -116,9 +177,24 @@ fn check(view: &OutputsView) -> Result<(), Error> {
 pub(super) async fn fetch(
     view: &OutputsView,
     wanted: &[&OutputView],
-    (to, label): (&Path, &str),
+    destination: (&Path, &str),
     session: &Session,
 ) -> Result<(), Error> {
+    let (text, report) = download(view, wanted, destination, session).await?;
+    session.terminal.print(&if session.terminal.json {
+        report.to_string()
+    } else {
+        text
+    })
+}
+
+/// Returns the report as text and as JSON.
+async fn download(
+    view: &OutputsView,
+    wanted: &[&OutputView],
+    (to, label): (&Path, &str),
+    session: &Session,
+) -> Result<(String, serde_json::Value), Error> {
     check(view)?;
     let total: u64 = wanted.iter().map(|entry| entry.bytes).sum();
     let progress = session.terminal.progress("outputs");
@@ -156,14 +232,11 @@ pub(super) async fn fetch(
         "{fetched} {files} of {label} in {to} ({} in all{already})",
         bytes(total)
     );
-    if session.terminal.json {
-        let report = serde_json::json!({
-            "experiment": id, "attempt": attempt, "to": to.to_string(), "fetched": fetched,
-            "already_there": there, "bytes": total, "left_out": view.left_out,
-        });
-        return session.terminal.print(&report.to_string());
-    }
-    session.terminal.print(&text)
+    let report = serde_json::json!({
+        "experiment": id, "attempt": attempt, "to": to.to_string(), "fetched": fetched,
+        "already_there": there, "bytes": total, "left_out": view.left_out,
+    });
+    Ok((text, report))
 }
 
 /// Prints the only file among these.

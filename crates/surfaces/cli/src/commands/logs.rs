@@ -6,6 +6,7 @@ use api::LogItem;
 
 use super::{INTERRUPTED, READ_WINDOW, Session, exit_code};
 use crate::error::Error;
+use crate::logs::progress_bars::ProgressBars;
 use crate::logs::{Follower, LogPrinter, LogQuery, LogReader};
 use crate::retry::while_unavailable;
 
@@ -56,7 +57,14 @@ pub(super) async fn run(arguments: Arguments, session: &Session) -> Result<ExitC
     }
     let open = async || LogReader::open(&session.client, &query).await;
     let mut reader = while_unavailable(READ_WINDOW, &session.terminal, open).await?;
-    while let Some(item) = reader.next().await? {
+    let mut bars = (arguments.tail.is_some() && !session.terminal.json).then(ProgressBars::default);
+    while let Some(mut item) = reader.next().await? {
+        if let Some(bars) = &mut bars {
+            item = bars.collapse(item);
+        }
+        printer.print(&item).await?;
+    }
+    for item in bars.into_iter().flat_map(ProgressBars::finish) {
         printer.print(&item).await?;
     }
     Ok(ExitCode::SUCCESS)

@@ -1,12 +1,11 @@
 //! `muster metrics`.
 
-use api::{MetricsView, SeriesView};
+use api::{GroupMemberView, GroupView, MetricsView, SeriesView};
 
-use super::{READ_WINDOW, Session};
+use super::{Session, sweep_members};
 use crate::client::{encode, parse};
 use crate::error::Error;
 use crate::output;
-use crate::retry::while_unavailable;
 
 /// Rows of a series that a person gets: as many as fit on a screen with the rest.
 const ROWS: u32 = 20;
@@ -14,7 +13,7 @@ const ROWS: u32 = 20;
 /// Options of `muster metrics`.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Id, the start of one, or a name
+    /// An experiment (id, start of an id, or name), or the id of a sweep
     experiment: String,
     /// Only this metric, over its steps
     name: Option<String>,
@@ -54,9 +53,12 @@ pub struct Arguments {
 
 pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), Error> {
     let is_for_people = !session.terminal.json && !arguments.csv;
-    let path = path(arguments, is_for_people);
-    let get = async || session.client.get(&path).await;
-    let bytes = while_unavailable(READ_WINDOW, &session.terminal, get).await?;
+    if let Some(sweep) = sweep_members::sweep(&arguments.experiment, session).await? {
+        return run_for_sweep(&sweep, arguments, session).await;
+    }
+    let bytes = session
+        .read(&path(&arguments.experiment, arguments, is_for_people))
+        .await?;
     match (&arguments.name, arguments.csv) {
         (None, true) => {
             let view: MetricsView = parse(&bytes, "metrics")?;
@@ -71,8 +73,63 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
     }
 }
 
-fn path(arguments: &Arguments, is_for_people: bool) -> String {
-    let mut path = format!("/experiments/{}/metrics", encode(&arguments.experiment));
+async fn run_for_sweep(
+    sweep: &GroupView,
+    arguments: &Arguments,
+    session: &Session,
+) -> Result<(), Error> {
+    let is_for_people = !session.terminal.json && !arguments.csv;
+    let read = async |member: &GroupMemberView| {
+        session
+            .read(&path(&member.id, arguments, is_for_people))
+            .await
+    };
+    let answers = sweep_members::for_each(sweep, session, read).await?;
+    let (mut parts, mut views, mut documents) = (Vec::new(), Vec::new(), Vec::new());
+    for (member, bytes) in &answers {
+        let table = match (&arguments.name, arguments.csv) {
+            (None, true) => output::metrics_csv(&parse(bytes, "metrics")?),
+            (Some(_), true) => output::series_csv(&parse(bytes, "a metric")?),
+            _ => String::new(),
+        };
+        // One header for all.
+        for (number, line) in table
+            .lines()
+            .enumerate()
+            .skip(usize::from(!parts.is_empty()))
+        {
+            parts.push(format!(
+                "{},{line}",
+                if number == 0 {
+                    "experiment"
+                } else {
+                    &member.id
+                }
+            ));
+        }
+        match &arguments.name {
+            _ if arguments.csv => {}
+            _ if session.terminal.json => {
+                documents.push(parse::<serde_json::Value>(bytes, "metrics")?)
+            }
+            None => views.push((*member, parse(bytes, "metrics")?)),
+            Some(_) => parts.push(output::series(
+                &parse(bytes, "a metric")?,
+                &session.terminal.look(),
+            )),
+        }
+    }
+    session
+        .terminal
+        .print(&match (documents.is_empty(), views.is_empty()) {
+            (false, _) => sweep_members::json(sweep, &documents),
+            (_, false) => output::sweep_metrics(&views, &session.terminal.look()),
+            _ => parts.join("\n"),
+        })
+}
+
+fn path(experiment: &str, arguments: &Arguments, is_for_people: bool) -> String {
+    let mut path = format!("/experiments/{}/metrics", encode(experiment));
     let mut query = Vec::new();
     if let Some(name) = &arguments.name {
         path.push_str("/series");
@@ -112,7 +169,7 @@ mod tests {
             rank: None,
             csv: false,
         };
-        assert_eq!(path(&list, true), "/experiments/a%20b/metrics");
+        assert_eq!(path("a b", &list, true), "/experiments/a%20b/metrics");
         let series = Arguments {
             name: Some("val/acc".into()),
             by_time: true,
@@ -121,9 +178,9 @@ mod tests {
             ..list
         };
         assert_eq!(
-            path(&series, true),
+            path("a b", &series, true),
             "/experiments/a%20b/metrics/series?name=val%2Facc&by=time&points=20&from=-5&attempt=2"
         );
-        assert!(!path(&series, false).contains("points"));
+        assert!(!path("a b", &series, false).contains("points"));
     }
 }

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use api::{CloneRequest, DataRequest, ResourcesView, SecretRequest};
+use formats::metric_pattern::{MetricPattern, MetricPatternError};
 use types::{
     CheckpointRequest, DurationMs, HostMount, StopRule, parse_bytes, parse_cpus, parse_duration,
     parse_gpus,
@@ -40,23 +41,22 @@ pub(super) struct Options {
     /// How long it may run on without word from the cluster (default: by rule)
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(super) lease: Option<DurationMs>,
-    /// A variable for the command; may be given several times
-    #[arg(long = "env", value_name = "NAME=VALUE", value_parser = pair)]
+    /// Set an environment variable; without a value, pass your shell's (repeatable)
+    #[arg(long = "env", value_name = "NAME[=VALUE]", value_parser = variable)]
     pub(super) variables: Vec<(String, String)>,
     /// A secret of `muster secret set` that the command and the build of its packages get as a variable of that name, or
     /// another; may be given several times
     #[arg(long = "secret", value_name = "[VARIABLE=]NAME", value_parser = secret_request)]
     pub(super) secrets: Vec<SecretRequest>,
-    /// A parameter: {NAME} in the command and in values of --env stands for it, and `MUSTER_PARAM_NAME` carries it; may be
-    /// given several times
+    /// Set a parameter. It replaces {NAME} in the command, --env, --output and --checkpoint, and is passed as
+    /// `MUSTER_PARAM_NAME` (repeatable)
     #[arg(long = "param", value_name = "NAME=VALUE", value_parser = pair)]
     pub(super) parameters: Vec<(String, String)>,
     /// Parameters from a file of JSON, TOML or YAML; tables in it become names with dots; --param wins
     #[arg(long, value_name = "FILE")]
     pub(super) params: Option<PathBuf>,
-    /// Where the command leaves checkpoints: they are kept as they appear, and an attempt on another machine goes on from
-    /// the last one
-    #[arg(long = "checkpoint", value_name = "DIR")]
+    /// The file or directory where the job saves checkpoints. A later attempt resumes from the last complete one
+    #[arg(long = "checkpoint", value_name = "PATH")]
     pub(super) checkpoint_directory: Option<String>,
     /// How the command is asked for a checkpoint before it is moved: by a signal (USR1, USR2, HUP, INT), or by the file
     /// that `MUSTER_CHECKPOINT_REQUEST` names
@@ -72,6 +72,14 @@ pub(super) struct Options {
     /// End it when a metric that it prints says so, such as 'loss > 2 after step 1000' or 'loss is nan'
     #[arg(long, value_name = "RULE")]
     pub(super) stop_when: Option<StopRule>,
+    /// Read metrics from console lines. Named groups are metrics, and `step` is their step, as in
+    /// `'iter (?<step>\d+): loss (?<loss>[\d.]+)'` (repeatable)
+    #[arg(long = "metric-pattern", value_name = "REGEX", value_parser = metric_pattern)]
+    pub(super) metric_patterns: Vec<String>,
+    /// Start when this experiment or sweep has succeeded. Its outputs are read-only at `MUSTER_AFTER_DIR`, and at PATH if
+    /// given (repeatable)
+    #[arg(long, value_name = "ID[:PATH]")]
+    pub(super) after: Vec<String>,
     /// End it when its part of the prices of its machines comes to this
     #[arg(long, value_name = "DOLLARS", value_parser = types::parse_dollars)]
     pub(super) max_cost: Option<u64>,
@@ -112,7 +120,10 @@ impl Options {
             checkpoint_request: self.checkpoint_on.map(|way| way.to_string()),
             stop_when: self.stop_when.as_ref().map(ToString::to_string),
             max_cost_microdollars: self.max_cost,
+            metric_patterns: self.metric_patterns.clone(),
+            after: self.after.clone(),
             outputs: self.outputs.paths.clone(),
+            no_outputs: self.outputs.disabled.then_some(true),
             output_max_bytes: self.outputs.max_bytes,
             mounts: self
                 .machine
@@ -131,13 +142,15 @@ impl Options {
 
 /// What is kept of its directory.
 #[derive(Debug, clap::Args)]
-#[command(next_help_heading = "What it leaves")]
+#[command(next_help_heading = "Outputs")]
 pub(super) struct Outputs {
-    /// A file or directory to keep when it ends, however it ends, relative to where the command starts; `muster get`
-    /// fetches it; may be given several times
-    #[arg(long = "output", value_name = "PATH", value_parser = output_path)]
+    /// Keep only this file, directory or glob; `.` means every new or changed file, which is the default (repeatable)
+    #[arg(long = "output", value_name = "PATH")]
     pub(super) paths: Vec<String>,
-    /// Most of all of these together (default 10GiB)
+    /// Keep no files except checkpoints and artifacts
+    #[arg(long = "no-outputs", conflicts_with = "paths")]
+    pub(super) disabled: bool,
+    /// Maximum total size of the outputs (default 10GiB)
     #[arg(long = "output-limit", value_name = "SIZE", value_parser = parse_bytes)]
     pub(super) max_bytes: Option<u64>,
     /// Delete all that it left so long after its end, checkpoints and artifacts too; code, log and metrics stay
@@ -195,13 +208,18 @@ pub(super) struct Machine {
     pub(super) container: Option<String>,
 }
 
-/// A path as it is: whoever writes a pattern would learn only at the end that nothing has that name.
-fn output_path(text: &str) -> Result<String, String> {
-    match text.contains(['*', '?']) {
-        true => {
-            Err("patterns are not known here: name the directory that holds the files".to_owned())
-        }
-        false => Ok(text.to_owned()),
+fn metric_pattern(text: &str) -> Result<String, MetricPatternError> {
+    text.parse::<MetricPattern>().map(|_valid| text.to_owned())
+}
+
+/// Reads `NAME=VALUE`, or takes the value of `NAME` from this process.
+fn variable(text: &str) -> Result<(String, String), String> {
+    if text.is_empty() || text.contains('=') {
+        return pair(text);
+    }
+    match std::env::var(text) {
+        Ok(value) => Ok((text.to_owned(), value)),
+        Err(error) => Err(format!("{error}: export {text}, or write NAME=VALUE")),
     }
 }
 

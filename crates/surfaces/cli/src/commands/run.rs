@@ -1,10 +1,12 @@
 //! `muster run`.
 
 mod arguments;
+mod checkout_paths;
 mod follow;
 mod notebook;
 mod parameters;
 mod request;
+mod sbatch;
 mod sweep;
 
 use std::path::{Path, PathBuf};
@@ -41,13 +43,22 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
     if arguments.tty {
         need_terminal()?;
     }
+    for note in sbatch::apply(&mut arguments) {
+        session.terminal.note(&plain(&note));
+    }
     let options = arguments.options.changes()?;
     let source = match arguments.source.without_code() {
         true => None,
         false => Some(store_code(&arguments, session).await?),
     };
     let environment = store_environment(&arguments, source.as_ref(), session).await?;
-    let request = request::request(&arguments, options, source.as_ref(), environment.as_ref());
+    let mut request = request::request(&arguments, options, source.as_ref(), environment.as_ref());
+    for warning in source
+        .iter()
+        .flat_map(|code| checkout_paths::redirect(&mut request, code))
+    {
+        session.terminal.warn(&plain(&warning));
+    }
     if let Some(text) = &arguments.sweep.sweep {
         sweep::submit(request, (text, &arguments.sweep), &key, session).await?;
         return Ok(ExitCode::SUCCESS);
@@ -75,6 +86,7 @@ async fn store_code(arguments: &Arguments, session: &Session) -> Result<Capture,
         max_file_bytes: arguments.source.max_file_size,
         max_tree_bytes: arguments.source.max_tree_size,
         cache_directory: session.surroundings.cache_directory.clone(),
+        command: arguments.command.clone(),
     };
     let mut attempt = 1;
     loop {
@@ -128,6 +140,7 @@ async fn store_environment(
     session
         .terminal
         .note(&format!("packages: {}", plain(&found.summary)));
+    found.check_local_paths(|path| source.is_some_and(|code| code.contains(path)))?;
     let captured = found.captured()?;
     if let Some(captured) = &captured {
         let blobs = std::slice::from_ref(&captured.blob);

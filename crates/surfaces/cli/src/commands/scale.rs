@@ -1,5 +1,7 @@
 //! `muster scale`.
 
+mod prices;
+
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -9,6 +11,7 @@ use api::{
 };
 use types::{DurationMs, parse_dollars, parse_duration};
 
+use self::prices::PriceList;
 use super::Session;
 use crate::client::{Request, encode, parse};
 use crate::error::Error;
@@ -60,8 +63,10 @@ pub enum Command {
 /// What to do with prices.
 #[derive(Debug, clap::Subcommand)]
 pub enum Prices {
-    /// Read them from a CSV file: a column with the names of the kinds (`instance_type` or `name`) and one with dollars an
-    /// hour (the first whose name begins with `ondemand`, or `price`)
+    /// List the imported prices
+    #[command(alias = "list")]
+    Ls,
+    /// Import a CSV file with the columns `instance_type` (or `name`) and `price` (or `ondemand…`), in dollars per hour
     Import {
         /// The file
         file: PathBuf,
@@ -172,9 +177,13 @@ pub(super) async fn run(command: Option<&Command>, session: &Session) -> Result<
                 path: file.clone(),
                 why,
             };
-            let text = std::fs::read_to_string(file).map_err(|error| bad(error.to_string()))?;
-            let prices = prices_of(&text).map_err(bad)?;
+            let text = formats::text::read(file).map_err(|error| bad(error.to_string()))?;
+            let PriceList { prices, summary } = PriceList::parse(&text).map_err(bad)?;
+            session.terminal.note(&output::amounts::plain(&summary));
             change(session, "/scale/prices", &PricesRequest { prices }).await
+        }
+        Some(Command::Prices(Prices::Ls)) => {
+            session.show("/scale", "the prices", prices::list).await
         }
         Some(Command::Prices(Prices::Clear)) => {
             change(session, "/scale/prices", &PricesRequest::default()).await
@@ -219,78 +228,9 @@ impl Policy {
     }
 }
 
-/// Names and prices of a table with a line of heads.
-fn prices_of(text: &str) -> Result<Vec<(String, u64)>, String> {
-    // As spreadsheets save it.
-    let text = text.trim_start_matches('\u{feff}');
-    let mut lines = text.lines().filter(|line| !line.trim().is_empty());
-    let heads = fields(lines.next().unwrap_or_default());
-    let column = |fits: &dyn Fn(&str) -> bool| heads.iter().position(|head| fits(head));
-    let name = column(&|head| matches!(head, "instance_type" | "name" | "type"));
-    let price = column(&|head| head.starts_with("ondemand") || head.starts_with("price"));
-    let (Some(name), Some(price)) = (name, price) else {
-        return Err(format!(
-            "the first line has to name the columns instance_type and ondemand_usd_h, but says {:?}",
-            heads.join(",")
-        ));
-    };
-    let mut prices = Vec::new();
-    for (number, line) in lines.enumerate() {
-        let fields = fields(line);
-        if fields.len() > heads.len() {
-            return Err(format!(
-                "line {} has a comma too many (write 1.5 for one and a half): {line:?}",
-                number + 2
-            ));
-        }
-        let (Some(name), Some(price)) = (fields.get(name), fields.get(price)) else {
-            return Err(format!("line {} has too few columns: {line:?}", number + 2));
-        };
-        if price.is_empty() {
-            continue; // Not sold so.
-        }
-        let price =
-            parse_dollars(price).map_err(|error| format!("line {}: {error}", number + 2))?;
-        prices.push(((*name).to_owned(), price));
-    }
-    if prices.is_empty() {
-        return Err(
-            "it has no price: `muster scale prices clear` forgets those that are known".to_owned(),
-        );
-    }
-    Ok(prices)
-}
-
-fn fields(line: &str) -> Vec<&str> {
-    line.split(',')
-        .map(|field| field.trim().trim_matches('"'))
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn prices_are_read_by_the_names_of_their_columns() {
-        let text = "instance_type,gpus,ondemand_usd_h_2026_07_20,spot_usd_h\ng5.xlarge,1,1.006,0.4\n\np9.huge,8,,\n";
-        assert_eq!(
-            prices_of(text),
-            Ok(vec![("g5.xlarge".to_owned(), 1_006_000)])
-        );
-        assert!(
-            prices_of("a,b\n1,2\n")
-                .unwrap_err()
-                .contains("instance_type")
-        );
-        let saved = prices_of("\u{feff}\"name\",\"price\"\r\n\"x\",\"0.5\"\r\n");
-        assert_eq!(saved, Ok(vec![("x".to_owned(), 500_000)]));
-        // Not a machine for nothing.
-        assert!(prices_of("name,price\nx,0,526\n").is_err());
-        assert!(prices_of("name,price\n").is_err());
-        let bad = prices_of("name,price\nx,cheap\n").unwrap_err();
-        assert!(bad.contains("line 2") && bad.contains("cheap"), "{bad}");
-    }
 
     #[test]
     fn quiet_hours_are_two_hours() {

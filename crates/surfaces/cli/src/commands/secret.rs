@@ -73,7 +73,7 @@ pub(super) async fn run(command: &Command, session: &Session) -> Result<(), Erro
             if !source.is_empty() && *source != ["-"] {
                 return Err(Error::SecretArgument { name: name.clone() });
             }
-            let value = secret_input::read(from_file.as_deref(), name)?;
+            let value = secret_input::read(from_file.as_deref(), name, &session.terminal)?;
             set(name, value, *shared, session).await
         }
         Command::Rm { name, shared } => {

@@ -4,10 +4,10 @@ use std::path::Path;
 
 use types::{EnvironmentKind, EnvironmentSpecV1, python_fits};
 
-use super::detect::{below, has_dependencies, upwards};
+use super::detect::{below, has_dependencies, side_file, upwards};
 use super::extras::Extras;
-use super::own::{Needs, Own};
-use super::requirements::{Files, Local, joined, read, without_credentials};
+use super::local::Local;
+use super::requirements::{Files, joined, read, without_credentials};
 use super::workspace::{LOCK, PROJECT, UvLock, lock_of};
 use super::{Found, conda, locks, poetry, problem};
 use crate::error::Error;
@@ -19,9 +19,17 @@ fn describe_conda(root: &Path, path: &str) -> Result<Found, Error> {
     let conda = conda::read(&text);
     let only_pip = conda.packages.is_empty();
     let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
-    for line in &conda.pip {
+    let made = below(directory, "environment-requirements.txt");
+    if only_pip {
+        files.add_lines(root, &made, &conda.pip.join("\n"))?;
+    }
+    for line in conda.pip.iter().filter(|_| !only_pip) {
+        files.needs_code |= Local::parse(line).is_some();
         if let Some(other) = line.strip_prefix("-r ") {
-            files.add_requirements(root, &below(directory, other.trim()))?;
+            files.add_requirements(
+                root,
+                &joined(directory, other.trim().trim_start_matches("file:"))?,
+            )?;
         }
     }
     let mut spec = EnvironmentSpecV1 {
@@ -36,8 +44,6 @@ fn describe_conda(root: &Path, path: &str) -> Result<Found, Error> {
     };
     let mut warnings = std::mem::take(&mut files.warnings);
     let what = if only_pip {
-        let made = below(directory, "environment-requirements.txt");
-        files.add_made(&made, conda.pip.join("\n") + "\n");
         spec.kind = EnvironmentKind::Requirements;
         spec.requirements = vec![made];
         spec.python = wanted_python(root, directory, Some(conda.python), &mut warnings);
@@ -119,7 +125,7 @@ fn describe_packages(
         EnvironmentKind::Project if listing.is_of_poetry() => EnvironmentKind::PoetryLock,
         kind => kind,
     };
-    let import_paths = listing.import_paths(kind)?;
+    let import_paths = listing.import_paths(kind);
     let mut warnings = std::mem::take(&mut listing.files.warnings);
     let python = wanted_python(root, directory, listing.python, &mut warnings);
     let with = match extras {
@@ -176,13 +182,30 @@ impl Listing<'_> {
                 self.require("poetry-requirements.txt", &(listed.lines.join("\n") + "\n"));
                 Ok("of poetry, not locked".to_owned())
             }
+            EnvironmentKind::Project if !has_dependencies(&self.project) => {
+                // Only the project's build backend knows its dependencies.
+                let extras = if extras.is_empty() {
+                    String::new()
+                } else {
+                    format!("[{}]", extras.join(","))
+                };
+                self.files
+                    .local
+                    .push(Local::editable(&format!("{}{extras}", self.directory)));
+                self.requirements.clear();
+                self.require("project-requirements.txt", "");
+                self.take_side_file()
+            }
             EnvironmentKind::Project => {
                 self.files.add(self.root, path)?;
+                self.files.needs_code = ["path =", "path=", "workspace =", "file:"]
+                    .iter()
+                    .any(|word| self.project.contains(word));
                 let more = Extras::of(&self.project, extras)?.requirements(&self.project);
                 if !more.is_empty() {
                     self.require("extra-requirements.txt", &(more.join("\n") + "\n"));
                 }
-                Ok("not locked".to_owned())
+                self.take_side_file()
             }
             EnvironmentKind::Requirements | EnvironmentKind::Live | EnvironmentKind::Conda => {
                 self.files.add_requirements(self.root, path)?;
@@ -196,6 +219,16 @@ impl Listing<'_> {
         }
     }
 
+    /// Adds a file such as `requirements-gpu.txt` to the project's own dependencies.
+    fn take_side_file(&mut self) -> Result<String, Error> {
+        let Some(path) = side_file(self.root, self.directory) else {
+            return Ok("not locked".to_owned());
+        };
+        self.files.add_requirements(self.root, &path)?;
+        self.requirements.push(path.clone());
+        Ok(format!("with {path}, not locked"))
+    }
+
     fn take_uv_lock(&mut self, extras: &[String]) -> Result<String, Error> {
         let above = lock_of(self.root, self.directory).unwrap_or_else(|| self.directory.to_owned());
         let lock = self.files.add(self.root, &below(&above, LOCK))?;
@@ -206,10 +239,9 @@ impl Listing<'_> {
         let lock = UvLock::read(&lock)?;
         let inside = self.directory.strip_prefix(&*above).unwrap_or_default();
         for local in lock.needed_by(inside.trim_start_matches('/')) {
-            self.files.local.push(Local {
-                directory: joined(&above, &local)?,
-                extras: Vec::new(), // What they need is in the lock.
-            });
+            self.files
+                .editable
+                .push(Local::editable(&joined(&above, &local)?));
         }
         let mut indexes = locks::indexes(&workspace);
         if above != self.directory {
@@ -232,77 +264,28 @@ impl Listing<'_> {
         self.requirements.push(made);
     }
 
-    /// Where the command imports from: the project, and packages that are directories of the code.
-    fn import_paths(&mut self, kind: EnvironmentKind) -> Result<Vec<String>, Error> {
-        let mut import_paths = Vec::new();
-        if kind != EnvironmentKind::Requirements && is_package(&self.project) {
-            import_paths.push(import_path(self.root, self.directory));
-            self.files.add_own(&Own::read(self.root, self.directory)?);
+    /// Has the project itself installed. Returns where the command imports from if that fails.
+    fn import_paths(&mut self, kind: EnvironmentKind) -> Vec<String> {
+        let has_source = self.root.join(below(self.directory, "src")).is_dir();
+        let is_listed = self
+            .files
+            .local
+            .iter()
+            .any(|local| local.path.split('[').next() == Some(self.directory));
+        let is_wanted =
+            is_package(&self.project) || (kind == EnvironmentKind::Project && has_source);
+        if kind != EnvironmentKind::Requirements && is_wanted && !is_listed {
+            self.files
+                .editable
+                .insert(0, Local::editable(self.directory));
         }
-        let mut lines = Vec::new();
-        while !self.files.local.is_empty() {
-            // What one of them needs may name others.
-            for local in std::mem::take(&mut self.files.local) {
-                import_paths.push(import_path(self.root, &local.directory));
-                let own = Own::read(self.root, &local.directory)?;
-                self.files.add_own(&own);
-                // A lock has what they need already.
-                if kind != EnvironmentKind::UvLock {
-                    lines.extend(self.needs_of(&local, &own)?);
-                }
-            }
-        }
-        if !lines.is_empty() {
-            self.require("local-requirements.txt", &(lines.join("\n") + "\n"));
-        }
-        Ok(import_paths)
-    }
-
-    /// Takes what a package of the code needs: its files, and these lines.
-    fn needs_of(&mut self, local: &Local, own: &Own) -> Result<Vec<String>, Error> {
-        let path = below(&local.directory, PROJECT);
-        let project = match self.root.join(&path).is_file() {
-            true => read(self.root, &path)?,
-            false => String::new(),
-        };
-        let mut needs = own.dependencies();
-        let is_listed = has_dependencies(&project);
-        if is_listed {
-            self.files.add(self.root, &path)?;
-            self.requirements.push(path);
-            needs = Needs::default();
-        }
-        let name = if local.directory.is_empty() {
-            "the code"
-        } else {
-            &local.directory
-        };
-        if own.is_untold() && !is_listed {
-            self.files.warnings.push(format!("{name} says only in its setup.py what it needs, which is not installed: list it in a requirements file, setup.cfg or pyproject.toml"));
-        }
-        for extra in &local.extras {
-            match (
-                Extras::of(&project, std::slice::from_ref(extra)),
-                own.extra(extra),
-            ) {
-                (Ok(extras), _) => needs.lines.extend(extras.requirements(&project)),
-                (Err(_), Some(more)) => {
-                    needs.lines.extend(more.lines);
-                    needs.files.extend(more.files);
-                }
-                (Err(_), None) => self.files.warnings.push(format!(
-                    "{name} has no extra {extra:?}, of which nothing is installed"
-                )),
-            }
-        }
-        for file in needs.files {
-            let file = joined(&local.directory, &file)?;
-            self.files.add_requirements(self.root, &file)?;
-            if !self.requirements.contains(&file) {
-                self.requirements.push(file);
-            }
-        }
-        Ok(needs.lines)
+        let local = self.files.local.iter().filter(|_| self.files.hashed);
+        self.files
+            .editable
+            .iter()
+            .chain(local)
+            .map(|local| import_path(self.root, &local.path))
+            .collect()
     }
 }
 
@@ -314,7 +297,7 @@ fn wanted_python(
     warnings: &mut Vec<String>,
 ) -> String {
     let pinned = upwards(directory).find_map(|above| {
-        let text = std::fs::read_to_string(root.join(below(above, ".python-version"))).ok()?; // mostly there is none
+        let text = formats::text::read(&root.join(below(above, ".python-version"))).ok()?; // mostly there is none
         Some(text.lines().next()?.trim().to_owned())
     });
     let Some(wanted) = pinned.filter(|line| !line.is_empty()).or(locked) else {
@@ -343,7 +326,8 @@ fn wanted_python(
 /// It is meant to be imported by its name, as `uv sync` and `poetry install` make it.
 fn is_package(project: &str) -> bool {
     let has = |line: &str| project.lines().any(|found| found.trim() == line);
-    has("[build-system]") || has("package = true") || has("[tool.poetry]")
+    let is_opted_out = has("package = false") || has("package-mode = false");
+    !is_opted_out && (has("[build-system]") || has("package = true") || has("[tool.poetry]"))
 }
 
 /// Where the code of a project in `directory` is imported from.

@@ -20,6 +20,8 @@ const REQUIREMENTS: &str = "requirements.txt";
 /// Files of conda.
 const CONDA: [&str; 2] = ["environment.yml", "environment.yaml"];
 
+const NEVER_FOR_JOBS: [&str; 3] = ["doc", "docs", "lint"];
+
 /// A file that was found.
 enum Candidate {
     /// Path from the root.
@@ -35,6 +37,14 @@ pub(super) fn detect(options: &EnvironmentOptions, root: &Path) -> Result<Found,
         None => nearest(root, &options.working_directory),
     };
     let is_asked = options.mode == Mode::Lock || options.file.is_some();
+    let live = (candidate.is_none() && !is_asked && options.extras.is_empty())
+        .then(|| live_packages(options, root));
+    let candidate = candidate.or_else(|| {
+        let has_packages = live.as_ref().is_some_and(|found| found.spec.is_some());
+        upwards(&options.working_directory)
+            .filter(|_| !has_packages)
+            .find_map(|directory| built_project(root, directory))
+    });
     match candidate {
         Some(Candidate::File(path, kind)) => {
             let found = describe(root, &path, kind, &options.extras)?;
@@ -55,16 +65,20 @@ pub(super) fn detect(options: &EnvironmentOptions, root: &Path) -> Result<Found,
             }
             Ok(unused(format!("{text}: {hint}")))
         }
-        None if is_asked => Err(problem(
+        None => live.ok_or_else(|| problem(
             "the code has no lock or requirements file",
             "uv.lock, poetry.lock, Pipfile.lock, requirements*.txt, pyproject.toml and environment.yml are looked for; --env-mode live takes the active Python's packages",
         )),
-        None => live::capture_needed(root, &options.code).or_else(|error| {
-            let hint = error.hint();
-            let text = format!("the packages of your Python are not taken: {error} ({hint})");
-            Ok(unused(text))
-        }),
     }
+}
+
+fn live_packages(options: &EnvironmentOptions, root: &Path) -> Found {
+    live::capture_needed(root, &options.code).unwrap_or_else(|error| {
+        let hint = error.hint();
+        unused(format!(
+            "the packages of your Python are not taken: {error} ({hint})"
+        ))
+    })
 }
 
 /// Something is there, and is not used, which the user should know.
@@ -119,25 +133,61 @@ fn in_directory(root: &Path, directory: &str) -> Option<Candidate> {
             EnvironmentKind::Requirements,
         ));
     }
-    let mut others = requirements_files(&root.join(directory));
-    match others.len() {
-        0 => {}
-        1 => {
-            let name = others.remove(0);
-            return Some(Candidate::File(path(&name), EnvironmentKind::Requirements));
-        }
-        _ => {
-            let paths = others.iter().map(|name| path(name));
-            return Some(Candidate::Several(paths.collect()));
-        }
-    }
     // Unreadable: refused with the code.
-    let project = std::fs::read_to_string(root.join(directory).join(PROJECT)).unwrap_or_default();
-    if has_dependencies(&project) || poetry::is_project(&project) {
+    let project = formats::text::read(&root.join(directory).join(PROJECT)).unwrap_or_default();
+    let others: Vec<String> = requirements_files(&root.join(directory))
+        .iter()
+        .map(|name| path(name))
+        .collect();
+    let is_built = !others.is_empty() && built_project(root, directory).is_some();
+    let is_poetry = poetry::is_project(&project) && others.iter().all(|path| is_for_tools(path));
+    if has_dependencies(&project) || is_poetry {
         return Some(Candidate::File(path(PROJECT), EnvironmentKind::Project));
     }
     let conda = CONDA.into_iter().find(|name| there(name));
-    conda.map(|name| Candidate::File(path(name), EnvironmentKind::Conda))
+    if let Some(name) = conda.filter(|_| others.len() != 1 || is_for_tools(&others[0])) {
+        return Some(Candidate::File(path(name), EnvironmentKind::Conda));
+    }
+    match others.as_slice() {
+        _ if is_built => built_project(root, directory),
+        [] => None,
+        [only] => Some(Candidate::File(only.clone(), EnvironmentKind::Requirements)),
+        _ => Some(Candidate::Several(others)),
+    }
+}
+
+/// A project that declares its dependencies only to its build backend.
+fn built_project(root: &Path, directory: &str) -> Option<Candidate> {
+    let marks = [
+        (PROJECT, "\"dependencies\""),
+        ("setup.cfg", "install_requires"),
+        ("setup.py", "install_requires"),
+    ];
+    marks.into_iter().find_map(|(name, mark)| {
+        let path = below(directory, name);
+        let has_mark = formats::text::read(&root.join(&path)).is_ok_and(|text| text.contains(mark));
+        has_mark.then_some(Candidate::File(path, EnvironmentKind::Project))
+    })
+}
+
+fn has_word(path: &str, words: &[&str]) -> bool {
+    let name = path.rsplit('/').next().unwrap_or(path);
+    name.split(['-', '_', '.'])
+        .any(|word| words.contains(&word))
+}
+
+fn is_for_tools(path: &str) -> bool {
+    has_word(path, &["dev", "test", "tests", "ci"]) || has_word(path, &NEVER_FOR_JOBS)
+}
+
+/// The only `requirements*.txt` beside a project, unless it is for documentation or linters.
+pub(super) fn side_file(root: &Path, directory: &str) -> Option<String> {
+    match requirements_files(&root.join(directory)).as_slice() {
+        [only] if only != REQUIREMENTS && !has_word(only, &NEVER_FOR_JOBS) => {
+            Some(below(directory, only))
+        }
+        _ => None,
+    }
 }
 
 fn requirements_files(directory: &Path) -> Vec<String> {
@@ -188,7 +238,8 @@ fn named(options: &EnvironmentOptions, root: &Path, file: &Path) -> Result<Candi
                 Some(_) | None => EnvironmentKind::Project,
             }
         }
-        None if CONDA.contains(&name) => EnvironmentKind::Conda,
+        None if name.ends_with(".yml") || name.ends_with(".yaml") => EnvironmentKind::Conda,
+        None if name == "setup.py" || name == "setup.cfg" => EnvironmentKind::Project,
         None if name.ends_with(".txt") || name.ends_with(".in") => EnvironmentKind::Requirements,
         None => {
             return Err(problem(

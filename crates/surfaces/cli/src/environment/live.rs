@@ -9,8 +9,8 @@ use types::{EnvironmentKind, EnvironmentSpecV1, SourceTree, TreeEntryKind, codec
 
 use super::describe::import_path;
 use super::imports::Code;
+use super::local::Local;
 use super::locks::extra_index;
-use super::own::Own;
 use super::requirements::{Files, without_credentials};
 use super::{Found, problem};
 use crate::capture::{Blob, Capture, CaptureOptions, Content, capture as capture_code};
@@ -207,7 +207,7 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
                 match inside.map(|(root, path)| (root, path.to_str())) {
                     Some((root, Some(path))) => {
                         spec.import_paths.push(import_path(root, path));
-                        files.add_own(&Own::read(root, path)?);
+                        files.editable.push(Local::editable(path));
                     }
                     Some((_, None)) | None => {
                         let at = format!("packages/{}", package.name);
@@ -357,6 +357,7 @@ fn unescaped(path: &str) -> String {
 /// Puts the source of a local package among the files.
 fn pack(directory: &str, at: &str, spec: &mut EnvironmentSpecV1) -> Result<(), Error> {
     let options = CaptureOptions {
+        command: Vec::new(),
         directory: directory.into(),
         max_file_bytes: MAX_PACKAGE_BYTES,
         max_tree_bytes: MAX_PACKAGE_BYTES,

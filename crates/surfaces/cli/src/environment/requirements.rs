@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use bytes::Bytes;
-use types::{EnvironmentFile, validate_tree_path};
+use types::{EnvironmentFile, EnvironmentSpec, validate_tree_path};
 
-use super::own::Own;
+use super::detect::upwards;
+use super::local::Local;
 use super::problem;
 use crate::error::Error;
 
@@ -19,21 +20,17 @@ const MAX_FILE_BYTES: u64 = 8 << 20;
 #[derive(Debug, Default)]
 pub(super) struct Files {
     files: BTreeMap<String, String>,
-    /// Packages of the code that were named.
+    /// Packages of the code that the requirements name.
     pub(super) local: Vec<Local>,
+    /// Projects of the code whose dependencies are listed elsewhere.
+    pub(super) editable: Vec<Local>,
+    /// Something refers to paths in the code, so the build needs a copy of it.
+    pub(super) needs_code: bool,
     /// Requirements in all of them.
     pub(super) count: usize,
     /// Some line has a hash.
     pub(super) hashed: bool,
     pub(super) warnings: Vec<String>,
-}
-
-/// A directory of the code that is a package.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Local {
-    pub(super) directory: String,
-    /// Those of its extras that are wanted.
-    pub(super) extras: Vec<String>,
 }
 
 impl Files {
@@ -50,33 +47,29 @@ impl Files {
 
     /// Adds a requirements file and those that it includes.
     pub(super) fn add_requirements(&mut self, root: &Path, path: &str) -> Result<(), Error> {
-        let mut waiting = vec![path.to_owned()];
-        while let Some(path) = waiting.pop() {
-            if self.files.contains_key(&path) {
-                continue;
-            }
-            if self.files.len() == MAX_FILES {
-                return Err(problem(
-                    format!("{path} is one file too many: {MAX_FILES} are taken"),
-                    "write them into one",
-                ));
-            }
-            let text = self.add(root, &path)?;
-            let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
+        if self.files.contains_key(path) {
+            return Ok(());
+        }
+        let text = self.add(root, path)?;
+        self.add_lines(root, path, &text)
+    }
+
+    /// The same for a file with this content. Local requirements move to a file of their own.
+    pub(super) fn add_lines(&mut self, root: &Path, first: &str, text: &str) -> Result<(), Error> {
+        let mut waiting = vec![(first.to_owned(), text.to_owned())];
+        while let Some((path, text)) = waiting.pop() {
+            let directory = parent(&path);
+            let directories: Vec<&str> = upwards(parent(first)).chain([directory]).collect();
             let mut kept = String::with_capacity(text.len());
-            for line in text.lines() {
-                match Line::of(line) {
-                    Line::Include(other) => waiting.push(joined(directory, &other)?),
-                    Line::Local(mut other) => {
-                        other.directory = joined(directory, &other.directory)?;
-                        self.local.push(other);
-                        kept.push_str("# in the code: ");
-                    }
-                    Line::Requirement => self.count += 1,
-                    Line::Other => {}
+            for line in logical_lines(&text) {
+                let content = line.split(" #").next().unwrap_or_default().trim();
+                let mut options = ["-r", "--requirement", "-c", "--constraint"].into_iter();
+                if let Some(other) = options.find_map(|option| option_value(content, option)) {
+                    waiting.extend(self.include(root, joined(directory, &other)?)?);
                 }
-                self.hashed |= line.contains("--hash");
-                kept.push_str(line);
+                kept += &self
+                    .rewrite(root, content, &directories)?
+                    .unwrap_or_else(|| line.clone());
                 kept.push('\n');
             }
             self.files.insert(path, kept);
@@ -84,18 +77,72 @@ impl Files {
         Ok(())
     }
 
+    /// The path and text of an included file; `None` if it was read before.
+    fn include(&mut self, root: &Path, path: String) -> Result<Option<(String, String)>, Error> {
+        if self.files.contains_key(&path) {
+            return Ok(None);
+        }
+        if self.files.len() >= MAX_FILES {
+            return Err(problem(
+                format!("{path} is one file too many: {MAX_FILES} are taken"),
+                "write them into one",
+            ));
+        }
+        let text = self.add(root, &path)?;
+        Ok(Some((path, text)))
+    }
+
+    /// The replacement of a line; `None` if the installer can read it as it is.
+    fn rewrite(
+        &mut self,
+        root: &Path,
+        line: &str,
+        directories: &[&str],
+    ) -> Result<Option<String>, Error> {
+        self.hashed |= line.contains("--hash");
+        let links = option_value(line, "-f").or_else(|| option_value(line, "--find-links"));
+        self.needs_code |=
+            links.is_some_and(|path| !path.starts_with('/') && !path.contains("://"));
+        let local = Local::parse(line);
+        if let Some(local) = local
+            .as_ref()
+            .map(|local| local.resolved(root, directories))
+            .transpose()?
+            .flatten()
+        {
+            self.local.push(local);
+            return Ok(Some(format!("# in the code: {line}")));
+        }
+        self.count += usize::from(
+            line.starts_with(|c: char| c.is_ascii_alphanumeric()) || line.starts_with("-e "),
+        );
+        let Some(local) = local else { return Ok(None) };
+        let name = local.built_by_conda().map(str::to_owned);
+        self.warnings.push(match &name {
+            Some(name) => format!("{name} points to a conda build directory, so it is installed by name, without a version"),
+            None => format!("`{line}` is outside the code; the build fails on a node that lacks this path"),
+        });
+        Ok(name)
+    }
+
     /// Adds a file that is not in the code.
     pub(super) fn add_made(&mut self, path: &str, content: String) {
         self.files.insert(path.to_owned(), content);
     }
 
-    /// Adds by what Python is to know a project that is imported from the code.
-    pub(super) fn add_own(&mut self, own: &Own) {
-        self.files.extend(own.installed());
-    }
-
     /// Sorted by path.
-    pub(super) fn finish(self) -> Vec<EnvironmentFile> {
+    pub(super) fn finish(mut self) -> Vec<EnvironmentFile> {
+        if self.hashed {
+            // Installers refuse a directory in hash-checking mode, where all dependencies are listed anyway.
+            self.editable.append(&mut self.local);
+        }
+        let lines = |all: &[Local]| all.iter().map(Local::line).collect();
+        if self.needs_code || !self.local.is_empty() {
+            self.add_made(EnvironmentSpec::LOCAL, lines(&self.local));
+        }
+        if !self.editable.is_empty() {
+            self.add_made(EnvironmentSpec::EDITABLE, lines(&self.editable));
+        }
         let file = |(path, content)| EnvironmentFile {
             path,
             content: Bytes::from(String::into_bytes(content)),
@@ -104,72 +151,34 @@ impl Files {
     }
 }
 
-/// What a line of a requirements file says.
-#[derive(Debug, PartialEq, Eq)]
-enum Line {
-    /// Another file belongs to it.
-    Include(String),
-    /// A directory as a package.
-    Local(Local),
-    Requirement,
-    /// A comment, an option, a line that goes on.
-    Other,
+pub(super) fn parent(path: &str) -> &str {
+    path.rsplit_once('/').map_or("", |(directory, _)| directory)
 }
 
-impl Line {
-    fn of(line: &str) -> Self {
-        let line = line.split(" #").next().unwrap_or_default().trim();
-        for option in ["-r", "--requirement", "-c", "--constraint"] {
-            if let Some(value) = option_value(line, option) {
-                return Self::Include(value);
-            }
-        }
-        for option in ["-e", "--editable"] {
-            if let Some(value) = option_value(line, option) {
-                return match value.contains("://") && !value.starts_with("file:") {
-                    true => Self::Requirement,
-                    false => Self::Local(Local::of(&value)),
-                };
-            }
-        }
-        let starts_path = line == "."
-            || ["./", "../", ".["]
-                .iter()
-                .any(|start| line.starts_with(start));
-        if starts_path || line.starts_with("file:") {
-            return Self::Local(Local::of(line));
-        }
-        let is_name = line.starts_with(|c: char| c.is_ascii_alphanumeric());
-        if is_name {
-            Self::Requirement
-        } else {
-            Self::Other
+/// Joins lines that end in a backslash, as pip does. uv does not within a requirement.
+fn logical_lines(text: &str) -> Vec<String> {
+    let mut lines = vec![String::new()];
+    for line in text.lines() {
+        let continued = line
+            .strip_suffix('\\')
+            .filter(|_| !line.trim_start().starts_with('#'));
+        lines
+            .last_mut()
+            .expect("it is never empty")
+            .push_str(continued.unwrap_or(line));
+        if continued.is_none() {
+            lines.push(String::new());
         }
     }
+    lines.pop_if(|last| last.is_empty());
+    lines
 }
 
-fn option_value(line: &str, option: &str) -> Option<String> {
+pub(super) fn option_value(line: &str, option: &str) -> Option<String> {
     let rest = line.strip_prefix(option)?;
     let separated = rest.starts_with([' ', '\t', '=']) || (option.len() == 2 && !rest.is_empty());
     let value = rest.trim_start_matches(['=', ' ', '\t']).trim();
     (separated && !value.is_empty()).then(|| value.to_owned())
-}
-
-impl Local {
-    /// `./pkg[gpu]`, or the same as an address.
-    fn of(text: &str) -> Self {
-        let text = text
-            .trim_start_matches("file://")
-            .trim_start_matches("file:");
-        let text = text.split(';').next().unwrap_or_default();
-        let (directory, extras) = text.split_once('[').unwrap_or((text, ""));
-        let extras = extras.split(']').next().unwrap_or_default().split(',');
-        let extras = extras.map(|extra| extra.trim().to_owned());
-        Self {
-            directory: directory.trim().to_owned(),
-            extras: extras.filter(|extra| !extra.is_empty()).collect(),
-        }
-    }
 }
 
 /// `path` as seen from the root, where `directory` is; empty: the root itself.
@@ -217,7 +226,7 @@ pub(super) fn read(root: &Path, path: &str) -> Result<String, Error> {
             "is it a list of packages?",
         ));
     }
-    std::fs::read_to_string(&file).map_err(failed)
+    formats::text::read(&file).map_err(failed)
 }
 
 /// The text without what stands before `@` in addresses of http and https, unless that only names a variable, which
@@ -258,42 +267,6 @@ fn names_variable(login: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn lines_are_told_apart() {
-        let path = |text: &str| text.to_owned();
-        let local = |directory: &str, extras: &[&str]| {
-            Line::Local(Local {
-                directory: directory.to_owned(),
-                extras: extras.iter().map(|extra| (*extra).to_owned()).collect(),
-            })
-        };
-        for (line, what) in [
-            ("numpy==1.26.4", Line::Requirement),
-            (
-                "  torch>=2 ; python_version < '3.12'  # gpu",
-                Line::Requirement,
-            ),
-            ("-r base.txt", Line::Include(path("base.txt"))),
-            ("--constraint=limits.txt", Line::Include(path("limits.txt"))),
-            ("-rbase.txt", Line::Include(path("base.txt"))),
-            ("-e .", local(".", &[])),
-            ("-e ./pkg[gpu]", local("./pkg", &["gpu"])),
-            (
-                ".[gpu, dev] ; python_version > '3'",
-                local(".", &["gpu", "dev"]),
-            ),
-            ("-e git+https://host/x.git#egg=x", Line::Requirement),
-            ("./wheels/own", local("./wheels/own", &[])),
-            ("# a comment", Line::Other),
-            ("    --hash=sha256:00", Line::Other),
-            ("--index-url https://host/simple", Line::Other),
-            ("--require-hashes", Line::Other),
-            ("", Line::Other),
-        ] {
-            assert_eq!(Line::of(line), what, "{line}");
-        }
-    }
 
     #[test]
     fn passwords_of_indexes_are_not_sent_and_the_rest_stays() {
@@ -338,11 +311,19 @@ mod tests {
         let mut files = Files::default();
         files.add_requirements(root.path(), "reqs/gpu.txt").unwrap();
         assert_eq!((files.count, files.hashed), (3, true));
-        assert_eq!(files.local, [Local::default()]);
+        assert_eq!(files.local, [Local::editable("")]);
         let files = files.finish();
         let paths: Vec<_> = files.iter().map(|file| file.path.as_str()).collect();
-        assert_eq!(paths, ["base.txt", "reqs/gpu.txt", "reqs/limits.txt"]);
-        assert!(files[1].content.ends_with(b"torch\n# in the code: -e ..\n"));
+        assert_eq!(
+            paths,
+            [
+                "base.txt",
+                "muster-editable.txt",
+                "reqs/gpu.txt",
+                "reqs/limits.txt"
+            ]
+        );
+        assert!(files[2].content.ends_with(b"torch\n# in the code: -e ..\n"));
         for bad in ["-r ../outside.txt\n", "-r /etc/passwd\n", "-e ../own\n"] {
             write("bad.txt", bad);
             let mut files = Files::default();

@@ -235,50 +235,56 @@ source = { editable = "libs/other" }
         assert_eq!(spec.import_paths, ["apps/app", "libs/lib"]);
         let paths: Vec<_> = spec.files.iter().map(|file| file.path.as_str()).collect();
         assert!(paths.contains(&"uv.lock") && paths.contains(&"pyproject.toml"));
-        assert!(
-            paths.contains(&"muster-own/lib-1.dist-info/METADATA"),
-            "{paths:?}"
-        );
+        assert!(paths.contains(&"muster-editable.txt"), "{paths:?}");
     }
     let stranger = find(&options(root, "apps/stranger")).unwrap().spec.unwrap();
     assert_eq!(stranger.kind, EnvironmentKind::Project);
 }
 
 #[test]
-fn a_package_of_the_code_brings_what_it_needs_with_its_extras() {
-    let root = tempfile::tempdir().unwrap();
-    let root = root.path();
-    let made = || {
-        let found = find(&options(root, "")).unwrap();
-        let spec = found.spec.unwrap();
-        let content = |path: &String| {
-            let file = spec.files.iter().find(|file| file.path == *path).unwrap();
-            String::from_utf8(file.content.to_vec()).unwrap()
-        };
-        let all: String = spec.requirements.iter().map(content).collect();
-        (all, found.warnings)
+fn local_packages_go_to_the_installer_and_side_files_hide_nothing() {
+    let described = |files: &[(&str, &str)]| {
+        let root = tempfile::tempdir().unwrap();
+        for (name, text) in files {
+            write(root.path(), name, text);
+        }
+        let found = find(&options(root.path(), "")).unwrap();
+        let texts = found.spec.iter().flat_map(|spec| &spec.files);
+        let texts =
+            texts.map(|file| format!("{}: {}", file.path, String::from_utf8_lossy(&file.content)));
+        texts.collect::<String>() + &found.warnings.join("\n")
     };
-    write(root, "requirements.txt", "-e .[train,none]\n");
-    let project =
-        "[project]\nname = \"own\"\n[project.optional-dependencies]\ntrain = [\"torch==2.4\"]\n";
-    write(root, "pyproject.toml", project);
-    let (all, warnings) = made();
-    assert!(all.ends_with("torch==2.4\n"), "{all}");
-    assert!(warnings[0].contains("no extra \"none\""), "{warnings:?}");
-    std::fs::remove_file(root.join("pyproject.toml")).unwrap();
-    let setup = "[options]\ninstall_requires = file: base.txt\n[options.extras_require]\ntrain =\n    six\nnone = a\n";
-    write(root, "setup.cfg", setup);
-    write(root, "base.txt", "numpy\n");
-    let (all, warnings) = made();
-    assert!(all.contains("numpy\n") && all.contains("six\n"), "{all}");
-    assert!(warnings.is_empty(), "{warnings:?}");
-    std::fs::remove_file(root.join("setup.cfg")).unwrap();
-    write(root, "setup.py", "setup(install_requires=['numpy'])\n");
-    let (_, warnings) = made();
-    assert!(warnings[0].contains("only in its setup.py"), "{warnings:?}");
-    let dynamic = "[project]\nname = \"own\"\ndynamic = [\"dependencies\"]\n[project.optional-dependencies]\ntrain = []\nnone = []\n[tool.setuptools.dynamic]\ndependencies = {file = \"requirements.txt\"}\n";
-    write(root, "pyproject.toml", dynamic);
-    let (all, warnings) = made();
-    assert_eq!(all.matches("-e .").count(), 1, "{all}");
-    assert!(warnings.is_empty(), "{warnings:?}");
+    let setup = ("setup.py", "setup(install_requires=['six'])\n");
+    let project = ("pyproject.toml", "[project]\ndependencies = ['six']\n");
+    let conda = ("environment.yml", "dependencies:\n- pip:\n  - extern/knn\n");
+    let frozen = (
+        "requirements.txt",
+        "six @ file:///nowhere/conda-bld/six_1/work\n",
+    );
+    for (files, expected) in [
+        (
+            &[setup, ("requirements.txt", "-e .[train]\n")][..],
+            "muster-local.txt: -e ./[train]\n",
+        ),
+        (&[setup], "muster-local.txt: -e ./\n"),
+        (
+            &[setup, ("requirements-dev.txt", "pytest\n")],
+            "muster-local.txt: -e ./\n",
+        ),
+        (
+            &[project, ("requirements-gpu.txt", "torch\n")],
+            "['six']\nrequirements-gpu.txt: torch\n",
+        ),
+        (
+            &[conda, ("requirements-dev.txt", "pytest\n")],
+            "muster-local.txt: ./extern/knn\n",
+        ),
+        (
+            &[frozen],
+            "requirements.txt: six\nsix points to a conda build directory",
+        ),
+    ] {
+        let text = described(files);
+        assert!(text.contains(expected), "{text}");
+    }
 }

@@ -116,7 +116,7 @@ pub(super) fn lock_of(root: &Path, directory: &str) -> Option<String> {
             return true;
         }
         // One that cannot be read is no reason to refuse what may not belong to it.
-        let text = std::fs::read_to_string(root.join(below(above, LOCK))).unwrap_or_default();
+        let text = formats::text::read(&root.join(below(above, LOCK))).unwrap_or_default();
         UvLock::read(&text)
             .is_ok_and(|lock| lock.package.iter().any(|package| package.is_at(inside)))
     });

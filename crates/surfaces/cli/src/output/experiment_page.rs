@@ -118,7 +118,12 @@ impl Page {
     fn files(&mut self, detail: &ExperimentDetail, look: &Look) {
         self.field("reads", &reads(detail));
         self.field("mounts", &detail.mounts.join(", "));
-        self.field("keeps", &detail.outputs.join(", "));
+        self.field("after", &detail.options.after.join(", "));
+        self.field("metric pattern", &detail.options.metric_patterns.join(", "));
+        match detail.options.no_outputs && detail.outputs.is_empty() {
+            true => self.field("keeps", "no files (--no-outputs)"),
+            false => self.field("keeps", &detail.outputs.join(", ")),
+        }
         self.field("checkpoints", &checkpoints(detail, look));
     }
 

@@ -7,17 +7,19 @@ use super::groups::number;
 use super::look::Look;
 use super::sheet::{Sheet, cell, word};
 
+const NO_METRICS: &str = "no metrics: muster reads TensorBoard files, metrics.csv, and lines such as `metric: loss=0.25 step=3`; for other output use --metric-pattern\n";
+
 /// The table of all metrics of an attempt.
 pub(crate) fn metrics(view: &MetricsView, look: &Look) -> String {
     let id = plain(&view.experiment);
     let mut text = look.bold(&format!("{id}  attempt {}", view.attempt));
     text.push_str("\n\n");
     if view.metrics.is_empty() {
-        text.push_str("no metrics: a line `metric: loss=0.25 step=3`, or {\"step\": 3, \"loss\": 0.25}, on standard output is one\n");
+        text.push_str(NO_METRICS);
         return text;
     }
     let heads = [
-        "METRIC", "POINTS", "STEPS", "LAST", "LEAST", "AT", "GREATEST", "AT",
+        "METRIC", "POINTS", "STEPS", "LAST", "MIN", "AT", "MAX", "AT",
     ];
     let mut sheet = Sheet::new(&heads, look);
     for metric in &view.metrics {
@@ -50,7 +52,7 @@ pub(crate) fn series(view: &SeriesView, look: &Look) -> String {
     let mut text = format!("{head}  {of}\n\n");
     let by_time = view.by == "time";
     let place = if by_time { "TIME (UTC)" } else { "STEPS" };
-    let heads = [place, "LAST", "LEAST", "MEAN", "GREATEST", "POINTS"];
+    let heads = [place, "LAST", "MIN", "MEAN", "MAX", "POINTS"];
     let mut sheet = Sheet::new(&heads, look);
     for points in &view.points {
         let place = match by_time {
@@ -109,7 +111,7 @@ pub(crate) fn metrics_csv(view: &MetricsView) -> String {
     for metric in &view.metrics {
         text.push_str(&format!(
             "{},{}\n",
-            quoted(&metric.name),
+            formats::table::text_cell(&metric.name),
             columns(&metric.points)
         ));
     }
@@ -126,13 +128,48 @@ pub(crate) fn series_csv(view: &SeriesView) -> String {
     text
 }
 
-/// A field of CSV (RFC 4180).
-fn quoted(text: &str) -> String {
-    if text.contains([',', '"', '\n', '\r']) {
-        format!("\"{}\"", text.replace('"', "\"\""))
-    } else {
-        text.to_owned()
+/// A row for each experiment of a sweep and each of its metrics, grouped by metric.
+pub(crate) fn sweep_metrics(
+    members: &[(&api::GroupMemberView, MetricsView)],
+    look: &Look,
+) -> String {
+    let mut sheet = Sheet::new(
+        &[
+            "METRIC",
+            "EXPERIMENT",
+            "PARAMETERS",
+            "POINTS",
+            "LAST",
+            "MIN",
+            "MAX",
+        ],
+        look,
+    );
+    let rows = members
+        .iter()
+        .flat_map(|(member, view)| view.metrics.iter().map(move |metric| (metric, member)));
+    let mut rows: Vec<_> = rows.collect();
+    if rows.is_empty() {
+        return NO_METRICS.to_owned();
     }
+    rows.sort_by_key(|(metric, _)| &metric.name);
+    for (metric, member) in rows {
+        let parameters: Vec<_> = member
+            .parameters
+            .iter()
+            .map(|(name, value)| format!("{name}={value}"))
+            .collect();
+        let points = &metric.points;
+        let mut cells = vec![
+            word(&metric.name),
+            word(&member.id),
+            cell(parameters.join(" ")),
+            cell(points.count.to_string()),
+        ];
+        cells.extend([points.last, points.min, points.max].map(|value| cell(number(value))));
+        sheet.short_row(cells);
+    }
+    sheet.text()
 }
 
 #[cfg(test)]

@@ -270,7 +270,8 @@ pub(crate) fn cost_csv(cost: &CostView) -> String {
         cost.by
     );
     for line in &cost.lines {
-        let key = plain(&line.key).replace('"', "\"\"");
+        // Always quoted.
+        let key = formats::table::without_formula(&plain(&line.key)).replace('"', "\"\"");
         text += &format!(
             "\n\"{key}\",{},{},{},{},{}",
             line.microdollars,

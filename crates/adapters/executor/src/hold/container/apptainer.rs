@@ -25,9 +25,9 @@ impl Setting<'_> {
         command
             .arg(self.working_directory)
             .args(container.gpu_arguments());
-        for (path, read_only) in self.places() {
+        for (source, path, read_only) in self.places() {
             let how = if read_only { ":ro" } else { "" };
-            command.args(["--bind", &format!("{path}:{path}{how}")]);
+            command.args(["--bind", &format!("{source}:{path}{how}")]);
         }
         // A file or a name with its kind is taken as it is; a bare name is one of a registry.
         let image = match container.image.starts_with('/') || container.image.contains("://") {

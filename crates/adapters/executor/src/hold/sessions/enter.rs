@@ -17,6 +17,7 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::stored::OrderV1;
+use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::hold::container::{first_inside, inside};
 use crate::hold::launch::{
     HOLDER_VARIABLE, NOT_LAUNCHED, become_user, stay_without_rights, working_directory,
@@ -91,6 +92,7 @@ fn run_below(command: &mut Command) -> io::Result<ExitCode> {
 fn prepare(directory: &AttemptDirectory, words: &[OsString]) -> io::Result<(Command, bool)> {
     let order = directory.read_whole_order().map_err(io::Error::other)?;
     let (order, confinement, _) = order.ok_or_else(|| io::Error::other("the order is gone"))?;
+    let plan = WorkspacePlan::read(directory)?.unwrap_or_default();
     let (program, arguments) = words
         .split_first()
         .ok_or_else(|| io::Error::other("the command is empty"))?;
@@ -105,7 +107,7 @@ fn prepare(directory: &AttemptDirectory, words: &[OsString]) -> io::Result<(Comm
         && container.program.kind != ContainerKind::Apptainer
     {
         rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
-        let directory = working_directory(directory, &order)?;
+        let directory = working_directory(directory, &order, &plan)?;
         let name = &order.cgroups.name;
         let with_terminal = terminal.is_some();
         let command = inside(&container.program, name, &directory, words, with_terminal);
@@ -115,9 +117,9 @@ fn prepare(directory: &AttemptDirectory, words: &[OsString]) -> io::Result<(Comm
     let in_image = confinement.container.is_some();
     let (job, environment) = wait_for_begin(job, in_image)?;
     JobCgroups::existing(&order.cgroups).join(std::process::id())?;
-    let kept = [directory.work(), directory.temporary()];
+    let kept = plan.writable(directory);
     let joined = join(job, &confinement)?;
-    if joined.any || confinement.account.is_some() {
+    if (joined.any && confinement.hidden.is_some()) || in_image || confinement.account.is_some() {
         stay_without_rights(&confinement, &kept)?;
     }
     // After the change of user, which takes the wish back (prctl(2)).
@@ -132,7 +134,7 @@ fn prepare(directory: &AttemptDirectory, words: &[OsString]) -> io::Result<(Comm
         .args(arguments)
         .env_clear()
         .envs(variables(&order, &environment, in_image))
-        .current_dir(working_directory(directory, &order)?);
+        .current_dir(working_directory(directory, &order, &plan)?);
     if let Some(terminal) = terminal.filter(|name| !name.is_empty()) {
         command.env("TERM", terminal);
     }

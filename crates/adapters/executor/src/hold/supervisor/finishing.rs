@@ -12,6 +12,7 @@ use crate::hold::ending;
 use crate::hold::launch::read_launch_error;
 use crate::hold::{HoldError, log};
 use crate::os::clock::{boottime_ms, wall_clock};
+use crate::workspace::ignored;
 
 impl Supervisor {
     pub(super) fn finish(mut self) -> Result<(), HoldError> {
@@ -29,11 +30,19 @@ impl Supervisor {
         self.console.close(&mut self.recorder);
         // Now: how long ago something was said counts, and a disk may take its time.
         let console = self.console.last_words();
+        let ignored = self.explain_ignored_file(&console);
+        if let Some(line) = &ignored {
+            say(&mut self.recorder, line);
+        }
         let ran_ms = boottime_ms().saturating_sub(self.job.started_boottime_ms);
         if let Err(error) = self.recorder.finish() {
             self.fail_records(&error);
         }
-        let ended = self.ended(&console, DurationMs(ran_ms));
+        let mut ended = self.ended(&console, DurationMs(ran_ms));
+        if let Some(line) = ignored {
+            let evidence = [vec![line], ended.cause.evidence.clone()].concat();
+            ended.cause = ended.cause.with_evidence(evidence);
+        }
         let tail = self.tail();
         self.subscribers.tell(&tail);
         let stored = self.directory.write_exit(&ended).map_err(HoldError::Exit);
@@ -42,6 +51,23 @@ impl Supervisor {
         self.remove_cgroups();
         self.sessions.finish();
         stored
+    }
+
+    fn explain_ignored_file(&self, console: &[Said]) -> Option<String> {
+        if matches!(self.job.exit, Some(Exit::Code(0))) || self.stopping.is_asked() {
+            return None;
+        }
+        let bytes: Vec<u8> = console
+            .iter()
+            .flat_map(|said| &said.bytes)
+            .copied()
+            .collect();
+        let text = String::from_utf8_lossy(&bytes);
+        let lines: Vec<&str> = text.lines().collect();
+        ignored::explain(
+            (&self.directory.work(), &self.order.working_directory),
+            &lines,
+        )
     }
 
     fn ended(&self, console: &[Said], ran: DurationMs) -> Ended {

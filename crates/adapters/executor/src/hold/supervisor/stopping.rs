@@ -4,6 +4,7 @@ use rustix::process::Signal;
 use types::{CheckpointRequest, DurationMs};
 
 use super::Supervisor;
+use super::signal_order::SignalOrder;
 use crate::attempt::protocol::StopReason;
 use crate::attempt::stored::OrderV1;
 use crate::hold::HoldError;
@@ -72,6 +73,8 @@ pub(super) struct Stopping {
     unseen_until_ms: Option<u64>,
     /// It was asked for a checkpoint, and then for its end at this time unless it is told before.
     saves_until_ms: Option<u64>,
+    /// Helpers that have not had SIGTERM yet, and when they get it at the latest.
+    deferred: Option<(SignalOrder, u64)>,
     kill_at_ms: Option<u64>,
     killing_since_ms: Option<u64>,
     leftovers_since_ms: Option<u64>,
@@ -90,6 +93,7 @@ impl Stopping {
             stacks_until_ms: 0,
             unseen_until_ms: None,
             saves_until_ms: None,
+            deferred: None,
             kill_at_ms: None,
             killing_since_ms: None,
             leftovers_since_ms: None,
@@ -130,7 +134,8 @@ impl Stopping {
 
     /// When something is to be done next.
     pub(super) fn next_wake_ms(&self, main_ended: bool, now_ms: u64) -> Option<u64> {
-        if main_ended || self.killing_since_ms.is_some() || self.unseen_until_ms.is_some() {
+        let is_waiting = self.unseen_until_ms.is_some() || self.deferred.is_some();
+        if main_ended || self.killing_since_ms.is_some() || is_waiting {
             return Some(now_ms + TREE_CHECK_INTERVAL_MS);
         }
         let time_limit = self.time_limit_at_ms.filter(|_at| self.reason.is_none());
@@ -186,7 +191,25 @@ impl Supervisor {
             }
             self.ask_to_end(now_ms)?;
         }
+        self.signal_helpers(now_ms)?;
         self.end_leftovers(now_ms)
+    }
+
+    /// Sends SIGTERM to the rest of the tree once no process is saving, or the time for that is over.
+    fn signal_helpers(&mut self, now_ms: u64) -> Result<(), HoldError> {
+        let is_alive = |saver: &Process| {
+            process_tree::read(saver.pid)
+                .is_some_and(|now| now.start_ticks == saver.start_ticks && !now.zombie)
+        };
+        let is_due = |(order, at_ms): &mut (SignalOrder, u64)| {
+            now_ms >= *at_ms || !order.savers.iter().any(is_alive)
+        };
+        if let Some((order, _)) = self.stopping.deferred.take_if(is_due) {
+            let mut rest = self.job.tree().map_err(HoldError::Signal)?;
+            rest.retain(|process| order.first.iter().all(|first| first.pid != process.pid));
+            self.signal_all(&rest, Signal::TERM);
+        }
+        Ok(())
     }
 
     /// Ends it when it did nothing for as long as it may: a machine that waits for it costs money.
@@ -321,14 +344,22 @@ impl Supervisor {
         let most = MOST_STACKS_WAIT_MS.min(grace_ms / 2);
         self.stopping.stacks_until_ms = now_ms.saturating_add(most);
         Ok(format!(
-            "{why}: stacks of {}, then SIGTERM to all, SIGKILL after {grace}",
+            "{why}: stacks of {}, then SIGTERM, SIGKILL after {grace}",
             python::processes(asked)
         ))
     }
 
-    /// SIGTERM to all of it; how many. Without any it is tried again: who is in a container is known a moment after it began.
+    /// SIGTERM in the [`SignalOrder`]; how many got it now. Without any it is tried again: who is in a container is known a moment after it began.
     fn ask_to_end(&mut self, now_ms: u64) -> Result<usize, HoldError> {
-        let told = self.signal_tree(Signal::TERM)?;
+        let order = SignalOrder::of(&self.job.tree().map_err(HoldError::Signal)?);
+        let told = self.signal_all(&order.first, Signal::TERM);
+        let grace_ms = self
+            .stopping
+            .kill_at_ms
+            .unwrap_or(now_ms)
+            .saturating_sub(now_ms);
+        let at_ms = now_ms.saturating_add(grace_ms / 100 * SAVING_PERCENT);
+        self.stopping.deferred = (!order.helpers.is_empty()).then_some((order, at_ms));
         let until_ms = self.stopping.unseen_until_ms;
         let until_ms = until_ms.unwrap_or(now_ms.saturating_add(UNSEEN_LIMIT_MS));
         self.stopping.unseen_until_ms = (told == 0).then_some(until_ms);

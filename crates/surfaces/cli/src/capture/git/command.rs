@@ -1,7 +1,7 @@
 //! Running git.
 
 use std::ffi::OsStr;
-use std::io::Read;
+use std::io::{Read, Write as _};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -38,6 +38,24 @@ pub(super) fn git<S: AsRef<OsStr>>(
     arguments: &[S],
     limit: u64,
 ) -> Result<Vec<u8>, Error> {
+    git_with(directory, arguments, limit, Input::default())
+}
+
+/// What a git command works on besides the repository.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Input<'a> {
+    pub(super) stdin: &'a [u8],
+    /// Used instead of the repository's index.
+    pub(super) index: Option<&'a Path>,
+}
+
+/// [`git`] with input.
+pub(super) fn git_with<S: AsRef<OsStr>>(
+    directory: &Path,
+    arguments: &[S],
+    limit: u64,
+    input: Input<'_>,
+) -> Result<Vec<u8>, Error> {
     let mut command = Command::new("git");
     command
         .arg("-C")
@@ -52,7 +70,8 @@ pub(super) fn git<S: AsRef<OsStr>>(
         .env("GIT_TERMINAL_PROMPT", "0")
         .env("GIT_NO_LAZY_FETCH", "1")
         .env("LC_ALL", "C")
-        .stdin(Stdio::null())
+        .envs(input.index.map(|index| ("GIT_INDEX_FILE", index)))
+        .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
     let failed = |source| Error::GitStart {
@@ -62,7 +81,10 @@ pub(super) fn git<S: AsRef<OsStr>>(
     let mut child = command.spawn().map_err(failed)?;
     let mut stdout = child.stdout.take().expect("stdout is piped");
     let mut stderr = child.stderr.take().expect("stderr is piped");
+    let mut stdin = child.stdin.take().expect("stdin is piped");
     let (output, complaint) = std::thread::scope(|scope| {
+        // If git stops reading, its exit status says why.
+        scope.spawn(move || stdin.write_all(input.stdin));
         let complaint = scope.spawn(move || read_up_to(&mut stderr, COMPLAINT_BYTES, true));
         let output = read_up_to(&mut stdout, limit + 1, false);
         drop(stdout); // git ends by SIGPIPE if it has more to say

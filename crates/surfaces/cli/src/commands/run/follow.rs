@@ -2,12 +2,14 @@
 
 use std::process::ExitCode;
 
-use api::SubmitReply;
+use api::{ExperimentDetail, SubmitReply};
 
 use super::super::logs::followed;
 use super::super::{INTERRUPTED, Session};
+use crate::client::{encode, parse};
 use crate::error::Error;
 use crate::logs::{Follower, LogPrinter, LogQuery};
+use crate::output;
 use crate::output::amounts::plain;
 
 /// Prints the output until the end and gives the experiment's exit code. Ctrl-C leaves it running.
@@ -28,7 +30,10 @@ pub(in crate::commands) async fn follow(
         ));
     };
     match followed(&mut follower, &mut printer).await {
-        Ok(Some(code)) => Ok(code),
+        Ok(Some(code)) => {
+            report_outputs(&reply.id, session).await;
+            Ok(code)
+        }
         Ok(None) => {
             goes_on("detached");
             Ok(ExitCode::from(INTERRUPTED))
@@ -38,6 +43,35 @@ pub(in crate::commands) async fn follow(
                 goes_on("the node is lost");
             }
             Err(error)
+        }
+    }
+}
+
+/// Says what was kept and what was not. The job's exit code matters more, so a failure here is only a warning.
+async fn report_outputs(id: &str, session: &Session) {
+    let answer = session
+        .client
+        .get(&format!("/experiments/{}", encode(id)))
+        .await;
+    let detail = answer.and_then(|bytes| parse::<ExperimentDetail>(&bytes, "an experiment"));
+    let attempts = match detail {
+        Ok(detail) => detail.attempts,
+        Err(error) => {
+            return session
+                .terminal
+                .warn(&format!("cannot list the outputs: {error}"));
+        }
+    };
+    for kept in attempts.last().iter().flat_map(|attempt| &attempt.outputs) {
+        if kept.files > 0 {
+            session.terminal.note(&format!(
+                "outputs: {} (muster get {})",
+                output::kept_outputs(kept),
+                plain(id)
+            ));
+        }
+        for line in &kept.left_out {
+            session.terminal.warn(&format!("not kept: {}", plain(line)));
         }
     }
 }

@@ -5,30 +5,8 @@ use std::path::Path;
 use super::Arguments;
 use crate::error::Error;
 
-/// Runs the cells one after the other, by `IPython` where it is installed, which knows `%` and `!`. What they print is the
-/// experiment's output, and a failed one ends it. No braces: these are places of parameters.
-const RUNNER: &str = r"import json, linecache, sys
-path, sys.argv = sys.argv[1], sys.argv[1:]
-cells = [''.join(cell['source']) for cell in json.load(open(path))['cells'] if cell['cell_type'] == 'code']
-try:
-    from IPython.core.interactiveshell import InteractiveShell
-    shell = InteractiveShell.instance()
-    # Python's own traceback is plain text, and muster reads it.
-    shell.showtraceback = shell.showsyntaxerror = lambda *any, **named: None
-    def run(name, text): shell.run_cell(text).raise_error()
-except ImportError:
-    scope = dict(__name__='__main__')
-    def run(name, text):
-        linecache.cache[name] = len(text), None, text.splitlines(True), name
-        try: code = compile(text, name, 'exec')
-        except SyntaxError:
-            magic = any(line.lstrip()[:1] in ('%', '!') for line in text.splitlines())
-            if magic: sys.exit('%s has lines with %% or !, which take IPython: add ipython to the packages' % name)
-            raise
-        exec(code, scope)
-for number, text in enumerate(cells, 1):
-    run('%s, cell %d' % (path, number), text)
-";
+/// The program is part of the stored command, so it must not contain anything that looks like a placeholder.
+const RUNNER: &str = include_str!("notebook.py");
 
 /// A command that begins with a notebook is run by Python, and called as the notebook is.
 ///

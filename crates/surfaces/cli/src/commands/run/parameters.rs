@@ -1,9 +1,10 @@
 //! Parameters of the command line, and of files.
 
+mod document;
+
 use std::path::Path;
 
-use serde_json::Value;
-
+use self::document::Node;
 use crate::error::Error;
 
 /// Longest file of parameters: all of them travel in the submission, which has at most as much.
@@ -39,72 +40,36 @@ fn read(file: &Path) -> Result<Vec<(String, String)>, Error> {
             "it has {length} bytes, parameters have at most {MAX_FILE_BYTES}: name a file of the code in a parameter instead"
         )));
     }
-    let text = std::fs::read_to_string(file).map_err(error)?;
-    let value = match file.extension().and_then(|extension| extension.to_str()) {
-        Some("json") => serde_json::from_str(&text).map_err(|error| bad(error.to_string()))?,
-        Some("toml") => {
-            let value: toml::Value =
-                toml::from_str(&text).map_err(|error| bad(error.to_string()))?;
-            json_of(value)
-        }
-        Some("yaml" | "yml") => {
-            serde_saphyr::from_str(&text).map_err(|error| bad(error.to_string()))?
-        }
-        _ => {
-            let why =
-                "parameters are read from .json, .toml and .yaml files: write it as one of these";
-            return Err(bad(why.to_owned()));
-        }
+    let text = formats::text::read(file).map_err(error)?;
+    let extension = file.extension().unwrap_or_default().to_ascii_lowercase();
+    let document = match extension.to_str() {
+        Some("json" | "yaml" | "yml") => document::from_yaml(&text),
+        Some("toml") => document::from_toml(&text),
+        _ => Err(
+            "parameters are read from .json, .toml and .yaml files: write it as one of these"
+                .to_owned(),
+        ),
     };
-    let Value::Object(_) = &value else {
+    let document @ Node::Table(_) = document.map_err(bad)? else {
         return Err(bad("it is no table of names and values".to_owned()));
     };
     let mut flat = Vec::new();
-    flatten(String::new(), value, &mut flat).map_err(bad)?;
+    flatten("", document, &mut flat);
     Ok(flat)
 }
 
-/// Dates become text; the rest is the same.
-fn json_of(value: toml::Value) -> Value {
-    match value {
-        toml::Value::String(text) => Value::String(text),
-        toml::Value::Integer(number) => number.into(),
-        toml::Value::Float(number) => {
-            // JSON has no `nan` and `inf`, which programs read from text all the same.
-            serde_json::Number::from_f64(number)
-                .map_or_else(|| Value::String(number.to_string()), Value::Number)
-        }
-        toml::Value::Boolean(truth) => truth.into(),
-        toml::Value::Datetime(date) => Value::String(date.to_string()),
-        toml::Value::Array(values) => values.into_iter().map(json_of).collect(),
-        toml::Value::Table(table) => table
-            .into_iter()
-            .map(|(name, value)| (name, json_of(value)))
-            .collect(),
-    }
-}
-
 /// Tables in tables become names with dots; a list is one value, as JSON.
-fn flatten(name: String, value: Value, into: &mut Vec<(String, String)>) -> Result<(), String> {
-    let text = match value {
-        Value::Object(table) => {
-            for (key, value) in table {
-                let whole = match name.is_empty() {
-                    true => key,
-                    false => format!("{name}.{key}"),
-                };
-                flatten(whole, value, into)?;
+fn flatten(name: &str, node: Node, into: &mut Vec<(String, String)>) {
+    match node {
+        Node::Table(table) => {
+            for (key, node) in table {
+                let separator = if name.is_empty() { "" } else { "." };
+                flatten(&format!("{name}{separator}{key}"), node, into);
             }
-            return Ok(());
         }
-        Value::Null => {
-            return Err(format!("{name} is null: give it a value, or leave it out"));
-        }
-        Value::String(text) => text,
-        value @ (Value::Bool(_) | Value::Number(_) | Value::Array(_)) => value.to_string(),
-    };
-    into.push((name, text));
-    Ok(())
+        Node::Bare(text) | Node::Quoted(text) => into.push((name.to_owned(), text)),
+        list @ Node::List(_) => into.push((name.to_owned(), list.to_json())),
+    }
 }
 
 #[cfg(test)]
@@ -144,8 +109,8 @@ mod tests {
     fn a_file_that_is_none_says_why() {
         for (name, text, why) in [
             ("p.json", "[1]", "no table of names and values"),
-            ("p.json", "{", "EOF"),
-            ("p.json", r#"{"a": {"b": null}}"#, "a.b is null"),
+            ("p.json", "{", "line"),
+            ("p.yaml", "a: 1\na: 2", "a is given twice"),
             ("p.toml", "a =", "TOML"),
             ("p.yaml", "a: [1", "p.yaml"),
             ("p", "a: 1", ".yaml"),
@@ -164,5 +129,41 @@ mod tests {
                 .to_string()
                 .contains("read the parameters in /nonexistent")
         );
+    }
+
+    #[test]
+    fn values_keep_their_spelling() {
+        let yaml = "a: y\nb: 007\nc: 1234e56\nd: [x, y, 01, 1e-3, .5, True, ~]\ne:\nf: .inf\n";
+        let json = "\u{feff}{\n\t\"a\":0.00021255830437917623,\"b\":123456789012345678901234,\"c\":Infinity,\"d\":null,\"e\":\"\\ud83d\\ude00\"}";
+        for (name, text, expected) in [
+            (
+                "p.YAML",
+                yaml,
+                r#"y 007 1234e56 ["x","y","01",1e-3,0.5,true,null] null .inf"#,
+            ),
+            (
+                "p.json",
+                json,
+                "0.00021255830437917623 123456789012345678901234 Infinity null \u{1f600}",
+            ),
+            (
+                "p.toml",
+                "a = 1e-3\nb = 1.10\nc = 1_000\nd = 2026-01-02\n[[e]]\nx = 1\n",
+                r#"1e-3 1.10 1000 2026-01-02 [{"x":1}]"#,
+            ),
+            (
+                "p.yml",
+                "a: &base {x: 1, y: 2}\nb:\n  y: 3\n  <<: *base\n",
+                "1 2 1 3",
+            ),
+        ] {
+            let (_directory, path) = file(name, text);
+            let values: Vec<_> = parameters(Some(&path), &[])
+                .unwrap()
+                .into_iter()
+                .map(|(_, value)| value)
+                .collect();
+            assert_eq!(values.join(" "), expected);
+        }
     }
 }

@@ -1,0 +1,63 @@
+//! How an attempt's working tree is mounted and what it contained at the start.
+//!
+//! It is stored beside the order, whose format older releases must still read after a rollback.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+use types::{WORKSPACE_PATH, codec};
+
+use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::attempt::stored::MAX_STORED_BYTES;
+use crate::os::durable_file;
+
+const FILE: &str = "workspace";
+
+/// Written by the node before the supervisor starts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct WorkspacePlan {
+    /// The job sees its working tree at [`WORKSPACE_PATH`].
+    pub(crate) is_mounted: bool,
+    /// The persistent cache in the job's home, unless the job has a home of its own.
+    pub(crate) cache: Option<String>,
+    /// The checkpoint path, relative to where the command starts; empty if there is none in the tree.
+    pub(crate) checkpoint: String,
+    pub(crate) metric_patterns: Vec<String>,
+    /// Fingerprints of the entries that are not results: code, data links and installed files.
+    pub(crate) baseline: BTreeSet<u64>,
+    /// The outputs of an earlier attempt were restored into the tree.
+    pub(crate) has_earlier_outputs: bool,
+    /// Metric files of earlier attempts, relative to the root of the tree.
+    pub(crate) restored_logs: BTreeSet<String>,
+}
+
+impl WorkspacePlan {
+    /// Not synced: after a power cut a damaged file reads as an empty baseline, which keeps every file.
+    pub(crate) fn write(&self, directory: &AttemptDirectory) -> io::Result<()> {
+        durable_file::create(&directory.root.join(FILE), &codec::encode(self)).map(drop)
+    }
+
+    /// `None` for an attempt that release 0.1 started.
+    pub(crate) fn read(directory: &AttemptDirectory) -> io::Result<Option<Self>> {
+        let bytes = durable_file::read_if_there(&directory.root.join(FILE), MAX_STORED_BYTES)?;
+        Ok(bytes.map(|bytes| codec::decode(&bytes, MAX_STORED_BYTES).unwrap_or_default()))
+    }
+
+    /// The root of the working tree as the job sees it.
+    pub(crate) fn visible_root(&self, directory: &AttemptDirectory) -> PathBuf {
+        match self.is_mounted {
+            true => WORKSPACE_PATH.into(),
+            false => directory.work(),
+        }
+    }
+
+    /// The directories in the node's data directory that the job may change.
+    pub(crate) fn writable(&self, directory: &AttemptDirectory) -> Vec<PathBuf> {
+        let own = [directory.work(), directory.temporary()];
+        own.into_iter()
+            .chain(self.cache.iter().map(PathBuf::from))
+            .collect()
+    }
+}

@@ -1,0 +1,138 @@
+//! Installs the packages of an attempt's own code over the shared environment, with the installer that built it.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use tokio::sync::mpsc;
+use types::{EnvironmentSpec, EnvironmentSpecV1, WORKSPACE_PATH, codec};
+
+use super::build::{self, Job};
+use super::flight::{Failure, Flight, Journal, Line};
+use super::installer::Installer;
+use super::order::BuildOrder;
+use super::plan::{has_file, text};
+use super::{Environments, Provided, follow};
+use crate::os::accounts::{give, make_passable};
+use crate::os::durable_file;
+use crate::os::remove_tree::remove_tree;
+
+/// Read by the `.pth` file that `local_packages.py` adds to the shared environment.
+pub(crate) const PREFIX_VARIABLE: &str = "MUSTER_PROJECT_PREFIX";
+
+/// The directories of one attempt that an installation uses.
+#[derive(Clone, Debug)]
+pub(crate) struct ProjectPaths {
+    /// The working tree, which already belongs to the job's account.
+    pub(crate) work: PathBuf,
+    /// Whether to mount it at [`WORKSPACE_PATH`], where the job will see it.
+    pub(crate) is_mounted: bool,
+    /// Where the packages are installed; it exists and belongs to the job's account.
+    pub(crate) prefix: PathBuf,
+    /// Created for the installation and removed afterwards.
+    pub(crate) scratch: PathBuf,
+}
+
+/// Whether an environment has packages that come from the code.
+pub(crate) fn has_project(spec: &EnvironmentSpecV1) -> bool {
+    has_file(spec, EnvironmentSpec::LOCAL) || has_file(spec, EnvironmentSpec::EDITABLE)
+}
+
+impl Environments {
+    /// Returns false if an editable project could not be installed, and must be imported from its directory instead.
+    ///
+    /// # Errors
+    /// A package that the user's requirements name could not be installed.
+    pub(crate) async fn install_project(
+        self: &Arc<Self>,
+        provided: &Provided,
+        paths: &ProjectPaths,
+        say: &mpsc::Sender<Vec<Line>>,
+    ) -> Result<bool, Failure> {
+        let job = &provided.job;
+        let uv = self
+            .tools
+            .known(&job.variables)
+            .filter(|_| provided.built.builder == "uv");
+        let installer = Installer::new(uv.as_deref(), &provided.path);
+        let install = async |listing: &Path| {
+            let step = installer.install_into(&paths.prefix, listing);
+            self.run_in_tree(job, step, paths, say).await
+        };
+        let required = provided.path.join(EnvironmentSpec::LOCAL);
+        if tokio::fs::metadata(&required)
+            .await
+            .is_ok_and(|file| file.len() > 0)
+        {
+            install(&required).await?;
+        }
+        if !has_file(&job.spec, EnvironmentSpec::EDITABLE) {
+            return Ok(true);
+        }
+        match install(&paths.scratch.join("build").join(EnvironmentSpec::EDITABLE)).await {
+            Err(Failure::Build(_)) => {
+                let line = "warning: the project could not be installed, so it is imported through PYTHONPATH, without entry points";
+                drop(say.send(vec![Line::muster(line.to_owned())]).await); // The attempt may be stopping.
+                Ok(false)
+            }
+            installed => installed.map(|()| true),
+        }
+    }
+
+    async fn run_in_tree(
+        &self,
+        job: &Job,
+        step: Vec<String>,
+        paths: &ProjectPaths,
+        say: &mpsc::Sender<Vec<Line>>,
+    ) -> Result<(), Failure> {
+        let scratch = paths.scratch.join("build");
+        let mut order = self.order(job, vec![step], &scratch, self.variables(job).await);
+        order.workspace = paths.is_mounted.then(|| text(&paths.work));
+        order.working_directory = match paths.is_mounted {
+            true => WORKSPACE_PATH.to_owned(),
+            false => text(&paths.work),
+        };
+        order
+            .writes
+            .extend([text(&paths.work), text(&paths.prefix)]);
+        order
+            .confinement
+            .visible
+            .push(text(&self.shelf.environment(&job.key)));
+        let (place, spec) = (paths.scratch.clone(), job.spec.clone());
+        build::blocking(move || write_order(&place, &order, &spec)).await?;
+        let flight = Flight::new(0);
+        let journal = Journal::new(flight.progress.clone());
+        let run = async {
+            let outcome = build::run(self, (job, &paths.scratch), &journal, &flight.cancel).await;
+            flight
+                .progress
+                .send_modify(|progress| progress.outcome = Some(Err(Failure::Cancelled)));
+            outcome
+        };
+        let (outcome, _followed) = tokio::join!(run, follow(flight.progress.subscribe(), say));
+        let place = paths.scratch.clone();
+        build::blocking(move || remove_tree(&place)).await?;
+        outcome
+    }
+}
+
+fn write_order(place: &Path, order: &BuildOrder, spec: &EnvironmentSpecV1) -> io::Result<()> {
+    let scratch = place.join("build");
+    for name in ["home", "tmp", "cache"] {
+        std::fs::create_dir_all(scratch.join(name))?;
+    }
+    for file in spec
+        .files
+        .iter()
+        .filter(|file| file.path == EnvironmentSpec::EDITABLE)
+    {
+        std::fs::write(scratch.join(&file.path), &file.content)?;
+    }
+    make_passable(place)?;
+    if let Some(account) = &order.confinement.account {
+        give(&scratch, account)?;
+    }
+    durable_file::create(&place.join(BuildOrder::FILE), &codec::encode(order)).map(drop)
+}

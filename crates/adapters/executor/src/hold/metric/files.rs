@@ -1,0 +1,185 @@
+//! Follows the metric files that a job writes in its working tree: `TensorBoard` events and Lightning's `metrics.csv`.
+//!
+//! The supervisor's own thread never touches a disk, so a second thread reads them.
+
+mod csv_log;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::PathBuf;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::time::{Duration, Instant};
+
+use formats::events::{EventReader, Scalar, is_event_file};
+use types::MetricPoint;
+
+use self::csv_log::CsvLog;
+use crate::attempt::workspace_plan::WorkspacePlan;
+use crate::os::beneath;
+use crate::workspace::outputs::LeftKind;
+use crate::workspace::outputs::walk::{Seen, Walk};
+use crate::workspace::start::is_metric_file;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Scanning a large tree takes at most one part in so many of the time.
+const IDLE_FACTOR: u32 = 200;
+const BATCH_POINTS: usize = 10_000;
+const WAITING_BATCHES: usize = 8;
+const MAX_FILES: usize = 4_096;
+/// Keras and many scripts log the same tags in directories of these names.
+const SPLITS: [&str; 5] = ["train", "validation", "val", "eval", "test"];
+
+/// The supervisor's end of the thread.
+#[derive(Debug)]
+pub(in crate::hold) struct MetricFiles {
+    pub(in crate::hold) batches: Receiver<Vec<MetricPoint>>,
+    /// Dropped when the job has ended.
+    running: Option<SyncSender<()>>,
+}
+
+impl MetricFiles {
+    pub(in crate::hold) fn follow(work: PathBuf, plan: WorkspacePlan) -> io::Result<Self> {
+        let (sender, batches) = sync_channel(WAITING_BATCHES);
+        let (running, ended) = sync_channel(0);
+        let follower = Follower {
+            work,
+            plan,
+            sender,
+            files: BTreeMap::new(),
+            owners: BTreeMap::new(),
+        };
+        std::thread::Builder::new()
+            .name("metric-files".to_owned())
+            .spawn(move || follower.run(&ended))?;
+        Ok(Self {
+            batches,
+            running: Some(running),
+        })
+    }
+
+    /// Asks for a last pass, after which `batches` ends.
+    pub(in crate::hold) fn finish(&mut self) {
+        self.running = None;
+    }
+}
+
+enum Reader {
+    Events(EventReader),
+    Csv(CsvLog),
+}
+
+struct Follower {
+    work: PathBuf,
+    plan: WorkspacePlan,
+    sender: SyncSender<Vec<MetricPoint>>,
+    /// By path, with the fingerprint at the last read.
+    files: BTreeMap<String, (Reader, Option<u64>)>,
+    /// For each name, the directory that logged it first and whether it came from events.
+    owners: BTreeMap<String, (String, bool)>,
+}
+
+impl Follower {
+    fn run(mut self, ended: &Receiver<()>) {
+        for path in std::mem::take(&mut self.plan.restored_logs) {
+            self.read(&path, None);
+        }
+        let mut pause = INTERVAL;
+        loop {
+            let is_last = ended.recv_timeout(pause) != Err(RecvTimeoutError::Timeout);
+            let started = Instant::now();
+            let changed = self.changed_files();
+            pause = INTERVAL.max(started.elapsed() * IDLE_FACTOR);
+            for (_, path, fingerprint) in changed {
+                self.read(&path, Some(fingerprint));
+            }
+            if is_last {
+                return;
+            }
+        }
+    }
+
+    /// Modification time, path and fingerprint, oldest first.
+    fn changed_files(&self) -> Vec<(i128, String, u64)> {
+        let mut changed = Vec::new();
+        let visit = |path: &str, seen| {
+            let Seen::Entry(found) = seen else { return };
+            let fingerprint = found.fingerprint(path);
+            let is_read = self
+                .files
+                .get(path)
+                .is_some_and(|(_, read)| *read == Some(fingerprint));
+            let is_log = matches!(found.kind, LeftKind::File { .. }) && is_metric_file(path);
+            if is_log && !is_read && !self.plan.baseline.contains(&fingerprint) {
+                changed.push((found.modified_ns, path.to_owned(), fingerprint));
+            }
+        };
+        let mut walk = Walk::without_caches(visit).only_files(is_metric_file);
+        // A tree that cannot be read now is tried again at the next pass.
+        drop(beneath::open_start(&self.work, "").and_then(|root| walk.tree(&root)));
+        changed.sort();
+        changed
+    }
+
+    /// Without a fingerprint, skips to the end of a file whose points an earlier attempt has recorded.
+    fn read(&mut self, path: &str, fingerprint: Option<u64>) {
+        let known = self.files.remove(path).map(|(reader, _)| reader);
+        if self.files.len() >= MAX_FILES {
+            return;
+        }
+        let mut reader = known.unwrap_or_else(|| match is_event_file(path) {
+            true => Reader::Events(EventReader::default()),
+            false => Reader::Csv(CsvLog::default()),
+        });
+        loop {
+            let scalars =
+                beneath::open((&self.work, ""), path).and_then(|file| match &mut reader {
+                    Reader::Events(events) => events.read(file, BATCH_POINTS),
+                    Reader::Csv(log) => log.read(file, BATCH_POINTS),
+                });
+            // The job may have deleted or replaced the file.
+            let scalars = scalars.unwrap_or_default();
+            if scalars.is_empty() {
+                break;
+            }
+            let new = scalars.iter().filter(|_| fingerprint.is_some());
+            let points: Vec<_> = new.filter_map(|scalar| self.point(path, scalar)).collect();
+            if !points.is_empty() && self.sender.send(points).is_err() {
+                break;
+            }
+        }
+        self.files.insert(path.to_owned(), (reader, fingerprint));
+    }
+
+    /// Names a scalar so that curves do not mix. `None` if a logger of the other format reports the same curve.
+    fn point(&mut self, path: &str, scalar: &Scalar) -> Option<MetricPoint> {
+        let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
+        let run = directory.rsplit('/').next().unwrap_or_default();
+        let tag = &scalar.tag;
+        // `add_scalars("loss", {"train": …})` logs the tag `loss` in the directory `loss_train`.
+        let series = run
+            .strip_prefix(&tag.replace('/', "_"))
+            .and_then(|rest| rest.strip_prefix('_'));
+        let mut name = match series {
+            Some(series) => format!("{tag}/{series}"),
+            None if SPLITS.contains(&run) && !tag.starts_with(run) => format!("{run}/{tag}"),
+            None => tag.clone(),
+        };
+        if self.owners.len() < MAX_FILES {
+            let (owner, from_events) = self
+                .owners
+                .entry(name.clone())
+                .or_insert_with(|| (directory.to_owned(), is_event_file(path)));
+            if *from_events != is_event_file(path) {
+                return None;
+            }
+            if owner != directory {
+                name = format!("{directory}/{tag}");
+            }
+        }
+        Some(MetricPoint {
+            name,
+            step: scalar.step,
+            value_bits: scalar.value.to_bits(),
+        })
+    }
+}

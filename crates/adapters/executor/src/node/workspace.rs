@@ -1,0 +1,209 @@
+//! Materializes an attempt's working tree, and records what in it is not a result. Blocking.
+
+use std::collections::BTreeSet;
+use std::fs::Permissions;
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _, lchown, symlink};
+use std::path::{Path, PathBuf};
+
+use types::SourceTree;
+
+use super::prepare::{PrepareError, confinement};
+use super::{Shared, mounts};
+use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::attempt::workspace_plan::WorkspacePlan;
+use crate::environments::project::ProjectPaths;
+use crate::os::accounts::{Account, give, make_passable};
+use crate::os::{beneath, python};
+use crate::sandbox::protection::Confinement;
+use crate::workspace::layout::{LayoutError, lay_out};
+use crate::workspace::outputs::OUTSIDE;
+use crate::workspace::outputs::walk::{Seen, Walk};
+use crate::workspace::start::{StartAttempt, is_metric_file};
+use crate::workspace::{carry_over, checkpoints, data, mount_point};
+
+/// A working tree that is ready, except for the installation of the project.
+#[derive(Debug)]
+pub(super) struct Workspace {
+    pub(super) confinement: Confinement,
+    pub(super) plan: WorkspacePlan,
+    /// A process without a private `/var/tmp` can mount the tree too.
+    has_mount_point: bool,
+    /// Paths from the root of the tree that an earlier attempt wrote.
+    restored: BTreeSet<String>,
+}
+
+pub(super) fn materialize(
+    shared: &Shared,
+    directory: &AttemptDirectory,
+    start: &StartAttempt,
+) -> Result<Workspace, PrepareError> {
+    let spec = &start.wanted.spec;
+    if spec.command.is_empty() {
+        return Err(PrepareError::NoCommand);
+    }
+    mounts::check(&spec.sandbox.mounts, shared).map_err(PrepareError::Mount)?;
+    let mut confinement = confinement(shared, start)?;
+    let checkpoint = checkpoints::own_directory(start).unwrap_or_default();
+    lay_out_all(directory, start, &confinement, checkpoint).map_err(PrepareError::Layout)?;
+    confinement.visible.extend(data::visible(start, directory));
+    let cache =
+        hand_over(shared, directory, start, &confinement).map_err(PrepareError::Directory)?;
+    let has_mount_point = shared.protection.can_mount && mount_point::prepare().is_ok();
+    Ok(Workspace {
+        plan: WorkspacePlan {
+            is_mounted: has_mount_point || confinement.has_helper(),
+            cache: cache.map(|path| path.to_string_lossy().into_owned()),
+            checkpoint: checkpoint.to_owned(),
+            has_earlier_outputs: start.earlier_outputs.is_some(),
+            metric_patterns: spec.policy.metric_patterns.to_vec(),
+            ..WorkspacePlan::default()
+        },
+        confinement,
+        has_mount_point,
+        restored: restored_paths(start),
+    })
+}
+
+/// Earlier outputs come last, because nothing may be written through the links among them.
+fn lay_out_all(
+    directory: &AttemptDirectory,
+    start: &StartAttempt,
+    confinement: &Confinement,
+    checkpoint: &str,
+) -> Result<(), LayoutError> {
+    let work = directory.work();
+    if let Some(tree) = &start.tree {
+        lay_out(tree, &start.files, &work)?;
+    }
+    checkpoints::prepare(start, directory)?;
+    let may_link = data::may_link(confinement, &start.data)
+        && data::may_link(confinement, &start.prerequisites);
+    data::prepare(start, directory, may_link)?;
+    match &start.earlier_outputs {
+        Some(outputs) => carry_over::restore(
+            outputs,
+            (&work, &start.wanted.spec.working_directory),
+            checkpoint,
+        ),
+        None => Ok(()),
+    }
+}
+
+fn restored_paths(start: &StartAttempt) -> BTreeSet<String> {
+    let below = Path::new(&start.wanted.spec.working_directory);
+    let trees = start.earlier_outputs.iter().chain(&start.restored);
+    let entries = trees.flat_map(|restored| {
+        let SourceTree::V1 { entries, .. } = &restored.tree;
+        entries
+    });
+    let from_root = |path: &str| match path.strip_prefix(OUTSIDE) {
+        Some(path) => path.to_owned(),
+        None => below.join(path).to_string_lossy().into_owned(),
+    };
+    entries.map(|entry| from_root(&entry.path)).collect()
+}
+
+/// Fills the temporary directory and gives the job's directories to its account. Returns its persistent cache.
+fn hand_over(
+    shared: &Shared,
+    directory: &AttemptDirectory,
+    start: &StartAttempt,
+    confinement: &Confinement,
+) -> io::Result<Option<PathBuf>> {
+    python::lay_out(&directory.temporary())?;
+    std::fs::create_dir(project_prefix(directory))?;
+    let account = confinement.account.as_ref();
+    let cache = match has_home(shared, confinement) {
+        true => None,
+        false => Some(user_cache(shared, &start.wanted.submitted_by, account)?),
+    };
+    if let Some(cache) = &cache {
+        symlink(cache, directory.temporary().join(".cache"))?;
+    }
+    if let Some(account) = account {
+        make_passable(&directory.root)?;
+        for path in [directory.work(), directory.temporary()] {
+            give(&path, account)?;
+            std::fs::set_permissions(&path, Permissions::from_mode(0o700))?;
+        }
+        std::fs::set_permissions(directory.records(), Permissions::from_mode(0o700))?;
+    }
+    Ok(cache)
+}
+
+/// Whether the job can write to the home of its account. Otherwise its temporary directory is its home.
+fn has_home(shared: &Shared, confinement: &Confinement) -> bool {
+    let is_usable = |home: &Path| {
+        let is_hidden = confinement
+            .hidden
+            .as_ref()
+            .is_some_and(|hidden| home.starts_with(hidden));
+        !is_hidden && rustix::fs::access(home, rustix::fs::Access::WRITE_OK).is_ok()
+    };
+    let mut variables = shared.host_variables.iter();
+    confinement.container.is_none()
+        && match &confinement.account {
+            Some(account) => account.own_home().is_some(),
+            None => variables.any(|(name, home)| name == "HOME" && is_usable(Path::new(home))),
+        }
+}
+
+/// One directory for each submitter, so that nobody loads a model or kernel that another user's job planted.
+fn user_cache(
+    shared: &Shared,
+    submitted_by: &str,
+    account: Option<&Account>,
+) -> io::Result<PathBuf> {
+    let user = submitted_by
+        .rsplit_once('@')
+        .map_or(submitted_by, |(user, _node)| user);
+    let readable: String = user
+        .chars()
+        .filter(char::is_ascii_alphanumeric)
+        .take(32)
+        .collect();
+    let hash = blake3::hash(format!("{user} {:?}", account.map(|account| account.uid)).as_bytes());
+    let caches = shared.config.directory.with_file_name("caches");
+    let cache = caches.join(format!("{readable}-{}", &hash.to_hex()[..16]));
+    std::fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(&cache)?;
+    if let Some(account) = account {
+        make_passable(&caches)?;
+        lchown(&cache, Some(account.uid), Some(account.gid))?;
+    }
+    Ok(cache)
+}
+
+fn project_prefix(directory: &AttemptDirectory) -> PathBuf {
+    directory.temporary().join(".muster-project")
+}
+
+impl Workspace {
+    pub(super) fn project_paths(&self, directory: &AttemptDirectory) -> ProjectPaths {
+        ProjectPaths {
+            work: directory.work(),
+            is_mounted: self.has_mount_point,
+            prefix: project_prefix(directory),
+            scratch: directory.root.join("install"),
+        }
+    }
+
+    /// Takes the baseline and stores the plan. From here on, every change in the tree is a result.
+    pub(super) fn seal(&mut self, directory: &AttemptDirectory) -> io::Result<()> {
+        let Self { plan, restored, .. } = self;
+        let visit = |path: &str, seen| match seen {
+            Seen::Entry(found) if !restored.contains(path) => {
+                plan.baseline.insert(found.fingerprint(path));
+            }
+            Seen::Entry(_) if is_metric_file(path) => {
+                plan.restored_logs.insert(path.to_owned());
+            }
+            Seen::Entry(_) | Seen::Special | Seen::Unreadable(_) => {}
+        };
+        Walk::without_caches(visit).tree(&beneath::open_start(&directory.work(), "")?)?;
+        plan.write(directory)
+    }
+}

@@ -1,0 +1,134 @@
+//! Explains a missing file that git ignores, and that was therefore not submitted.
+
+use std::io::Read as _;
+use std::path::{Component, Path, PathBuf};
+
+use ignore::gitignore::GitignoreBuilder;
+use types::WORKSPACE_PATH;
+
+use crate::os::beneath;
+
+const MISSING: [&str; 7] = [
+    "no such file",
+    "not found",
+    "not exist",
+    "cannot open",
+    "can't open",
+    "cannot find",
+    "couldn't find",
+];
+const MISSING_MODULE: &str = "No module named '";
+/// The error that ends a job is among its last lines.
+const LINES: usize = 12;
+const MAX_WORDS: usize = 40;
+const MAX_IGNORE_BYTES: u64 = 256 << 10;
+
+/// A hint, if the end of `console` complains about a path that is absent and matches a `.gitignore` of the code.
+pub(crate) fn explain((work, below): (&Path, &str), console: &[&str]) -> Option<String> {
+    let lines = console.iter().rev().take(LINES);
+    let mut paths = lines
+        .flat_map(|line| named_paths(line))
+        .filter_map(|path| from_root(&path, work, below));
+    paths.find_map(|path| {
+        let rule = ignoring_rule(work, &path).filter(|_| !work.join(&path).exists())?;
+        Some(format!(
+            "{0} is git-ignored (by `{rule}`), so it was not submitted. If it is an input, pass it with --data, or add `!{0}` to .musterignore",
+            path.display()
+        ))
+    })
+}
+
+fn named_paths(line: &str) -> Vec<String> {
+    if let Some((_, module)) = line.split_once(MISSING_MODULE) {
+        let path = module
+            .split('\'')
+            .next()
+            .unwrap_or_default()
+            .replace('.', "/");
+        return vec![format!("{path}.py"), path];
+    }
+    let lower = line.to_lowercase();
+    if !MISSING.iter().any(|phrase| lower.contains(phrase)) {
+        return Vec::new();
+    }
+    let quoted = line.split(['\'', '"']).skip(1).step_by(2);
+    let words = line
+        .split([' ', '\'', '"', ':'])
+        .map(|word| word.trim_end_matches(['.', ',']));
+    let paths = quoted.chain(words.filter(|word| word.contains(['/', '.'])));
+    paths.take(MAX_WORDS).map(str::to_owned).collect()
+}
+
+/// `None` for a path outside the tree.
+fn from_root(path: &str, work: &Path, below: &str) -> Option<PathBuf> {
+    let joined = Path::new(below).join(path);
+    let roots = [Path::new(WORKSPACE_PATH), work];
+    let inside = roots.iter().find_map(|root| joined.strip_prefix(root).ok()); // Otherwise relative, or outside.
+    let mut normal = PathBuf::new();
+    for part in inside.unwrap_or(&joined).components() {
+        match part {
+            Component::Normal(name) => normal.push(name),
+            Component::CurDir => {}
+            Component::ParentDir if normal.pop() => {}
+            _ => return None,
+        }
+    }
+    normal.file_name().is_some().then_some(normal)
+}
+
+fn ignoring_rule(work: &Path, path: &Path) -> Option<String> {
+    path.ancestors().skip(1).find_map(|directory| {
+        // A missing or unreadable file has no rules.
+        let file = beneath::open((work, ""), directory.join(".gitignore").to_str()?).ok()?;
+        let mut bytes = Vec::new();
+        file.take(MAX_IGNORE_BYTES).read_to_end(&mut bytes).ok()?;
+        let mut rules = GitignoreBuilder::new("");
+        for line in formats::text::decode(&bytes).ok()?.lines() {
+            drop(rules.add_line(None, line)); // git skips invalid patterns too.
+        }
+        let (rules, relative) = (rules.build().ok()?, path.strip_prefix(directory).ok()?);
+        let found = rules.matched_path_or_any_parents(relative, true);
+        let rule = found.inner().filter(|_| found.is_ignore())?;
+        Some(rule.original().to_owned())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_absent_ignored_paths_are_explained() {
+        let work = tempfile::tempdir().unwrap();
+        std::fs::write(work.path().join(".gitignore"), "data/\n*.bin\nlocal.py\n").unwrap();
+        std::fs::write(work.path().join("here.bin"), "").unwrap();
+        let explained = |line| explain((work.path(), "src"), &[line]).unwrap_or_default();
+        for (line, path) in [
+            (
+                "FileNotFoundError: [Errno 2] No such file or directory: '../data/a b.csv'",
+                "data/a b.csv",
+            ),
+            (
+                "cat: /var/tmp/muster-workspace/train.bin: No such file or directory",
+                "train.bin",
+            ),
+            (
+                "ModuleNotFoundError: No module named 'local'",
+                "src/local.py",
+            ),
+        ] {
+            assert!(
+                explained(line).starts_with(&format!("{path} is git-ignored")),
+                "{line}"
+            );
+        }
+        for line in [
+            "../here.bin not found",
+            "/etc/x.bin not found",
+            "typo.csv not found",
+            "wrote x.bin",
+        ] {
+            assert_eq!(explained(line), "");
+        }
+    }
+}

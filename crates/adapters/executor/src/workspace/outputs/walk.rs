@@ -1,0 +1,173 @@
+//! Walks a job's working tree through directory descriptors, so that no link leads outside.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::os::fd::OwnedFd;
+
+use rustix::fs::{AtFlags, Dir, FileType, readlinkat, statat};
+
+use super::LeftKind;
+use crate::os::beneath::open_directory;
+
+const MAX_DEPTH: usize = 64;
+/// Bounds the time and memory of one walk; `ImageNet` has 1.3 million files.
+const MAX_ENTRIES: usize = 2_000_000;
+const CACHE_DIRECTORIES: [&str; 9] = [
+    ".git",
+    ".cache",
+    "__pycache__",
+    ".ipynb_checkpoints",
+    ".mypy_cache",
+    ".pytest_cache",
+    ".ruff_cache",
+    ".tox",
+    "node_modules",
+];
+/// Entries that mark their directory as a virtual environment or a cache.
+const CACHE_MARKERS: [&str; 3] = ["pyvenv.cfg", "conda-meta", "CACHEDIR.TAG"];
+
+/// A file, link or empty directory.
+#[derive(Debug)]
+pub(crate) struct Found {
+    pub(crate) kind: LeftKind,
+    pub(crate) modified_ns: i128,
+    inode: u64,
+}
+
+impl Found {
+    /// Changes when the entry is written, replaced or moved.
+    pub(crate) fn fingerprint(&self, path: &str) -> u64 {
+        let (inode, modified) = (self.inode, self.modified_ns);
+        let text = match &self.kind {
+            LeftKind::File { bytes, .. } => format!("{path}\0{inode} {modified} {bytes}"),
+            LeftKind::Symlink { target } => format!("{path}\0\0{target}"),
+            LeftKind::Directory => path.to_owned(),
+        };
+        let hash = blake3::hash(text.as_bytes());
+        u64::from_le_bytes(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes"))
+    }
+}
+
+/// What is at a path.
+#[derive(Debug)]
+pub(crate) enum Seen {
+    Entry(Found),
+    /// A pipe, socket or device.
+    Special,
+    Unreadable(io::Error),
+}
+
+/// Calls `visit` with the path of every leaf.
+pub(crate) struct Walk<F> {
+    visit: F,
+    skips_caches: bool,
+    /// Regular files that fail this test on their name are skipped without a system call.
+    wants_file: fn(&str) -> bool,
+    entries_left: usize,
+}
+
+impl<F: FnMut(&str, Seen)> Walk<F> {
+    pub(crate) fn new(visit: F) -> Self {
+        Self {
+            visit,
+            skips_caches: false,
+            wants_file: |_| true,
+            entries_left: MAX_ENTRIES,
+        }
+    }
+
+    pub(crate) fn without_caches(visit: F) -> Self {
+        Self {
+            skips_caches: true,
+            ..Self::new(visit)
+        }
+    }
+
+    pub(crate) fn only_files(self, wants_file: fn(&str) -> bool) -> Self {
+        Self { wants_file, ..self }
+    }
+
+    /// Visits everything below `root`.
+    pub(crate) fn tree(&mut self, root: &OwnedFd) -> io::Result<()> {
+        self.directory(root, "").map(drop)
+    }
+
+    /// Visits `name` in `parent`, and everything below it.
+    pub(crate) fn entry(&mut self, parent: &OwnedFd, name: &str, path: &str) -> io::Result<()> {
+        let stat = statat(parent, name, AtFlags::SYMLINK_NOFOLLOW)?;
+        let kind = match FileType::from_raw_mode(stat.st_mode) {
+            FileType::Directory if self.skips_caches && CACHE_DIRECTORIES.contains(&name) => {
+                return Ok(());
+            }
+            FileType::Directory if path.matches('/').count() >= MAX_DEPTH => {
+                return Err(io::Error::other(format!("below {MAX_DEPTH} directories")));
+            }
+            FileType::Directory => {
+                match self.directory(&open_directory(parent, name)?, &format!("{path}/"))? {
+                    0 => LeftKind::Directory,
+                    _ => return Ok(()),
+                }
+            }
+            FileType::RegularFile => LeftKind::File {
+                bytes: u64::try_from(stat.st_size).unwrap_or(0),
+                executable: stat.st_mode & 0o111 != 0,
+            },
+            FileType::Symlink => {
+                let target = readlinkat(parent, name, Vec::new())?;
+                LeftKind::Symlink {
+                    target: target.into_string().map_err(io::Error::other)?,
+                }
+            }
+            _ => {
+                (self.visit)(path, Seen::Special);
+                return Ok(());
+            }
+        };
+        let found = Found {
+            kind,
+            modified_ns: i128::from(stat.st_mtime) * 1_000_000_000 + i128::from(stat.st_mtime_nsec),
+            inode: stat.st_ino,
+        };
+        (self.visit)(path, Seen::Entry(found));
+        Ok(())
+    }
+
+    /// Returns the number of entries. `prefix` is empty or ends with a slash.
+    fn directory(&mut self, directory: &OwnedFd, prefix: &str) -> io::Result<usize> {
+        let (mut names, mut count) = (BTreeSet::new(), 0);
+        for entry in Dir::read_from(directory)? {
+            let entry = entry?;
+            let name = entry.file_name().to_string_lossy();
+            if name == "." || name == ".." {
+                continue;
+            }
+            count += 1;
+            if self.skips_caches && !prefix.is_empty() && CACHE_MARKERS.contains(&&*name) {
+                return Ok(count);
+            }
+            if self.entries_left == 0 {
+                let error = io::Error::other(format!("the tree has over {MAX_ENTRIES} entries"));
+                (self.visit)(&format!("{prefix}{name}"), Seen::Unreadable(error));
+                break;
+            }
+            self.entries_left -= 1;
+            if entry.file_name().to_str().is_err() {
+                let error = io::Error::other("its name is not UTF-8");
+                (self.visit)(&format!("{prefix}{name}"), Seen::Unreadable(error));
+            } else if entry.file_type() != FileType::RegularFile || (self.wants_file)(&name) {
+                names.insert(name.into_owned());
+            }
+        }
+        for name in names {
+            let path = format!("{prefix}{name}");
+            match self.entry(directory, &name, &path) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                    (self.visit)(&path, Seen::Unreadable(error))
+                }
+                // A temporary file may be gone by now.
+                Ok(()) | Err(_) => {}
+            }
+        }
+        Ok(count)
+    }
+}

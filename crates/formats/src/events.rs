@@ -1,0 +1,244 @@
+//! Scalars in `TensorBoard` event files.
+//!
+//! A file is a sequence of records: length (8 bytes), checksum (4), an `Event` message, checksum (4). The messages below
+//! declare only the fields that carry scalars, with the tags of the `TensorBoard` protocol.
+
+use std::collections::BTreeSet;
+use std::io::{self, BufReader, Read, Seek, SeekFrom};
+
+use prost::Message as _;
+
+const HEADER_BYTES: usize = 12;
+const FOOTER_BYTES: u64 = 4;
+/// Larger records hold images, audio or graphs, and are skipped unread.
+const MAX_RECORD_BYTES: u64 = 1 << 20;
+const DT_FLOAT: i32 = 1;
+const DT_DOUBLE: i32 = 2;
+
+#[derive(prost::Message)]
+struct Event {
+    #[prost(int64, tag = "2")]
+    step: i64,
+    #[prost(message, optional, tag = "5")]
+    summary: Option<Summary>,
+}
+
+#[derive(prost::Message)]
+struct Summary {
+    #[prost(message, repeated, tag = "1")]
+    values: Vec<Value>,
+}
+
+#[derive(prost::Message)]
+struct Value {
+    #[prost(string, tag = "1")]
+    tag: String,
+    /// Written by `PyTorch` and tensorboardX.
+    #[prost(float, optional, tag = "2")]
+    simple_value: Option<f32>,
+    /// Written by Keras, with metadata on the first value of a tag at least.
+    #[prost(message, optional, tag = "8")]
+    tensor: Option<Tensor>,
+    #[prost(message, optional, tag = "9")]
+    metadata: Option<Metadata>,
+}
+
+#[derive(prost::Message)]
+struct Metadata {
+    #[prost(message, optional, tag = "1")]
+    plugin: Option<Plugin>,
+}
+
+#[derive(prost::Message)]
+struct Plugin {
+    #[prost(string, tag = "1")]
+    name: String,
+}
+
+#[derive(prost::Message)]
+struct Tensor {
+    #[prost(int32, tag = "1")]
+    dtype: i32,
+    #[prost(bytes = "vec", tag = "4")]
+    content: Vec<u8>,
+    #[prost(float, repeated, tag = "5")]
+    floats: Vec<f32>,
+    #[prost(double, repeated, tag = "6")]
+    doubles: Vec<f64>,
+}
+
+impl Tensor {
+    fn scalar(&self) -> Option<f64> {
+        let content = self.content.as_slice();
+        // Content of another length is not a scalar.
+        match (self.dtype, &self.floats[..], &self.doubles[..]) {
+            (DT_FLOAT, [only], _) => Some(widen(*only)),
+            (DT_DOUBLE, _, [only]) => Some(*only),
+            (DT_FLOAT, ..) => Some(widen(f32::from_le_bytes(content.try_into().ok()?))),
+            (DT_DOUBLE, ..) => Some(f64::from_le_bytes(content.try_into().ok()?)),
+            _ => None,
+        }
+    }
+}
+
+/// Keeps the shortest decimal form, so that a logged 0.1 does not become 0.10000000149.
+fn widen(value: f32) -> f64 {
+    value.to_string().parse().unwrap_or(f64::from(value))
+}
+
+/// A logged value.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Scalar {
+    /// The name under which it was logged.
+    pub tag: String,
+    /// The global step.
+    pub step: i64,
+    /// The value.
+    pub value: f64,
+}
+
+/// Whether `TensorBoard` would read a file at this path.
+#[must_use]
+pub fn is_event_file(path: &str) -> bool {
+    path.rsplit('/')
+        .next()
+        .is_some_and(|name| name.contains("tfevents"))
+}
+
+/// Reads a file that may still grow.
+#[derive(Debug, Default)]
+pub struct EventReader {
+    /// End of the last complete record.
+    offset: u64,
+    scalar_tags: BTreeSet<String>,
+}
+
+impl EventReader {
+    /// Returns the scalars of the records that were completed since the last call, stopping after about `limit`.
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub fn read(&mut self, mut file: impl Read + Seek, limit: usize) -> io::Result<Vec<Scalar>> {
+        let size = file.seek(SeekFrom::End(0))?;
+        if size < self.offset {
+            self.offset = 0;
+        }
+        file.seek(SeekFrom::Start(self.offset))?;
+        let mut file = BufReader::new(file);
+        let (mut scalars, mut record) = (Vec::new(), Vec::new());
+        while scalars.len() < limit && size - self.offset >= HEADER_BYTES as u64 {
+            let mut header = [0; HEADER_BYTES];
+            file.read_exact(&mut header)?;
+            let [length @ .., _, _, _, _] = header;
+            let length = u64::from_le_bytes(length);
+            let start = self.offset + HEADER_BYTES as u64;
+            let end = start.saturating_add(length).saturating_add(FOOTER_BYTES);
+            if end > size {
+                break;
+            }
+            if length > MAX_RECORD_BYTES {
+                file.seek(SeekFrom::Start(end))?;
+            } else {
+                record.clear();
+                file.by_ref().take(length).read_to_end(&mut record)?;
+                file.seek_relative(FOOTER_BYTES.cast_signed())?;
+                self.collect(&record, &mut scalars);
+            }
+            self.offset = end;
+        }
+        Ok(scalars)
+    }
+
+    fn collect(&mut self, record: &[u8], scalars: &mut Vec<Scalar>) {
+        let Ok(event) = Event::decode(record) else {
+            return;
+        };
+        for value in event.summary.into_iter().flat_map(|summary| summary.values) {
+            let plugin = value.metadata.and_then(|metadata| metadata.plugin);
+            if plugin.is_some_and(|plugin| plugin.name == "scalars") {
+                self.scalar_tags.insert(value.tag.clone());
+            }
+            let tensor = value
+                .tensor
+                .filter(|_| self.scalar_tags.contains(&value.tag));
+            let number = value.simple_value.map(widen).or_else(|| tensor?.scalar());
+            scalars.extend(number.map(|number| Scalar {
+                tag: value.tag,
+                step: event.step,
+                value: number,
+            }));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Cursor;
+
+    use super::*;
+
+    fn record(step: i64, value: Value) -> Vec<u8> {
+        let summary = Some(Summary {
+            values: vec![value],
+        });
+        let event = Event { step, summary }.encode_to_vec();
+        [
+            &(event.len() as u64).to_le_bytes()[..],
+            &[0; 4],
+            &event,
+            &[0; 4],
+        ]
+        .concat()
+    }
+
+    fn tensor(tag: &str, plugin: Option<&str>) -> Value {
+        Value {
+            tag: tag.to_owned(),
+            tensor: Some(Tensor {
+                dtype: DT_FLOAT,
+                content: 0.25_f32.to_le_bytes().to_vec(),
+                ..Tensor::default()
+            }),
+            metadata: plugin.map(|name| Metadata {
+                plugin: Some(Plugin {
+                    name: name.to_owned(),
+                }),
+            }),
+            simple_value: None,
+        }
+    }
+
+    #[test]
+    fn a_growing_file_yields_each_scalar_once() {
+        let simple = Value {
+            tag: "loss".to_owned(),
+            simple_value: Some(0.1),
+            ..Value::default()
+        };
+        let file = [
+            record(1, simple),
+            record(2, tensor("epoch_loss", Some("scalars"))),
+            record(2, tensor("weights", Some("histograms"))),
+            record(3, tensor("epoch_loss", None)),
+        ]
+        .concat();
+        let mut reader = EventReader::default();
+        let read = |end| reader.read(Cursor::new(&file[..end]), 100).unwrap();
+        let found = (0..=file.len()).flat_map(read);
+        let found: Vec<_> = found
+            .map(|one| format!("{} {} {}", one.tag, one.step, one.value))
+            .collect();
+        assert_eq!(
+            found,
+            ["loss 1 0.1", "epoch_loss 2 0.25", "epoch_loss 3 0.25"]
+        );
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn arbitrary_bytes_are_read_without_an_error(length in 0_u64..40, rest: Vec<u8>) {
+            let file = [&length.to_le_bytes()[..], &rest].concat();
+            assert!(EventReader::default().read(Cursor::new(file), 100).is_ok());
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Regular expressions that find metrics in console output.
+
+use std::str::FromStr;
+
+use regex::{Regex, RegexBuilder};
+
+const STEP: &str = "step";
+const MAX_COMPILED_BYTES: usize = 4 << 20;
+
+/// A regular expression whose named groups are metrics. The group `step` is their step.
+#[derive(Clone, Debug)]
+pub struct MetricPattern(Regex);
+
+/// The text is not a usable pattern.
+#[derive(Debug, thiserror::Error)]
+pub enum MetricPatternError {
+    /// It does not compile.
+    #[error("invalid metric pattern: {0}")]
+    Syntax(#[from] regex::Error),
+    /// It would match without recording anything.
+    #[error(
+        r"the metric pattern names no metric; use named groups, as in 'iter (?<step>\d+): loss (?<loss>[\d.]+)'"
+    )]
+    NoMetric,
+}
+
+impl FromStr for MetricPattern {
+    type Err = MetricPatternError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let regex = RegexBuilder::new(text)
+            .size_limit(MAX_COMPILED_BYTES)
+            .build()?;
+        match regex.capture_names().flatten().any(|name| name != STEP) {
+            true => Ok(Self(regex)),
+            false => Err(MetricPatternError::NoMetric),
+        }
+    }
+}
+
+impl MetricPattern {
+    /// The name and text of each named group of the first match.
+    #[must_use]
+    pub fn fields<'a>(&'a self, line: &'a str) -> Vec<(&'a str, &'a str)> {
+        let Some(found) = self.0.captures(line) else {
+            return Vec::new();
+        };
+        let field = |name| Some((name, found.name(name)?.as_str()));
+        self.0.capture_names().flatten().filter_map(field).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_needs_a_named_metric() {
+        let pattern: MetricPattern = r"iter (?P<step>\d+): loss (?<loss>[\d.]+)".parse().unwrap();
+        assert_eq!(
+            pattern.fields("iter 40: loss 2.31, 5ms"),
+            [("step", "40"), ("loss", "2.31")]
+        );
+        for bad in [r"loss (\S+)", r"(?<step>\d+)", "(?<loss>"] {
+            assert!(bad.parse::<MetricPattern>().is_err(), "{bad}");
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! Resolves `--after` at submission.
+
+use state_machine::ExperimentPhase;
+use types::{ExperimentId, Prerequisite, validate_tree_path};
+
+use crate::error::{ServiceError, invalid};
+use crate::experiments::groups::find_group;
+use crate::handle::Handle;
+use crate::rpc::call::ReadOptions;
+
+impl Handle {
+    /// Each text is `ID[,ID…][:PATH]`, where an id may name a sweep.
+    pub(crate) async fn resolve_prerequisites(
+        &self,
+        texts: &[String],
+    ) -> Result<Vec<Prerequisite>, ServiceError> {
+        let mut resolved = Vec::new();
+        for text in texts {
+            self.freshen(ReadOptions::default()).await?;
+            let (names, path) = text.split_once(':').unwrap_or((text, ""));
+            let path = path.trim_start_matches("./").trim_end_matches('/');
+            if text.contains(':') {
+                validate_tree_path(path)
+                    .map_err(|error| invalid(&format!("--after {text}: {error}")))?;
+            }
+            let mut experiments = Vec::new();
+            for name in names.split(',') {
+                experiments.extend(self.experiments_named(name).await?);
+            }
+            resolved.push(Prerequisite {
+                experiments,
+                path: path.to_owned(),
+            });
+        }
+        Ok(resolved)
+    }
+
+    async fn experiments_named(&self, name: &str) -> Result<Vec<ExperimentId>, ServiceError> {
+        let state = self.inner.consensus.state();
+        let group = find_group(&state, name)
+            .ok()
+            .filter(|_| self.resolve(name).is_err()); // Otherwise an experiment.
+        let names: Vec<String> = match group {
+            Some(group) => group.members.iter().map(ToString::to_string).collect(),
+            None => vec![name.to_owned()],
+        };
+        let mut ids = Vec::new();
+        for name in names {
+            let found = self.find(&name).await?;
+            // The state machine checks the rest, but cannot see archived experiments.
+            let has_failed =
+                matches!(&found.phase, ExperimentPhase::Ended { cause, .. } if !cause.is_success());
+            if has_failed && state.experiment(found.id).is_none() {
+                return Err(invalid(&format!(
+                    "--after {name}: that experiment did not succeed"
+                )));
+            }
+            ids.push(found.id);
+        }
+        Ok(ids)
+    }
+}

@@ -1,0 +1,208 @@
+//! The results that an attempt starts from, and those that it ends with.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use executor::{Data, Restored};
+use state_machine::Experiment;
+use types::{
+    AttemptToken, BlobHash, Cause, DataUse, ExperimentId, KeptOutputs, Role, SourceTree, TreeEntry,
+    WantedAttempt,
+};
+
+use crate::error::{ErrorKind, ServiceError};
+use crate::handle::Handle;
+use crate::rpc::call::ReadOptions;
+use crate::rpc::caller::Caller;
+use crate::views::outputs::last_kept;
+
+impl Handle {
+    /// The outputs of earlier attempts, for an attempt that resumes. One without checkpoints starts in a clean tree.
+    ///
+    /// # Errors
+    /// The experiment cannot be read.
+    pub async fn earlier_outputs(
+        &self,
+        wanted: &WantedAttempt,
+    ) -> Result<Option<Restored>, ServiceError> {
+        if wanted.spec.policy.checkpoint_directory.is_empty() || wanted.token.attempt == 1 {
+            return Ok(None);
+        }
+        let experiment = self.own_record(wanted.token.experiment).await?;
+        let Some((attempt, tree)) = last_outputs(&experiment, wanted.rank, wanted.token.attempt)
+        else {
+            return Ok(None);
+        };
+        match self.bring_tree(tree).await {
+            Ok((tree, files)) => Ok(Some(Restored {
+                tree,
+                files,
+                attempt,
+            })),
+            Err(error) => {
+                // The checkpoint is enough to continue, and the end of the attempt lists these files again.
+                tracing::warn!(token = %wanted.token, %error, "outputs of the previous attempt are unavailable");
+                Ok(None)
+            }
+        }
+    }
+
+    /// The outputs of the experiments that an attempt waited for.
+    ///
+    /// # Errors
+    /// They were deleted, or no reachable node has them.
+    pub async fn prerequisite_outputs(
+        &self,
+        wanted: &WantedAttempt,
+    ) -> Result<Vec<Data>, ServiceError> {
+        let (mut all, mut seen) = (Vec::new(), BTreeSet::new());
+        for prerequisite in wanted.spec.after.iter() {
+            for id in prerequisite
+                .experiments
+                .iter()
+                .filter(|id| seen.insert(**id))
+            {
+                let kept = last_outputs(&self.own_record(*id).await?, 0, u32::MAX);
+                let hash = match kept {
+                    Some((_, hash)) => hash,
+                    None => self.list_left(Vec::new(), Vec::new()).await?.tree,
+                };
+                let (tree, files) = self.bring_tree(hash).await?;
+                let path = match prerequisite.experiments.len() > 1 && !prerequisite.path.is_empty()
+                {
+                    true => format!("{}/{id}", prerequisite.path),
+                    false => prerequisite.path.clone(),
+                };
+                let name = format!("{}/{id}", Data::PREREQUISITES);
+                let used = DataUse {
+                    name,
+                    version: 0,
+                    tree: hash,
+                    path,
+                };
+                all.push(Data { used, tree, files });
+            }
+        }
+        Ok(all)
+    }
+
+    /// Stores the outputs and the last checkpoint of an ended attempt, and lists them with the files that only earlier
+    /// attempts have. `None` if there is nothing to keep or report.
+    ///
+    /// # Errors
+    /// Its directory cannot be read, or the list cannot be stored: to be tried again.
+    pub async fn keep_outputs(
+        &self,
+        token: &AttemptToken,
+        rank: u32,
+        cause: &Cause,
+    ) -> Result<Option<KeptOutputs>, ServiceError> {
+        let left = self
+            .executor()
+            .left_by(token)
+            .await
+            .map_err(|error| internal(&error))?;
+        let (outputs, mut left_out) = self
+            .store_left(token, left.unwrap_or_default(), BTreeMap::new())
+            .await;
+        let (checkpoint, missing) = self.final_checkpoint(token, cause).await?;
+        left_out.extend(
+            missing
+                .into_iter()
+                .filter(|line| !left_out.contains(line))
+                .collect::<Vec<_>>(),
+        );
+        let mut entries = BTreeMap::new();
+        add_absent(&mut entries, checkpoint);
+        add_absent(&mut entries, outputs);
+        let mut new =
+            crate::records::outputs::hashes_of(&entries.values().cloned().collect::<Vec<_>>());
+        match self.files_of_earlier_attempts(token, rank).await {
+            Ok(earlier) => add_absent(&mut entries, earlier),
+            Err(error) => left_out.push(format!(
+                "outputs of earlier attempts ({error}); see --attempt"
+            )),
+        }
+        if entries.is_empty() && left_out.is_empty() {
+            return Ok(None);
+        }
+        let kept = self
+            .list_left(entries.into_values().collect(), left_out)
+            .await?;
+        new.push(kept.tree);
+        if let Err(error) = self.copy_to_storage(&kept.tree, &new).await {
+            tracing::warn!(%token, %error, "outputs have one copy only");
+        }
+        Ok(Some(kept))
+    }
+
+    /// Empty if they were restored into the working tree, where the job may have deleted some on purpose.
+    async fn files_of_earlier_attempts(
+        &self,
+        token: &AttemptToken,
+        rank: u32,
+    ) -> Result<Vec<TreeEntry>, ServiceError> {
+        if token.attempt == 1
+            || self
+                .executor()
+                .has_earlier_outputs(token)
+                .await
+                .map_err(|error| internal(&error))?
+        {
+            return Ok(Vec::new());
+        }
+        let Some((_, tree)) = last_outputs(
+            &self.own_record(token.experiment).await?,
+            rank,
+            token.attempt,
+        ) else {
+            return Ok(Vec::new());
+        };
+        let SourceTree::V1 { entries, .. } = self.source_tree(tree, &[]).await?;
+        Ok(entries)
+    }
+
+    async fn own_record(&self, id: ExperimentId) -> Result<Experiment, ServiceError> {
+        self.record(
+            &Caller::node(Role::Viewer),
+            &id.to_string(),
+            ReadOptions::default(),
+        )
+        .await
+    }
+}
+
+/// The number and the output list of the last attempt before `before` that kept anything for this rank.
+fn last_outputs(experiment: &Experiment, rank: u32, before: u32) -> Option<(u32, BlobHash)> {
+    let mut earlier = experiment
+        .attempts
+        .iter()
+        .rev()
+        .filter(|attempt| attempt.token.attempt < before);
+    earlier.find_map(|attempt| {
+        let (_, kept) = last_kept(attempt).find(|(of, kept)| *of == rank && kept.files > 0)?;
+        Some((attempt.token.attempt, kept.tree))
+    })
+}
+
+/// Adds the entries whose paths are free, so that the result is still a tree.
+fn add_absent(tree: &mut BTreeMap<String, TreeEntry>, entries: Vec<TreeEntry>) {
+    for entry in entries {
+        let path = &entry.path;
+        let below = format!("{path}/");
+        let has_children = tree
+            .range(below.clone()..)
+            .next()
+            .is_some_and(|(other, _)| other.starts_with(&below));
+        let mut parents = path
+            .match_indices('/')
+            .filter_map(|(end, _)| tree.get(&path[..end]));
+        let is_below_leaf = parents.any(|parent| parent.kind != types::TreeEntryKind::Directory);
+        if !has_children && !is_below_leaf {
+            tree.entry(path.clone()).or_insert(entry);
+        }
+    }
+}
+
+fn internal(error: &executor::Error) -> ServiceError {
+    ServiceError::new(ErrorKind::Internal, "outputs", error.to_string())
+}

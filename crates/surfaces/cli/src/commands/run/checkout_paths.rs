@@ -1,0 +1,145 @@
+//! Paths in a submission that point into the submitter's checkout.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use api::SubmitRequest;
+use types::WORKSPACE_PATH;
+
+use crate::capture::Capture;
+
+const MAX_WARNINGS: usize = 5;
+
+/// Rewrites absolute paths into the checkout so that they lead to the submitted code. Returns warnings about paths that
+/// exist here but were not submitted.
+pub(super) fn redirect(request: &mut SubmitRequest, code: &Capture) -> Vec<String> {
+    let start = code.root.join(&code.working_directory);
+    let mounts = request
+        .mounts
+        .iter()
+        .map(|mount| mount.split(':').next().unwrap_or(mount));
+    let data = request.data.iter().map(|data| data.path.as_str());
+    let after = request
+        .after
+        .iter()
+        .filter_map(|text| Some(text.split_once(':')?.1));
+    let results = request
+        .outputs
+        .iter()
+        .chain([&request.checkpoint_directory])
+        .map(String::as_str);
+    let declared = mounts.chain(data).chain(after).chain(results);
+    let declared = declared.filter(|path| !["", ".", "./"].contains(path));
+    let (shared, provided) = declared
+        .map(PathBuf::from)
+        .partition(|path| path.is_absolute());
+    let mut checkout = Checkout {
+        code,
+        names: names_of(&code.root, &code.working_directory),
+        shared,
+        provided: provided.iter().map(|path| start.join(path)).collect(),
+        warnings: BTreeSet::new(),
+    };
+    let values = request.variables.iter_mut().chain(&mut request.parameters);
+    for text in values.map(|(_, value)| value).chain(&mut request.command) {
+        checkout.check_relative(text, &start);
+        *text = checkout.rewritten(text);
+    }
+    checkout.warnings.into_iter().take(MAX_WARNINGS).collect()
+}
+
+/// The canonical root, and the shell's name for it if that goes through a link.
+fn names_of(root: &Path, working_directory: &str) -> Vec<String> {
+    let shell = PathBuf::from(std::env::var_os("PWD").unwrap_or_default());
+    let shell_root = shell
+        .ancestors()
+        .nth(Path::new(working_directory).components().count());
+    let alias = shell_root
+        .filter(|path| *path != root && path.canonicalize().is_ok_and(|real| real == root));
+    let names = alias
+        .into_iter()
+        .chain([root])
+        .filter(|path| path.parent().is_some());
+    names
+        .map(|path| path.to_string_lossy().into_owned())
+        .collect()
+}
+
+struct Checkout<'a> {
+    code: &'a Capture,
+    names: Vec<String>,
+    /// Declared as directories of the node.
+    shared: Vec<PathBuf>,
+    /// Written by the job, or put there for it.
+    provided: Vec<PathBuf>,
+    warnings: BTreeSet<String>,
+}
+
+fn is_boundary(c: char) -> bool {
+    c.is_whitespace() || "\"'=:,;()[]<>|&".contains(c)
+}
+
+impl Checkout<'_> {
+    fn rewritten(&mut self, text: &str) -> String {
+        let mut text = text.to_owned();
+        for name in self.names.clone() {
+            let starts: Vec<usize> = text.rmatch_indices(&name).map(|(at, _)| at).collect();
+            for at in starts {
+                let rest = &text[at + name.len()..];
+                // An argument of its own may contain spaces.
+                let inside = match Path::new(&text[at..]).exists() {
+                    true => rest,
+                    false => rest.split(is_boundary).next().unwrap_or_default(),
+                };
+                let is_whole = text[..at].chars().next_back().is_none_or(is_boundary)
+                    && (inside.is_empty() || inside.starts_with('/'));
+                if is_whole
+                    && self.is_in_workspace(&format!("{name}{inside}"), inside.trim_matches('/'))
+                {
+                    text.replace_range(at..at + name.len(), WORKSPACE_PATH);
+                }
+            }
+        }
+        text
+    }
+
+    fn is_in_workspace(&mut self, written: &str, inside: &str) -> bool {
+        if self
+            .shared
+            .iter()
+            .any(|shared| Path::new(written).starts_with(shared))
+            || inside.split('/').any(|part| part == "..")
+        {
+            return false;
+        }
+        if !self.is_left_out(&self.code.root.join(inside)) {
+            return true;
+        }
+        self.warnings.insert(format!(
+            "{written} is not part of the submitted code; the job finds it only on a node that has this path (see --data and --mount)"
+        ));
+        false
+    }
+
+    fn check_relative(&mut self, word: &str, start: &Path) {
+        let path = word.rsplit('=').next().unwrap_or(word);
+        if !path.is_empty() && !path.starts_with('/') && self.is_left_out(&start.join(path)) {
+            self.warnings.insert(format!(
+                "{path} is not submitted, because it is ignored or outside the checkout; if the job reads it, pass it with --data or add `!{path}` to .musterignore"
+            ));
+        }
+    }
+
+    /// Whether it exists here and will not exist in the job's working tree.
+    fn is_left_out(&self, path: &Path) -> bool {
+        let is_provided = self
+            .provided
+            .iter()
+            .any(|provided| path.starts_with(provided));
+        let is_submitted = |real: PathBuf| {
+            let inside = real.strip_prefix(&self.code.root);
+            inside.is_ok_and(|inside| self.code.contains(&inside.to_string_lossy()))
+        };
+        !is_provided && path.canonicalize().is_ok_and(|real| !is_submitted(real))
+    }
+}

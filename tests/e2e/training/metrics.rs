@@ -1,0 +1,110 @@
+//! Metrics from prints and log files.
+
+use super::{points, ran, write};
+use crate::harness::{Lab, PATIENCE, wait_until};
+
+/// Writes `TensorBoard` records under a name that differs in every run, then waits for the file in its argument.
+const LOGGER: &str = r"
+import os, struct, sys, time
+def field(tag, body): return bytes([tag << 3 | 2, len(body)]) + body
+for directory, value in [('train', 0.5), ('validation', 0.75)]:
+    os.makedirs(f'logs/{directory}')
+    with open(f'logs/{directory}/events.out.tfevents.{time.time_ns()}', 'wb') as file:
+        for step in (1, 2):
+            scalar = field(1, b'loss') + b'\x15' + struct.pack('<f', value / step)
+            event = b'\x09' + struct.pack('<d', time.time()) + bytes([0x10, step]) + field(5, field(1, scalar))
+            file.write(struct.pack('<QI', len(event), 0) + event + bytes(4))
+while not os.path.exists(sys.argv[1]): time.sleep(0.05)
+";
+
+#[test]
+fn event_files_are_read_live_and_verified_by_their_scalars() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let (code, go) = (lab.path().join("code"), lab.path().join("go"));
+    write(
+        &code,
+        &[
+            ("train.py", LOGGER),
+            ("old/metrics.csv", "step,stale\n1,1\n"),
+        ],
+    );
+    let command = [
+        "--env-mode",
+        "none",
+        "--output",
+        "logs",
+        "--",
+        "python3",
+        "train.py",
+        go.to_str().unwrap(),
+    ];
+    let id = node.submit_code(&code, &command);
+    wait_until(PATIENCE, "both curves are shown while it runs", || {
+        let shown = node.muster(&["metrics", &id]).out;
+        (shown.contains("train/loss") && shown.contains("validation/loss")).then_some(())
+    });
+    std::fs::write(&go, "").unwrap();
+    node.wait_end(&id);
+    assert_eq!(
+        points(&node, &id, "validation/loss"),
+        [(1, 0.75), (2, 0.375)]
+    );
+    assert!(!node.muster(&["metrics", &id]).success().contains("stale"));
+    assert!(
+        node.muster(&["verify", &id])
+            .success()
+            .contains("identical")
+    );
+}
+
+#[test]
+fn prints_and_csv_logs_are_metrics() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = r#"
+printf ' 10%%|#  |\r    \rmetric: a=1 phase=train step=1\n'
+echo 'INFO:root:metric: a=2, step=2' >&2
+echo "{'loss': '2.5', 'grad_norm': nan, 'note': 'x', 'epoch': 0.1}"
+echo "{'lr': 0.1, 'epochs': 3}"
+echo 'iter 40: ppl 2.31'
+printf 'step,a,val\n1,9,\n5,,0.5\n' > metrics.csv
+printf 'metric: =1+1 last=7'"#;
+    let options = [
+        "--metric-pattern",
+        r"iter (?<step>\d+): ppl (?<ppl>\S+)",
+        "--stop-when",
+        "acc > 2",
+    ];
+    let id = ran(&node, &options, script);
+    for (name, expected) in [
+        ("a", &[(1, 1.0), (2, 2.0)][..]),
+        ("loss", &[(0, 2.5)]),
+        ("ppl", &[(40, 2.31)]),
+        ("val", &[(5, 0.5)]),
+        ("last", &[(0, 7.0)]),
+    ] {
+        assert_eq!(points(&node, &id, name), expected, "{name}");
+    }
+    assert!(!node.muster(&["metrics", &id]).success().contains("epochs"));
+    assert!(
+        node.muster(&["logs", &id])
+            .err
+            .contains("no metric \"acc\"")
+    );
+}
+
+#[test]
+fn a_tail_shows_the_last_state_of_a_progress_bar() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let id = ran(
+        &node,
+        &[],
+        r"printf 'a\r\n\r1/3'; sleep 0.1; printf '\r2/3\r3/3\n\r1/2\r2/2'",
+    );
+    assert_eq!(
+        node.muster(&["logs", &id, "--tail", "3"]).success(),
+        "a\r\n3/3\n2/2"
+    );
+}

@@ -1,0 +1,152 @@
+//! Packages of the code are installed by the real installer, over cached dependencies.
+
+use std::fs;
+
+use super::{files, follow, write};
+use crate::environments::{Index, builds_begun, make_wheel};
+use crate::harness::skip::say_skipped;
+use crate::harness::{Lab, Node};
+
+/// A build backend that needs no index. Like `setuptools_scm`, it generates a module and computes the metadata.
+const BACKEND: &str = r"
+import os, zipfile
+def build_editable(directory, *_, **__):
+    open('src/generated.py', 'w').write('value = ' + open('value.txt').read())
+    info = 'lab-2.3.dist-info/'
+    files = {
+        'lab.pth': os.path.abspath('src'),
+        info + 'METADATA': 'Metadata-Version: 2.1\nName: lab\nVersion: 2.3\nProvides-Extra: more\nRequires-Dist: tiny; extra == \'more\'\n',
+        info + 'WHEEL': 'Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n',
+        info + 'entry_points.txt': '[console_scripts]\nlab-train = lab:main\n',
+    }
+    with zipfile.ZipFile(os.path.join(directory, 'lab-2.3-py3-none-any.whl'), 'w') as wheel:
+        for name, text in {**files, info + 'RECORD': ''.join(f'{name},,\n' for name in files)}.items():
+            wheel.writestr(name, text)
+    return 'lab-2.3-py3-none-any.whl'
+";
+const PROJECT: &str =
+    "[build-system]\nrequires = []\nbuild-backend = 'backend'\nbackend-path = ['.']\n";
+const MAIN: &str = "\
+import generated, importlib.metadata, tiny, vendored
+def main(): print(importlib.metadata.version('lab'), tiny.version, vendored.version, generated.value)
+";
+
+/// Puts uv, which `.ci/run` installs, on a node's `PATH`. False if there is none.
+pub(super) fn add_uv(node: &mut Node) -> bool {
+    let (Ok(uv), Ok(path)) = (std::env::var("MUSTER_TEST_UV"), std::env::var("PATH")) else {
+        say_skipped("MUSTER_TEST_UV does not name a directory with uv");
+        return false;
+    };
+    let stubs = node.with_environment(std::process::Command::new("true"));
+    let own = stubs
+        .get_envs()
+        .find(|(name, _)| *name == "PATH")
+        .and_then(|(_, value)| value?.to_str());
+    let path = format!("{uv}:{}", own.unwrap_or(&path));
+    node.variables.push(("PATH".to_owned(), path));
+    true
+}
+
+fn install_a_project(with_uv: bool) {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    index.offer("tiny", "1.0");
+    let mut node = index.told(lab.machine("a"));
+    if with_uv && !add_uv(&mut node) {
+        return;
+    }
+    node.up(&["--new"]);
+    let code = lab.path().join("code");
+    make_wheel(&code, "vendored", "4.0");
+    let lists = "-e .[more]\n./simple/vendored/vendored-4.0-py3-none-any.whl\n";
+    write(
+        &code,
+        &[
+            ("pyproject.toml", PROJECT),
+            ("backend.py", BACKEND),
+            ("src/lab.py", MAIN),
+            ("lists/base.txt", lists),
+        ],
+    );
+    let utf16 = "\u{feff}-r \\\r\n lists/base.txt\r\n"
+        .encode_utf16()
+        .flat_map(u16::to_le_bytes);
+    fs::write(code.join("requirements.txt"), utf16.collect::<Vec<u8>>()).unwrap();
+    write(&code, &[("value.txt", "1")]);
+    assert_eq!(
+        follow(&node, &code, &["--", "lab-train"]).success(),
+        "2.3 1.0 4.0 1\n"
+    );
+
+    write(&code, &[("value.txt", "2")]);
+    let launcher = if with_uv { "uv run " } else { "" };
+    let script = format!("PYTHONPATH=. {launcher}python -c 'import lab; lab.main()' > result");
+    let id = node.submit_code(&code, &["--", "sh", "-c", &script]);
+    node.wait_end(&id);
+    assert_eq!(files(&node, &id), ["result"]);
+    assert_eq!(super::file(&node, &id, "result"), "2.3 1.0 4.0 2\n");
+    assert_eq!(builds_begun(&node), 1);
+}
+
+#[test]
+fn pip_installs_the_project_for_each_attempt() {
+    install_a_project(false);
+}
+
+#[test]
+fn uv_installs_the_project_for_each_attempt() {
+    install_a_project(true);
+}
+
+#[test]
+fn uv_uses_the_index_of_a_requirements_file_and_an_unbuildable_project_is_still_imported() {
+    let (lab, other) = (Lab::new(), tempfile::tempdir().unwrap());
+    let (machines, own) = (Index::new(&lab), Index::at(other.path()));
+    machines.offer("tiny", "2.0");
+    own.offer("tiny", "1.0");
+    let mut node = machines.told(lab.machine("a"));
+    if !add_uv(&mut node) {
+        return;
+    }
+    node.up(&["--new"]);
+    let code = lab.path().join("code");
+    write(
+        &code,
+        &[(
+            "requirements.txt",
+            &format!("--index-url {}\ntiny\n", own.url),
+        )],
+    );
+    assert_eq!(
+        follow(
+            &node,
+            &code,
+            &["--", "python", "-c", "import tiny; print(tiny.version)"]
+        )
+        .success(),
+        "1.0\n"
+    );
+
+    let broken = lab.path().join("broken");
+    let project =
+        format!("{PROJECT}[project]\nname = 'lab'\nversion = '1'\ndependencies = ['tiny']\n");
+    write(
+        &broken,
+        &[
+            ("pyproject.toml", &project),
+            ("src/lab.py", "import tiny"),
+            ("requirements-docs.txt", "absent"),
+        ],
+    );
+    let output = follow(
+        &node,
+        &broken,
+        &["--", "python", "-c", "import lab; print(lab.tiny.version)"],
+    );
+    assert!(
+        output.err.contains("could not be installed"),
+        "{}",
+        output.err
+    );
+    assert_eq!(output.success(), "2.0\n");
+}

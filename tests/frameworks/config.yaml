@@ -1,0 +1,4 @@
+lr: 0.01
+hydra:
+  job:
+    chdir: true
