@@ -97,7 +97,10 @@ impl Row<'_> {
                 .number(*at)
                 .is_some_and(|number| number.fract() == 0.0)
         });
-        self.checked(column, at.and_then(|at| self.cells.scaled(at, 1.0)), most)
+        let number = at.and_then(|at| self.cells.scaled(at, 1.0));
+        number
+            .filter(|number| *number <= most)
+            .ok_or_else(|| self.not_a_number(column, most))
     }
 
     /// A price in millionths of a dollar.
@@ -105,17 +108,15 @@ impl Row<'_> {
         let price = self.columns[column]
             .1
             .and_then(|at| self.cells.scaled(at, 1e6));
-        self.checked(column, price, 1_000_000_000_000)
+        price.ok_or_else(|| self.not_a_number(column, 1_000_000_000))
     }
 
-    fn checked(&self, column: usize, number: Option<u64>, most: u64) -> Result<u64, TableError> {
-        number
-            .filter(|number| *number <= most)
-            .ok_or_else(|| TableError::Number {
-                line: usize::try_from(self.cells.line).unwrap_or(usize::MAX),
-                column: self.columns[column].0,
-                text: self.text(column).to_owned(),
-                most,
-            })
+    fn not_a_number(&self, column: usize, most: u64) -> TableError {
+        TableError::Number {
+            line: usize::try_from(self.cells.line).unwrap_or(usize::MAX),
+            column: self.columns[column].0,
+            text: self.text(column).to_owned(),
+            most,
+        }
     }
 }

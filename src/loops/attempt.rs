@@ -42,7 +42,7 @@ impl Preparing {
         tracing::info!(%token, name = wanted.spec.name, "starting attempt");
         let prepared = tokio::select! {
             () = cancel.cancelled() => return true,
-            fetched = fetch_all(handle, wanted) => fetched,
+            fetched = Box::pin(fetch_all(handle, wanted)) => fetched,
         };
         let started = match prepared {
             Ok(mut start) => {

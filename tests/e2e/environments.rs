@@ -152,7 +152,7 @@ fn build_lines(node: &Node, id: &str) -> String {
     lines.collect()
 }
 
-pub(crate) fn builds_begun(node: &Node) -> usize {
+fn builds_begun(node: &Node) -> usize {
     node.log().matches("building an environment").count()
 }
 

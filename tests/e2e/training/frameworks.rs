@@ -1,6 +1,7 @@
 //! Programs on the real libraries, with no line for muster in them. They download several gigabytes of packages.
 
 use std::fs;
+use std::path::Path;
 use std::time::Duration;
 
 use service::view::ExperimentDetail;
@@ -37,7 +38,7 @@ fn finished(node: &Node, id: &str) -> ExperimentDetail {
 #[ignore = "downloads PyTorch; run by the frameworks stage"]
 fn real_libraries_give_curves_and_models() {
     let lab = Lab::alone();
-    let [a, b, c] = cluster_of(["a", "b", "c"].map(|name| {
+    let nodes = cluster_of(["a", "b", "c"].map(|name| {
         let mut node = lab.machine(name);
         let set = INDEX_VARIABLES
             .iter()
@@ -56,18 +57,25 @@ fn real_libraries_give_curves_and_models() {
             )],
         );
     }
-    let run = |options: &[&str], command: &[&str]| {
-        a.submit_code(
-            &code,
-            &[
-                &["--prefer-node", "a", "--memory", "3GiB"],
-                options,
-                &["--"],
-                command,
-            ]
-            .concat(),
-        )
-    };
+    check_scripts(&nodes, &code);
+    check_notebook(&nodes[0], &code);
+    check_migration(&nodes, &code);
+}
+
+fn run(node: &Node, code: &Path, options: &[&str], command: &[&str]) -> String {
+    node.submit_code(
+        code,
+        &[
+            &["--prefer-node", "a", "--memory", "3GiB"],
+            options,
+            &["--"],
+            command,
+        ]
+        .concat(),
+    )
+}
+
+fn check_scripts([a, b, c]: &[Node; 3], code: &Path) {
     let pattern = [
         "--metric-pattern",
         r"Iteration (?<step>\d+), loss = (?<loss>\S+)",
@@ -86,36 +94,42 @@ fn real_libraries_give_curves_and_models() {
         ),
         (&pattern, &["python", "with_sklearn.py"], "model.joblib"),
     ] {
-        let id = run(options, command);
-        finished(&a, &id);
-        let loss = points(&b, &id, "loss");
+        let id = run(a, code, options, command);
+        finished(a, &id);
+        let loss = points(b, &id, "loss");
         assert_eq!(loss.len(), 20, "{command:?}: {loss:?}");
         assert!(loss[19].1 < loss[0].1, "{command:?}: {loss:?}");
         assert!(
-            files(&c, &id).iter().any(|path| path.ends_with(model)),
+            files(c, &id).iter().any(|path| path.ends_with(model)),
             "{command:?}"
         );
     }
+}
 
+fn check_notebook(a: &Node, code: &Path) {
     let notebook = r#"{"cells": [{"cell_type": "code", "source": ["%matplotlib inline\n", "import matplotlib.pyplot as plt\n",
         "!true\n", "plt.plot([1, 2]); plt.show()\n", "plt.plot([2, 1])"]}]}"#;
-    write(&code, &[("plots.ipynb", notebook)]);
-    let plots = run(&[], &["plots.ipynb"]);
-    finished(&a, &plots);
+    write(code, &[("plots.ipynb", notebook)]);
+    let plots = run(a, code, &[], &["plots.ipynb"]);
+    finished(a, &plots);
     assert_eq!(
-        files(&a, &plots),
+        files(a, &plots),
         ["plots_figures/figure-1.png", "plots_figures/figure-2.png"]
     );
+}
 
+fn check_migration([a, _, c]: &[Node; 3], code: &Path) {
     let lightning = |pause| {
         run(
+            a,
+            code,
             &["--checkpoint", "checkpoints"],
             &["python", "with_lightning.py", pause],
         )
     };
     let unmoved = lightning("0");
-    finished(&a, &unmoved);
-    let moved = lightning("0.5");
+    finished(a, &unmoved);
+    let moved = lightning("1.5");
     for (attempt, target) in [(1, "b"), (2, "a")] {
         let timeout = if attempt == 1 {
             RUN_TIMEOUT
@@ -131,13 +145,13 @@ fn real_libraries_give_curves_and_models() {
         });
         a.muster(&["migrate", &moved, "--to", target]).success();
     }
-    assert_eq!(finished(&a, &moved).attempts.len(), 3);
+    assert_eq!(finished(a, &moved).attempts.len(), 3);
     assert_eq!(
-        file(&c, &moved, "weights.txt"),
-        file(&c, &unmoved, "weights.txt")
+        file(c, &moved, "weights.txt"),
+        file(c, &unmoved, "weights.txt")
     );
-    assert_eq!(points(&c, &moved, "loss"), points(&c, &unmoved, "loss"));
-    let kept = files(&c, &moved);
+    assert_eq!(points(c, &moved, "loss"), points(c, &unmoved, "loss"));
+    let kept = files(c, &moved);
     assert!(kept.iter().all(|path| !path.contains("last-v")), "{kept:?}");
     assert_eq!(
         kept.iter()

@@ -38,6 +38,9 @@ fn an_experiment_waits_for_another_and_reads_its_outputs() {
     node.wait_end(&clone.id);
     assert_eq!(node.logs(&clone.id), "weights\nweights\n");
 
+    let in_place = ran(&node, &["--after", &format!("{train}:.")], "cat model.pt");
+    assert_eq!(node.logs(&in_place), "weights\n");
+
     let sweep: GroupReply = node.ask(&[
         "run",
         "--no-source",

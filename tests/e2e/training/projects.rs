@@ -1,11 +1,13 @@
 //! Packages of the code are installed by the real installer, over cached dependencies.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 
 use super::{files, follow, write};
-use crate::environments::{Index, builds_begun, make_wheel};
+use crate::environments::{Index, make_wheel};
 use crate::harness::skip::say_skipped;
 use crate::harness::{Lab, Node};
+use crate::secrets::{is_root, leave_out_job_user};
 
 /// A build backend that needs no index. Like `setuptools_scm`, it generates a module and computes the metadata.
 const BACKEND: &str = r"
@@ -33,8 +35,8 @@ def main(): print(importlib.metadata.version('lab'), tiny.version, vendored.vers
 
 /// Puts uv, which `.ci/run` installs, on a node's `PATH`. False if there is none.
 pub(super) fn add_uv(node: &mut Node) -> bool {
-    let (Ok(uv), Ok(path)) = (std::env::var("MUSTER_TEST_UV"), std::env::var("PATH")) else {
-        say_skipped("MUSTER_TEST_UV does not name a directory with uv");
+    let (Ok(uv), Ok(path)) = (std::env::var("E2E_UV"), std::env::var("PATH")) else {
+        say_skipped("E2E_UV does not name a directory with uv");
         return false;
     };
     let stubs = node.with_environment(std::process::Command::new("true"));
@@ -54,6 +56,11 @@ fn install_a_project(with_uv: bool) {
     let mut node = index.told(lab.machine("a"));
     if with_uv && !add_uv(&mut node) {
         return;
+    }
+    // With pip it runs as `nobody`, who cannot reach the tests' uv.
+    if is_root() && !with_uv {
+        fs::set_permissions(lab.path(), fs::Permissions::from_mode(0o755)).unwrap();
+        leave_out_job_user(&node);
     }
     node.up(&["--new"]);
     let code = lab.path().join("code");
@@ -78,6 +85,8 @@ fn install_a_project(with_uv: bool) {
         "2.3 1.0 4.0 1\n"
     );
 
+    node.terminate();
+    node.up(&[]);
     write(&code, &[("value.txt", "2")]);
     let launcher = if with_uv { "uv run " } else { "" };
     let script = format!("PYTHONPATH=. {launcher}python -c 'import lab; lab.main()' > result");
@@ -85,7 +94,12 @@ fn install_a_project(with_uv: bool) {
     node.wait_end(&id);
     assert_eq!(files(&node, &id), ["result"]);
     assert_eq!(super::file(&node, &id, "result"), "2.3 1.0 4.0 2\n");
-    assert_eq!(builds_begun(&node), 1);
+    assert!(
+        !node
+            .muster(&["logs", &id])
+            .err
+            .contains("environment: built")
+    );
 }
 
 #[test]

@@ -18,8 +18,8 @@ impl Handle {
         for text in texts {
             self.freshen(ReadOptions::default()).await?;
             let (names, path) = text.split_once(':').unwrap_or((text, ""));
-            let path = path.trim_start_matches("./").trim_end_matches('/');
-            if text.contains(':') {
+            let path = path.trim_end_matches('/').trim_start_matches("./");
+            if text.contains(':') && path != "." {
                 validate_tree_path(path)
                     .map_err(|error| invalid(&format!("--after {text}: {error}")))?;
             }

@@ -162,7 +162,7 @@ pub enum ScaleAsk {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ScaleAnswer {
     /// To [`ScaleAsk::Show`] and to changes.
-    Show(ScaleView),
+    Show(Box<ScaleView>),
     /// To [`ScaleAsk::Plan`].
     Plan(ScalePlanView),
     /// To [`ScaleAsk::History`].

@@ -63,6 +63,11 @@ impl Handle {
     /// Connects on the bulk plane. A member behind NAT, such as an office seen from a rented machine, is asked over the control
     /// plane to dial this node. The caller bounds the wait.
     pub(crate) async fn connect_bulk(&self, to: &NodeId) -> Result<(), CallError> {
+        // Boxed, because every future that fetches a blob would otherwise contain it.
+        Box::pin(self.dial_or_be_dialled(to)).await
+    }
+
+    async fn dial_or_be_dialled(&self, to: &NodeId) -> Result<(), CallError> {
         let network = &self.inner.network;
         // A replica is connected to every member that is up.
         if self.data_level() < 8 || (self.is_replica() && !self.is_connected(to)) {

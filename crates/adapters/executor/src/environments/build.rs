@@ -23,7 +23,7 @@ use super::plan::{self, Builder, Places};
 use super::python::Python;
 use super::shelf::{self, Built};
 use super::source::Source;
-use super::{Environments, conda, index, proxied};
+use super::{EnvironmentConfig, Environments, conda, index, proxied};
 use crate::environments::order::ROLE_BUILD;
 use crate::os::accounts::{give, make_passable};
 use crate::os::durable_file;
@@ -253,12 +253,8 @@ impl Environments {
             conda::copy_settings(&job.variables, &scratch.join("home"))?;
             conda::lay_out_pins(&job.spec, &scratch)?;
         }
-        for open in [&self.config.directory, &place] {
-            make_passable(open)?;
-        }
-        if self.config.tools.is_dir() {
-            std::fs::set_permissions(&self.config.tools, Permissions::from_mode(0o755))?;
-        }
+        make_passable(&place)?;
+        open_to_builds(&self.config)?;
         if let Some(account) = &job.confinement.account {
             give(&environment, account)?;
             give(&scratch, account)?;
@@ -266,6 +262,15 @@ impl Environments {
         // Package indexes may be told with a password.
         durable_file::create(&place.join(BuildOrder::FILE), &codec::encode(order))?;
         Ok(())
+    }
+}
+
+/// Lets the accounts of builds reach environments and tools. A starting node closes these directories.
+pub(super) fn open_to_builds(config: &EnvironmentConfig) -> io::Result<()> {
+    make_passable(&config.directory)?;
+    match config.tools.is_dir() {
+        true => std::fs::set_permissions(&config.tools, Permissions::from_mode(0o755)),
+        false => Ok(()),
     }
 }
 

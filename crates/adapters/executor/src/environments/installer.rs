@@ -29,6 +29,11 @@ impl Installer {
         format!("{}/bin/python", self.environment)
     }
 
+    /// Exists if the local packages could only be built without isolation.
+    fn no_isolation_mark(&self) -> String {
+        format!("{}/muster-no-build-isolation", self.environment)
+    }
+
     /// `verb` with the arguments for either program, then `arguments`.
     fn command(
         &self,
@@ -60,7 +65,14 @@ impl Installer {
     pub(super) fn with_local(&self, install: Vec<String>) -> Vec<String> {
         let joint = [install.clone(), words(&["-r", EnvironmentSpec::LOCAL])].concat();
         let backend = self.command("install", (&[], &[]), &["setuptools", "wheel"]);
-        with_retry(joint, &[install, backend])
+        with_retry(
+            joint,
+            &[
+                install,
+                backend,
+                words(&["touch", &self.no_isolation_mark()]),
+            ],
+        )
     }
 
     /// Lists the packages that came from `root` in the environment, and uninstalls them.
@@ -96,7 +108,13 @@ impl Installer {
             "-r",
             &text(listing),
         ];
-        with_retry(self.command("install", (&[], &for_pip), &arguments), &[])
+        let install = self.command("install", (&[], &for_pip), &arguments);
+        match Path::new(&self.no_isolation_mark()).exists()
+            && listing.ends_with(EnvironmentSpec::LOCAL)
+        {
+            true => [install, words(&["--no-build-isolation"])].concat(),
+            false => with_retry(install, &[]),
+        }
     }
 }
 

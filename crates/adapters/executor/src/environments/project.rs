@@ -101,7 +101,11 @@ impl Environments {
             .visible
             .push(text(&self.shelf.environment(&job.key)));
         let (place, spec) = (paths.scratch.clone(), job.spec.clone());
-        build::blocking(move || write_order(&place, &order, &spec)).await?;
+        let config = self.config.clone();
+        build::blocking(move || {
+            build::open_to_builds(&config).and_then(|()| write_order(&place, &order, &spec))
+        })
+        .await?;
         let flight = Flight::new(0);
         let journal = Journal::new(flight.progress.clone());
         let run = async {

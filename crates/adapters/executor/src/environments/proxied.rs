@@ -52,7 +52,7 @@ pub(super) fn through(
     settings
 }
 
-/// Whether a requirements file replaces the default index. PyPI itself is still reached through the node.
+/// Whether a requirements file replaces the default index. `PyPI` itself is still reached through the node.
 pub(super) fn names_own_index(spec: &types::EnvironmentSpecV1) -> bool {
     let is_index = |line: &str| {
         let line = line.trim_start();

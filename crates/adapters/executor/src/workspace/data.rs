@@ -111,6 +111,13 @@ fn close_directories(tree: &SourceTree, place: &Path) -> io::Result<()> {
 
 /// Links `path`, relative to the directory in which the command starts, to a data set.
 fn lead_there(place: &Path, work: &Path, path: &str) -> io::Result<()> {
+    if path == "." {
+        for entry in std::fs::read_dir(place)? {
+            let entry = entry?;
+            lead_there(&entry.path(), work, &entry.file_name().to_string_lossy())?;
+        }
+        return Ok(());
+    }
     let link = work.join(path);
     let mut existing = link
         .ancestors()

@@ -76,7 +76,7 @@ impl Handle {
             | ScaleAsk::Pause(_)
             | ScaleAsk::Prices(_)
             | ScaleAsk::End(..)
-            | ScaleAsk::ToZero(_) => ScaleAnswer::Show(self.show_scale(&state)),
+            | ScaleAsk::ToZero(_) => ScaleAnswer::Show(Box::new(self.show_scale(&state))),
         };
         Ok(Answer {
             index: state.applied().0,

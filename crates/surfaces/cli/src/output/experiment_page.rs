@@ -119,7 +119,7 @@ impl Page {
         self.field("reads", &reads(detail));
         self.field("mounts", &detail.mounts.join(", "));
         self.field("after", &detail.options.after.join(", "));
-        self.field("metric pattern", &detail.options.metric_patterns.join(", "));
+        self.field("metrics from", &detail.options.metric_patterns.join(", "));
         match detail.options.no_outputs && detail.outputs.is_empty() {
             true => self.field("keeps", "no files (--no-outputs)"),
             false => self.field("keeps", &detail.outputs.join(", ")),

@@ -6,7 +6,7 @@ mod csv_log;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
@@ -155,10 +155,9 @@ impl Follower {
         let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
         let run = directory.rsplit('/').next().unwrap_or_default();
         let tag = &scalar.tag;
-        // `add_scalars("loss", {"train": …})` logs the tag `loss` in the directory `loss_train`.
-        let series = run
-            .strip_prefix(&tag.replace('/', "_"))
-            .and_then(|rest| rest.strip_prefix('_'));
+        // `add_scalars("loss", {"train": …})` logs the tag `loss` in `loss_train`, or with tensorboardX in `loss/train`.
+        let flat = run.strip_prefix(&format!("{}_", tag.replace('/', "_")));
+        let series = flat.or_else(|| Path::new(directory).parent()?.ends_with(tag).then_some(run));
         let mut name = match series {
             Some(series) => format!("{tag}/{series}"),
             None if SPLITS.contains(&run) && !tag.starts_with(run) => format!("{run}/{tag}"),
@@ -173,7 +172,17 @@ impl Follower {
                 return None;
             }
             if owner != directory {
-                name = format!("{directory}/{tag}");
+                let common = owner
+                    .split('/')
+                    .zip(directory.split('/'))
+                    .take_while(|(a, b)| a == b)
+                    .count();
+                let own: Vec<&str> = directory
+                    .split('/')
+                    .skip(common)
+                    .chain([tag.as_str()])
+                    .collect();
+                name = own.join("/");
             }
         }
         Some(MetricPoint {
@@ -181,5 +190,42 @@ impl Follower {
             step: scalar.step,
             value_bits: scalar.value.to_bits(),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn curves_of_different_directories_get_different_names() {
+        let mut follower = Follower {
+            work: PathBuf::new(),
+            plan: WorkspacePlan::default(),
+            sender: sync_channel(0).0,
+            files: BTreeMap::new(),
+            owners: BTreeMap::new(),
+        };
+        let scalar = Scalar {
+            tag: "loss".to_owned(),
+            step: 0,
+            value: 0.0,
+        };
+        for (path, name) in [
+            ("runs/today/fold0/x.tfevents", Some("loss")),
+            ("runs/today/fold1/x.tfevents", Some("fold1/loss")),
+            ("runs/today/loss_a/x.tfevents", Some("loss/a")),
+            ("runs/today/loss/b/x.tfevents", Some("loss/b")),
+            ("logs/validation/x.tfevents", Some("validation/loss")),
+            ("csv/metrics.csv", None),
+        ] {
+            assert_eq!(
+                follower
+                    .point(path, &scalar)
+                    .map(|point| point.name)
+                    .as_deref(),
+                name
+            );
+        }
     }
 }
