@@ -6,6 +6,7 @@ mod config;
 mod data_directory;
 mod demo;
 mod executing;
+mod help;
 #[cfg(test)]
 mod interface_snapshot;
 mod joining;
@@ -23,7 +24,7 @@ use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 /// A cluster for AI experiments out of your own machines, with no central server.
 #[derive(Debug, Parser)]
@@ -37,14 +38,15 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run this machine's node: make a cluster, or join one with --join.
+    /// Start this machine's node; create a cluster, or join one with --join
     Up(Box<config::UpFlags>),
-    /// Make a new cluster of one machine out of a backup. For an empty data directory; no node runs in it.
+    /// Create a one-node cluster from a backup, in an empty data directory
     Restore(offline::RestoreFlags),
-    /// Go on without the majority of the voters, which is lost for good. For a stopped voter; without --force it only
-    /// says what it holds and what would be lost.
+    /// Recover a cluster that has permanently lost its quorum
+    ///
+    /// Run it on a stopped voter. Without --force it only reports what the voter holds and what would be lost.
     Recover(offline::RecoverFlags),
-    /// Start three nodes on this machine, run a real experiment, kill the leader, and watch it go on.
+    /// Start a three-node demo cluster on this machine
     Demo(demo::DemoFlags),
     /// (internal) Hold one attempt.
     #[command(hide = true)]
@@ -79,7 +81,8 @@ fn main() -> ExitCode {
     {
         return executor::hold(directory.as_ref());
     }
-    let arguments = Arguments::parse();
+    let matches = help::grouped(Arguments::command()).get_matches();
+    let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let runtime = match runtime() {
         Ok(runtime) => runtime,
         Err(error) => return fail(&error.into()),

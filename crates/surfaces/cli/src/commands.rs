@@ -67,87 +67,87 @@ const INTERRUPTED: u8 = 128 + 2;
 /// The commands that talk to a node.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Submit an experiment: a command, with the code of this directory
+    /// Submit a command with the code of this directory
     Run(Box<run::Arguments>),
     /// List experiments
     Ls(ls::Arguments),
-    /// Show everything about one experiment, or the table of a group
+    /// Show the details of an experiment or a sweep
     Show(show::Arguments),
-    /// Show what an experiment used: processors, memory, disk, GPUs and network over time
+    /// Show an experiment's CPU, memory, disk, GPU and network use
     Usage(usage::Arguments),
-    /// Show what an experiment reported of itself: its metrics, or one of them over steps or time
+    /// Show the metrics of an experiment or a sweep
     Metrics(metrics::Arguments),
-    /// Print the output of an experiment
+    /// Print the console output of an experiment
     Logs(logs::Arguments),
     /// Download the outputs of an experiment or a sweep
     Get(get::Arguments),
-    /// Add a file to what a running experiment leaves: a plot, a table, a text
+    /// Add a plot, table or other file to a running experiment
     Artifact(artifact::Arguments),
-    /// Run a command inside a running experiment: a shell, a debugger, nvidia-smi
+    /// Run a command, such as a shell, inside a running experiment
     Exec(exec::Arguments),
-    /// Reach a port on which a running experiment listens, such as that of a notebook, from this machine
+    /// Forward a local port to a running experiment
     Forward(forward::Arguments),
-    /// Sit down at the terminal of an experiment that was submitted with `run --tty`
+    /// Attach to the terminal of an experiment submitted with `run --tty`
     Attach(attach::Arguments),
-    /// Submit an experiment that is another with changes, with the same code
+    /// Submit a copy of an experiment with changed options
     Clone(Box<again::Clone>),
-    /// Submit an experiment exactly as it was, once more
+    /// Run an experiment again, unchanged
     Rerun(again::Rerun),
-    /// Show what differs between experiments: code, parameters, machines, metrics
+    /// Compare the code, parameters, machines and metrics of experiments
     Compare(compare::Arguments),
-    /// Run an experiment again and say, in a signed report, whether it came to the same; check such a report
+    /// Rerun an experiment and compare the results in a signed report
     Verify(verify::Arguments),
-    /// Stop experiments or groups of them
+    /// Stop experiments or sweeps
     Stop(stop::Arguments),
-    /// Keep a waiting experiment from being placed
+    /// Keep a queued experiment from starting
     Hold(steer::Hold),
-    /// Let a held experiment be placed again
+    /// Release a held experiment
     Release(steer::Release),
-    /// Change the priority of a waiting experiment
+    /// Change the priority of a queued experiment
     Priority(steer::Priority),
-    /// Have a running experiment go on on other nodes, from its last checkpoint
+    /// Move a running experiment to other nodes and resume from its checkpoint
     Migrate(steer::Migrate),
-    /// Delete what ended experiments left: outputs, artifacts, checkpoints; code, log and metrics stay
+    /// Delete the outputs, artifacts and checkpoints of ended experiments
     Purge(purge::Arguments),
-    /// Take a success that came after its attempt was given up for the result
+    /// Accept a successful result from an attempt already marked lost
     Accept(accept::Arguments),
     /// List the nodes of the cluster
     Nodes,
-    /// Show what every machine does now: processors, memory, disks, network, GPUs and who uses them
+    /// Show the current resource use of every node
     Top(top::Arguments),
-    /// Say of every machine as whom experiments run there, what protects it from them, and what they find
+    /// Check each node's job account, isolation and software
     Doctor(doctor::Arguments),
     /// Drain, label, reserve, remove, promote and demote nodes
     #[command(subcommand)]
     Node(node::Command),
-    /// Say why an experiment waits, runs where it runs, or ended
+    /// Explain why an experiment is waiting, was placed, or ended
     Why(why::Arguments),
-    /// List, make, pause and limit queues; move and reorder what waits in them
+    /// Manage queues and the order of experiments in them
     #[command(subcommand)]
     Queue(queue::Command),
-    /// Store, list and fetch data sets, which experiments read by `run --data`
+    /// Upload, list and download data sets
     #[command(subcommand)]
     Data(data::Command),
-    /// Show, plan, limit and pause the machines that the cluster rents by itself
+    /// Show and configure autoscaling
     Scale {
         /// What to do; nothing: show it all.
         #[command(subcommand)]
         command: Option<scale::Command>,
     },
-    /// Show what experiments and machines have cost
+    /// Show the cost of experiments and machines
     Cost(cost::Arguments),
-    /// Keep, list and forget secrets, which experiments use by `run --secret`
+    /// Manage the secrets that `run --secret` passes to jobs
     #[command(subcommand)]
     Secret(secret::Command),
-    /// Make, list and revoke tokens that let machines join
+    /// Manage the tokens with which machines join
     #[command(subcommand)]
     Token(token::Command),
-    /// Say who you are; let people in over TCP, list and end their tokens
+    /// Show your identity, and manage users and their tokens
     User(user::Arguments),
-    /// Print what was done in the cluster, by whom; check that nobody changed it
+    /// Print, export or verify the audit log
     #[command(visible_alias = "ledger")]
     Audit(audit::Arguments),
-    /// Write a copy of the cluster's state and history to a file; check such a file
+    /// Create or verify a backup of the cluster
     Backup(backup::Arguments),
 }
 

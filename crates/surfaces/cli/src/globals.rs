@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 /// Options that every command takes.
 #[derive(Clone, Debug, Default, clap::Args)]
+#[command(next_help_heading = "Global options")]
 pub struct Globals {
-    /// The node to talk to: its name, the path of its socket, or http(s)://host:port (then `MUSTER_TOKEN` is sent)
+    /// The node to use: a name, a socket path, or http(s)://host:port with `MUSTER_TOKEN`
     #[arg(
         long,
         global = true,
@@ -13,7 +14,7 @@ pub struct Globals {
         value_name = "NAME|SOCKET|URL"
     )]
     pub node: Option<String>,
-    /// Fingerprint of the certificate of an https:// node, as `muster up` prints it there
+    /// Certificate fingerprint of an https:// node, as printed by `muster up`
     #[arg(
         long,
         global = true,
@@ -22,16 +23,16 @@ pub struct Globals {
         hide_env_values = true
     )]
     pub pin: Option<String>,
-    /// File with the authority that signed the certificate of an https:// node
+    /// CA certificate of an https:// node
     #[arg(long, global = true, env = "MUSTER_CA", value_name = "FILE")]
     pub ca: Option<PathBuf>,
-    /// Print the JSON of the interface instead of text
+    /// Print JSON instead of text
     #[arg(long, global = true)]
     pub json: bool,
-    /// Print without colours (as `NO_COLOR` does)
+    /// Disable colors, like `NO_COLOR`
     #[arg(long, global = true)]
     pub no_color: bool,
-    /// Read what the node knows by itself, without asking the cluster's majority
+    /// Read the node's local state without contacting a quorum
     #[arg(long, global = true)]
     pub stale: bool,
 }

@@ -21,15 +21,15 @@ use crate::output::amounts::{bytes, plain};
 pub struct Arguments {
     /// An experiment (id, start of an id, or name), or the id of a sweep
     experiment: String,
-    /// Only this file, or what is below this directory
+    /// Only this file or directory
     path: Option<String>,
-    /// Where to (default: a directory with the id as its name); - prints one file
+    /// Destination (default: a directory named after the id); - prints one file
     #[arg(long, value_name = "DIR")]
     to: Option<PathBuf>,
-    /// Of this attempt; default: the last one that left something
+    /// Attempt number (default: the last with outputs)
     #[arg(long, value_name = "NUMBER")]
     attempt: Option<u32>,
-    /// List what is there, and fetch nothing
+    /// List the files without downloading them
     #[arg(short, long)]
     list: bool,
 }

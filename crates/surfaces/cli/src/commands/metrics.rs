@@ -15,12 +15,12 @@ const ROWS: u32 = 20;
 pub struct Arguments {
     /// An experiment (id, start of an id, or name), or the id of a sweep
     experiment: String,
-    /// Only this metric, over its steps
+    /// Show this metric's curve
     name: Option<String>,
-    /// Over time instead of steps
+    /// Use time instead of steps as the axis
     #[arg(long, requires = "name")]
     by_time: bool,
-    /// From this step on; with --by-time from this time on, in milliseconds since 1970
+    /// First step; with --by-time, milliseconds since 1970
     #[arg(
         long,
         value_name = "NUMBER",
@@ -28,7 +28,7 @@ pub struct Arguments {
         allow_negative_numbers = true
     )]
     from: Option<i64>,
-    /// Up to this step, or time, and with it
+    /// Last step or time, inclusive
     #[arg(
         long,
         value_name = "NUMBER",
@@ -36,17 +36,16 @@ pub struct Arguments {
         allow_negative_numbers = true
     )]
     to: Option<i64>,
-    /// At most so many points, 2 to 2000; where there are more, neighbours are put together, with the least and the
-    /// greatest of them (default: 20, and 200 for programs)
+    /// Maximum number of points, 2 to 2000. Longer curves are downsampled (default: 20, or 200 with --csv or --json)
     #[arg(long, value_name = "NUMBER", requires = "name")]
     points: Option<u32>,
-    /// This attempt; default: the last one
+    /// Attempt number (default: the last)
     #[arg(long, value_name = "NUMBER")]
     attempt: Option<u32>,
-    /// This rank of an experiment on several nodes; default: the first
+    /// Rank of a multi-node experiment (default 0)
     #[arg(long, value_name = "NUMBER")]
     rank: Option<u32>,
-    /// Print lines of comma-separated values
+    /// Print CSV
     #[arg(long)]
     csv: bool,
 }

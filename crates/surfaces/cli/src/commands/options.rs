@@ -17,75 +17,71 @@ use crate::error::Error;
 /// An option that is not given takes its default in `run`, and keeps its value in `clone`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
-    /// Name of the experiment (default: made from the command)
+    /// Name of the experiment (default: derived from the command)
     #[arg(long)]
     pub(super) name: Option<String>,
-    /// Queue to wait in (default: `default`)
-    #[arg(long)]
+    /// Queue to submit to (default: `default`)
+    #[arg(long, help_heading = "Scheduling")]
     pub(super) queue: Option<String>,
-    /// Experiments of higher priority go first; from 100 on (administrators) they take the places of others
-    #[arg(long, allow_negative_numbers = true)]
+    /// Higher priorities start first; 100 and above (administrators only) preempt lower ones
+    #[arg(long, allow_negative_numbers = true, help_heading = "Scheduling")]
     pub(super) priority: Option<i32>,
-    /// Longest run time, such as 90m or 2h (default: none); stated, it may run before others while they wait for room
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    /// Time limit, such as 90m or 2:00:00. A job with a limit can be backfilled (default: none)
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Limits and retries")]
     pub(super) time: Option<DurationMs>,
-    /// End it when it did nothing for so long, such as 30m: no output, no processor, no GPU, no disk (default: only say so)
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    /// Stop after this long without output, CPU, GPU or disk use (default: only warn)
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Limits and retries")]
     pub(super) idle_limit: Option<DurationMs>,
-    /// How often the command is tried again after it failed (default 0)
-    #[arg(long, value_name = "NUMBER")]
+    /// Retries after the command fails (default 0)
+    #[arg(long, value_name = "NUMBER", help_heading = "Limits and retries")]
     pub(super) retries: Option<u32>,
-    /// How often it is placed again after its node was lost (default 3)
-    #[arg(long, value_name = "NUMBER")]
+    /// Retries after its node is lost (default 3)
+    #[arg(long, value_name = "NUMBER", help_heading = "Limits and retries")]
     pub(super) retries_node_lost: Option<u32>,
-    /// How long it may run on without word from the cluster (default: by rule)
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    /// How long the job continues while its node cannot reach the cluster (default: automatic)
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Limits and retries")]
     pub(super) lease: Option<DurationMs>,
     /// Set an environment variable; without a value, pass your shell's (repeatable)
-    #[arg(long = "env", value_name = "NAME[=VALUE]", value_parser = variable)]
+    #[arg(long = "env", value_name = "NAME[=VALUE]", value_parser = variable, help_heading = "Inputs")]
     pub(super) variables: Vec<(String, String)>,
-    /// A secret of `muster secret set` that the command and the build of its packages get as a variable of that name, or
-    /// another; may be given several times
-    #[arg(long = "secret", value_name = "[VARIABLE=]NAME", value_parser = secret_request)]
+    /// Pass a secret to the job and its package build, as a variable (repeatable)
+    #[arg(long = "secret", value_name = "[VARIABLE=]NAME", value_parser = secret_request, help_heading = "Inputs")]
     pub(super) secrets: Vec<SecretRequest>,
     /// Set a parameter. It replaces {NAME} in the command, --env, --output and --checkpoint, and is passed as
     /// `MUSTER_PARAM_NAME` (repeatable)
-    #[arg(long = "param", value_name = "NAME=VALUE", value_parser = pair)]
+    #[arg(long = "param", value_name = "NAME=VALUE", value_parser = pair, help_heading = "Inputs")]
     pub(super) parameters: Vec<(String, String)>,
-    /// Parameters from a file of JSON, TOML or YAML; tables in it become names with dots; --param wins
-    #[arg(long, value_name = "FILE")]
+    /// Read parameters from a JSON, TOML or YAML file. Nested keys are joined with dots; --param overrides them
+    #[arg(long, value_name = "FILE", help_heading = "Inputs")]
     pub(super) params: Option<PathBuf>,
     /// The file or directory where the job saves checkpoints. A later attempt resumes from the last complete one
-    #[arg(long = "checkpoint", value_name = "PATH")]
+    #[arg(long = "checkpoint", value_name = "PATH", help_heading = "Checkpoints")]
     pub(super) checkpoint_directory: Option<String>,
-    /// How the command is asked for a checkpoint before it is moved: by a signal (USR1, USR2, HUP, INT), or by the file
-    /// that `MUSTER_CHECKPOINT_REQUEST` names
-    #[arg(long, value_name = "SIGNAL|file")]
+    /// Request a checkpoint before a move: with USR1, USR2, HUP or INT, or by creating the file `MUSTER_CHECKPOINT_REQUEST`
+    #[arg(long, value_name = "SIGNAL|file", help_heading = "Checkpoints")]
     pub(super) checkpoint_on: Option<CheckpointRequest>,
-    /// Time between the request to end and SIGKILL (default 10s)
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    /// Time between the stop request and SIGKILL (default 10s)
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Limits and retries")]
     pub(super) grace: Option<DurationMs>,
-    /// What to do if it holds more memory of a shared GPU than it was given: warn, or stop it; default warn, unless the
-    /// machine is stricter
-    #[arg(long, value_name = "warn|stop")]
+    /// What to do when the job exceeds its share of a GPU's memory (default: warn, unless the node is stricter)
+    #[arg(long, value_name = "warn|stop", help_heading = "Limits and retries")]
     pub(super) vram_overuse: Option<String>,
-    /// End it when a metric that it prints says so, such as 'loss > 2 after step 1000' or 'loss is nan'
-    #[arg(long, value_name = "RULE")]
+    /// Stop when a metric meets a rule, such as 'loss > 2 after step 1000' or 'loss is nan'
+    #[arg(long, value_name = "RULE", help_heading = "Metrics")]
     pub(super) stop_when: Option<StopRule>,
     /// Read metrics from console lines. Named groups are metrics, and `step` is their step, as in
     /// `'iter (?<step>\d+): loss (?<loss>[\d.]+)'` (repeatable)
-    #[arg(long = "metric-pattern", value_name = "REGEX", value_parser = metric_pattern)]
+    #[arg(long = "metric-pattern", value_name = "REGEX", value_parser = metric_pattern, help_heading = "Metrics")]
     pub(super) metric_patterns: Vec<String>,
     /// Start when this experiment or sweep has succeeded. Its outputs are read-only at `MUSTER_AFTER_DIR`, and at PATH if
     /// given (repeatable)
-    #[arg(long, value_name = "ID[:PATH]")]
+    #[arg(long, value_name = "ID[:PATH]", help_heading = "Scheduling")]
     pub(super) after: Vec<String>,
-    /// End it when its part of the prices of its machines comes to this
-    #[arg(long, value_name = "DOLLARS", value_parser = types::parse_dollars)]
+    /// Stop the experiment when its cost reaches this amount
+    #[arg(long, value_name = "DOLLARS", value_parser = types::parse_dollars, help_heading = "Limits and retries")]
     pub(super) max_cost: Option<u64>,
-    /// A data set that it reads, read-only at PATH if one is given and always where `MUSTER_DATA_NAME` says; may be given
-    /// several times
-    #[arg(long, value_name = "NAME[@VERSION][:PATH]", value_parser = data_request)]
+    /// Provide a data set, read-only, at `MUSTER_DATA_NAME` and at PATH if given (repeatable)
+    #[arg(long, value_name = "NAME[@VERSION][:PATH]", value_parser = data_request, help_heading = "Inputs")]
     pub(super) data: Vec<DataRequest>,
     #[command(flatten)]
     pub(super) outputs: Outputs,
@@ -153,57 +149,55 @@ pub(super) struct Outputs {
     /// Maximum total size of the outputs (default 10GiB)
     #[arg(long = "output-limit", value_name = "SIZE", value_parser = parse_bytes)]
     pub(super) max_bytes: Option<u64>,
-    /// Delete all that it left so long after its end, checkpoints and artifacts too; code, log and metrics stay
-    /// (default: keep it for good)
+    /// Delete outputs, checkpoints and artifacts this long after the end (default: never)
     #[arg(long = "keep-outputs", value_name = "TIME", value_parser = parse_duration)]
     pub(super) kept_for: Option<DurationMs>,
 }
 
 /// What the experiment asks of its node, or of each of its nodes.
 #[derive(Debug, clap::Args)]
-#[command(next_help_heading = "What it needs")]
+#[command(next_help_heading = "Resources")]
 pub(super) struct Needs {
-    /// GPUs: a whole number, or a share of one such as 0.5
+    /// Number of GPUs, or a share of one such as 0.5
     #[arg(long, value_name = "NUMBER", value_parser = parse_gpus)]
     pub(super) gpus: Option<u64>,
-    /// Memory of each GPU, such as 20GiB; without --gpus that share of one GPU
+    /// Memory per GPU, such as 20GiB; without --gpus, a share of one GPU
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     pub(super) vram: Option<u64>,
-    /// Main memory (default 1GiB)
+    /// RAM (default 1GiB)
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     pub(super) memory: Option<u64>,
-    /// Processor cores, such as 4 or 0.5 (default 1)
+    /// CPU cores, such as 4 or 0.5 (default 1)
     #[arg(long, value_name = "NUMBER", value_parser = parse_cpus)]
     pub(super) cpus: Option<u64>,
-    /// Disk for its directory and outputs
+    /// Disk space for the working directory and outputs
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     pub(super) disk: Option<u64>,
-    /// Accepted GPU models by whole words of their names: A100 accepts NVIDIA A100-SXM4-80GB
+    /// Allowed GPU models, matched by whole words: A100 matches NVIDIA A100-SXM4-80GB
     #[arg(long = "gpu-model", value_name = "A|B", value_delimiter = '|')]
     pub(super) gpu_models: Vec<String>,
-    /// A label that the node must carry; may be given several times
+    /// Require a node label (repeatable)
     #[arg(long = "constraint", value_name = "NAME=VALUE", value_parser = constraint)]
     pub(super) constraints: Vec<String>,
-    /// A node that is taken before others if it fits; may be given several times
+    /// Prefer this node if the job fits on it (repeatable)
     #[arg(long = "prefer-node", value_name = "NODE")]
     pub(super) prefer_nodes: Vec<String>,
-    /// Run the command once on each of so many nodes at the same time, all of them or none; each gets all of the above
+    /// Run the command on this many nodes at once, each with the resources above
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
     pub(super) nodes: Option<u32>,
-    /// Run nothing else on its node meanwhile
+    /// Do not share the node with other jobs
     #[arg(long)]
     pub(super) exclusive: bool,
 }
 
 /// What it is let near on its machine.
 #[derive(Debug, clap::Args)]
-#[command(next_help_heading = "Its machine")]
+#[command(next_help_heading = "Sandbox")]
 pub(super) struct Machine {
-    /// A directory of the machine that it uses, with :ro only to read; only machines that allow it run it; may be given
-    /// several times
+    /// Use a directory of the node, read-only with :ro. Only nodes that allow it run the job (repeatable)
     #[arg(long = "mount", value_name = "PATH[:ro]")]
     pub(super) mounts: Vec<HostMount>,
-    /// Run the command in this image, by docker, podman or apptainer, whichever the machine has
+    /// Run in this image, with the node's docker, podman or apptainer
     #[arg(long, value_name = "IMAGE")]
     pub(super) container: Option<String>,
 }

@@ -7,20 +7,28 @@ use types::parse_bytes;
 use crate::commands::options::Options;
 use crate::environment::Mode;
 
+const EXAMPLES: &str = "\
+Examples:
+  muster run -f -- python train.py
+  muster run --gpus 1 --checkpoint ckpt --time 12h -- python train.py
+  muster run --sweep 'lr=0.1,0.01' -- python train.py --lr {lr}
+  muster run --after ID:trained -- python evaluate.py trained/model.pt";
+
 /// Options of `muster run`.
 #[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
 #[command(mut_arg("checkpoint_on", |flag| flag.requires("checkpoint_directory")))]
 pub struct Arguments {
-    /// Names this submission: the same key submits once (default: a random one)
+    /// Idempotency key: the same key submits only once (default: random)
     #[arg(long, value_name = "KEY")]
     pub(super) key: Option<String>,
-    /// Refuse at once when no node of the cluster could ever run it
+    /// Reject the submission if no node of the cluster could ever run it
     #[arg(long)]
     pub(super) fail_if_impossible: bool,
-    /// Print the output until the end, and exit as the command does
+    /// Follow the output, and exit with the command's exit code
     #[arg(short, long)]
     pub(super) follow: bool,
-    /// Give the command a terminal, and sit down at it as soon as it has a place: a shell, a debugger
+    /// Allocate a terminal and attach to it, for a shell or debugger
     #[arg(short, long, conflicts_with_all = ["follow", "sweep", "nodes"])]
     pub(super) tty: bool,
     #[command(flatten)]
@@ -31,8 +39,8 @@ pub struct Arguments {
     pub(super) source: Source,
     #[command(flatten)]
     pub(super) packages: Packages,
-    /// The command and its arguments, run without a shell; or a notebook (.ipynb), whose cells are run in order
-    #[arg(required = true, trailing_var_arg = true, value_name = "COMMAND")]
+    /// The command and its arguments, run without a shell, or a notebook (.ipynb)
+    #[arg(required = true, trailing_var_arg = true, value_name = "COMMAND", help_heading = None)]
     pub(super) command: Vec<String>,
 }
 
@@ -40,32 +48,32 @@ pub struct Arguments {
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Sweep")]
 pub(super) struct Sweep {
-    /// One experiment for each combination, such as 'lr=log:1e-4..1e-1:8 bs=32,64': lists, and ranges lin:, log: and
-    /// int: with a number of points
+    /// Run one experiment per combination, such as 'lr=log:1e-4..1e-1:8 bs=32,64'. Values are lists, or lin:, log: and
+    /// int: ranges
     #[arg(long, value_name = "SWEEP", conflicts_with = "follow")]
     pub(super) sweep: Option<String>,
-    /// So many combinations of the sweep at random, instead of all; its ranges then have no number of points
+    /// Draw this many random combinations instead of the full grid; ranges then take no number of points
     #[arg(long, value_name = "NUMBER", requires = "sweep")]
     pub(super) samples: Option<u64>,
-    /// Of what the samples are drawn: the same seed draws the same ones (default: a random one, which is shown)
+    /// Random seed for sweep sampling (default: generated and printed)
     #[arg(long, value_name = "NUMBER", requires = "samples")]
     pub(super) seed: Option<u64>,
 }
 
 /// Which code goes with it.
 #[derive(Debug, clap::Args)]
-#[command(next_help_heading = "Its code")]
+#[command(next_help_heading = "Code")]
 pub(super) struct Source {
-    /// Take no code: the command starts in an empty directory
+    /// Submit no code; the command starts in an empty directory
     #[arg(long, conflicts_with = "directory")]
     no_source: bool,
-    /// Start in this directory instead of the current one, with its git checkout, or itself, as the code
+    /// Start in this directory, and submit its git checkout or the directory itself
     #[arg(long = "source", value_name = "DIR", id = "directory")]
     directory: Option<PathBuf>,
-    /// Largest file of the code
+    /// Maximum size of one file of the code
     #[arg(long, value_name = "SIZE", default_value = "256MiB", value_parser = parse_bytes)]
     pub(super) max_file_size: u64,
-    /// Most code in all
+    /// Maximum total size of the code
     #[arg(long, value_name = "SIZE", default_value = "2GiB", value_parser = parse_bytes)]
     pub(super) max_tree_size: u64,
 }
@@ -82,15 +90,15 @@ impl Source {
 
 /// Which packages go with it.
 #[derive(Debug, clap::Args)]
-#[command(next_help_heading = "Its packages")]
+#[command(next_help_heading = "Packages")]
 pub(super) struct Packages {
-    /// Where its Python packages come from
+    /// Where the job's Python packages come from
     #[arg(long = "env-mode", value_name = "MODE", value_enum, default_value_t)]
     pub(super) mode: Mode,
-    /// The lock or requirements file, where the nearest one is not meant
+    /// Use this lock, requirements, project or conda file instead of the nearest one
     #[arg(long = "env-file", value_name = "FILE")]
     pub(super) file: Option<PathBuf>,
-    /// Optional dependencies of the project, extras or groups; several with commas
+    /// Extras or dependency groups of the project, separated by commas
     #[arg(long = "env-extra", value_name = "NAME", value_delimiter = ',')]
     pub(super) extras: Vec<String>,
 }
