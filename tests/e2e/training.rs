@@ -3,6 +3,7 @@
 mod checkout;
 mod flaky_index;
 mod frameworks;
+mod launchers;
 mod metrics;
 mod prerequisites;
 mod projects;
