@@ -37,7 +37,12 @@ class ShowHook:
         spec: Any = PathFinder.find_spec(name, paths) if name == "matplotlib.pyplot" else None
         if spec:
             load = spec.loader.exec_module
-            spec.loader.exec_module = lambda module: load(module) or vars(module).update(show=save_figures)
+
+            def load_and_patch(module: Any) -> None:
+                load(module)
+                module.show = save_figures
+
+            spec.loader.exec_module = load_and_patch
         return spec
 
 
