@@ -422,9 +422,12 @@ mod tests {
     #[test]
     fn what_is_over_the_limit_is_named_and_the_rest_kept() {
         let root = tempfile::tempdir().unwrap();
-        for (name, bytes) in [("a", 60_u64), ("b", 60), ("c", 40)] {
+        // The newest file is kept first.
+        for (name, bytes, second) in [("a", 60_u64, 3), ("b", 60, 2), ("c", 40, 1)] {
             let file = File::create(root.path().join(name)).unwrap();
             file.set_len(bytes << 10).unwrap();
+            let modified = std::time::UNIX_EPOCH + std::time::Duration::from_secs(second);
+            file.set_modified(modified).unwrap();
         }
         let left = find(
             (root.path(), ""),
