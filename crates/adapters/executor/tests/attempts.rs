@@ -33,7 +33,11 @@ async fn both_streams_are_recorded_in_order_and_exit_code_zero_is_finished() {
     assert!(!ended.cause.evidence.is_empty());
     let records = node.records(1).await;
     assert_eq!(records.len() as u64, ended.records);
-    let work = lab.attempt(1).join("work");
+    // Without a private directory to hide, only root gets a mount namespace.
+    let work = match console(&records, ConsoleStream::Stdout).contains(types::WORKSPACE_PATH) {
+        true => types::WORKSPACE_PATH.into(),
+        false => lab.attempt(1).join("work"),
+    };
     let out = format!(
         "out 1\nout 2\nout 3\nmetric: loss=0.5 step=7\n1 0\n{}\n",
         work.display()

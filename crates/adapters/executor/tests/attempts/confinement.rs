@@ -43,9 +43,10 @@ async fn a_job_of_a_root_node_is_nobody_and_cannot_read_the_nodes_keys() {
         "cd \"$PWD\" && id -u && echo made > out && cat out && echo t > $TMPDIR/t && cat $TMPDIR/t
         echo home $HOME user $USER; echo loud > /dev/stderr; grep NoNewPrivs /proc/self/status
         cat {key}; cat /proc/{own}/root{key}; cat /proc/{own}/environ; ls {private}; ls {private}/attempts
-        cat ../order; ls ..; echo x > {private}/planted; kill -9 {own}; kill -9 $PPID; ls /tmp; ls -d /proc/[0-9]*; echo end",
+        cat {attempt}/order; ls {attempt}; echo x > {private}/planted; kill -9 {own}; kill -9 $PPID; ls /tmp; ls -d /proc/[0-9]*; echo end",
         key = private.join("node.key").display(),
         private = private.display(),
+        attempt = lab.attempt(1).display(),
     );
     node.start_attempt(1, shell(&script)).await;
     let ended = node.ended(1).await;

@@ -272,7 +272,7 @@ async fn a_command_in_an_image_is_run_recorded_and_ended_as_any_other() {
         let out = console(&records, ConsoleStream::Stdout);
         let err = console(&records, ConsoleStream::Stderr);
         let work = lab.attempt(1).join("work");
-        let expected = format!("65534\n{}\na  'b' \"c\"\nlent\n", work.display());
+        let expected = format!("65534\n{}\na  'b' \"c\"\nlent\n", types::WORKSPACE_PATH);
         assert!(out.starts_with(&expected), "{kind:?} {out}{err}");
         assert_eq!(ended.cause.kind, CauseKind::ExitCode(7), "{ended:?} {err}");
         assert!(err.contains("loud\n") && err.contains("Read-only"), "{err}");
@@ -434,7 +434,7 @@ async fn apptainer_runs_images_too() {
     let [out, err] =
         [ConsoleStream::Stdout, ConsoleStream::Stderr].map(|one| console(&records, one));
     let work = lab.attempt(1).join("work");
-    let expected = format!("65534\n{}\na  'b' \"c\"\nlent\n", work.display());
+    let expected = format!("65534\n{}\na  'b' \"c\"\nlent\n", types::WORKSPACE_PATH);
     assert_eq!(out, expected, "{err}");
     assert_eq!(ended.cause.kind, CauseKind::ExitCode(7), "{err}");
     assert_eq!(std::fs::read_to_string(work.join("out")).unwrap(), "made\n");
@@ -487,7 +487,7 @@ async fn who_goes_into_what_apptainer_runs_is_where_its_command_is() {
     let (shown, code) = attend(&node, 1, &kind, ("", &[])).await;
     let expected = format!(
         "65534\n{}\nof the image\na  'b' \"c\" hunter2\nseen\nCapEff:\t0000000000000000\nNoNewPrivs:\t1\n",
-        lab.attempt(1).join("work").display()
+        types::WORKSPACE_PATH
     );
     assert_eq!((shown, code), (expected, 7));
 
