@@ -17,11 +17,11 @@ pub(crate) fn directory(shared: &Path) -> PathBuf {
 }
 
 /// A script that writes its trace every tenth of a second, so many times, and prints a number each time.
-/// `/proc/uptime` is the boot clock, and the name of the node is in the path of the working directory.
+/// `/proc/uptime` is the boot clock, and the name of the node is in the path of the temporary directory.
 pub(crate) fn script(traces: &Path, name: &str, beats: u32) -> String {
     let shared = traces.parent().expect("a directory in another");
     format!(
-        "node=${{PWD#{}/}}; node=${{node%%/*}}
+        "node=${{TMPDIR#{}/}}; node=${{node%%/*}}
 mark() {{ read up _ < /proc/uptime; echo \"$1 $MUSTER_ATTEMPT $node $up\" >> {}; }}
 mark start; i=0
 while [ $i -lt {beats} ]; do sleep 0.1; mark beat; i=$((i+1)); echo $i; done
