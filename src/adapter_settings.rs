@@ -26,6 +26,12 @@ pub(crate) fn service_config(config: &Config, directory: &DataDirectory) -> serv
         packages_directory: directory.path("packages"),
         far_store: config.far_store.clone(),
         rent: config.renting,
+        tracking: service::TrackingConfig {
+            index_directory: directory.path("index"),
+            journal_directory: directory.path("journals"),
+            heartbeat_timeout: config.tracking.heartbeat,
+            idle_timeout: config.tracking.idle,
+        },
     }
 }
 

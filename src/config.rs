@@ -9,6 +9,7 @@ mod jobs;
 mod own_machine;
 mod renting;
 mod resources;
+mod tracking;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -120,6 +121,8 @@ struct RawConfig {
     blobs_checked_every: String,
     blobs_checked_per_second: String,
     preempt_after: String,
+    tracking_heartbeat_timeout: String,
+    tracking_idle_timeout: String,
     log_reserve: String,
     cgroups: bool,
     cpu_hard_limit: bool,
@@ -171,6 +174,8 @@ impl Default for RawConfig {
             blobs_checked_every: "7d".to_owned(),
             blobs_checked_per_second: "32MiB".to_owned(),
             preempt_after: "2m".to_owned(),
+            tracking_heartbeat_timeout: "3m".to_owned(),
+            tracking_idle_timeout: "2h".to_owned(),
             log_reserve: "64MiB".to_owned(),
             cgroups: true,
             cpu_hard_limit: false,
@@ -233,6 +238,8 @@ pub(crate) struct Config {
     pub(crate) far_store: Option<service::FarStore>,
     /// Wait after which somebody with less than a fair share takes from who has more.
     pub(crate) preempt_after: DurationMs,
+    /// Silence after which tracked runs are lost.
+    pub(crate) tracking: tracking::Timeouts,
     /// Size of the file that keeps room on the disk of the log.
     pub(crate) log_reserve_bytes: u64,
     pub(crate) use_cgroups: bool,
@@ -368,6 +375,10 @@ impl Config {
             copies,
             far_store: raw.far_store.map(far::opened).transpose()?,
             preempt_after: types::parse_duration(&raw.preempt_after).context("preempt_after")?,
+            tracking: tracking::Timeouts::parse(
+                &raw.tracking_heartbeat_timeout,
+                &raw.tracking_idle_timeout,
+            )?,
             log_reserve_bytes,
             join,
         })

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-const GROUPS: [(&str, &[&str]); 6] = [
+const GROUPS: [(&str, &[&str]); 7] = [
     (
         "Run experiments",
         &["run", "clone", "rerun", "stop", "migrate"],
@@ -14,6 +14,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "forward",
         ],
     ),
+    ("Tracking", &["env", "edit", "projects", "model"]),
     (
         "Inputs and outputs",
         &["get", "artifact", "purge", "data", "secret"],
@@ -30,7 +31,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ),
     (
         "Administration",
-        &["user", "audit", "backup", "restore", "recover"],
+        &["user", "audit", "delete", "backup", "restore", "recover"],
     ),
 ];
 

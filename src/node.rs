@@ -330,6 +330,8 @@ impl Started {
         loops.spawn(h().complete_upgrade(c()));
         loops.spawn(h().keep_copies(c()));
         loops.spawn(h().check_blobs(c()));
+        loops.spawn(h().keep_tracking(c()));
+        loops.spawn(h().keep_erasing(c()));
         loops.spawn(h().keep_checkpoints(c()));
         loops.spawn(h().keep_artifacts(c()));
         loops.spawn(watch_clock(h(), c()));

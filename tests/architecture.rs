@@ -19,7 +19,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("types", &[]),
     ("signature", &["types"]),
     ("ledger", &["types"]),
-    ("state-machine", &["types", "ledger"]),
+    ("tracking", &["types"]),
+    ("state-machine", &["types", "ledger", "tracking"]),
     ("membership", &["types", "state-machine"]),
     ("agent", &["types", "state-machine"]),
     ("scheduler", &["types", "state-machine", "membership"]),
@@ -37,6 +38,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("blobs", &["types"]),
     // its own crate: another outside technology, and another place than the members' disks
     ("far-store", &["types"]),
+    ("search-index", &["types", "tracking"]),
     // the holder says why it ended: nobody else has all the facts
     ("executor", &["types", "diagnosis", "formats"]),
     // what XID events mean is told in one place
@@ -50,6 +52,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &[
             "types",
             "ledger",
+            "tracking",
+            "search-index",
             "formats",
             "api",
             "signature",
@@ -68,7 +72,20 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "provisioner",
         ],
     ),
-    ("rest", &["types", "api", "signature", "service"]),
+    ("mlflow", &["types", "tracking", "service"]),
+    ("clearml", &["types", "tracking", "api", "service"]),
+    (
+        "rest",
+        &[
+            "types",
+            "tracking",
+            "api",
+            "signature",
+            "service",
+            "mlflow",
+            "clearml",
+        ],
+    ),
     ("cli", &["types", "api", "signature", "formats"]),
     // the binary connects everything
     (
@@ -143,6 +160,9 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("openraft", &["consensus", "raft-simulation"]),
     ("openraft-rt", &["raft-simulation"]),
     ("sled", &["consensus"]),
+    ("rusqlite", &["search-index"]),
+    ("md-5", &["clearml"]),
+    ("multer", &["rest"]),
     ("axum", &["rest"]),
     ("tower", &["rest"]),
     ("utoipa-axum", &["rest"]),
@@ -153,7 +173,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("ring", &["network"]),
     // Find secrets, in all their forms, in what a job prints.
     ("aho-corasick", &["executor"]),
-    ("base64", &["executor"]),
+    ("base64", &["executor", "clearml"]),
     // Packages are named by it; certificates are shown by it.
     ("sha2", &["signature", "service"]),
     ("libp2p-identity", &["signature"]),
@@ -185,7 +205,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("encoding_rs", &["formats"]),
     ("globset", &["formats"]),
     ("prost", &["formats"]),
-    ("regex", &["formats"]),
+    ("regex", &["formats", "clearml"]),
     // settings of programs beside the node
     ("toml", &["cli", "provisioner", "provisioner-ec2"]),
     // the cloud's kit never gets into the node
@@ -333,6 +353,8 @@ fn the_table_itself_keeps_the_rooms_apart() {
             "surfaces" if *name == "cli" => {
                 assert_eq!(*allowed, ["types", "api", "signature", "formats"])
             }
+            // It serves the APIs of the tracking clients on its port.
+            "surfaces" if *name == "rest" => may(&["core", "api", "service", "surfaces"]),
             "surfaces" => may(&["core", "api", "service"]),
             "formats" | "patched" | "tests" => may(&[]),
             _ if *name == "simulations" => may(&["core", "formats"]),

@@ -7,7 +7,7 @@ use proc_macro2::{TokenStream, TokenTree};
 use crate::{read, root, rust_files};
 
 /// Folders of `service`, lowest first. Each may use only those before it, and `handle`, which composes them.
-const SERVICE: &str = "error views replica rpc auth storage records cluster scheduling worker cloud experiments admin dispatch";
+const SERVICE: &str = "error views replica rpc auth storage records cluster scheduling worker cloud experiments tracking admin dispatch";
 /// The one upward call: a request addressed to this node enters the dispatcher without crossing the network.
 const LOOPBACK: (&str, &str) = ("rpc", "execute");
 /// Folders of `executor`, lowest first.

@@ -14,7 +14,7 @@ fn json(node: &Node, arguments: &[&str]) -> Value {
 }
 
 /// `muster restore` on a machine.
-fn restore(node: &Node, file: &Path, more: &[&str]) -> crate::harness::Output {
+pub(crate) fn restore(node: &Node, file: &Path, more: &[&str]) -> crate::harness::Output {
     let mut command = node.program();
     command.arg("restore").arg(file).args(more);
     command.arg("--data-dir").arg(node.data());

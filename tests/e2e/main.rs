@@ -104,6 +104,7 @@ mod sweeps;
 #[cfg(test)]
 mod top;
 #[cfg(test)]
+mod tracking;
 mod training;
 #[cfg(test)]
 mod upgrade;

@@ -103,7 +103,12 @@ fn a_released_data_directory_opens_whole() {
     let a = unpacked(&lab);
     a.up(&[]);
     for name in ["archived", "resumable", "snapshotted", "logged", "waiting"] {
-        assert_contains(&a.ask(&["show", &id(&a, name)]), &expected(&a, name), name);
+        // The release omitted archived history.
+        let (mut now, released): (Value, _) = (a.ask(&["show", &id(&a, name)]), expected(&a, name));
+        let history = now["history"].as_array_mut().unwrap();
+        assert_eq!(history[0]["action"], "experiment-submitted");
+        history.drain(..history.len() - released["history"].as_array().unwrap().len());
+        assert_contains(&now, &released, name);
     }
     assert_contains(&a.ask(&["data", "ls"]), &expected(&a, "data"), "data");
     assert_contains(
@@ -184,4 +189,42 @@ fn released_signed_exports_verify_and_edits_are_detected() {
         .unwrap();
         assert_ne!(check().code, 0, "{file}");
     }
+}
+
+#[test]
+fn released_archives_are_searched_and_can_be_erased_from() {
+    let lab = Lab::new();
+    let a = unpacked(&lab);
+    a.up(&[]);
+    let archived = id(&a, "archived");
+    let all = a.muster(&["ls", "--all", "--csv"]).success();
+    assert!(all.lines().count() > 8_200 && all.contains(&archived));
+    let metric = &expected(&a, "metrics")["metrics"][0];
+    let condition = format!("metrics.{} = {}", metric["name"], metric["points"]["last"]);
+    assert!(
+        a.muster(&["ls", "--where", &condition])
+            .success()
+            .contains(&archived)
+    );
+    let sweeps: Vec<service::view::GroupSummary> = a.ask(&["ls", "--groups"]);
+    let oldest: service::view::GroupView = a.ask(&["show", &sweeps.last().unwrap().id]);
+    assert!(
+        oldest
+            .experiments
+            .iter()
+            .all(|member| member.state == "stopped" && !member.parameters.is_empty())
+    );
+
+    wait_upgraded(&a);
+    a.muster(&["delete", &archived]).success();
+    assert_eq!(
+        crate::tracking::erasure::files_with(&a.data(), "1999\n2000\n"),
+        Vec::<std::path::PathBuf>::new()
+    );
+    a.kill();
+    fs::remove_dir_all(a.data().join("index")).unwrap();
+    a.up(&[]);
+    let rest = a.muster(&["ls", "--all", "--csv"]).success();
+    assert!(rest.lines().count() + 1 == all.lines().count() && !rest.contains(&archived));
+    a.muster(&["audit", "verify"]).success();
 }

@@ -25,7 +25,22 @@ fn write(directory: &Path, files: &[(&str, &str)]) {
     }
 }
 
-fn shell(directory: &Path, script: &str) -> String {
+/// How the machine reaches its package index.
+pub(crate) fn index_variables() -> impl Iterator<Item = (String, String)> {
+    let names = [
+        "PIP_INDEX_URL",
+        "PIP_CERT",
+        "SSL_CERT_FILE",
+        "https_proxy",
+        "no_proxy",
+        "HOME",
+    ];
+    names
+        .into_iter()
+        .filter_map(|name| Some((name.to_owned(), std::env::var(name).ok()?)))
+}
+
+pub(crate) fn shell(directory: &Path, script: &str) -> String {
     let mut command = Command::new("sh");
     command
         .args(["-ec", script])

@@ -13,8 +13,7 @@ const IN_THE_CLOUD: [&str; 2] = ["--constraint", "provider=cloud"];
 
 /// The provider of the examples, whose machines have an address that others dial.
 fn provider_at(lab: &NetLab, address: &str) -> String {
-    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/provider/provider.py");
-    let text = std::fs::read_to_string(example).unwrap();
+    let text = include_str!("../../examples/provider/provider.py");
     let told = format!("\"tags\": order[\"tags\"], \"addresses\": [\"{address}\"],");
     let text = text.replace("\"tags\": order[\"tags\"],", &told);
     assert!(text.contains(&told), "the example has changed");

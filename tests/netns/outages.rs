@@ -61,8 +61,13 @@ fn a_voter_that_is_away_for_long_is_replaced_and_nothing_is_lost() {
         wait_until(PATIENCE, "the others elect", || {
             leader_seen_by(others[0], &others)
         });
+        // Not the fourth node, which lists no voters while it holds no replica.
+        let witness = others
+            .iter()
+            .find(|node| before.contains(&node.name))
+            .unwrap();
         let after = wait_until(REPLACEMENT, "it is replaced", || {
-            let now = voters(others[0]);
+            let now = voters(witness);
             (!now.contains(&leader.name)).then_some(now)
         });
         assert_eq!(after.len(), 3, "{after:?}");

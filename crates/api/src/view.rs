@@ -22,6 +22,7 @@ mod series;
 mod session;
 mod steer;
 mod token;
+mod tracking;
 mod verification;
 
 pub use audit::{Attestation, LedgerFilter, LedgerHead, LedgerPage, LedgerRecord, SilentReplica};
@@ -72,6 +73,10 @@ pub use steer::{
     PriorityRequest, ReserveRequest, ShapeQueueRequest, WeightRequest,
 };
 pub use token::{CallerView, JoinTokenView, UserTokenView};
+pub use tracking::{
+    AliasRequest, ClientVariables, EditRequest, ErasureView, LoggedModelView, ModelVersionView,
+    ModelView, ProjectView, RegisterModelRequest,
+};
 pub use verification::{
     Difference, SignedVerification, Tolerances, Verification, VerifiedMetric, VerifiedOutput,
     VerifiedRun,

@@ -2,6 +2,7 @@
 
 pub(crate) mod audit;
 pub(crate) mod backup;
+mod erase;
 pub mod offline;
 
 use self::backup::session::Sessions;
@@ -10,4 +11,8 @@ use self::backup::session::Sessions;
 #[derive(Default)]
 pub(crate) struct State {
     backups: Sessions,
+    /// Held while an erasure is planned.
+    planning_erasure: tokio::sync::Mutex<()>,
+    /// Held while nodes are asked to erase.
+    erasing: tokio::sync::Mutex<()>,
 }

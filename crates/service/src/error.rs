@@ -64,6 +64,16 @@ impl ServiceError {
         }
     }
 
+    /// The message and the hint in one text, for APIs whose errors have only a message.
+    #[must_use]
+    pub fn with_hint(self) -> String {
+        if self.hint.is_empty() {
+            self.message
+        } else {
+            format!("{}; {}", self.message, self.hint)
+        }
+    }
+
     /// The same with a hint.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {

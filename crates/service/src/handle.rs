@@ -6,7 +6,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use types::{NodeId, Overuse, SignedMemberList, Timestamp};
 
 use crate::storage::copies::CopyTimes;
-use crate::{admin, auth, cloud, cluster, records, replica, rpc, scheduling, storage, worker};
+use crate::{
+    admin, auth, cloud, cluster, records, replica, rpc, scheduling, storage, tracking, worker,
+};
 
 /// Stores a cluster key durably, readable by the node alone.
 pub type KeepClusterKey = Box<dyn Fn(&[u8]) -> std::io::Result<()> + Send + Sync>;
@@ -28,6 +30,8 @@ pub struct Config {
     pub far_store: Option<storage::far::FarStore>,
     /// How long a leader waits for machines and providers.
     pub rent: cloud::rent::RentTimes,
+    /// Experiment tracking.
+    pub tracking: tracking::TrackingConfig,
 }
 
 /// The use cases over the adapters' handles. Cloneable.
@@ -54,6 +58,7 @@ pub(crate) struct Inner {
     pub(crate) scheduling: scheduling::State,
     pub(crate) worker: worker::State,
     pub(crate) cloud: cloud::State,
+    pub(crate) tracking: tracking::State,
     pub(crate) admin: admin::State,
 }
 
@@ -113,6 +118,7 @@ impl Handle {
             scheduling: scheduling::State::new(),
             worker: worker::State::default(),
             cloud: cloud::State::new(adapters.providers),
+            tracking: tracking::State::default(),
             admin: admin::State::default(),
             config,
             network: adapters.network,

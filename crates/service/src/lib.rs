@@ -15,6 +15,7 @@ mod replica;
 mod rpc;
 mod scheduling;
 mod storage;
+mod tracking;
 mod views;
 mod worker;
 
@@ -48,5 +49,7 @@ pub use state_machine::DataChange;
 pub use storage::copies::CopyTimes;
 pub use storage::far::FarStore;
 pub use storage::packages::{PackageLine, normal_project};
+pub use tracking::client::Tracker;
+pub use tracking::{TrackingConfig, registry};
 pub use worker::attempt_facts::RECORDED_VARIABLES;
 pub use worker::sessions::Entered;

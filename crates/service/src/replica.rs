@@ -1,13 +1,14 @@
 //! This node's knowledge of its cluster: role, leader, members, reports and time.
 
 pub(crate) mod clock;
+pub(crate) mod index;
 pub(crate) mod lookup;
 pub(crate) mod member_list;
 pub(crate) mod reports;
 pub(crate) mod role;
 
-use std::sync::Mutex;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex};
 
 use membership::View;
 use tokio::sync::Notify;
@@ -28,6 +29,7 @@ pub(crate) struct State {
     /// Since this log index this node holds no replica, by the leader's word; its own Raft was not told.
     released_at: AtomicU64,
     started_at: tokio::time::Instant,
+    index: Arc<tokio::sync::Mutex<index::Indexed>>,
 }
 
 impl State {
@@ -47,6 +49,7 @@ impl State {
             keep_cluster_key,
             released_at: AtomicU64::new(0),
             started_at: tokio::time::Instant::now(),
+            index: Arc::default(),
         }
     }
 }

@@ -10,6 +10,7 @@ pub(crate) mod propose;
 pub(crate) mod quorum;
 pub(crate) mod reach;
 pub(crate) mod reads;
+pub(crate) mod tracking;
 
 use std::sync::atomic::AtomicU64;
 

@@ -17,6 +17,10 @@ use types::BlobHash;
 use self::copies::NameCache;
 use self::packages::Packages;
 use crate::handle::Config;
+use crate::rpc::blob_names::Names;
+
+/// The newest change, and the number of erasures.
+type TrackedVersion = (u64, usize);
 
 /// In-memory state, private to this folder.
 pub(crate) struct State {
@@ -25,6 +29,8 @@ pub(crate) struct State {
     /// Large blobs that were read again before their use, with the day.
     sound_blobs: Mutex<BTreeMap<BlobHash, u64>>,
     archived_names: NameCache,
+    /// The blobs of tracked entities.
+    tracked_names: Mutex<Option<(TrackedVersion, Arc<Names>)>>,
     packages: Packages,
     far_copies: Mutex<far::FarCopies>,
 }
@@ -36,6 +42,7 @@ impl State {
             copies_under_way: Arc::default(),
             sound_blobs: Mutex::default(),
             archived_names: NameCache::default(),
+            tracked_names: Mutex::default(),
             packages: Packages::new(config.packages_directory.clone()),
             far_copies: Mutex::default(),
         }

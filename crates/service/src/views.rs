@@ -3,3 +3,4 @@
 pub(crate) mod experiment;
 pub(crate) mod outputs;
 pub(crate) mod overuse;
+pub(crate) mod tracking;

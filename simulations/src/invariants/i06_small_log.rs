@@ -39,6 +39,7 @@ impl Invariant for SmallLog {
             let (last, previous) = match content {
                 ArchiveContent::Ledger { previous, .. } => (&mut self.ledger, previous),
                 ArchiveContent::Experiments { previous, .. } => (&mut self.experiments, previous),
+                ArchiveContent::Changes { .. } => continue, // The simulated clients track nothing.
             };
             if last.is_some_and(|last| last != previous) {
                 return Err(format!(

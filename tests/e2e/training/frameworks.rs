@@ -11,15 +11,6 @@ use crate::harness::{Lab, Node, cluster_of, wait_until};
 
 const BUILD_TIMEOUT: Duration = Duration::from_mins(30);
 const RUN_TIMEOUT: Duration = Duration::from_mins(5);
-/// How the machine reaches its package index.
-const INDEX_VARIABLES: [&str; 6] = [
-    "PIP_INDEX_URL",
-    "PIP_CERT",
-    "SSL_CERT_FILE",
-    "https_proxy",
-    "no_proxy",
-    "HOME",
-];
 
 fn finished(node: &Node, id: &str) -> ExperimentDetail {
     let done = wait_until(BUILD_TIMEOUT, "the experiment ends", || {
@@ -40,14 +31,11 @@ fn real_libraries_give_curves_and_models() {
     let lab = Lab::alone();
     let nodes = cluster_of(["a", "b", "c"].map(|name| {
         let mut node = lab.machine(name);
-        let set = INDEX_VARIABLES
-            .iter()
-            .filter_map(|name| Some(((*name).to_owned(), std::env::var(name).ok()?)));
-        node.variables.extend(set);
+        node.variables.extend(super::index_variables());
         node
     }));
     let code = lab.path().join("code");
-    for entry in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/frameworks")).unwrap() {
+    for entry in fs::read_dir("tests/frameworks").unwrap() {
         let entry = entry.unwrap();
         write(
             &code,

@@ -112,6 +112,30 @@ impl Handle {
     }
 }
 
+impl Handle {
+    /// Deletes a blob now, pinned or not, with its partial and damaged copies. Blocks.
+    ///
+    /// # Errors
+    /// A file cannot be removed.
+    pub fn erase(&self, hash: &BlobHash) -> Result<(), Error> {
+        let _names = self.store.lock_names();
+        let path = self.store.path(hash);
+        let partial = self
+            .store
+            .config
+            .directory
+            .join("partial")
+            .join(hash.to_string());
+        let copies = [
+            path.with_extension("damaged"),
+            chunks_path(path.clone()),
+            partial,
+            path,
+        ];
+        copies.iter().try_for_each(|path| remove_if_there(path))
+    }
+}
+
 impl Store {
     /// Removes the entry if it may go; returns the bytes of a removed blob.
     fn collect_entry(

@@ -10,8 +10,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use state_machine::{ArchiveFile, ClusterState};
+use state_machine::{ArchiveFile, ClusterState, TRACKING_LEVEL, redact_archive};
 use tokio::sync::watch;
+use types::codec::Requires;
 use types::{BlobHash, ExperimentId, codec};
 
 use crate::archive_index::ArchiveIndex;
@@ -34,6 +35,57 @@ enum ArchiveRecord {
         experiments: Vec<ExperimentId>,
         bytes: Bytes,
     },
+    /// Rewritten without erased experiments. The state still names the original hash.
+    Redacted {
+        level: Requires<TRACKING_LEVEL>,
+        original: BlobHash,
+        hash: BlobHash,
+        experiments: Vec<ExperimentId>,
+        bytes: Bytes,
+    },
+}
+
+/// A checked archive.
+struct Stored {
+    /// The hash that the state names.
+    hash: BlobHash,
+    experiments: Vec<ExperimentId>,
+    bytes: Bytes,
+    is_redacted: bool,
+}
+
+impl Stored {
+    fn sealed(file: ArchiveFile) -> Self {
+        Self {
+            hash: file.hash,
+            experiments: file.experiments,
+            bytes: file.bytes,
+            is_redacted: false,
+        }
+    }
+
+    fn encode(self) -> Vec<u8> {
+        let Self {
+            hash,
+            experiments,
+            bytes,
+            is_redacted,
+        } = self;
+        codec::encode(&match is_redacted {
+            false => ArchiveRecord::V1 {
+                hash,
+                experiments,
+                bytes,
+            },
+            true => ArchiveRecord::Redacted {
+                level: Requires,
+                original: hash,
+                hash: BlobHash::of(&bytes),
+                experiments,
+                bytes,
+            },
+        })
+    }
 }
 
 /// The archive files of this replica.
@@ -80,34 +132,23 @@ impl Archives {
         let files: Vec<_> = self.pending().values().cloned().collect();
         for file in files {
             let name = file.name.clone();
-            self.write(name.clone(), file.hash, file.experiments, file.bytes)
-                .await?;
+            self.write(name.clone(), Stored::sealed(file)).await?;
             self.pending().remove(&name);
         }
         Ok(())
     }
 
-    async fn write(
-        &self,
-        name: String,
-        hash: BlobHash,
-        experiments: Vec<ExperimentId>,
-        bytes: Bytes,
-    ) -> Result<(), Error> {
+    async fn write(&self, name: String, stored: Stored) -> Result<(), Error> {
         failpoint::reached("archive.before_write");
         let directory = self.directory.clone();
         let path = self.path(&name);
-        let record_experiments = experiments.clone();
+        let experiments = stored.experiments.clone();
         blocking("write an archive", move || {
             if path.exists() {
                 // Made before a restart, from the same log: the bytes are the same.
                 return Ok(());
             }
-            let record = codec::encode(&ArchiveRecord::V1 {
-                hash,
-                experiments: record_experiments,
-                bytes,
-            });
+            let record = stored.encode();
             let file_name = path
                 .file_name()
                 .map(|name| name.to_string_lossy().into_owned())
@@ -117,6 +158,39 @@ impl Archives {
         .await?;
         failpoint::reached("archive.after_write");
         self.index.insert(&name, &experiments);
+        Ok(())
+    }
+
+    /// Rewrites every archive that holds one of `ids` without them.
+    pub(crate) async fn redact(
+        &self,
+        state: &ClusterState,
+        ids: &[ExperimentId],
+    ) -> Result<(), Error> {
+        self.store().await?;
+        for archive in state.experiment_archives().chain(state.change_archives()) {
+            let _one_writer = self.writing.lock().await;
+            let Some(record) = self.record(&archive.name).await? else {
+                continue;
+            };
+            let (path, name) = (
+                self.path(&archive.name),
+                format!("{}{SUFFIX}", archive.name),
+            );
+            let (directory, ids) = (self.directory.clone(), ids.to_vec());
+            blocking("redact an archive", move || {
+                let mut stored = decode(path.clone(), &record)?;
+                let redacted = redact_archive(&stored.bytes, &ids)
+                    .map_err(|error| Error::undecodable(path, "its content", &error))?;
+                if let Some(bytes) = redacted {
+                    stored.experiments.retain(|id| !ids.contains(id));
+                    (stored.bytes, stored.is_redacted) = (bytes.into(), true);
+                    write_durably(&directory, &name, &[&stored.encode()])?;
+                }
+                Ok(())
+            })
+            .await?;
+        }
         Ok(())
     }
 
@@ -156,11 +230,7 @@ impl Archives {
     ) -> Result<(), Error> {
         let file = self.path(&name);
         let decoded = blocking("check an archive", move || decode(file, &record)).await?;
-        let ArchiveRecord::V1 {
-            hash: found,
-            experiments,
-            bytes,
-        } = decoded;
+        let found = decoded.hash;
         if found != hash {
             let what = format!("another replica sent {found} for {hash}");
             return Err(Error::Damaged {
@@ -170,7 +240,7 @@ impl Archives {
             });
         }
         let _one_writer = self.writing.lock().await;
-        self.write(name, hash, experiments, bytes).await
+        self.write(name, decoded).await
     }
 
     /// The stored form. Names are as in the state: `[a-z0-9-]+`.
@@ -180,20 +250,7 @@ impl Archives {
         }
         let waiting = self.pending().get(name).cloned();
         if let Some(file) = waiting {
-            let ArchiveFile {
-                hash,
-                bytes,
-                experiments,
-                ..
-            } = file;
-            return Ok(Some(
-                codec::encode(&ArchiveRecord::V1 {
-                    hash,
-                    experiments,
-                    bytes,
-                })
-                .into(),
-            ));
+            return Ok(Some(Stored::sealed(file).encode().into()));
         }
         let path = self.path(name);
         blocking("read an archive", move || {
@@ -251,8 +308,7 @@ impl Archives {
         };
         let file = self.path(name);
         blocking("check an archive", move || {
-            let ArchiveRecord::V1 { bytes, .. } = decode(file, &record)?;
-            Ok(Some(bytes))
+            Ok(Some(decode(file, &record)?.bytes))
         })
         .await
     }
@@ -270,7 +326,7 @@ impl Archives {
         };
         let checked = file.clone();
         let decoded = blocking("check an archive", move || decode(checked, &record)).await?;
-        let ArchiveRecord::V1 {
+        let Stored {
             hash: found,
             experiments,
             ..
@@ -294,7 +350,7 @@ impl Archives {
             };
             let file = self.path(&name);
             let decoded = blocking("check an archive", move || decode(file, &record)).await?;
-            let ArchiveRecord::V1 {
+            let Stored {
                 experiments, bytes, ..
             } = decoded;
             if experiments.contains(&experiment) {
@@ -338,19 +394,47 @@ fn is_plain(name: &str) -> bool {
             .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-')
 }
 
-fn decode(file: PathBuf, record: &[u8]) -> Result<ArchiveRecord, Error> {
-    let decoded: Result<ArchiveRecord, _> = codec::decode(record, MAX_ARCHIVE_BYTES);
-    match decoded {
-        Ok(ArchiveRecord::V1 { hash, bytes, .. }) if BlobHash::of(&bytes) != hash => {
-            Err(Error::Damaged {
-                file,
-                key: "its hash".into(),
-                what: "the bytes do not have it".into(),
-            })
-        }
-        Ok(record) => Ok(record),
-        Err(error) => Err(Error::undecodable(file, "its record", &error)),
+fn decode(file: PathBuf, record: &[u8]) -> Result<Stored, Error> {
+    let decoded = codec::decode(record, MAX_ARCHIVE_BYTES);
+    let (checksum, stored) =
+        match decoded.map_err(|error| Error::undecodable(&file, "its record", &error))? {
+            ArchiveRecord::V1 {
+                hash,
+                experiments,
+                bytes,
+            } => (
+                hash,
+                Stored {
+                    hash,
+                    experiments,
+                    bytes,
+                    is_redacted: false,
+                },
+            ),
+            ArchiveRecord::Redacted {
+                original,
+                hash,
+                experiments,
+                bytes,
+                ..
+            } => (
+                hash,
+                Stored {
+                    hash: original,
+                    experiments,
+                    bytes,
+                    is_redacted: true,
+                },
+            ),
+        };
+    if BlobHash::of(&stored.bytes) != checksum {
+        return Err(Error::Damaged {
+            file,
+            key: "its hash".into(),
+            what: "the bytes do not have it".into(),
+        });
     }
+    Ok(stored)
 }
 
 /// Runs `work` where it may block.
@@ -367,7 +451,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
 /// Reads bytes as an archive file and what is in it.
 #[cfg(fuzzing)]
 pub(crate) fn fuzz(file: PathBuf, bytes: &[u8]) {
-    if let Ok(ArchiveRecord::V1 { bytes, .. }) = decode(file, bytes) {
+    if let Ok(Stored { bytes, .. }) = decode(file, bytes) {
         drop(state_machine::decode_archive(&bytes));
     }
 }

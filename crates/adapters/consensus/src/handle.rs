@@ -1,5 +1,6 @@
 //! The face of consensus for the rest of the node.
 
+mod erase;
 mod leadership;
 mod membership;
 mod propose;

@@ -7,6 +7,7 @@ mod flusher;
 mod mark;
 mod opening;
 mod record;
+mod rewrite;
 #[cfg(test)]
 mod tests;
 
@@ -279,6 +280,18 @@ impl LogStore {
         if self.send(Write::Close { done }).is_ok() {
             drop(answer.await);
         }
+    }
+
+    /// Completes a running purge and moves the log to a new file, without the bytes of removed entries.
+    pub(crate) async fn rewrite(&self) -> Result<(), Error> {
+        let (done, answer) = oneshot::channel();
+        let rewritten = async {
+            self.send(Write::Rewrite { done })?;
+            answer.await.map_err(|_closed| closed())?
+        };
+        rewritten
+            .await
+            .map_err(Error::file("rewrite", &self.shared.log_path))
     }
 
     /// Makes the next sync fail, as a broken disk would.

@@ -79,7 +79,7 @@ pub async fn open(config: Config, transport: Arc<dyn Transport>) -> Result<Handl
         inner: transport,
         door: door.clone(),
     });
-    let raft = match start_raft(&config, &transport, &log, &stores).await {
+    let raft = match Box::pin(start_raft(&config, &transport, &log, &stores)).await {
         Ok(raft) => raft,
         Err(error) => {
             log.close().await;

@@ -136,6 +136,17 @@ impl Handle {
         writer.shutdown().await.map_err(failed)
     }
 
+    /// Deletes a blob if it is there.
+    ///
+    /// # Errors
+    /// The service refuses or does not answer.
+    pub async fn delete(&self, hash: &BlobHash) -> Result<(), Error> {
+        match self.store.delete(&self.path(hash)).await {
+            Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
     /// The bytes of a blob as they come, unchecked; none if it is not there.
     ///
     /// # Errors

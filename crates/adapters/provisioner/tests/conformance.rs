@@ -14,10 +14,12 @@ fn check(provider: &[&str]) -> (String, bool) {
     (text, output.status.success())
 }
 
-const EXAMPLE: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../../../examples/provider/provider.py"
-);
+/// From the directory in which cargo starts the test: clones share test binaries, so no path is compiled in.
+fn example() -> String {
+    let path = std::fs::canonicalize("../../../examples/provider/provider.py");
+    path.expect("the example exists").display().to_string()
+}
+
 const SLEEPER: [&str; 3] = ["--", "-c", "exec sleep 1000"];
 
 #[test]
@@ -33,7 +35,8 @@ fn the_local_cloud_is_a_provider() {
 fn the_example_in_python_is_a_provider() {
     let directory = tempfile::tempdir().unwrap();
     let state = directory.path().join("machines.json");
-    let example = [EXAMPLE, state.to_str().unwrap(), "/bin/sh"];
+    let program = example();
+    let example = [&program, state.to_str().unwrap(), "/bin/sh"];
     let (text, good) = check(&[&example[..], &SLEEPER].concat());
     assert!(good, "{text}");
 }
@@ -50,7 +53,7 @@ fn a_machine_of_the_example_ends_itself() {
         "-c",
         r#"echo "$0" | "$@" /bin/sh"#,
         &launch.to_string(),
-        EXAMPLE,
+        &example(),
     ]);
     // Until the machine has ended, which has the same standard error.
     let output = ask
@@ -70,7 +73,7 @@ fn a_machine_of_the_example_ends_itself() {
 #[test]
 fn one_that_launches_twice_is_none() {
     let directory = tempfile::tempdir().unwrap();
-    let text = std::fs::read_to_string(EXAMPLE).unwrap();
+    let text = std::fs::read_to_string(example()).unwrap();
     let forgetful = text.replace("if token not in machines:", "if True:");
     assert_ne!(text, forgetful);
     let program = directory.path().join("forgetful.py");

@@ -1,11 +1,13 @@
 //! Experiments: where they stand, why, and what happened to them.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::view::{
-    DataRequest, EnvironmentView, ExperimentOptions, FactsView, KeptView, NodeRefView, OriginView,
-    ResourcesView, SecretRequest, SourceView,
+    DataRequest, EnvironmentView, ExperimentOptions, FactsView, KeptView, LoggedModelView,
+    NodeRefView, OriginView, ResourcesView, SecretRequest, SourceView,
 };
 
 /// A cause of an end.
@@ -129,7 +131,8 @@ pub struct ExperimentSummary {
     pub id: String,
     /// Name.
     pub name: String,
-    /// `queued`, `placed`, `running`, `stopping`, `finished`, `failed`, `stopped`.
+    /// `queued`, `placed`, `running`, `stopping`, `finished`, `failed`, `stopped`; for runs of tracking clients also `draft` and
+    /// `lost`.
     pub state: String,
     /// Who.
     pub user: String,
@@ -153,6 +156,15 @@ pub struct ExperimentSummary {
     pub reason: String,
     /// Resources as people write them.
     pub resources: String,
+    /// Its project; empty for none.
+    #[serde(default)]
+    pub project: String,
+    /// Its tags. A plain label has an empty value.
+    #[serde(default)]
+    pub tags: BTreeMap<String, String>,
+    /// In a list: its values for the list's columns. Metrics and times are numbers; `NaN` and infinities are text.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub columns: BTreeMap<String, serde_json::Value>,
 }
 
 /// `muster show`.
@@ -222,8 +234,20 @@ pub struct ExperimentDetail {
     pub cause: Option<CauseView>,
     /// Who asked for the stop.
     pub stop_requested_by: Option<String>,
-    /// Its ledger entries of the hot state, oldest first.
+    /// Its audit entries, oldest first.
     pub history: Vec<LedgerEntryView>,
+    /// Its notes.
+    #[serde(default)]
+    pub notes: String,
+    /// The experiment that it is a child or a ClearML clone of.
+    #[serde(default)]
+    pub parent: Option<String>,
+    /// The experiment that executes it, if that has another id: a ClearML task gets one each time it is enqueued again.
+    #[serde(default)]
+    pub executed_as: Option<String>,
+    /// The models that it logged.
+    #[serde(default)]
+    pub models: Vec<LoggedModelView>,
 }
 
 /// One line of history.
@@ -244,12 +268,21 @@ pub struct LedgerEntryView {
 }
 
 /// A list of experiments.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ExperimentList {
-    /// Newest first.
+    /// In the requested order; newest first by default.
     pub experiments: Vec<ExperimentSummary>,
     /// How many there are beyond the limit.
     pub more: u64,
+    /// Pass it back to get the next page; none after the last.
+    #[serde(default)]
+    pub cursor: Option<String>,
+    /// The names in each experiment's `columns`, in order.
+    #[serde(default)]
+    pub columns: Vec<String>,
+    /// Why the list may be incomplete.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 /// What to list.
@@ -270,6 +303,33 @@ pub struct ExperimentFilter {
     pub group: Option<String>,
     /// At most so many; 0: 100.
     pub limit: u64,
+    /// Only this project; ended ones too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub project: Option<String>,
+    /// Only those that match, such as `params.lr < 0.01`; ended ones too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub condition: Option<String>,
+    /// Sort keys, such as `metrics.loss` or `-created`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub sort: Vec<String>,
+    /// Fields to return.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub columns: Vec<String>,
+    /// The cursor of the previous page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cursor: Option<String>,
+}
+
+impl ExperimentFilter {
+    /// Whether it uses an option that release 0.1 would ignore.
+    #[must_use]
+    pub const fn is_search(&self) -> bool {
+        self.project.is_some()
+            || self.condition.is_some()
+            || self.cursor.is_some()
+            || !self.sort.is_empty()
+            || !self.columns.is_empty()
+    }
 }
 
 /// Why an experiment waits, runs where it runs, or ended.

@@ -124,6 +124,12 @@ pub enum Action {
     OutputsPurged,
     /// The cluster switched to a higher data level.
     DataLevelRaised,
+    /// A tracked run, project or model was created.
+    EntityCreated,
+    /// It was edited.
+    EntityChanged,
+    /// An administrator erased an experiment.
+    ExperimentErased,
 }
 
 /// One line of history.

@@ -48,6 +48,7 @@ mod data;
 mod experiments;
 mod scheduling;
 mod submission;
+mod tracking;
 
 pub use access::*;
 pub use cloud::*;
@@ -56,6 +57,7 @@ pub use data::*;
 pub use experiments::*;
 pub use scheduling::*;
 pub use submission::*;
+pub use tracking::*;
 
 #[expect(unused_qualifications, reason = "every module exports this name")]
 fn templates() -> impl Iterator<Item = &'static Template> {
@@ -67,6 +69,7 @@ fn templates() -> impl Iterator<Item = &'static Template> {
         experiments::TEMPLATES,
         scheduling::TEMPLATES,
         submission::TEMPLATES,
+        tracking::TEMPLATES,
     ]
     .into_iter()
     .flatten()

@@ -3,14 +3,16 @@
 
 use std::sync::Arc;
 
+use ::tracking::Change;
 use bytes::Bytes;
 use imbl::Vector;
 use ledger::LedgerEntry;
 use serde::{Deserialize, Serialize};
+use types::codec::Requires;
 use types::{BlobHash, ExperimentId, codec};
 
 use crate::records::Experiment;
-use crate::{ClusterState, archived_ids};
+use crate::{ClusterState, TRACKING_LEVEL, archived_ids};
 
 /// Ledger entries in one archive file.
 pub const ARCHIVE_ENTRIES: usize = 4_096;
@@ -19,6 +21,8 @@ pub const ARCHIVE_ENTRIES: usize = 4_096;
 pub const ARCHIVE_EXPERIMENTS: usize = 512;
 /// Ended experiments from which on the oldest are sealed: people look at the latest.
 const HOT_EXPERIMENTS: usize = 8_192;
+/// Estimated size at which the tracking journal is sealed.
+const JOURNAL_BYTES: usize = 2 << 20;
 
 /// Largest archive file that is read: 4,096 entries of at most 64 KiB (a command's limit) and their attempts.
 const MAX_ARCHIVE_BYTES: usize = 1 << 30;
@@ -26,7 +30,7 @@ const MAX_ARCHIVE_BYTES: usize = 1 << 30;
 /// A file that every replica makes with the same bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ArchiveFile {
-    /// File name: `ledger-…` or `experiments-…` with a number.
+    /// File name: `ledger-…`, `experiments-…` or `changes-…` with a number.
     pub name: String,
     /// Hash of the bytes.
     pub hash: BlobHash,
@@ -64,6 +68,15 @@ pub enum ArchiveContent {
         /// In order of their end.
         entries: Vec<Arc<Experiment>>,
     },
+    /// Changes of tracked entities.
+    Changes {
+        /// The data level.
+        level: Requires<TRACKING_LEVEL>,
+        /// Hash of the file before.
+        previous: BlobHash,
+        /// In order.
+        entries: Vec<Arc<Change>>,
+    },
 }
 
 /// Decodes an archive file.
@@ -72,6 +85,24 @@ pub enum ArchiveContent {
 /// Damaged, or of another version.
 pub fn decode_archive(bytes: &[u8]) -> Result<ArchiveContent, codec::Error> {
     codec::decode(bytes, MAX_ARCHIVE_BYTES)
+}
+
+/// The archive without the experiments and entities `ids`; none if it has none of them.
+///
+/// # Errors
+/// As for [`decode_archive`].
+pub fn redact_archive(bytes: &[u8], ids: &[ExperimentId]) -> Result<Option<Vec<u8>>, codec::Error> {
+    let mut content = decode_archive(bytes)?;
+    let removed = match &mut content {
+        ArchiveContent::Ledger { .. } => 0,
+        ArchiveContent::Experiments { entries, .. } => {
+            entries.extract_if(.., |one| ids.contains(&one.id)).count()
+        }
+        ArchiveContent::Changes { entries, .. } => {
+            entries.extract_if(.., |one| ids.contains(&one.id)).count()
+        }
+    };
+    Ok((removed > 0).then(|| codec::encode(&content)))
 }
 
 /// [`ArchiveContent`] as it is written: the entries stay where they are, since a copy of thousands takes longer than all
@@ -86,6 +117,11 @@ enum SealedContent<'a> {
         previous: BlobHash,
         entries: &'a [Arc<Experiment>],
     },
+    Changes {
+        level: Requires<TRACKING_LEVEL>,
+        previous: BlobHash,
+        entries: &'a Vector<Arc<Change>>,
+    },
 }
 
 /// Seals the oldest of what has grown beyond what stays hot; at most one file per command, since whatever comes after the
@@ -94,7 +130,25 @@ pub(crate) fn seal(state: &mut ClusterState) -> Option<ArchiveFile> {
     if state.ledger.len() >= 2 * ARCHIVE_ENTRIES {
         return Some(seal_ledger(state));
     }
+    if state.tracking.journal_bytes >= JOURNAL_BYTES {
+        return Some(seal_changes(state));
+    }
     (state.ended.len() >= HOT_EXPERIMENTS).then(|| seal_experiments(state))
+}
+
+fn seal_changes(state: &mut ClusterState) -> ArchiveFile {
+    let tracking = &mut state.tracking;
+    let entries = std::mem::take(&mut tracking.journal);
+    let content = SealedContent::Changes {
+        level: Requires,
+        previous: last_hash(&tracking.archives),
+        entries: &entries,
+    };
+    let file = make_file("changes", tracking.archives.len(), &content, Vec::new());
+    tracking.archives.push_back(reference(&file, entries.len()));
+    tracking.journal_bytes = 0;
+    tracking.archived_sequence = tracking.sequence;
+    file
 }
 
 fn seal_ledger(state: &mut ClusterState) -> ArchiveFile {

@@ -4,16 +4,16 @@ use serde::{Deserialize, Serialize};
 use types::{Author, RequestId, Timestamp};
 
 use crate::commands::{
-    AcceptLate, AdmitNode, ChangeData, ChooseMirror, CreateJoinToken, CreateQueue, CreateUserToken,
-    DrainNode, EndOverCost, EvictNode, ExtendLease, FoundCluster, HoldExperiment, IndexArchive,
-    IssueUserToken, KeepArtifacts, LabelNode, LoseAttempt, MigrateExperiment, MoveExperiment,
-    NoteBackup, NoteBudget, NoteInstance, NoteOffers, NoteRefusals, NoteTokenUses, OpenSession,
-    OrderExperiment, PauseQueue, PauseScaling, PinRole, PlaceAttempt, PreemptFor, PurgeOutputs,
-    PutData, RaiseLevel, ReapInstance, RecordCheckpoint, ReleaseExperiment, ReleasePlacements,
-    RemoveNode, RemoveSecret, RemoveUser, ReplaceNode, ReportAttempt, RequestInstance, ReserveNode,
-    RevokeToken, ScaleToZero, SealSegment, SetPrices, SetPriority, SetScalePolicy, SetSecret,
-    ShapeQueue, StopExperiment, StopGroup, SubmitExperiment, SubmitGroup, UndrainNode, UpdateNode,
-    WeighUser,
+    AcceptLate, AdmitNode, ChangeData, ChooseMirror, ConfirmErasure, CreateJoinToken, CreateQueue,
+    CreateUserToken, DrainNode, EndOverCost, Erase, EvictNode, ExtendLease, FoundCluster,
+    HoldExperiment, IndexArchive, IssueUserToken, KeepArtifacts, LabelNode, LoseAttempt,
+    MigrateExperiment, MoveExperiment, NoteBackup, NoteBudget, NoteInstance, NoteOffers,
+    NoteRefusals, NoteTokenUses, OpenSession, OrderExperiment, PauseQueue, PauseScaling, PinRole,
+    PlaceAttempt, PreemptFor, PurgeOutputs, PutData, RaiseLevel, ReapInstance, RecordCheckpoint,
+    ReleaseExperiment, ReleasePlacements, RemoveNode, RemoveSecret, RemoveUser, ReplaceNode,
+    ReportAttempt, RequestInstance, ReserveNode, RevokeToken, ScaleToZero, SealSegment, SetPrices,
+    SetPriority, SetScalePolicy, SetSecret, ShapeQueue, StopExperiment, StopGroup,
+    SubmitExperiment, SubmitGroup, Track, UndrainNode, UpdateNode, WeighUser,
 };
 
 /// One entry of the Raft log.
@@ -156,4 +156,10 @@ pub enum Command {
     RaiseLevel(RaiseLevel),
     /// Reserve the ids of an archive that was sealed before data level 8.
     IndexArchive(IndexArchive),
+    /// Create or edit a tracked run, project or model.
+    Track(Box<Track>),
+    /// Erase an experiment.
+    Erase(Erase),
+    /// A node has erased an experiment from its disk.
+    ConfirmErasure(ConfirmErasure),
 }

@@ -5,6 +5,7 @@ mod choose_mirror;
 mod create_queue;
 mod create_tokens;
 mod data;
+mod erase;
 mod evict_node;
 mod extend_lease;
 mod found_cluster;
@@ -39,6 +40,7 @@ mod stop_experiment;
 mod stop_group;
 mod submit_experiment;
 mod submit_group;
+mod track;
 mod user_tokens;
 
 pub use accept_late::AcceptLate;
@@ -46,6 +48,7 @@ pub use choose_mirror::ChooseMirror;
 pub use create_queue::CreateQueue;
 pub use create_tokens::{CreateJoinToken, CreateUserToken, RevokeToken};
 pub use data::{ChangeData, DataChange, PutData};
+pub use erase::{ConfirmErasure, Erase};
 pub use evict_node::{EvictNode, EvictedAttempts, ReplaceNode};
 pub use extend_lease::ExtendLease;
 pub use found_cluster::FoundCluster;
@@ -81,6 +84,7 @@ pub use stop_experiment::{EndOverCost, StopExperiment};
 pub use stop_group::StopGroup;
 pub use submit_experiment::SubmitExperiment;
 pub use submit_group::{MAX_GROUP_MEMBERS, SubmitGroup};
+pub use track::{Target, Track};
 pub use user_tokens::{IssueUserToken, NoteTokenUses, RemoveUser};
 
 pub(crate) use report_attempt::with_evidence;
@@ -170,6 +174,9 @@ impl Command {
             Self::OpenSession(command) => command.apply(state, context),
             Self::RaiseLevel(command) => command.apply(state, context),
             Self::IndexArchive(command) => command.apply(state),
+            Self::Track(command) => command.apply(state, context),
+            Self::Erase(command) => command.apply(state, context),
+            Self::ConfirmErasure(command) => command.apply(state),
             Self::ChooseMirror(command) => command.apply(state, context),
             Self::KeepArtifacts(command) => command.apply(state, context),
         }
@@ -193,6 +200,7 @@ impl Command {
             | Self::ReleaseExperiment(_)
             | Self::OrderExperiment(_)
             | Self::SetPriority(_)
+            | Self::Track(_)
             | Self::AcceptLate(_) => Role::Member,
             Self::FoundCluster(_)
             | Self::CreateJoinToken(_)
@@ -238,6 +246,8 @@ impl Command {
             | Self::EndOverCost(_)
             | Self::IndexArchive(_)
             | Self::RaiseLevel(_)
+            | Self::Erase(_)
+            | Self::ConfirmErasure(_)
             | Self::ReplaceNode(_) => Role::Admin,
         }
     }

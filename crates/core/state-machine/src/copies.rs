@@ -19,12 +19,12 @@ pub struct NamedBlobs {
 }
 
 impl NamedBlobs {
-    /// Adds what an archive names at this time.
+    /// Adds what an archive names at this time. The blobs of tracked entities are known to the search index only.
     pub fn add_archive(&mut self, content: &ArchiveContent, state: &ClusterState, now: Timestamp) {
         match content {
-            ArchiveContent::Ledger { .. } => {}
+            ArchiveContent::Ledger { .. } | ArchiveContent::Changes { .. } => {}
             ArchiveContent::Experiments { entries, .. } => {
-                for experiment in entries {
+                for experiment in entries.iter().filter(|one| state.erasure(one.id).is_none()) {
                     self.add(experiment, state, now);
                 }
             }
@@ -32,6 +32,11 @@ impl NamedBlobs {
     }
 
     fn add(&mut self, experiment: &Experiment, state: &ClusterState, now: Timestamp) {
+        self.add_experiment(experiment, state.outputs_gone(experiment, now).is_none());
+    }
+
+    /// Adds the code, environment, inputs and records of an experiment, and optionally its outputs and checkpoints.
+    pub fn add_experiment(&mut self, experiment: &Experiment, with_outputs: bool) {
         if let Some(source) = &experiment.spec.source {
             self.trees.insert(source.tree);
         }
@@ -49,7 +54,7 @@ impl NamedBlobs {
             let facts = attempt.ranks.iter().filter_map(|rank| rank.facts.as_ref());
             self.others.extend(facts.filter_map(|facts| facts.packages));
         }
-        if state.outputs_gone(experiment, now).is_some() {
+        if !with_outputs {
             return;
         }
         let checkpoints = experiment.checkpoints.iter();
@@ -72,10 +77,10 @@ impl ClusterState {
         (kept_until <= now).then(|| format!("kept for {kept_for} after its end"))
     }
 
-    /// Experiments whose outputs were deleted on somebody's word.
+    /// Experiments that were erased, or whose outputs were deleted on request.
     #[must_use]
     pub fn purged_count(&self) -> usize {
-        self.purged.len()
+        self.purged.len() + self.tracking.erasures.len()
     }
 
     /// The blobs that the hot state names at this time; archives name others.
@@ -87,6 +92,12 @@ impl ClusterState {
         }
         let versions = self.data_sets.values().flat_map(|set| &set.versions);
         named.trees.extend(versions.map(|version| version.tree));
+        let unfinished = self
+            .erasures()
+            .filter(|(_, erasure)| !erasure.pending.is_empty());
+        named
+            .others
+            .extend(unfinished.map(|(_, erasure)| erasure.manifest));
         named
     }
 

@@ -30,6 +30,7 @@ pub fn check_invariants(state: &ClusterState) -> Result<(), String> {
         }
     }
     check_groups(state)?;
+    check_tracking(state)?;
     for (place, secret) in state.secrets() {
         let is_owners = place.user.as_ref().is_none_or(|user| *user == secret.owner);
         if !is_owners || types::check_secret_name(&place.name).is_err() {
@@ -121,6 +122,28 @@ fn check_groups(state: &ClusterState) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// Runs follow only live experiments, and nothing of an erased experiment remains.
+fn check_tracking(state: &ClusterState) -> Result<(), String> {
+    let tracking = &state.tracking;
+    for (execution, run) in &tracking.executions {
+        if !state
+            .experiment(*execution)
+            .is_some_and(|one| one.is_live())
+        {
+            return Err(format!("{run} follows {execution}, which is not live"));
+        }
+    }
+    let mut ids = tracking
+        .journal
+        .iter()
+        .map(|change| &change.id)
+        .chain(state.experiments.keys());
+    match ids.find(|id| tracking.erased.contains_key(*id)) {
+        Some(id) => Err(format!("{id} was erased but is in the state")),
+        None => Ok(()),
+    }
 }
 
 fn same<T: PartialEq + std::fmt::Debug>(what: &str, rebuilt: &T, kept: &T) -> Result<(), String> {

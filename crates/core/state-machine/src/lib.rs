@@ -35,26 +35,28 @@ mod secret;
 mod snapshot;
 mod standing;
 mod state;
+mod tracking;
 mod usage;
 
 pub use archive::{
     ARCHIVE_ENTRIES, ARCHIVE_EXPERIMENTS, ArchiveContent, ArchiveFile, ArchiveRef, decode_archive,
+    redact_archive,
 };
 pub use bills::{CostKey, CostSum, Spending};
 pub use command::{Command, LogEntry};
 pub use commands::{
-    AcceptLate, AdmitNode, AttemptReport, Blame, Budget, ChangeData, ChooseMirror, CreateJoinToken,
-    CreateQueue, CreateUserToken, DataChange, DrainNode, EndOverCost, Entrance, EvictNode,
-    EvictedAttempts, ExtendLease, FoundCluster, HoldExperiment, IndexArchive, InstanceNews,
-    IssueUserToken, KeepArtifacts, LabelNode, LinePlace, LoseAttempt, MAX_GROUP_MEMBERS,
-    MAX_MEMBER_PRIORITY, MigrateExperiment, MoveExperiment, NoteBackup, NoteBudget, NoteInstance,
-    NoteOffers, NoteRefusals, NoteTokenUses, OpenSession, OrderExperiment, PauseQueue,
-    PauseScaling, PinRole, PlaceAttempt, PreemptFor, PurgeOutputs, PutData, RaiseLevel,
-    RankCapacity, ReapInstance, RecordCheckpoint, ReleaseExperiment, ReleasePlacements, RemoveNode,
-    RemoveSecret, RemoveUser, ReplaceNode, ReportAttempt, RequestInstance, ReserveNode,
-    RevokeToken, ScaleToZero, SealSegment, SetPrices, SetPriority, SetScalePolicy, SetSecret,
-    ShapeQueue, StopExperiment, StopGroup, SubmitExperiment, SubmitGroup, UndrainNode, UpdateNode,
-    WeighUser,
+    AcceptLate, AdmitNode, AttemptReport, Blame, Budget, ChangeData, ChooseMirror, ConfirmErasure,
+    CreateJoinToken, CreateQueue, CreateUserToken, DataChange, DrainNode, EndOverCost, Entrance,
+    Erase, EvictNode, EvictedAttempts, ExtendLease, FoundCluster, HoldExperiment, IndexArchive,
+    InstanceNews, IssueUserToken, KeepArtifacts, LabelNode, LinePlace, LoseAttempt,
+    MAX_GROUP_MEMBERS, MAX_MEMBER_PRIORITY, MigrateExperiment, MoveExperiment, NoteBackup,
+    NoteBudget, NoteInstance, NoteOffers, NoteRefusals, NoteTokenUses, OpenSession,
+    OrderExperiment, PauseQueue, PauseScaling, PinRole, PlaceAttempt, PreemptFor, PurgeOutputs,
+    PutData, RaiseLevel, RankCapacity, ReapInstance, RecordCheckpoint, ReleaseExperiment,
+    ReleasePlacements, RemoveNode, RemoveSecret, RemoveUser, ReplaceNode, ReportAttempt,
+    RequestInstance, ReserveNode, RevokeToken, ScaleToZero, SealSegment, SetPrices, SetPriority,
+    SetScalePolicy, SetSecret, ShapeQueue, StopExperiment, StopGroup, SubmitExperiment,
+    SubmitGroup, Target, Track, UndrainNode, UpdateNode, WeighUser,
 };
 pub use copies::NamedBlobs;
 pub use data::{DataSet, DataVersion};
@@ -82,4 +84,5 @@ pub use standing::{
     fleeting_label,
 };
 pub use state::{Applied, Band, ClusterState, REQUEST_WINDOW, class};
+pub use tracking::{Erasure, TRACKING_LEVEL};
 pub use usage::{Consumer, HOUR, HOURS_KEPT, Hours, Lesson, Usage};

@@ -100,6 +100,7 @@ impl ClusterState {
         let detail = messages::history_begun(&new.incarnation.0, &old.0, &new.reason);
         self.record(&context, Action::HistoryBegun, None, detail);
         self.keep_survivors(new, &mut context);
+        self.update_followers(&context);
         self.placement_hold = Some(PlacementHold {
             submitted_until: self.applied,
             length: new.hold,

@@ -31,6 +31,7 @@ use crate::records::{
 use crate::secret::{Secret, SecretPlace};
 use crate::standing::{Departure, NodeStanding};
 use crate::state::ClusterState;
+use crate::tracking::Tracking;
 use crate::usage::{Consumer, Hours, Lesson, Usage};
 
 /// Written as the last, read as any.
@@ -118,6 +119,7 @@ pub(crate) struct SnapshotV1 {
     #[serde(deserialize_with = "claimed_length::map")]
     purged: OrdMap<ExperimentId, Word>,
     archived_ids: Since<8, ArchivedIds>,
+    tracking: Since<8, Tracking>,
 }
 
 impl From<ClusterState> for Snapshot {
@@ -171,6 +173,7 @@ impl From<ClusterState> for Snapshot {
             secrets: state.secrets,
             purged: state.purged,
             archived_ids: Since(state.archived_ids),
+            tracking: Since(state.tracking),
         }))
     }
 }
@@ -282,6 +285,7 @@ impl TryFrom<Snapshot> for ClusterState {
             secrets: stored.secrets,
             purged: stored.purged,
             archived_ids: stored.archived_ids.0,
+            tracking: stored.tracking.0,
             ..Self::default()
         };
         check(&state)?;

@@ -32,6 +32,7 @@ use crate::records::{
 use crate::secret::{Secret, SecretPlace};
 use crate::snapshot::Snapshot;
 use crate::standing::{Departure, NodeStanding};
+use crate::tracking::Tracking;
 use crate::usage::{Consumer, Hours, Lesson};
 
 /// Requests whose outcome is remembered. At 100 submits a second it covers three minutes of retries, at the
@@ -101,6 +102,7 @@ pub struct ClusterState {
     /// Ended experiments whose outputs somebody had deleted.
     pub(crate) purged: OrdMap<ExperimentId, Word>,
     pub(crate) archived_ids: ArchivedIds,
+    pub(crate) tracking: Tracking,
     // Derived from the fields above; rebuilt when a snapshot is read.
     pub(crate) waiting: OrdSet<WaitingKey>,
     pub(crate) active: OrdSet<ExperimentId>,
@@ -163,6 +165,7 @@ impl ClusterState {
             events: Vec::new(),
         };
         let mut outcome = entry.command.apply(self, &mut context);
+        self.update_followers(&context);
         if let Outcome::Refused(refusal) = &mut outcome {
             refusal.message = std::mem::take(&mut refusal.message).at_level(self.data_level());
         }
@@ -371,7 +374,8 @@ impl ClusterState {
         let all = self
             .ledger_archives
             .iter()
-            .chain(self.experiment_archives.iter());
+            .chain(&self.experiment_archives)
+            .chain(&self.tracking.archives);
         all.map(|archive| (archive.name.as_str(), archive.hash))
     }
 }

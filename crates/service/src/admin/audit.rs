@@ -92,7 +92,10 @@ impl Handle {
     ) -> Result<Answer<Vec<LedgerEntryView>>, ServiceError> {
         let age_ms = self.freshen(read).await?;
         let experiment = match &filter.experiment {
-            Some(text) => Some(self.find(text).await?.id),
+            Some(text) => match self.find_subject(text, Vec::new()).await {
+                Err(error) if error.code == "erased" => text.parse().into_iter().next(),
+                found => Some(found?.id),
+            },
             None => None,
         };
         let limit = match filter.limit {
@@ -280,7 +283,7 @@ impl Handle {
         }
         match decode_archive(&bytes) {
             Ok(ArchiveContent::Ledger { entries, .. }) => Ok(entries),
-            Ok(ArchiveContent::Experiments { .. }) => {
+            Ok(ArchiveContent::Experiments { .. } | ArchiveContent::Changes { .. }) => {
                 Err(damaged(format!("{} holds no ledger", file.name)))
             }
             Err(error) => Err(damaged(format!("{}: {error}", file.name))),

@@ -96,7 +96,7 @@ impl Handle {
         Ok(Reply::JoinTokenHolds(holds))
     }
 
-    async fn check_bearer(&self, bearer: &str) -> Result<Caller, ServiceError> {
+    pub(crate) async fn check_bearer(&self, bearer: &str) -> Result<Caller, ServiceError> {
         refuse_wrong_clock()?;
         let given = Bearer::read(bearer).ok_or_else(|| {
             refused(

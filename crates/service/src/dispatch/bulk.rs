@@ -90,6 +90,21 @@ impl Handle {
                 self.answer_artifact(&token, &name, hash).await
             }
             BulkMessage::Points { token, points } => self.answer_points(&token, &points).await,
+            BulkMessage::Journal(_, id, from) => self
+                .answer_journal(id, from)
+                .await
+                .map_err(|error| error.message),
+            BulkMessage::JournalMetrics(_, id) => self
+                .answer_journal_metrics(id)
+                .await
+                .map_err(|error| error.message),
+            BulkMessage::Erase(..) if !self.could_lead(from) => {
+                Err("only a leader orders an erasure".to_owned())
+            }
+            BulkMessage::Erase(_, erasure, is_late) => self
+                .answer_erase(&erasure, is_late)
+                .await
+                .map_err(|error| error.message),
             BulkMessage::DropMirror { token } => self
                 .inner
                 .mirror

@@ -7,6 +7,7 @@ use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::rpc::call::{Reply, Request, json};
 use crate::rpc::caller::Vouched;
+use crate::rpc::tracking::{TrackingReply, TrackingRequest};
 
 impl Handle {
     /// A peer's forwarded request, answered as JSON.
@@ -29,6 +30,47 @@ impl Handle {
         Ok(json(&reply))
     }
 
+    async fn execute_tracking(
+        &self,
+        author: &Author,
+        request: RequestId,
+        what: TrackingRequest,
+    ) -> Result<TrackingReply, ServiceError> {
+        match what {
+            TrackingRequest::Search(query) => {
+                self.read_entities(query).await.map(TrackingReply::Page)
+            }
+            TrackingRequest::Get(id, parts) => {
+                self.read_entity(id, parts).await.map(TrackingReply::Page)
+            }
+            TrackingRequest::Find(text, parts, read) => {
+                self.freshen(read).await?;
+                Ok(TrackingReply::Found(Box::new(
+                    self.find_subject(&text, parts).await?,
+                )))
+            }
+            TrackingRequest::Change {
+                target,
+                edits,
+                submit,
+            } => self
+                .execute_change((author, Some(request)), target, edits, submit)
+                .await
+                .map(TrackingReply::Changed),
+            TrackingRequest::Alive(ids) => {
+                self.execute_alive(ids).await.map(|()| TrackingReply::Done)
+            }
+            TrackingRequest::IssueToken(id, secret_hash) => self
+                .execute_issue_token(author, id, secret_hash)
+                .await
+                .map(|()| TrackingReply::Done),
+            TrackingRequest::Erase { experiment, reason } => self
+                .execute_erase(author, experiment, reason)
+                .await
+                .map(TrackingReply::Erased),
+        }
+    }
+
     #[expect(clippy::too_many_lines, reason = "one arm per request")]
     pub(crate) async fn execute(
         &self,
@@ -41,6 +83,10 @@ impl Handle {
                 .execute_submit(author, request, *submit)
                 .await
                 .map(Reply::Submit),
+            Request::Tracking(what) => {
+                let reply = Box::pin(self.execute_tracking(author, request, *what)).await?;
+                Ok(Reply::Tracking(Box::new(reply)))
+            }
             Request::Data(ask) => self
                 .execute_data(author, request, ask)
                 .await

@@ -4,18 +4,22 @@ mod changes;
 mod diff;
 mod trees;
 
+use ::tracking::{Entity, Part};
 use api::{CompareView, ComparedView, NodeRefView, SourceDifference};
 use state_machine::{Attempt, Experiment, ExperimentPhase};
 use types::Environment;
 
 use self::trees::different_files;
 use crate::error::{ErrorKind, ServiceError};
+use crate::experiments::listing::summary_parts;
 use crate::experiments::spec_views::{origin_view, source_view};
 use crate::handle::{Handle, now};
-use crate::records::metrics::Metrics;
+use crate::records::metrics::{Metrics, add_tracked_metrics};
+use crate::replica::index::index_error;
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
 use crate::views::experiment::{first_facts, reason, state_word};
+use crate::views::tracking::{placeholder, reason_of};
 
 /// Most experiments in one comparison: as many columns as a wide screen has room for.
 const MAX_COMPARED: usize = 8;
@@ -38,14 +42,35 @@ impl Handle {
             return Err(error.hint(format!("name 2 to {MAX_COMPARED} of them")));
         }
         let mut experiments = Vec::with_capacity(ids.len());
+        let mut entities = Vec::with_capacity(ids.len());
         for id in ids {
-            experiments.push(self.record(caller, id, read).await?);
+            let subject = self
+                .subject(
+                    caller,
+                    id,
+                    [summary_parts(), vec![Part::Parameters]].concat(),
+                    read,
+                )
+                .await?;
+            let stand_in = || Some(placeholder(subject.entity.as_ref()?, self.node_id()));
+            experiments.push(
+                subject
+                    .experiment
+                    .or_else(stand_in)
+                    .ok_or_else(|| index_error(format!("{id} has no record")))?,
+            );
+            entities.push(subject.entity);
         }
         let all: Vec<&Experiment> = experiments.iter().collect();
         let metrics = self.last_metrics(&all).await;
         let mut compared = Vec::with_capacity(experiments.len());
-        for (experiment, metrics) in experiments.iter().zip(metrics) {
+        for ((experiment, metrics), entity) in experiments.iter().zip(metrics).zip(entities) {
             let mut view = self.compared(experiment, metrics);
+            if let Some(entity) = entity {
+                let current = self.entity(entity.id, vec![Part::Metrics]).await?;
+                add_tracked_metrics(&mut view.metrics, current.as_ref().unwrap_or(&entity));
+                add_tracked(&mut view, entity);
+            }
             match self.installed(experiment).await {
                 Ok(installed) => view.installed = installed,
                 Err(error) => tracing::debug!(%error, "list of packages not read"), // Its hash is among the facts.
@@ -148,4 +173,17 @@ fn ran_ms(attempt: &Attempt) -> Option<u64> {
     let started = attempt.all_started_at()?;
     let end = attempt.end.as_ref().map_or_else(now, |end| end.at);
     Some(end.since(started).0)
+}
+
+fn add_tracked(view: &mut ComparedView, entity: Entity) {
+    if entity.execution.is_none() {
+        (view.state, view.reason) = (entity.status.word().to_owned(), reason_of(&entity));
+        view.ran_ms = entity
+            .started
+            .map(|started| entity.ended.unwrap_or_else(now).since(started).0);
+        view.environment.clear();
+        view.resources.clear();
+    }
+    (view.id, view.name) = (entity.id.to_string(), entity.name);
+    view.parameters = Vec::from_iter(entity.parameters);
 }

@@ -1,30 +1,19 @@
 //! Groups of experiments: made by a sweep, shown as a table, ended as one.
 
-use std::collections::BTreeMap;
-
-use api::{Answer, GroupMemberView, GroupReply, GroupRequest, GroupSummary, GroupView, StateCount};
-use state_machine::{
-    Attempt, ClusterState, Command, Experiment, ExperimentPhase, Group, MAX_GROUP_MEMBERS, Outcome,
-    StopGroup, SubmitGroup,
-};
-use types::{Author, GroupId, RequestId, Role};
+use api::{Answer, GroupReply, GroupRequest, GroupSummary, GroupView};
+use state_machine::{Command, MAX_GROUP_MEMBERS, Outcome, StopGroup, SubmitGroup};
+use types::{Author, RequestId, Role};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::experiments::places::unknown_places;
 use crate::experiments::spec_request::check_filled_paths;
 use crate::experiments::sweep::{Choice, choose, parse};
+use crate::experiments::sweeps::unknown_group;
 use crate::handle::Handle;
-use crate::records::metrics::Metrics;
 use crate::rpc::arguments::{GroupAnswer, GroupAsk};
 use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
 use crate::rpc::caller::Caller;
 use crate::storage::safe_trees::REPLICATION_PATIENCE;
-use crate::views::experiment::{node_ref, reason, state_word};
-
-/// Groups in one list, newest first: a screen or two.
-const MAX_GROUPS: usize = 100;
-/// What stands for the state of an experiment that has left the hot state.
-const ARCHIVED: &str = "archived";
 
 impl Handle {
     /// Puts all experiments of a sweep into the queue, or none; durable on a majority when it returns.
@@ -210,168 +199,20 @@ impl Handle {
         text: &str,
     ) -> Result<Answer<GroupSummary>, ServiceError> {
         self.freshen(ReadOptions::default()).await?;
-        let state = self.inner.consensus.state();
-        let group = find_group(&state, text)?;
-        if author.role != Role::Admin && author.user != group.author.user {
+        let group = self.find_sweep(text).await?;
+        if author.role != Role::Admin && author.user != group.user {
             let message = format!("{} is another user's: a member stops own ones", group.id);
             let error = ServiceError::new(ErrorKind::Forbidden, "not-allowed", message);
             return Err(error.hint("ask its owner or an administrator"));
         }
-        let command = Command::StopGroup(StopGroup { group: group.id });
+        let id = group.id.parse().map_err(|_malformed| unknown_group(text))?;
+        let command = Command::StopGroup(StopGroup { group: id });
         let (index, _) = self.propose(author, Some(request_id), command).await?;
-        let state = self.inner.consensus.state();
-        let body = state.group(group.id).map_or_else(
-            || Err(unknown_group(text)),
-            |group| Ok(summary(&state, group)),
-        )?;
+        let body = self.sweep_summary(&group.id).await?;
         Ok(Answer {
             index: index.0,
             age_ms: 0,
             body,
         })
-    }
-
-    async fn read_groups(
-        &self,
-        read: ReadOptions,
-    ) -> Result<Answer<Vec<GroupSummary>>, ServiceError> {
-        let age_ms = self.freshen(read).await?;
-        let state = self.inner.consensus.state();
-        let mut groups: Vec<_> = state.groups().collect();
-        groups.sort_by_key(|group| std::cmp::Reverse((group.submitted_at, group.id)));
-        groups.truncate(MAX_GROUPS);
-        Ok(Answer {
-            index: state.applied().0,
-            age_ms,
-            body: groups.iter().map(|group| summary(&state, group)).collect(),
-        })
-    }
-
-    async fn read_group(
-        &self,
-        text: &str,
-        read: ReadOptions,
-    ) -> Result<Answer<GroupView>, ServiceError> {
-        let age_ms = self.freshen(read).await?;
-        let state = self.inner.consensus.state();
-        let group = find_group(&state, text)?;
-        let members = group.members.iter();
-        let known: Vec<_> = members.map(|id| state.experiment(*id)).collect();
-        let here: Vec<&Experiment> = known.iter().flatten().map(|one| one.as_ref()).collect();
-        let mut metrics = self.last_metrics(&here).await.into_iter();
-        let rows = (1..).zip(&group.members).zip(&known);
-        let rows = rows.map(|((number, id), experiment)| match experiment {
-            Some(experiment) => {
-                let metrics = metrics.next().unwrap_or_default();
-                member_view(&state, group, experiment, number, metrics)
-            }
-            None => GroupMemberView {
-                number,
-                id: id.to_string(),
-                state: ARCHIVED.to_owned(),
-                reason: format!("it ended long ago: muster show {id}"),
-                node: None,
-                parameters: Vec::new(),
-                started_at: None,
-                ended_at: None,
-                metrics: Vec::new(),
-                metrics_unknown: String::new(),
-            },
-        });
-        Ok(Answer {
-            index: state.applied().0,
-            age_ms,
-            body: GroupView {
-                experiments: rows.collect(),
-                summary: summary(&state, group),
-            },
-        })
-    }
-}
-
-/// Finds a group by its id or a unique start of it.
-pub(crate) fn find_group<'a>(
-    state: &'a ClusterState,
-    text: &str,
-) -> Result<&'a Group, ServiceError> {
-    if let Some(group) = text.parse().ok().and_then(|id: GroupId| state.group(id)) {
-        return Ok(group);
-    }
-    let fits = |group: &&std::sync::Arc<Group>| group.id.to_string().starts_with(text);
-    // `g-` alone is the start of all.
-    let found: Vec<_> = state.groups().filter(fits).take(8).collect();
-    match found.as_slice() {
-        [only] if text.len() > 2 => Ok(only),
-        [] => Err(unknown_group(text)),
-        several => {
-            let ids: Vec<String> = several.iter().map(|group| group.id.to_string()).collect();
-            let message = format!(
-                "{text:?} is the start of several groups ({}): write more of it",
-                ids.join(", ")
-            );
-            Err(ServiceError::new(ErrorKind::Conflict, "ambiguous", message))
-        }
-    }
-}
-
-fn unknown_group(text: &str) -> ServiceError {
-    let message = format!("there is no group {text:?} of which an experiment is left");
-    ServiceError::new(ErrorKind::NotFound, "unknown-group", message).hint(
-        "`muster ls --groups` lists them; the experiments of older ones are found by their ids",
-    )
-}
-
-/// How many of its experiments are in each state, in the order of a life.
-fn summary(state: &ClusterState, group: &Group) -> GroupSummary {
-    let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
-    for id in &group.members {
-        let word = state
-            .experiment(*id)
-            .map_or(ARCHIVED, |one| state_word(one));
-        *counts.entry(word).or_default() += 1;
-    }
-    let order = [
-        "queued", "placed", "running", "stopping", "finished", "failed", "stopped", ARCHIVED,
-    ];
-    let count = |word: &str| {
-        let count = counts.get(word).copied()?;
-        let state = word.to_owned();
-        Some(StateCount { state, count })
-    };
-    GroupSummary {
-        id: group.id.to_string(),
-        name: group.name.clone(),
-        sweep: group.sweep.clone(),
-        user: group.author.user.clone(),
-        submitted_at: group.submitted_at.0,
-        states: order.into_iter().filter_map(count).collect(),
-    }
-}
-
-fn member_view(
-    state: &ClusterState,
-    group: &Group,
-    experiment: &Experiment,
-    number: u64,
-    (metrics, metrics_unknown): Metrics,
-) -> GroupMemberView {
-    let last = experiment.attempts.last();
-    let rank = last.and_then(|attempt| attempt.ranks.first());
-    let parameters = experiment.spec.parameters.iter();
-    let varied = parameters.filter(|(name, _)| group.varied.contains(name));
-    GroupMemberView {
-        number,
-        id: experiment.id.to_string(),
-        state: state_word(experiment).to_owned(),
-        reason: reason(state, experiment),
-        node: rank.map(|rank| node_ref(state, &rank.placement.node)),
-        parameters: varied.cloned().collect(),
-        started_at: last.and_then(Attempt::all_started_at).map(|at| at.0),
-        ended_at: match &experiment.phase {
-            ExperimentPhase::Ended { at, .. } => Some(at.0),
-            ExperimentPhase::Queued { .. } | ExperimentPhase::Active => None,
-        },
-        metrics,
-        metrics_unknown,
     }
 }

@@ -4,7 +4,6 @@ use state_machine::ExperimentPhase;
 use types::{ExperimentId, Prerequisite, validate_tree_path};
 
 use crate::error::{ServiceError, invalid};
-use crate::experiments::groups::find_group;
 use crate::handle::Handle;
 use crate::rpc::call::ReadOptions;
 
@@ -37,11 +36,17 @@ impl Handle {
 
     async fn experiments_named(&self, name: &str) -> Result<Vec<ExperimentId>, ServiceError> {
         let state = self.inner.consensus.state();
-        let group = find_group(&state, name)
-            .ok()
-            .filter(|_| self.resolve(name).is_err()); // Otherwise an experiment.
-        let names: Vec<String> = match group {
-            Some(group) => group.members.iter().map(ToString::to_string).collect(),
+        let sweep = match name.starts_with("g-") && self.resolve(name).is_err() {
+            true => Some(self.find_sweep(name).await?),
+            false => None,
+        };
+        let names: Vec<String> = match sweep {
+            Some(sweep) => self
+                .sweep_members(&sweep)
+                .await?
+                .iter()
+                .map(|member| member.id.to_string())
+                .collect(),
             None => vec![name.to_owned()],
         };
         let mut ids = Vec::new();

@@ -1,18 +1,24 @@
 //! Experiments as people see them.
 
+use std::collections::BTreeMap;
+
+use ::tracking::query::{Field, Query};
+use ::tracking::{Entity, Id, Kind, Part};
 use api::{
-    Answer, ExperimentDetail, ExperimentFilter, ExperimentList, ExperimentSummary, NodeRefView,
-    WhyNodeView, WhyView,
+    Answer, ExperimentDetail, ExperimentFilter, ExperimentList, ExperimentSummary, LedgerEntryView,
+    LoggedModelView, NodeRefView, WhyNodeView, WhyView,
 };
-use state_machine::{Attempt, ClusterState, Experiment, ExperimentPhase, RankRecord};
+use state_machine::{Attempt, ClusterState, Experiment, ExperimentPhase, LedgerEntry, RankRecord};
 
 use crate::auth::secrets::secret_request;
 use crate::error::ServiceError;
-use crate::experiments::groups::find_group;
+use crate::experiments::listing::{Row, summary_parts};
 use crate::experiments::spec_views::{
     data_request, mount_texts, origin_view, request_of, resources_view, source_view,
 };
 use crate::handle::{Handle, view_now};
+use crate::replica::index::index_error;
+use crate::replica::lookup::Subject;
 use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
 use crate::rpc::caller::Caller;
 use crate::storage::environment::environment_view;
@@ -21,11 +27,7 @@ use crate::views::experiment::{
     with_names,
 };
 use crate::views::overuse;
-
-/// Experiments in one list unless told otherwise.
-const DEFAULT_LIST: u64 = 100;
-/// Most experiments in one list: an answer stays under 8 MiB.
-const MAX_LIST: u64 = 5_000;
+use crate::views::tracking::{end_of, placeholder, reason_of};
 
 impl Handle {
     /// Lists experiments.
@@ -38,6 +40,9 @@ impl Handle {
         filter: ExperimentFilter,
         read: ReadOptions,
     ) -> Result<Answer<ExperimentList>, ServiceError> {
+        if filter.is_search() && !self.is_replica() {
+            self.require_tracking()?;
+        }
         match self
             .call(caller, Request::Experiments(filter, read), None)
             .await?
@@ -82,69 +87,112 @@ impl Handle {
         })
     }
 
-    pub(crate) async fn read_experiments(
-        &self,
-        filter: &ExperimentFilter,
-        read: ReadOptions,
-    ) -> Result<Answer<ExperimentList>, ServiceError> {
-        let age_ms = self.freshen(read).await?;
-        let state = self.inner.consensus.state();
-        let group = match &filter.group {
-            Some(text) => Some(find_group(&state, text)?.id),
-            None => None,
-        };
-        let same = |wanted: &Option<String>, value: &str| {
-            wanted.as_ref().is_none_or(|wanted| wanted == value)
-        };
-        let mut found: Vec<_> = state
-            .experiments()
-            .filter(|one| filter.all || one.is_live() || filter.state.is_some() || group.is_some())
-            .filter(|one| {
-                same(&filter.state, state_word(one)) && same(&filter.user, &one.author.user)
-            })
-            .filter(|one| {
-                same(&filter.queue, one.queue.as_str()) && same(&filter.name, &one.spec.name)
-            })
-            .filter(|one| group.is_none() || one.group.map(|place| place.group) == group)
-            .collect();
-        found.sort_by_key(|one| std::cmp::Reverse(one.submitted_index));
-        let limit = if filter.limit == 0 {
-            DEFAULT_LIST
-        } else {
-            filter.limit.min(MAX_LIST)
-        };
-        let more = (found.len() as u64).saturating_sub(limit);
-        found.truncate(usize::try_from(limit).unwrap_or(usize::MAX));
-        let experiments = found
-            .into_iter()
-            .map(|one| self.summarise(&state, one))
-            .collect();
-        Ok(Answer {
-            index: state.applied().0,
-            age_ms,
-            body: ExperimentList { experiments, more },
-        })
-    }
-
     pub(crate) async fn read_experiment(
         &self,
         text: &str,
         read: ReadOptions,
     ) -> Result<Answer<ExperimentDetail>, ServiceError> {
         let age_ms = self.freshen(read).await?;
-        let experiment = self.find(text).await?;
+        let mut parts = summary_parts();
+        parts.push(Part::Parameters);
+        let Subject {
+            id,
+            entity,
+            experiment,
+        } = self.find_subject(text, parts).await?;
         let state = self.inner.consensus.state();
+        let mut body = match (&experiment, &entity) {
+            (Some(experiment), _) => self.detail(&state, experiment),
+            (None, Some(entity)) => self.detail(&state, &placeholder(entity, self.node_id())),
+            (None, None) => return Err(index_error(format!("{id} has no record"))),
+        };
+        let ids = [
+            Some(id),
+            experiment
+                .map(|one| one.id)
+                .filter(|execution| *execution != id),
+        ];
+        body.history = self
+            .history(&state, ids.into_iter().flatten().collect())
+            .await?;
+        if let Some(entity) = entity {
+            self.add_tracked_detail(&state, &mut body, entity).await?;
+        }
+        Ok(Answer {
+            index: state.applied().0,
+            age_ms,
+            body,
+        })
+    }
+
+    async fn history(
+        &self,
+        state: &ClusterState,
+        ids: Vec<Id>,
+    ) -> Result<Vec<LedgerEntryView>, ServiceError> {
+        let hot = state
+            .ledger()
+            .filter(|entry| entry.experiment.is_some_and(|id| ids.contains(&id)));
+        let mut entries: Vec<LedgerEntry> = hot.cloned().collect();
+        let end = state.first_hot_sequence();
+        if end > 0 {
+            let archived = self.with_index(move |index, _| {
+                ids.iter()
+                    .map(|id| index.archived_history(*id, end))
+                    .collect::<Result<Vec<_>, _>>()
+            });
+            entries.extend(archived.await?.into_iter().flatten());
+        }
+        entries.sort_by_key(|entry| entry.sequence);
+        Ok(entries
+            .iter()
+            .map(|entry| ledger_view(state, entry))
+            .collect())
+    }
+
+    async fn add_tracked_detail(
+        &self,
+        state: &ClusterState,
+        body: &mut ExperimentDetail,
+        entity: Entity,
+    ) -> Result<(), ServiceError> {
+        let models = Query::all(Kind::Model, vec![Field::Parent.equals(entity.id)]);
+        let found = self.with_index(move |index, state| {
+            Ok((
+                Row::load(index, state, entity.clone())?,
+                index.search(&models)?,
+            ))
+        });
+        let (row, models) = found.await?;
+        body.summary = self.summarise_row(state, &row);
+        let entity = row.entity;
+        if entity.execution.is_none() {
+            body.submitted_by.clone_from(&entity.user);
+            body.cause = end_of(&entity);
+        }
+        body.executed_as = entity
+            .execution
+            .filter(|id| *id != entity.id)
+            .map(|id| id.to_string());
+        body.parent = entity.parent.map(|id| id.to_string());
+        body.notes = entity.notes;
+        body.parameters = Vec::from_iter(entity.parameters);
+        let view = |model: Entity| LoggedModelView {
+            id: model.id.to_string(),
+            name: model.name,
+        };
+        body.models = models.entities.into_iter().map(view).collect();
+        Ok(())
+    }
+
+    fn detail(&self, state: &ClusterState, experiment: &Experiment) -> ExperimentDetail {
         let spec = &experiment.spec;
         let stop_rule = spec.policy.stop_rule.as_ref();
-        let history = state
-            .ledger()
-            .filter(|entry| entry.experiment == Some(experiment.id))
-            .map(|entry| ledger_view(&state, entry));
-        let gone = state.outputs_gone(&experiment, self.cluster_time());
-        let body = ExperimentDetail {
-            summary: self.summarise(&state, &experiment),
+        let gone = state.outputs_gone(experiment, self.cluster_time());
+        ExperimentDetail {
+            summary: self.summarise(state, experiment),
             options: request_of(spec).into(),
-            submitted_by: with_names(&state, &experiment.author.to_string()),
+            submitted_by: with_names(state, &experiment.author.to_string()),
             command: spec.command.clone(),
             filled_command: spec.filled_command(),
             origin: spec.origin.map(origin_view),
@@ -176,23 +224,22 @@ impl Handle {
             attempts: experiment
                 .attempts
                 .iter()
-                .map(|attempt| attempt_view(&state, attempt, gone.as_deref(), self.cluster_time()))
+                .map(|attempt| attempt_view(state, attempt, gone.as_deref(), self.cluster_time()))
                 .collect(),
             cause: match &experiment.phase {
-                ExperimentPhase::Ended { cause, .. } => Some(named_cause_view(&state, cause)),
+                ExperimentPhase::Ended { cause, .. } => Some(named_cause_view(state, cause)),
                 ExperimentPhase::Queued { .. } | ExperimentPhase::Active => None,
             },
             stop_requested_by: experiment
                 .stop_requested
                 .as_ref()
-                .map(|stop| with_names(&state, &stop.by)),
-            history: history.collect(),
-        };
-        Ok(Answer {
-            index: state.applied().0,
-            age_ms,
-            body,
-        })
+                .map(|stop| with_names(state, &stop.by)),
+            history: Vec::new(),
+            notes: String::new(),
+            parent: None,
+            executed_as: None,
+            models: Vec::new(),
+        }
     }
 
     pub(crate) async fn read_why(
@@ -201,9 +248,14 @@ impl Handle {
         read: ReadOptions,
     ) -> Result<Answer<WhyView>, ServiceError> {
         let age_ms = self.freshen(read).await?;
-        let experiment = self.find(text).await?;
+        let subject = self.find_subject(text, summary_parts()).await?;
+        let tracked = subject.entity.filter(|entity| entity.execution.is_none());
+        let experiment = subject
+            .experiment
+            .or_else(|| Some(placeholder(tracked.as_ref()?, self.node_id())));
+        let experiment =
+            experiment.ok_or_else(|| index_error(format!("{} has no record", subject.id)))?;
         let state = self.inner.consensus.state();
-        let view = self.view();
         let mut body = WhyView {
             id: experiment.id.to_string(),
             state: state_word(&experiment).to_owned(),
@@ -223,38 +275,46 @@ impl Handle {
             },
             findings: Vec::new(),
         };
+        if let Some(entity) = &tracked {
+            (body.state, body.summary) = (entity.status.word().to_owned(), reason_of(entity));
+        }
         if matches!(experiment.phase, ExperimentPhase::Queued { .. }) {
-            let config = self.scheduler_config(&state);
-            let explanation = scheduler::explain(&state, &view, view_now(), &experiment, &config);
-            body.summary = with_names(&state, &explanation.summary);
-            body.position = explanation.position as u64;
-            body.rule = explanation.rule;
-            body.estimate = explanation.estimate;
-            body.possible_ever = explanation.possible_ever;
-            let node = |node: scheduler::NodeExplanation| {
-                let (verdict, reasons) = match node.verdict {
-                    scheduler::Verdict::Fits => ("fits", Vec::new()),
-                    scheduler::Verdict::Short(reasons) => ("short", reasons),
-                    scheduler::Verdict::Impossible(reasons) => ("impossible", reasons),
-                };
-                let id = node.node.to_string();
-                WhyNodeView {
-                    node: NodeRefView {
-                        id,
-                        name: node.name,
-                    },
-                    verdict: verdict.to_owned(),
-                    reasons,
-                }
-            };
-            body.nodes = explanation.nodes.into_iter().map(node).collect();
-            self.add_renting(&state, &experiment, &mut body);
+            self.explain_wait(&state, &experiment, &mut body);
         }
         Ok(Answer {
             index: state.applied().0,
             age_ms,
             body,
         })
+    }
+
+    fn explain_wait(&self, state: &ClusterState, experiment: &Experiment, body: &mut WhyView) {
+        let view = self.view();
+        let config = self.scheduler_config(state);
+        let explanation = scheduler::explain(state, &view, view_now(), experiment, &config);
+        body.summary = with_names(state, &explanation.summary);
+        body.position = explanation.position as u64;
+        body.rule = explanation.rule;
+        body.estimate = explanation.estimate;
+        body.possible_ever = explanation.possible_ever;
+        let node = |node: scheduler::NodeExplanation| {
+            let (verdict, reasons) = match node.verdict {
+                scheduler::Verdict::Fits => ("fits", Vec::new()),
+                scheduler::Verdict::Short(reasons) => ("short", reasons),
+                scheduler::Verdict::Impossible(reasons) => ("impossible", reasons),
+            };
+            let id = node.node.to_string();
+            WhyNodeView {
+                node: NodeRefView {
+                    id,
+                    name: node.name,
+                },
+                verdict: verdict.to_owned(),
+                reasons,
+            }
+        };
+        body.nodes = explanation.nodes.into_iter().map(node).collect();
+        self.add_renting(state, experiment, body);
     }
 
     pub(crate) fn summarise(
@@ -288,6 +348,9 @@ impl Handle {
                 }
             },
             resources: experiment.spec.resources.to_string(),
+            project: String::new(),
+            tags: BTreeMap::new(),
+            columns: BTreeMap::new(),
         }
     }
 }

@@ -218,7 +218,7 @@ fn checkpoint_request_of(
         .map_err(|error: types::ParseCheckpointRequestError| invalid(&error.to_string()))
 }
 
-fn resources_of(view: ResourcesView) -> Result<ResourceRequest, ServiceError> {
+pub(crate) fn resources_of(view: ResourcesView) -> Result<ResourceRequest, ServiceError> {
     let default = ResourceRequest::default();
     let constraints = view.constraints.iter().map(|constraint| {
         let pair = constraint

@@ -1,12 +1,17 @@
 //! Submit, stop, move.
 
+use ::tracking::{Edit, Status};
 use api::{Answer, ExperimentSummary, SubmitReply, SubmitRequest};
-use state_machine::{Command, MoveExperiment, Outcome, StopExperiment, SubmitExperiment};
-use types::{Author, ExperimentId, LogIndex, NodeId, QueueName, RequestId};
+use state_machine::{
+    Command, MoveExperiment, Outcome, StopExperiment, SubmitExperiment, Target, Track,
+};
+use types::codec::Requires;
+use types::{Author, ExperimentId, LogIndex, NodeId, QueueName, RequestId, Role};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::experiments::places::unknown_places;
 use crate::handle::Handle;
+use crate::replica::lookup::Subject;
 use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
 use crate::rpc::caller::Caller;
 use crate::storage::safe_trees::REPLICATION_PATIENCE;
@@ -124,11 +129,78 @@ impl Handle {
         request_id: RequestId,
         text: &str,
     ) -> Result<Answer<ExperimentSummary>, ServiceError> {
-        let id = self.resolve_for_stop(text).await?;
+        let id = match self.resolve_for_stop(text).await {
+            Ok(id) if !self.inner.consensus.state().is_tracked(id) => id,
+            Err(error) if error.kind != ErrorKind::NotFound => return Err(error),
+            found => {
+                let text = found.map_or_else(|_| text.to_owned(), |id| id.to_string());
+                match self.find_subject(&text, Vec::new()).await? {
+                    Subject {
+                        experiment: Some(execution),
+                        ..
+                    } => execution.id,
+                    Subject { id, .. } => return self.stop_tracked(author, request_id, id).await,
+                }
+            }
+        };
         self.refuse_foreign(author, id)?;
         let command = Command::StopExperiment(StopExperiment { experiment: id });
         let (index, _) = self.propose(author, Some(request_id), command).await?;
         self.summary_at(id, index)
+    }
+
+    /// Marks a run that muster does not execute as stopped. A ClearML client or agent then ends its process.
+    async fn stop_tracked(
+        &self,
+        author: &Author,
+        request_id: RequestId,
+        id: ExperimentId,
+    ) -> Result<Answer<ExperimentSummary>, ServiceError> {
+        let summary = async || {
+            Ok::<_, ServiceError>(
+                self.read_experiment(&id.to_string(), ReadOptions::default())
+                    .await?
+                    .body
+                    .summary,
+            )
+        };
+        let before = summary().await?;
+        if author.role != Role::Admin && author.user != before.user {
+            let error = ServiceError::new(
+                ErrorKind::Forbidden,
+                "not-allowed",
+                format!("{id} belongs to {}", before.user),
+            );
+            return Err(error.hint("ask its owner or an administrator"));
+        }
+        if matches!(before.state.as_str(), "finished" | "failed" | "stopped")
+            && !self.has_answered(request_id).await?
+        {
+            return Err(ServiceError::new(
+                ErrorKind::Conflict,
+                "already-ended",
+                format!("{id} has already {}", before.state),
+            ));
+        }
+        let edits = vec![
+            Edit::Status(Status::Stopped),
+            Edit::Ended(Some(self.cluster_time())),
+        ];
+        let command = Track {
+            level: Requires,
+            target: Target::Any(id),
+            edits,
+            audited: true,
+            submit: None,
+        };
+        let (index, _) = self
+            .propose(author, Some(request_id), Command::Track(Box::new(command)))
+            .await?;
+        Ok(Answer {
+            index: index.0,
+            age_ms: 0,
+            body: summary().await?,
+        })
     }
 
     pub(crate) async fn execute_move(

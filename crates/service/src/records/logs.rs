@@ -65,9 +65,11 @@ impl Handle {
             stale: options.stale,
             min_index: 0,
         };
-        let experiment = self.record(caller, id, read).await?;
-        if let Some(rank) = options.rank {
-            check_rank(&experiment, rank)?;
+        let subject = self
+            .subject(caller, id, vec![::tracking::Part::Events], read)
+            .await?;
+        if let Some((experiment, rank)) = subject.experiment.as_ref().zip(options.rank) {
+            check_rank(experiment, rank)?;
         }
         if let Some(lines) = options.last_lines {
             check_lines(lines)?;
@@ -79,7 +81,11 @@ impl Handle {
             sender,
             state: Mutex::default(),
         };
-        tokio::spawn(reader.run(experiment, options));
+        match (subject.experiment, subject.entity) {
+            (Some(experiment), _) => drop(tokio::spawn(reader.run(experiment, options))),
+            (None, Some(entity)) => drop(tokio::spawn(reader.run_tracked(entity, options))),
+            (None, None) => {}
+        }
         Ok(Box::pin(tokio_stream::wrappers::ReceiverStream::new(
             receiver,
         )))
@@ -118,6 +124,16 @@ struct Part {
 struct Gone;
 
 impl Reader {
+    async fn run_tracked(self, entity: ::tracking::Entity, options: LogOptions) {
+        if let Err(error) = self
+            .handle
+            .send_console(entity, options, &self.sender)
+            .await
+        {
+            drop(self.sender.send(Err(error)).await); // Gone readers need no error.
+        }
+    }
+
     async fn run(self, experiment: Experiment, options: LogOptions) {
         if let Err(error) = self.read(experiment, options).await {
             match error {

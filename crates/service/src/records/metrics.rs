@@ -158,3 +158,10 @@ fn scalars(records: Vec<Record>) -> impl Iterator<Item = (String, (i64, f64))> {
         RecordBody::Console { .. } | RecordBody::Sample(_) | RecordBody::Gap { .. } => None,
     })
 }
+
+/// Adds the last values that the index has of a tracked run.
+pub(crate) fn add_tracked_metrics(metrics: &mut Vec<MetricView>, entity: &::tracking::Entity) {
+    metrics.retain(|metric| !entity.metrics.contains_key(&metric.name));
+    metrics.extend(crate::views::tracking::last_values(entity).take(MAX_METRICS));
+    metrics.sort_by(|one, other| one.name.cmp(&other.name));
+}

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::OutputsView;
+use ::tracking::query::{Field, Query};
+use ::tracking::{Entity, Kind, Part};
+use api::{OutputView, OutputsView};
 use bytes::Bytes;
 use executor::{Left, LeftEntry, LeftKind};
 use state_machine::{Attempt, Experiment};
@@ -13,6 +15,7 @@ use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
+use crate::rpc::tracking::TrackingRequest;
 use crate::views::outputs::{last_kept, output_view};
 
 /// Files up to this size are stored many at a time, with few syncs.
@@ -198,10 +201,90 @@ impl Handle {
             stale: options.stale,
             min_index: 0,
         };
-        let experiment = self.record(caller, id, read).await?;
-        let attempt = attempt_with_outputs(&experiment, options.attempt)?;
+        let subject = self
+            .subject(caller, id, vec![Part::Files(String::new())], read)
+            .await?;
+        let uploaded = match subject.entity {
+            Some(entity) => self.uploaded_files(caller, entity).await?,
+            None => Vec::new(),
+        };
+        let kept = match &subject.experiment {
+            Some(experiment) => self.kept_outputs(experiment, options.attempt).await,
+            None => Err(ServiceError::new(
+                ErrorKind::NotFound,
+                "no-outputs",
+                format!("{} has uploaded no files", subject.id),
+            )),
+        };
+        let mut view = match kept {
+            Err(error) if error.kind == ErrorKind::NotFound && !uploaded.is_empty() => {
+                OutputsView {
+                    attempt: options.attempt.unwrap_or(1),
+                    ..OutputsView::default()
+                }
+            }
+            kept => kept?,
+        };
+        view.experiment = subject.id.to_string();
+        if !uploaded.is_empty() {
+            let paths: BTreeSet<_> = uploaded.iter().map(|entry| entry.path.clone()).collect();
+            view.entries
+                .retain(|entry| entry.rank > 0 || !paths.contains(&entry.path));
+            view.entries.extend(uploaded);
+            view.entries
+                .sort_by(|one, other| (one.rank, &one.path).cmp(&(other.rank, &other.path)));
+        }
+        Ok(view)
+    }
+
+    /// The files that tracking clients uploaded for a run, with those of its models below `models/<id>/`.
+    async fn uploaded_files(
+        &self,
+        caller: &Caller,
+        run: Entity,
+    ) -> Result<Vec<OutputView>, ServiceError> {
+        let query = Query::all(Kind::Model, vec![Field::Parent.equals(run.id)])
+            .with(vec![Part::Files(String::new())]);
+        let models = self
+            .ask_page(caller, TrackingRequest::Search(query))
+            .await?
+            .entities;
+        let of_models = models.into_iter().flat_map(|model| {
+            let files = model.files.into_iter();
+            files.map(move |(path, file)| {
+                (
+                    format!(
+                        "models/{}/{}",
+                        model.id,
+                        path.strip_prefix("artifacts/").unwrap_or(&path)
+                    ),
+                    file,
+                )
+            })
+        });
+        let entries = run
+            .files
+            .into_iter()
+            .chain(of_models)
+            .map(|(path, file)| TreeEntry {
+                path,
+                kind: TreeEntryKind::File {
+                    hash: file.hash,
+                    bytes: file.bytes,
+                    executable: false,
+                },
+            });
+        Ok(entries.map(|entry| output_view(0, entry)).collect())
+    }
+
+    async fn kept_outputs(
+        &self,
+        experiment: &Experiment,
+        number: Option<u32>,
+    ) -> Result<OutputsView, ServiceError> {
+        let attempt = attempt_with_outputs(experiment, number)?;
         let state = self.inner.consensus.state();
-        if let Some(why) = state.outputs_gone(&experiment, self.cluster_time()) {
+        if let Some(why) = state.outputs_gone(experiment, self.cluster_time()) {
             let message = format!("what {} left is gone: {why}", experiment.id);
             let error = ServiceError::new(ErrorKind::NotFound, "outputs-gone", message);
             let hint = format!(

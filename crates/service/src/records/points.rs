@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::{PointInput, PointsAccepted, PointsRequest};
+use api::{ClientVariables, PointInput, PointsAccepted, PointsRequest};
 use state_machine::{Attempt, Experiment};
 use types::{AttemptToken, MetricPoint, NodeId, Role, WantedAttempt};
 
@@ -31,6 +31,10 @@ impl Job {
         &self.token
     }
 
+    pub(crate) const fn rank(&self) -> u32 {
+        self.rank
+    }
+
     /// A job reports of its own experiment only.
     pub(crate) fn check(&self, id: &str) -> Result<(), ServiceError> {
         let own = self.token.experiment.to_string();
@@ -52,6 +56,68 @@ impl Handle {
         }
     }
 
+    /// Where this node's HTTP port is, for clients on this machine.
+    pub(crate) fn api_url(&self) -> Option<String> {
+        let url = self.inner.records.api_url.get()?;
+        Some(
+            url.replace("//0.0.0.0:", "//127.0.0.1:")
+                .replace("//[::]:", "//[::1]:"),
+        )
+    }
+
+    /// The variables of the tracking clients, except for a client that the job has set up for another server.
+    fn tracking_variables(&self, wanted: &WantedAttempt, token: &str) -> Vec<(String, String)> {
+        const SERVER_SETTINGS: [(&str, &[&str]); 2] = [
+            (
+                "CLEARML_",
+                &[
+                    "CLEARML_API_",
+                    "CLEARML_CONFIG_FILE",
+                    "CLEARML_AUTH_TOKEN",
+                    "TRAINS_API_",
+                    "TRAINS_CONFIG_FILE",
+                ],
+            ),
+            ("MLFLOW_", &["MLFLOW_TRACKING_"]),
+        ];
+        let Some(url) = self.api_url().filter(|_| self.require_tracking().is_ok()) else {
+            return Vec::new();
+        };
+        let mut variables = Vec::from_iter(ClientVariables::new(&url, token).variables);
+        // The SDK would otherwise reset the task of the previous job that had the same home directory.
+        variables.push(("CLEARML_TASK_NO_REUSE".to_owned(), "1".to_owned()));
+        if url.starts_with("https:") {
+            // The address is this machine's own, which its certificate need not name.
+            let unverified = [
+                ("CLEARML_API_HOST_VERIFY_CERT", "false"),
+                ("MLFLOW_TRACKING_INSECURE_TLS", "true"),
+            ];
+            variables.extend(unverified.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        }
+        let secrets = wanted
+            .spec
+            .sandbox
+            .secrets
+            .iter()
+            .map(|secret| &secret.variable);
+        let own: Vec<_> = wanted
+            .spec
+            .variables
+            .iter()
+            .map(|(name, _)| name)
+            .chain(secrets)
+            .collect();
+        for (client, settings) in SERVER_SETTINGS {
+            if own
+                .iter()
+                .any(|name| settings.iter().any(|setting| name.starts_with(setting)))
+            {
+                variables.retain(|(name, _)| !name.starts_with(client));
+            }
+        }
+        variables
+    }
+
     /// What a job of this node needs to report by requests, unless it was given others.
     #[must_use]
     pub fn report_variables(&self, wanted: &WantedAttempt) -> Vec<(String, String)> {
@@ -61,13 +127,20 @@ impl Handle {
         let secret: [u8; 16] = rand::random();
         let secret: String = secret.iter().map(|byte| format!("{byte:02x}")).collect();
         let (name, rank) = (wanted.token.directory_name(), wanted.rank);
+        let token = format!("{PREFIX}{name}.{rank}.{secret}");
         let mut variables = vec![
             ("MUSTER_API".to_owned(), format!("{url}/api/v1")),
-            (
-                JOB_TOKEN.to_owned(),
-                format!("{PREFIX}{name}.{rank}.{secret}"),
-            ),
+            (JOB_TOKEN.to_owned(), token.clone()),
         ];
+        // A job's token is checked against this variable.
+        if wanted
+            .spec
+            .variables
+            .iter()
+            .all(|(name, _)| name != JOB_TOKEN)
+        {
+            variables.extend(self.tracking_variables(wanted, &token));
+        }
         // What a person set stays: the job may be a client of another node, or of another cluster.
         let own = &wanted.spec.variables;
         variables.retain(|(name, _)| own.iter().all(|(set, _)| set != name));

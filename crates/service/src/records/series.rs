@@ -2,17 +2,21 @@
 
 mod buckets;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use ::tracking::events::Event;
+use ::tracking::{Entity, Part, Sample};
 use api::{MetricSummary, MetricsView, PointsView, SeriesView};
 use state_machine::{Attempt, Experiment};
-use types::{Record, RecordBody};
+use types::{Record, RecordBody, Timestamp};
 
 use self::buckets::{Bucket, Buckets, Range};
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::records::attempt_records::RecordReader;
 use crate::records::samples::find_attempt;
+use crate::records::tracked::Seen;
+use crate::replica::lookup::Subject;
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
 
@@ -25,8 +29,18 @@ const DEFAULT_POINTS: u32 = 200;
 const MAX_POINTS: u32 = 2_000;
 /// Reads of the open tail for one answer, of up to 1 MiB each: a tail is at most a segment.
 const MAX_TAIL_ROUNDS: u32 = 32;
-/// Names in one answer: a holder keeps no more of an attempt.
-const MAX_NAMES: usize = 2_000;
+/// Names in one answer.
+const MAX_NAMES: usize = 50_000;
+
+impl Point {
+    pub(super) const fn sample(self) -> Sample {
+        Sample {
+            step: self.step,
+            at: Timestamp(self.at),
+            bits: self.value.to_bits(),
+        }
+    }
+}
 
 /// Which points to show.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -58,25 +72,25 @@ impl Handle {
         id: &str,
         options: &SeriesOptions,
     ) -> Result<MetricsView, ServiceError> {
-        let experiment = self.experiment_with(caller, id, options).await?;
-        let (attempt, rank) = part_of(&experiment, options)?;
+        let subject = self.subject_with(caller, id, options).await?;
         let mut all: BTreeMap<String, Bucket> = BTreeMap::new();
-        self.each_of((&experiment, attempt, rank), options, |name, point| {
-            let new = Bucket::of(point);
-            if let Some(known) = all.get_mut(name) {
-                known.add(&new);
-            } else if all.len() < MAX_NAMES {
-                all.insert(name.to_owned(), new);
-            }
-        })
-        .await?;
+        let (attempt, rank) = self
+            .each_of(&subject, options, |name, point| {
+                let new = Bucket::of(point);
+                if let Some(known) = all.get_mut(name) {
+                    known.add(&new);
+                } else if all.len() < MAX_NAMES {
+                    all.insert(name.to_owned(), new);
+                }
+            })
+            .await?;
         let metrics = all.into_iter().map(|(name, bucket)| MetricSummary {
             name,
             points: points_view(&bucket),
         });
         Ok(MetricsView {
-            experiment: experiment.id.to_string(),
-            attempt: attempt.token.attempt,
+            experiment: subject.id.to_string(),
+            attempt,
             rank,
             metrics: metrics.collect(),
         })
@@ -99,22 +113,22 @@ impl Handle {
             return Err(ServiceError::new(ErrorKind::Invalid, "bad-points", message)
                 .hint(format!("ask for 2 to {MAX_POINTS}")));
         }
-        let experiment = self.experiment_with(caller, id, options).await?;
-        let (attempt, rank) = part_of(&experiment, options)?;
+        let subject = self.subject_with(caller, id, options).await?;
         let range = Range {
             from: options.from.unwrap_or(i64::MIN),
             to: options.to.unwrap_or(i64::MAX),
         };
         let mut buckets = Buckets::new(options.by, range, wanted as usize);
-        self.each_of((&experiment, attempt, rank), options, |found, point| {
-            if found == name {
-                buckets.push(point);
-            }
-        })
-        .await?;
+        let (attempt, rank) = self
+            .each_of(&subject, options, |found, point| {
+                if found == name {
+                    buckets.push(point);
+                }
+            })
+            .await?;
         if buckets.seen == 0 {
-            let (id, number) = (experiment.id, attempt.token.attempt);
-            let message = format!("attempt {number} of {id} reported no metric {name:?}");
+            let id = subject.id;
+            let message = format!("attempt {attempt} of {id} reported no metric {name:?}");
             let error = ServiceError::new(ErrorKind::NotFound, "no-metric", message);
             return Err(error.hint(format!("`muster metrics {id}` lists those that it did")));
         }
@@ -123,8 +137,8 @@ impl Handle {
             Axis::Time => "time",
         };
         Ok(SeriesView {
-            experiment: experiment.id.to_string(),
-            attempt: attempt.token.attempt,
+            experiment: subject.id.to_string(),
+            attempt,
             rank,
             name: name.to_owned(),
             by: by.to_owned(),
@@ -133,30 +147,89 @@ impl Handle {
         })
     }
 
-    async fn experiment_with(
+    async fn subject_with(
         &self,
         caller: &Caller,
         id: &str,
         options: &SeriesOptions,
-    ) -> Result<Experiment, ServiceError> {
+    ) -> Result<Subject, ServiceError> {
         let read = ReadOptions {
             stale: options.stale,
             min_index: 0,
         };
-        self.record(caller, id, read).await
+        self.subject(caller, id, vec![Part::Events], read).await
     }
 
-    /// All points of a rank: of the attempt that is asked for, else of the last and those that it goes on from.
+    /// All points of a rank, and the attempt and rank that they are from. Unless an attempt or a later rank is asked for,
+    /// these are the last attempt with those that it resumes, and what tracking clients reported.
     async fn each_of(
         &self,
-        (experiment, attempt, rank): (&Experiment, &Attempt, u32),
+        subject: &Subject,
         options: &SeriesOptions,
-        take: impl FnMut(&str, Point),
-    ) -> Result<(), ServiceError> {
-        match options.attempt {
-            Some(_) => self.each_point((attempt, rank), take).await,
-            None => self.each_continued((experiment, attempt, rank), take).await,
+        mut take: impl FnMut(&str, Point),
+    ) -> Result<(u32, u32), ServiceError> {
+        let has_run =
+            |experiment: &&Experiment| !experiment.attempts.is_empty() || subject.entity.is_none();
+        let experiment = subject.experiment.as_ref().filter(has_run);
+        let part = experiment
+            .map(|experiment| part_of(experiment, options))
+            .transpose()?;
+        match (experiment, part) {
+            (_, Some(part)) if options.attempt.is_some() => self.each_point(part, take).await?,
+            (Some(experiment), Some((attempt, rank))) if rank > 0 || subject.entity.is_none() => {
+                self.each_continued((experiment, attempt, rank), take)
+                    .await?;
+            }
+            _ => {
+                let point = |event| {
+                    if let Event::Point(name, sample) = event {
+                        take(
+                            &name,
+                            Point {
+                                step: sample.step,
+                                at: sample.at.0,
+                                value: sample.value(),
+                            },
+                        );
+                    }
+                };
+                self.each_merged_event(subject.entity.as_ref(), experiment, point)
+                    .await?;
+            }
         }
+        Ok(part.map_or((1, 0), |(attempt, rank)| (attempt.token.attempt, rank)))
+    }
+
+    /// The events that clients reported, then the points in the experiment's output that have other names.
+    pub(crate) async fn each_merged_event(
+        &self,
+        entity: Option<&Entity>,
+        experiment: Option<&Experiment>,
+        mut take: impl FnMut(Event),
+    ) -> Result<(), ServiceError> {
+        let mut names = BTreeSet::new();
+        if let Some(entity) = entity {
+            let note = |event: Event| {
+                if let Event::Point(name, _) = &event
+                    && !names.contains(name)
+                {
+                    names.insert(name.clone());
+                }
+                take(event);
+            };
+            self.each_event(entity, &mut Seen::default(), note).await?;
+        }
+        let Some((experiment, attempt)) =
+            experiment.and_then(|one| Some((one, one.attempts.last()?)))
+        else {
+            return Ok(());
+        };
+        let printed = |name: &str, point: Point| {
+            if !names.contains(name) {
+                take(Event::Point(name.to_owned(), point.sample()));
+            }
+        };
+        self.each_continued((experiment, attempt, 0), printed).await
     }
 
     /// Points of an attempt and those that it goes on from, as if they were of one: what was done again counts as it was

@@ -1,69 +1,127 @@
 //! Finds experiments in the hot state and in archives.
 
-use state_machine::{Experiment, decode_archive};
+use std::sync::Arc;
+
+use ::tracking::{Entity, Id, Part};
+use serde::{Deserialize, Serialize};
+use state_machine::{Experiment, ResolveError};
 use types::{Author, ExperimentId, GroupId, Role};
 
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
+use crate::replica::index::experiment_in;
+use crate::views::experiment::with_names;
+
+/// An experiment as users see it. It has at least one of its two sides.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Subject {
+    pub(crate) id: Id,
+    /// What clients and users have tracked of it.
+    pub(crate) entity: Option<Entity>,
+    /// Its execution on the cluster.
+    pub(crate) experiment: Option<Experiment>,
+}
+
+impl Subject {
+    pub(crate) const fn scheduled(experiment: Experiment) -> Self {
+        Self {
+            id: experiment.id,
+            entity: None,
+            experiment: Some(experiment),
+        }
+    }
+}
 
 impl Handle {
+    /// An experiment of the hot state.
     pub(crate) fn resolve(&self, text: &str) -> Result<ExperimentId, ServiceError> {
+        self.inner
+            .consensus
+            .state()
+            .resolve(text)
+            .map_err(|error| self.unresolved(text, &error))
+    }
+
+    fn unresolved(&self, text: &str, error: &ResolveError) -> ServiceError {
         let state = self.inner.consensus.state();
-        state.resolve(text).map_err(|error| {
-            let (kind, code) = match error {
-                state_machine::ResolveError::Unknown { .. } => {
-                    (ErrorKind::NotFound, "unknown-experiment")
-                }
-                state_machine::ResolveError::Ambiguous { .. } => (ErrorKind::Conflict, "ambiguous"),
-            };
-            let unresolved = ServiceError::new(kind, code, error.to_string());
-            let group = text.parse::<GroupId>().ok(); // mostly it is none
-            match group.and_then(|group| state.group(group)) {
-                Some(_) => unresolved.hint(format!(
-                    "{text} is a group: name one of its experiments, which `muster show {text}` lists"
-                )),
-                None => unresolved,
-            }
+        if let Some(erasure) = text.parse().into_iter().find_map(|id| state.erasure(id)) {
+            let message = format!(
+                "{text} was erased by {}",
+                with_names(&state, &erasure.word.to_string())
+            );
+            return ServiceError::new(ErrorKind::NotFound, "erased", message);
+        }
+        let (kind, code) = match error {
+            ResolveError::Unknown { .. } => (ErrorKind::NotFound, "unknown-experiment"),
+            ResolveError::Ambiguous { .. } => (ErrorKind::Conflict, "ambiguous"),
+        };
+        let unresolved = ServiceError::new(kind, code, error.to_string());
+        let group = text.parse::<GroupId>().ok(); // mostly it is none
+        match group.and_then(|group| state.group(group)) {
+            Some(_) => unresolved.hint(format!(
+                "{text} is a group: name one of its experiments, which `muster show {text}` lists"
+            )),
+            None => unresolved,
+        }
+    }
+
+    /// A scheduled experiment, hot or archived.
+    pub(crate) async fn find(&self, text: &str) -> Result<Experiment, ServiceError> {
+        let state = self.inner.consensus.state();
+        if let Some(hot) = text.parse().into_iter().find_map(|id| state.experiment(id)) {
+            return Ok(hot.as_ref().clone());
+        }
+        let subject = self.find_subject(text, Vec::new()).await?;
+        subject.experiment.ok_or_else(|| {
+            let message = format!(
+                "{} was reported by a tracking client; muster did not run it",
+                subject.id
+            );
+            let error = ServiceError::new(ErrorKind::NotFound, "not-scheduled", message);
+            error.hint("`muster show`, `logs`, `metrics`, `get` and `compare` work on it")
         })
     }
 
-    /// An experiment of the hot state, or by its whole id from the archive.
-    pub(crate) async fn find(&self, text: &str) -> Result<Experiment, ServiceError> {
-        let unresolved = match self.resolve(text) {
-            Ok(id) => match self.inner.consensus.state().experiment(id) {
-                Some(experiment) => return Ok(experiment.as_ref().clone()),
-                None => ServiceError::new(
-                    ErrorKind::NotFound,
-                    "unknown-experiment",
-                    format!("{id} is gone"),
-                ),
-            },
-            Err(error) => error,
-        };
-        let Ok(id) = text.parse::<ExperimentId>() else {
-            return Err(unresolved);
-        };
-        let storage = |error: String| ServiceError::new(ErrorKind::Internal, "archive", error);
-        let file = self
-            .inner
-            .consensus
-            .archived_experiment(id)
-            .await
-            .map_err(|error| storage(error.to_string()))?;
-        let Some(file) = file else {
-            return Err(unresolved);
-        };
-        match decode_archive(&file).map_err(|error| storage(error.to_string()))? {
-            state_machine::ArchiveContent::Experiments { entries, .. } => {
-                let found = entries.into_iter().find(|experiment| experiment.id == id);
-                found
-                    .map(|experiment| experiment.as_ref().clone())
-                    .ok_or(unresolved)
-            }
-            state_machine::ArchiveContent::Ledger { .. } => {
-                Err(storage("the index names a ledger file".to_owned()))
-            }
+    /// Any experiment, by its id, a unique prefix, or its name.
+    pub(crate) async fn find_subject(
+        &self,
+        text: &str,
+        parts: Vec<Part>,
+    ) -> Result<Subject, ServiceError> {
+        let state = self.inner.consensus.state();
+        let untracked = text.parse().into_iter().filter(|id| !state.is_tracked(*id));
+        if let Some(hot) = untracked.filter_map(|id| state.experiment(id)).next() {
+            return Ok(Subject::scheduled(hot.as_ref().clone()));
         }
+        let text = text.to_owned();
+        let wanted = text.clone();
+        let found = self.with_index(move |index, state| {
+            let candidates = index.resolve(&wanted)?;
+            let [id] = candidates[..] else {
+                return Ok(Err(candidates));
+            };
+            let entity = index.entity(id, &parts)?;
+            let execution = entity.as_ref().and_then(|entity| entity.execution);
+            let experiment = execution
+                .map(|id| experiment_in(index, state, id))
+                .transpose()?
+                .flatten();
+            Ok(Ok(Subject {
+                id,
+                entity: entity.filter(|entity| entity.revision > 0),
+                experiment: experiment.map(Arc::unwrap_or_clone),
+            }))
+        });
+        found.await?.map_err(|candidates| {
+            let error = match candidates.is_empty() {
+                true => ResolveError::Unknown { text: text.clone() },
+                false => ResolveError::Ambiguous {
+                    text: text.clone(),
+                    candidates,
+                },
+            };
+            self.unresolved(&text, &error)
+        })
     }
 
     /// A member steers own experiments only; `apply` would refuse the rest too, by an entry of the log.

@@ -21,6 +21,7 @@ use crate::rpc::arguments::{
     ScaleAsk, SecretAsk, Steer,
 };
 use crate::rpc::caller::{Caller, CallerProof, KnownUserToken};
+use crate::rpc::tracking::{TrackingReply, TrackingRequest};
 
 pub(crate) use forward::FORWARD_DEADLINE;
 
@@ -86,6 +87,7 @@ pub(crate) enum Request {
     Scale(Box<ScaleAsk>),
     Secret(SecretAsk),
     OpenSession(String, SessionRequest),
+    Tracking(Box<TrackingRequest>),
 }
 
 /// The answers.
@@ -117,6 +119,7 @@ pub(crate) enum Reply {
     Scale(Box<Answer<ScaleAnswer>>),
     Secrets(Answer<Vec<SecretView>>),
     Session(SessionView),
+    Tracking(Box<TrackingReply>),
 }
 
 impl Request {
@@ -139,6 +142,7 @@ impl Request {
             | Self::OpenSession(..)
             | Self::NoteBackup { .. } => false,
             Self::Group(ask) => ask.is_read(),
+            Self::Tracking(request) => request.is_read(),
             Self::Data(ask) => ask.is_read(),
             Self::Scale(ask) => ask.is_read(),
             Self::Secret(ask) => ask.is_read(),
@@ -181,6 +185,7 @@ impl Request {
             | Self::OpenSession(..)
             | Self::AcceptLate { .. } => Role::Member,
             Self::Group(ask) => ask.needed_role(),
+            Self::Tracking(request) => request.needed_role(),
             Self::Data(ask) if ask.is_read() => Role::Viewer,
             Self::Data(_) => Role::Member,
             Self::Scale(ask) => ask.needed_role(),

@@ -1,9 +1,10 @@
 //! What nodes say to each other: stored nowhere, sent between versions; variants are appended.
 
+use ::tracking::{Id, Summary};
 use api::{BlobsView, CheckView};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use state_machine::{Command, Outcome};
+use state_machine::{Command, Erasure, Outcome};
 use types::codec::Requires;
 use types::{
     AttemptToken, BlobHash, DurationMs, GivenSecret, LogIndex, MetricPoint, NodeId, SegmentRef,
@@ -248,6 +249,12 @@ pub enum BulkMessage {
         /// They go.
         remove: bool,
     },
+    /// The receiver's first journal file of an entity whose number is at least this.
+    Journal(Requires<8>, Id, u64),
+    /// The metric summaries of the receiver's journal of an entity.
+    JournalMetrics(Requires<8>, Id),
+    /// From the leader: erase this. With `true`, the same content may have been submitted again since.
+    Erase(Requires<8>, Erasure, bool),
 }
 
 /// A bulk-plane answer.
@@ -286,6 +293,10 @@ pub enum BulkReply {
     BlobNames(BlobNames),
     /// What blobs are there for.
     Storage(StoredBlobs),
+    /// The number and frames of a journal file, if there is one.
+    Journal(Requires<8>, Option<(u64, Bytes)>),
+    /// Metric summaries by name.
+    JournalMetrics(Requires<8>, Vec<(String, Summary)>),
 }
 
 /// A part of a backup that a replica has. Appended only.

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use types::{BlobHash, EnvironmentSpec, NodeId, SourceTree, codec};
 
 use crate::error::ServiceError;
-use crate::handle::{Handle, now};
+use crate::handle::{Handle, lock, now};
 use crate::rpc::blob_names::BlobNames;
 use crate::storage::blobs::{MAX_TREE_BYTES, tree_blobs};
 
@@ -225,7 +225,7 @@ impl Handle {
     }
 
     /// What is here and named by something. Fails if any referenced tree is unreadable: any blob could belong to it.
-    async fn kept_blobs(&self) -> Result<BTreeSet<BlobHash>, ServiceError> {
+    pub(crate) async fn kept_blobs(&self) -> Result<BTreeSet<BlobHash>, ServiceError> {
         let names = self.blob_names().await?;
         let mut kept = BTreeSet::new();
         for group in self.named_groups(&names).await? {
@@ -243,6 +243,12 @@ impl Handle {
         let packages = packages.map_err(|error| failed_to("look through packages", &error))?;
         kept.extend(packages.map_err(|error| failed_to("look through packages", &error))?);
         Ok(kept)
+    }
+
+    /// Forgets which blobs are known to be stored, after some were erased.
+    pub(crate) fn forget_copies(&self) {
+        lock(&self.inner.storage.replicated_trees).clear();
+        *lock(&self.inner.storage.far_copies) = super::far::FarCopies::default();
     }
 
     async fn remove_others(&self, kept: BTreeSet<BlobHash>) -> Result<Collected, ServiceError> {

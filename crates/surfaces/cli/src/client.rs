@@ -124,6 +124,17 @@ impl Client {
         }
     }
 
+    /// The node's URL and the token, if this client uses HTTP.
+    pub(crate) fn url_and_token(&self) -> Option<(String, &str)> {
+        match &self.address {
+            Address::Tcp { token, .. } => Some((
+                self.address.to_string(),
+                token.as_deref().unwrap_or_default(),
+            )),
+            Address::Socket(_) => None,
+        }
+    }
+
     /// The path of a read, with what `--stale` asks for.
     pub(crate) fn consistent(&self, path: &str) -> String {
         match (self.stale, path.contains('?')) {

@@ -9,13 +9,17 @@ mod backup;
 mod compare;
 mod cost;
 mod data;
+mod delete;
 mod doctor;
+mod edit;
+mod env;
 mod exec;
 mod forward;
 mod get;
 mod logs;
 mod ls;
 mod metrics;
+mod model;
 mod moment;
 mod node;
 mod nodes;
@@ -109,6 +113,18 @@ pub enum Command {
     Migrate(steer::Migrate),
     /// Delete the outputs, artifacts and checkpoints of ended experiments
     Purge(purge::Arguments),
+    /// Change the name, project, notes, tags or parameters of experiments
+    Edit(edit::Arguments),
+    /// Erase ended experiments from every node (administrators only)
+    Delete(delete::Arguments),
+    /// Print the variables that point ClearML and MLflow clients at muster
+    #[command(after_help = "Example:\n  eval \"$(muster env)\"\n  python train.py")]
+    Env,
+    /// List projects
+    Projects,
+    /// List and register model versions, and set aliases
+    #[command(subcommand)]
+    Model(model::Command),
     /// Accept a successful result from an attempt already marked lost
     Accept(accept::Arguments),
     /// List the nodes of the cluster
@@ -233,6 +249,17 @@ async fn dispatch(command: Command, session: &Session) -> Result<ExitCode, Error
         Command::Metrics(arguments) => metrics::run(&arguments, session).await?,
         Command::Purge(arguments) => purge::run(&arguments, session).await?,
         Command::Accept(arguments) => accept::run(&arguments, session).await?,
+        Command::Edit(arguments) => edit::run(&arguments, session).await?,
+        Command::Delete(arguments) => return delete::run(&arguments, session).await,
+        Command::Env => env::run(session).await?,
+        Command::Projects => {
+            session
+                .show("/projects", "a list of projects", |all: &Vec<_>, look| {
+                    crate::output::projects(all, look)
+                })
+                .await?
+        }
+        Command::Model(command) => model::run(&command, session).await?,
         Command::Nodes => nodes::run(session).await?,
         Command::Top(arguments) => top::run(&arguments, session).await?,
         Command::Node(command) => node::run(&command, session).await?,

@@ -2,6 +2,7 @@
 
 pub(crate) mod amounts;
 mod changes;
+mod columns;
 mod comparison;
 mod data;
 mod doctor;
@@ -16,6 +17,7 @@ mod metrics;
 mod nodes;
 mod outputs;
 mod queues;
+mod registry;
 mod scale;
 mod secrets;
 pub(crate) mod sheet;
@@ -25,6 +27,7 @@ mod verification;
 mod why;
 
 pub(crate) use changes::changes;
+pub(crate) use columns::{experiment_columns, experiments_csv};
 pub(crate) use comparison::comparison;
 pub(crate) use data::{data, data_difference, storage};
 pub(crate) use doctor::doctor;
@@ -40,6 +43,7 @@ pub(crate) use nodes::nodes;
 pub(crate) use outputs::kept as kept_outputs;
 pub(crate) use outputs::{data_files, outputs};
 pub(crate) use queues::{queue_limits, queues};
+pub(crate) use registry::{models, projects};
 pub(crate) use scale::{cost, cost_csv, scale, scale_checks, scale_history, scale_plan};
 pub(crate) use secrets::secrets;
 pub(crate) use tokens::{caller, join_tokens, user_tokens};

@@ -227,6 +227,11 @@ impl Refusal {
 }
 
 impl Refusal {
+    /// The message alone, for an API with another form of errors.
+    pub(crate) fn into_message(self) -> String {
+        self.view.message
+    }
+
     /// The body alone, where there is no request to answer.
     pub(crate) fn body(&self) -> Vec<u8> {
         serde_json::to_vec(&self.view).expect("an error has text keys only")

@@ -178,7 +178,7 @@ impl FromRequestParts<Arc<Api>> for KnownOrJoining {
 }
 
 /// Where bad tokens of a connection are counted.
-fn name_of(door: Option<&Door>) -> String {
+pub(crate) fn name_of(door: Option<&Door>) -> String {
     match door {
         Some(Door::Tcp { source, .. }) => source_of(*source).to_string(),
         Some(Door::Socket { caller, .. }) => format!("the socket, by {}", caller.user),

@@ -8,6 +8,7 @@ mod answer;
 mod bind;
 mod blob_batch;
 mod body;
+mod clients;
 mod config;
 mod connection;
 mod error;

@@ -23,13 +23,13 @@ mod secrets;
 mod sessions;
 mod steering;
 mod tokens;
+mod tracking;
 mod users;
 
 use std::sync::Arc;
 
 use api::ErrorView;
 use axum::Router;
-use axum::http::Uri;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use utoipa::OpenApi as _;
@@ -39,6 +39,7 @@ use utoipa::openapi::{ContentBuilder, OpenApi, PathItem, Ref, ResponseBuilder};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+pub(crate) use self::outputs::download;
 use crate::error::Refusal;
 
 /// What the handlers share.
@@ -50,6 +51,8 @@ pub(crate) struct Api {
     pub(crate) shutdown: CancellationToken,
     /// Places for those who go inside experiments through this node.
     pub(crate) sessions: Arc<Semaphore>,
+    /// `http` or `https`, as on the TCP port.
+    pub(crate) scheme: &'static str,
 }
 
 #[derive(utoipa::OpenApi)]
@@ -134,7 +137,17 @@ fn documented() -> OpenApiRouter<Arc<Api>> {
         .routes(routes!(queues::resume))
         .routes(routes!(queues::shape))
         .routes(routes!(experiments::list, experiments::submit))
-        .routes(routes!(experiments::show))
+        .routes(routes!(experiments::show, tracking::erase))
+        .routes(routes!(tracking::edit))
+        .routes(routes!(tracking::client_variables))
+        .routes(routes!(tracking::projects))
+        .routes(routes!(tracking::models))
+        .routes(routes!(tracking::register))
+        .routes(routes!(tracking::alias))
+        .routes(routes!(
+            tracking::task_resources,
+            tracking::set_task_resources
+        ))
         .routes(routes!(experiments::why))
         .routes(routes!(experiments::stop))
         .routes(routes!(experiments::move_to))
@@ -197,15 +210,20 @@ fn documented() -> OpenApiRouter<Arc<Api>> {
 }
 
 /// All routes, answering from `service`.
-pub(crate) fn router(service: service::Handle, shutdown: CancellationToken) -> Router {
+pub(crate) fn router(
+    service: service::Handle,
+    scheme: &'static str,
+    shutdown: CancellationToken,
+) -> Router {
     let (router, _) = documented().split_for_parts();
     router
         .route("/", axum::routing::get(page::show))
-        .fallback(async |uri: Uri| Refusal::no_such_route(uri.path()))
+        .fallback(crate::clients::fallback)
         .method_not_allowed_fallback(async || Refusal::wrong_method())
         .with_state(Arc::new(Api {
             service,
             shutdown,
+            scheme,
             sessions: Arc::new(Semaphore::new(sessions::MAX_SESSIONS)),
         }))
 }
@@ -216,7 +234,7 @@ mod tests {
 
     use super::*;
 
-    const ROUTES: [&str; 89] = [
+    const ROUTES: [&str; 98] = [
         "POST /scale/instances/{id}/end",
         "GET /scale",
         "GET /scale/plan",
@@ -249,6 +267,15 @@ mod tests {
         "POST /experiments/{id}/migrate",
         "POST /users/{name}/weight",
         "GET /queues",
+        "GET /queues/{name}/resources",
+        "POST /queues/{name}/resources",
+        "POST /client-variables",
+        "GET /projects",
+        "GET /models",
+        "POST /models/{name}/versions",
+        "POST /models/{name}/aliases/{alias}",
+        "POST /experiments/{id}/edit",
+        "DELETE /experiments/{id}",
         "POST /queues",
         "GET /experiments",
         "POST /experiments",

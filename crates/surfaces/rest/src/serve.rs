@@ -40,7 +40,11 @@ pub async fn serve(
     service: service::Handle,
     shutdown: CancellationToken,
 ) -> Result<(), Error> {
-    let router = routes::router(service, shutdown.clone());
+    let router = routes::router(
+        service,
+        if bound.tls.is_some() { "https" } else { "http" },
+        shutdown.clone(),
+    );
     serve_router(bound, router, shutdown).await;
     Ok(())
 }

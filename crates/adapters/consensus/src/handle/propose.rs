@@ -20,6 +20,8 @@ use crate::reserve::DiskRoom;
 const DEADLINE: Duration = Duration::from_secs(10);
 /// Pause before asking again while the lease of a new leader is not there yet.
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
+/// Largest entry that replicas of data level 7 accept.
+const MAX_COMMAND_BYTES: usize = 256 << 10;
 
 /// What to do about a refused write.
 enum Refused {
@@ -57,10 +59,15 @@ impl Handle {
         term: Option<u64>,
     ) -> Result<Committed, ProposeError> {
         let bytes = Bytes::from(codec::encode(&entry));
-        if bytes.len() > MAX_ENTRY_BYTES {
+        let limit = if matches!(entry.command, Command::Track(_)) {
+            MAX_ENTRY_BYTES
+        } else {
+            MAX_COMMAND_BYTES
+        };
+        if bytes.len() > limit {
             return Err(ProposeError::TooLarge {
                 bytes: bytes.len(),
-                limit: MAX_ENTRY_BYTES,
+                limit,
             });
         }
         let (needed, current) = (codec::level_of(&bytes), self.state().data_level());

@@ -1,5 +1,7 @@
 //! The one thread that writes: whatever waits while a commit runs shares the next one.
 
+mod purge;
+
 use std::fs::File;
 use std::io;
 use std::path::PathBuf;
@@ -25,8 +27,6 @@ use crate::raft_types::{RaftEntry, RaftLogId, RaftVote, Types};
 
 /// Bytes in one group commit: more would only delay the first of them.
 const MAX_GROUP_BYTES: usize = 2 << 20;
-/// Entries removed by one batch of a purge; small, because sled holds a whole batch in memory.
-const PURGE_CHUNK_ENTRIES: u64 = 256;
 /// Time without writes after which the commit position is stored by itself.
 const IDLE: Duration = Duration::from_secs(1);
 
@@ -47,6 +47,9 @@ pub(super) enum Write {
     },
     Purge {
         upto: RaftLogId,
+    },
+    Rewrite {
+        done: Done,
     },
     Close {
         done: oneshot::Sender<()>,
@@ -206,6 +209,11 @@ impl Flusher {
                     result = result.and_then(|()| self.truncate(next_index));
                     break;
                 }
+                Write::Rewrite { done } => {
+                    result = result.and_then(|()| self.write_group(&mut group));
+                    Waiting::Other(done).complete(self.rewrite());
+                    break;
+                }
                 Write::Purge { upto } if upto.index >= self.position.next_index => {
                     // A snapshot replaces the log: what is appended next starts a new chain.
                     result = result.and_then(|()| self.write_group(&mut group));
@@ -251,79 +259,10 @@ impl Flusher {
                 group.waiting.push(Waiting::Other(done));
             }
             Write::Purge { upto } => self.purge_target = Some(upto),
-            Write::Truncate { .. } | Write::Close { .. } => {
-                unreachable!("both end a group before they get here")
+            Write::Truncate { .. } | Write::Rewrite { .. } | Write::Close { .. } => {
+                unreachable!("these end a group before they get here")
             }
         }
-    }
-
-    /// Removes the next piece of a running purge; in steps, so that no append waits long.
-    fn purge_chunk(&mut self) -> io::Result<()> {
-        let Some(target) = self
-            .purge_target
-            .filter(|target| target.index >= self.purged_next)
-        else {
-            self.purge_target = None;
-            return Ok(());
-        };
-        let mut group = Group::default();
-        let end = (target.index + 1).min(self.purged_next.saturating_add(PURGE_CHUNK_ENTRIES));
-        let stored_end = end.min(self.position.next_index);
-        let last = self.remove_below(&mut group.batch, stored_end)?;
-        let done = end > target.index || self.position.next_index <= end;
-        let (log_id, chain) = match last {
-            Some((log_id, chain)) if log_id.index == target.index => (target, chain),
-            Some(last) if !done => last,
-            None if !done => {
-                self.purged_next = end;
-                return Ok(());
-            }
-            // Past the end of the log, after a snapshot: a new chain starts there.
-            _ => (target, CHAIN_START),
-        };
-        self.purged_next = log_id.index + 1;
-        if self.purged_next > self.position.next_index {
-            self.position.next_index = self.purged_next;
-            self.position.chain = chain;
-            group.durable = true;
-        }
-        group.batch.insert(
-            PURGED_KEY,
-            codec::encode(&PurgedRecord::V1 { log_id, chain }),
-        );
-        if done {
-            self.purge_target = None;
-        }
-        failpoint::reached("purge.before_write");
-        self.write_group(&mut group)?;
-        failpoint::reached("purge.after_write");
-        Ok(())
-    }
-
-    /// Adds the removal of the rows below `end`; returns the last entry among them.
-    fn remove_below(
-        &self,
-        batch: &mut Batch,
-        end: u64,
-    ) -> io::Result<Option<(RaftLogId, ChainHash)>> {
-        let mut last = None;
-        if self.purged_next < end {
-            let rows = self
-                .raft
-                .range(record::first_key(self.purged_next)..record::first_key(end));
-            for found in Entries::new(rows) {
-                let found = found.map_err(|fault| self.report_fault(fault))?;
-                last = Some((found.entry.log_id, found.chain));
-            }
-            for row in self
-                .raft
-                .range(record::first_key(0)..record::first_key(end))
-                .keys()
-            {
-                batch.remove(row.map_err(|source| self.report_fault(ReadFault::Sled(source)))?);
-            }
-        }
-        Ok(last)
     }
 
     /// Applies the batch and, if anything in it is acknowledged, makes it durable.

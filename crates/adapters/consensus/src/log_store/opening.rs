@@ -48,6 +48,7 @@ pub(crate) fn open_log(
             what: "it is missing".into(),
         });
     }
+    super::rewrite::remove_leftover(&path)?;
     let db = open_sled(&path)?;
     let trees = Trees {
         raft: open_tree(&db, &path, "raft")?,
@@ -173,7 +174,7 @@ fn open_when_unlocked(config: &sled::Config) -> sled::Result<Db> {
     }
 }
 
-fn open_tree(db: &Db, path: &Path, name: &str) -> Result<Tree, Error> {
+pub(super) fn open_tree(db: &Db, path: &Path, name: &str) -> Result<Tree, Error> {
     db.open_tree(name).map_err(|error| {
         if record::is_damage(&error) {
             return Error::Damaged {

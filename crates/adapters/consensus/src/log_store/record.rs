@@ -6,9 +6,9 @@ use types::{NodeId, codec};
 
 use crate::raft_types::{RaftEntry, RaftLogId, RaftVote};
 
-/// Largest log entry that is written: commands are at most 64 KiB (larger things are blobs), and a
-/// membership change or a report is smaller.
-pub(crate) const MAX_ENTRY_BYTES: usize = 256 << 10;
+/// Largest log entry, and the size of one append request. Only a tracking change may exceed the 256 KiB that data level 7
+/// accepts.
+pub(crate) const MAX_ENTRY_BYTES: usize = 1 << 20;
 /// Largest encoded record: an entry and its frame.
 const MAX_RECORD_BYTES: usize = MAX_ENTRY_BYTES + 4_096;
 /// Bytes in one row. sled writes larger values into files that it does not fsync.

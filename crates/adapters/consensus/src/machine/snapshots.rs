@@ -213,13 +213,23 @@ impl Snapshots {
         };
         *self.lock() = Some(snapshot.clone());
         failpoint::reached("snapshot.before_remove");
+        self.keep_newest(KEPT)?;
+        Ok(snapshot)
+    }
+
+    /// Removes all but the newest `count` snapshots. Blocks.
+    pub(crate) fn keep_newest(&self, count: usize) -> Result<(), Error> {
         let mut names = self.names()?;
-        names.truncate(names.len().saturating_sub(KEPT));
+        names.truncate(names.len().saturating_sub(count));
         for name in names {
             let path = self.directory.join(name);
-            fs::remove_file(&path).map_err(Error::file("remove", &path))?;
+            match fs::remove_file(&path) {
+                // An erasure and the snapshot builder may both remove it.
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                removed => removed.map_err(Error::file("remove", &path))?,
+            }
         }
-        Ok(snapshot)
+        Ok(())
     }
 
     /// Starts a file for a snapshot that arrives in chunks. Blocks.

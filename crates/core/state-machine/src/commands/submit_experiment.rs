@@ -35,25 +35,35 @@ pub struct SubmitExperiment {
 
 impl SubmitExperiment {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
-        if let Err(why) = check(&self.spec) {
-            return Outcome::refused(RefusalCode::Invalid, why);
-        }
-        if !state.queues.contains_key(&self.spec.queue) {
-            return unknown_queue(&self.spec.queue);
-        }
-        if let Some(refused) = refuse_high(context, self.spec.policy.priority) {
+        if let Some(refused) = refusal(state, context, &self.spec) {
             return refused;
-        }
-        if let Some(why) = state.missing_secret_reason(&context.author.user, &self.spec) {
-            return Outcome::refused(RefusalCode::UnknownSecret, why);
-        }
-        if let Some(why) = state.failed_prerequisite(&self.spec) {
-            return Outcome::refused(RefusalCode::Invalid, why);
         }
         let id = free_id(state, context, &mut 0);
         queue(state, context, (id, self.spec.clone()), None);
         Outcome::Submitted(id)
     }
+}
+
+/// Why the author cannot submit `spec` now.
+pub(super) fn refusal(
+    state: &ClusterState,
+    context: &Context<'_>,
+    spec: &ExperimentSpec,
+) -> Option<Outcome> {
+    if let Err(why) = check(spec) {
+        return Some(Outcome::refused(RefusalCode::Invalid, why));
+    }
+    if !state.queues.contains_key(&spec.queue) {
+        return Some(unknown_queue(&spec.queue));
+    }
+    if let Some(refused) = refuse_high(context, spec.policy.priority) {
+        return Some(refused);
+    }
+    if let Some(why) = state.missing_secret_reason(&context.author.user, spec) {
+        return Some(Outcome::refused(RefusalCode::UnknownSecret, why));
+    }
+    let why = state.failed_prerequisite(spec)?;
+    Some(Outcome::refused(RefusalCode::Invalid, why))
 }
 
 /// Puts an experiment into its queue.
@@ -151,7 +161,9 @@ pub(super) fn free_id(state: &ClusterState, context: &Context<'_>, salt: &mut u6
         let mut bits = [0; 8];
         bits.copy_from_slice(&hash.as_bytes()[..8]);
         let id = ExperimentId::from_bits(u64::from_le_bytes(bits));
-        if !state.experiments.contains_key(&id) && !state.archived_ids.experiments.contains_key(&id)
+        if !state.is_experiment(id)
+            && !state.tracking.heads.contains_key(&id)
+            && state.erasure(id).is_none()
         {
             return id;
         }

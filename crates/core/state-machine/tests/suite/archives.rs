@@ -62,6 +62,7 @@ fn replicas_seal_the_same_files_and_the_chain_spans_them() {
     for file in &files {
         assert_eq!(BlobHash::of(&file.bytes), file.hash);
         match decode_archive(&file.bytes).unwrap() {
+            ArchiveContent::Changes { .. } => panic!("nothing was tracked"),
             ArchiveContent::Ledger {
                 previous,
                 entries: sealed,

@@ -136,3 +136,60 @@ fn level_8_keeps_its_bytes() {
         lines.join("\n")
     );
 }
+
+#[test]
+fn tracking_keeps_its_bytes() {
+    use tracking::{Edit, File, Id, Kind, Sample, Status, Summary};
+    let (id, hash, at) = (Id::from_bits(5), BlobHash([3; 32]), types::Timestamp(9));
+    let edits = vec![
+        Edit::Name("a".into()),
+        Edit::Notes("b".into()),
+        Edit::Project(Some(id)),
+        Edit::Parent(None),
+        Edit::Execution(None),
+        Edit::Status(Status::Lost),
+        Edit::Started(Some(at)),
+        Edit::Ended(None),
+        Edit::Archived(true),
+        Edit::attribute("c", "d"),
+        Edit::File("e".into(), Some(File { hash, bytes: 1 })),
+        Edit::Metric(
+            "f".into(),
+            Summary::of(Sample {
+                step: -1,
+                at,
+                bits: 2,
+            }),
+        ),
+        Edit::Segment(hash),
+        Edit::Writer(node(0), true),
+        Edit::ClearEvents,
+        Edit::Remove,
+    ];
+    let track = Command::Track(Box::new(crate::tracked::track(
+        state_machine::Target::New(Kind::Worker),
+        edits,
+    )));
+    let confirm = state_machine::ConfirmErasure {
+        level: codec::Requires,
+        experiment: id,
+        node: node(0),
+    };
+    let mut cluster = Cluster::founded();
+    cluster.accept(track.clone());
+    let lines = [
+        differing("track", &log_entry(track)),
+        differing("erase", &log_entry(crate::tracked::erase(id))),
+        differing(
+            "confirm-erasure",
+            &log_entry(Command::ConfirmErasure(confirm)),
+        ),
+        differing("changes", &cluster.state.changes_after(0)),
+    ];
+    let lines: Vec<_> = lines.into_iter().flatten().collect();
+    assert!(
+        lines.is_empty(),
+        "stored bytes changed:\n{}",
+        lines.join("\n")
+    );
+}

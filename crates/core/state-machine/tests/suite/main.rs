@@ -47,4 +47,5 @@ mod sessions;
 #[cfg(test)]
 mod sharing;
 #[cfg(test)]
+mod tracked;
 mod waiting;

@@ -4,7 +4,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use state_machine::decode_archive;
 use tokio::time::Instant;
 use types::{BackupHeader, BlobHash, MAX_BACKUP_DATA_BYTES, NodeId, codec};
 
@@ -121,13 +120,10 @@ impl Handle {
     ) -> Result<Bytes, ServiceError> {
         let time = self.cluster_time();
         let mut named = state.named_blobs(time);
-        for (name, _) in state.archives() {
-            let archive = self.inner.consensus.archive(name).await;
-            let archive = archive.map_err(|error| failed(&error))?;
-            let content = decode_archive(&archive.unwrap_or_default());
-            let content = content.map_err(|error| failed(&error))?;
-            named.add_archive(&content, state, time);
+        for archive in state.experiment_archives() {
+            named.add_archive(&self.read_archive(&archive.name).await?, state, time);
         }
+        named.others.extend(self.tracked_blob_names().await?);
         let trees = named.trees.iter().map(|hash| (1, hash));
         let others = named.others.iter().map(|hash| (0, hash));
         let mut names = Vec::new();

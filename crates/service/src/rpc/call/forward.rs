@@ -10,21 +10,34 @@ use crate::handle::Handle;
 use crate::rpc::arguments::ScaleAsk;
 use crate::rpc::caller::Vouched;
 use crate::rpc::peer_message::{PeerMessage, PeerReply};
+use crate::rpc::tracking::TrackingRequest;
 
 /// Time for one forwarded request; longer than any answer takes on a live node.
 pub(crate) const FORWARD_DEADLINE: Duration = Duration::from_secs(5);
 /// Of several tries each gets at least this.
 const SHORTEST_FORWARD: Duration = Duration::from_secs(1);
-/// Time for a request that waits for clouds: a little less than the command line has.
-const PROVIDERS_DEADLINE: Duration = Duration::from_secs(28);
+/// Time for a slow request: a little less than the command line has.
+const SLOW_DEADLINE: Duration = Duration::from_secs(28);
 
 impl Request {
-    fn asks_providers(&self) -> bool {
-        matches!(self, Self::Scale(ask) if **ask == ScaleAsk::Check)
+    /// It waits for providers, for other nodes, or for metrics to be indexed.
+    fn is_slow(&self) -> bool {
+        match self {
+            Self::Scale(ask) => **ask == ScaleAsk::Check,
+            Self::Tracking(request) => matches!(**request, TrackingRequest::Erase { .. }),
+            Self::Experiments(filter, _) => filter.is_search(),
+            _ => false,
+        }
     }
 
     /// A live leader answers it at once, and to ask twice is to ask once.
     fn is_quick(&self) -> bool {
+        if let Self::Tracking(request) = self {
+            return matches!(
+                **request,
+                TrackingRequest::Find(..) | TrackingRequest::Change { .. }
+            );
+        }
         matches!(
             self,
             Self::Submit(_)
@@ -51,9 +64,9 @@ impl Handle {
         loop {
             let half = deadline.saturating_duration_since(Instant::now()) / 2;
             let one = match request.is_quick() {
+                _ if request.is_slow() => SLOW_DEADLINE,
                 // The leader that is known may just have died: then there is time left to ask the next one.
                 true => half.clamp(SHORTEST_FORWARD, FORWARD_DEADLINE),
-                false if request.asks_providers() => PROVIDERS_DEADLINE,
                 false => FORWARD_DEADLINE,
             };
             match self.forward_once(&vouched, &request, one).await {

@@ -6,9 +6,7 @@ use std::time::Duration;
 
 use blobs::StorageNode;
 use membership::failure_domain;
-use state_machine::{
-    ArchiveContent, ClusterState, NamedBlobs, NodeRecord, decode_archive, fleeting_label,
-};
+use state_machine::{ArchiveContent, ClusterState, NamedBlobs, NodeRecord, fleeting_label};
 use types::{AttemptToken, BlobHash, NodeId, Timestamp};
 
 use super::failed_to;
@@ -79,6 +77,7 @@ impl Handle {
                 None => self.read_names(name, &state, time).await?,
             });
         }
+        parts.extend(self.tracked_names(&state).await?);
         let mut names = BlobNames {
             parts,
             storage: self.storage_nodes(&state),
@@ -114,17 +113,40 @@ impl Handle {
         Ok(names)
     }
 
+    /// The files and segments of tracked entities.
+    pub(crate) async fn tracked_blob_names(&self) -> Result<Vec<BlobHash>, ServiceError> {
+        match self.inner.consensus.state().change_sequences() {
+            (_, 0) => Ok(Vec::new()),
+            _ => self.with_index(|index, _| index.blobs(&[])).await,
+        }
+    }
+
+    async fn tracked_names(
+        &self,
+        state: &ClusterState,
+    ) -> Result<Option<Arc<Names>>, ServiceError> {
+        let version = (state.change_sequences().1, state.erasures().len());
+        let known = lock(&self.inner.storage.tracked_names).clone();
+        if version.0 == 0 || known.as_ref().is_some_and(|(known, _)| *known == version) {
+            return Ok(known.map(|(_, names)| names));
+        }
+        let others = self.tracked_blob_names().await?.into_iter().collect();
+        let names = Arc::new(Names::of(&NamedBlobs {
+            others,
+            ..NamedBlobs::default()
+        }));
+        *lock(&self.inner.storage.tracked_names) = Some((version, Arc::clone(&names)));
+        Ok(Some(names))
+    }
+
     async fn read_names(
         &self,
         archive: &str,
         state: &ClusterState,
         time: Timestamp,
     ) -> Result<Arc<Names>, ServiceError> {
-        let read = self.inner.consensus.archive(archive).await;
-        let bytes = read.map_err(|error| failed_to("read an archive", &error))?;
-        let content = decode_archive(&bytes.unwrap_or_default());
+        let content = self.read_archive(archive).await?;
         let mut named = NamedBlobs::default();
-        let content = content.map_err(|error| failed_to("read an archive", &error))?;
         named.add_archive(&content, state, time);
         let names = Arc::new(Names::of(&named));
         let known = ArchivedNames {

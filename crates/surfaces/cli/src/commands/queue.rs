@@ -1,5 +1,7 @@
 //! `muster queue`.
 
+mod resources;
+
 use api::{
     CreateQueueRequest, ExperimentSummary, LimitsView, MoveRequest, OrderRequest, PauseRequest,
     QueueView, ShapeQueueRequest,
@@ -43,6 +45,8 @@ pub enum Command {
     },
     /// Set priority, part and limits of a queue; what is not given stays
     Set(Shape),
+    /// Show or set the GPUs, CPUs and memory of each ClearML task in a queue
+    Resources(resources::Arguments),
     /// Give a waiting experiment another place in its queue (in front: administrators, or while nobody else waits there)
     Reorder {
         /// Id, the start of one, or a name
@@ -145,6 +149,7 @@ pub(super) async fn run(command: &Command, session: &Session) -> Result<(), Erro
             let bytes = session.change(request).await?;
             session.print(&bytes, "a queue", text)
         }
+        Command::Resources(arguments) => resources::run(arguments, session).await,
         Command::Set(shape) => {
             let known = known(session, &shape.queue).await?;
             let body = shape.request(known.as_ref());

@@ -24,6 +24,7 @@ pub(crate) fn experiment_page(
     };
     page.field("why", &summary.reason);
     page.field("group", summary.group.as_deref().unwrap_or_default());
+    page.tracked(detail);
     if let Some(origin) = &detail.origin {
         page.field(
             "made from",
@@ -35,6 +36,11 @@ pub(crate) fn experiment_page(
         page.field("runs as", &command_line(&detail.filled_command));
     }
     page.field("directory", &detail.working_directory);
+    // A run that a tracking client reported has no command, and nothing that the scheduler decides.
+    if detail.command.is_empty() {
+        page.reported(detail, look);
+        return page.text;
+    }
     page.field("needs", &needs(&detail.resources, &summary.resources));
     page.given(detail);
     page.files(detail, look);
@@ -77,13 +83,7 @@ pub(crate) fn experiment_page(
     for (name, value) in used {
         page.field(name, value);
     }
-    if !detail.history.is_empty() {
-        page.heading("History", look);
-        for entry in &detail.history {
-            let line = format!("{} by {}  {}", entry.action, entry.author, entry.detail);
-            page.field(&ago(look.now_ms, entry.at), line.trim_end());
-        }
-    }
+    page.history(detail, look);
     page.text
 }
 
@@ -93,6 +93,68 @@ struct Page {
 }
 
 impl Page {
+    fn tracked(&mut self, detail: &ExperimentDetail) {
+        let tags = detail.summary.tags.iter();
+        let tags = tags.map(|(name, value)| {
+            if value.is_empty() {
+                name.clone()
+            } else {
+                format!("{name}={value}")
+            }
+        });
+        let models = detail
+            .models
+            .iter()
+            .map(|model| format!("{} ({})", model.name, model.id));
+        self.field("project", &detail.summary.project);
+        self.field("tags", &tags.collect::<Vec<_>>().join(", "));
+        for (number, line) in detail.notes.lines().enumerate() {
+            self.field(if number == 0 { "notes" } else { "" }, line);
+        }
+        self.field("parent", detail.parent.as_deref().unwrap_or_default());
+        self.field(
+            "executed as",
+            detail.executed_as.as_deref().unwrap_or_default(),
+        );
+        self.field("models", &models.collect::<Vec<_>>().join(", "));
+    }
+
+    fn reported(&mut self, detail: &ExperimentDetail, look: &Look) {
+        let summary = &detail.summary;
+        self.field("parameters", &pairs(&detail.parameters));
+        self.field(
+            "created",
+            &format!(
+                "{} by {}",
+                ago(look.now_ms, summary.submitted_at),
+                detail.submitted_by
+            ),
+        );
+        if let Some(started) = summary.started_at {
+            let ran = span(
+                summary
+                    .ended_at
+                    .unwrap_or(look.now_ms)
+                    .saturating_sub(started),
+            );
+            self.field(
+                "started",
+                &format!("{}, ran {ran}", ago(look.now_ms, started)),
+            );
+        }
+        self.history(detail, look);
+    }
+
+    fn history(&mut self, detail: &ExperimentDetail, look: &Look) {
+        if !detail.history.is_empty() {
+            self.heading("History", look);
+            for entry in &detail.history {
+                let line = format!("{} by {}  {}", entry.action, entry.author, entry.detail);
+                self.field(&ago(look.now_ms, entry.at), line.trim_end());
+            }
+        }
+    }
+
     /// What its command finds.
     fn given(&mut self, detail: &ExperimentDetail) {
         self.field("code", &detail.source.as_ref().map_or(String::new(), code));

@@ -49,11 +49,15 @@ pub(crate) fn experiments(list: &ExperimentList, look: &Look) -> String {
         Some(width) if width < WIDE_COLUMNS => sheet.squeeze(&WIDE_ONLY),
         _ => sheet.squeeze(&[]),
     }
-    let mut text = sheet.text();
-    if list.more > 0 {
-        text.push_str(&format!("and {} more: --limit shows them\n", list.more));
+    sheet.text() + &more(list)
+}
+
+/// The line under a list that has more.
+pub(super) fn more(list: &ExperimentList) -> String {
+    match list.more {
+        0 => String::new(),
+        more => format!("and {more} more: --limit shows them\n"),
     }
-    text
 }
 
 /// The node, or a few of several by name.
@@ -116,6 +120,9 @@ pub(crate) mod tests {
             attempts: 1,
             reason: "needs 8 cpus, 4 are free".into(),
             resources: "1 cpus, 1 GiB memory".into(),
+            project: String::new(),
+            tags: Default::default(),
+            columns: Default::default(),
         }
     }
 
@@ -126,6 +133,7 @@ pub(crate) mod tests {
         let list = ExperimentList {
             experiments: vec![summary("0a1b2c3d", "running"), hostile],
             more: 3,
+            ..ExperimentList::default()
         };
         let text = experiments(&list, &Look::plain_at(1_200_000));
         let expected = "\
@@ -152,6 +160,7 @@ and 3 more: --limit shows them
         let list = ExperimentList {
             experiments: vec![summary("0a1b2c3d", "running")],
             more: 0,
+            ..ExperimentList::default()
         };
         let mut look = Look::plain_at(0);
         assert!(!experiments(&list, &look).contains('\u{1b}'));
@@ -167,6 +176,7 @@ and 3 more: --limit shows them
         let list = ExperimentList {
             experiments: vec![long, summary("9z8y7x6w", "queued")],
             more: 0,
+            ..ExperimentList::default()
         };
         let look = Look {
             width: Some(90),

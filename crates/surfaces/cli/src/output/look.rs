@@ -33,8 +33,8 @@ impl Mood {
             "running" | "live" | "fits" | "identical" => Self::Good,
             "placed" | "stopping" | "suspect" | "short" | "unknown" | "within-tolerance"
             | "nothing-to-compare" => Self::Busy,
-            "failed" | "impossible" | "different" => Self::Bad,
-            "finished" | "stopped" | "ignored" => Self::Quiet,
+            "failed" | "lost" | "impossible" | "different" => Self::Bad,
+            "finished" | "stopped" | "draft" | "ignored" => Self::Quiet,
             _ => Self::Plain,
         }
     }

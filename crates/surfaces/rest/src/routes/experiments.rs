@@ -15,6 +15,7 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use serde::Deserialize;
+use tracking::query::split_list;
 use utoipa::IntoParams;
 
 use super::Api;
@@ -43,8 +44,19 @@ pub(super) struct ListQuery {
     name: Option<String>,
     /// Only those of this group, by its id or a unique start of it; ended ones too.
     group: Option<String>,
-    /// At most so many; 100 by default.
+    /// At most so many; 100 by default, and at most 5,000 in one page.
     limit: u64,
+    /// Only this project; ended ones too.
+    project: Option<String>,
+    /// Only those that match, such as `params.lr < 0.01 and metrics.accuracy > 0.9`; ended ones too.
+    #[serde(rename = "where")]
+    condition: Option<String>,
+    /// Sort keys, separated by commas; `-` before one reverses it.
+    sort: Option<String>,
+    /// Fields to return in each experiment's `columns`, separated by commas; `params.*` and `metrics.*` mean all.
+    columns: Option<String>,
+    /// The `cursor` of the previous page.
+    cursor: Option<String>,
     /// How current the answer must be; `linearizable` by default.
     #[param(inline)]
     consistency: Consistency,
@@ -68,6 +80,11 @@ pub(super) async fn list(
         name: query.name,
         group: query.group,
         limit: query.limit,
+        project: query.project,
+        condition: query.condition,
+        sort: query.sort.as_deref().map(split_list).unwrap_or_default(),
+        columns: query.columns.as_deref().map(split_list).unwrap_or_default(),
+        cursor: query.cursor,
     };
     let list = api.service.experiments(&caller.0, filter, read).await?;
     Ok(answer::of_read(&list, query.consistency))

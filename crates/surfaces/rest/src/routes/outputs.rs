@@ -79,7 +79,7 @@ pub(super) async fn outputs(
 #[into_params(parameter_in = Query)]
 pub(super) struct PurgeQuery {
     /// For people and the audit.
-    reason: String,
+    pub(super) reason: String,
 }
 
 /// Deletes what an ended experiment left: outputs, artifacts, checkpoints. Its record, code, log and metrics stay.
@@ -120,10 +120,7 @@ pub(super) async fn output_file(
     let options = options(query.attempt, query.consistency);
     let at = (query.path.as_str(), query.rank);
     let found = api.service.output_file(&caller.0, &id, at, options).await?;
-    let asked = headers.get(header::RANGE);
-    let asked = asked.and_then(|value| value.to_str().ok()); // Not text: no range that is known, so all of it.
-    let wanted = range::wanted(asked, found.length);
-    answer(found, wanted).await
+    download(found, &headers).await
 }
 
 fn options(attempt: Option<u32>, consistency: Consistency) -> OutputOptions {
@@ -133,7 +130,11 @@ fn options(attempt: Option<u32>, consistency: Consistency) -> OutputOptions {
     }
 }
 
-async fn answer(found: OutputFile, wanted: Wanted) -> Result<Response, Refusal> {
+/// Streams a file, or the range of it that the request's headers ask for.
+pub(crate) async fn download(found: OutputFile, headers: &HeaderMap) -> Result<Response, Refusal> {
+    let asked = headers.get(header::RANGE);
+    let asked = asked.and_then(|value| value.to_str().ok()); // Not text: no range that is known, so all of it.
+    let wanted = range::wanted(asked, found.length);
     let OutputFile {
         length,
         mut file,

@@ -115,6 +115,10 @@ fn detail() -> ExperimentDetail {
         attempts: vec![lost_attempt()],
         cause: None,
         stop_requested_by: None,
+        notes: String::new(),
+        parent: None,
+        executed_as: None,
+        models: Vec::new(),
         history: vec![LedgerEntryView {
             sequence: 1,
             at: 1_000_000,

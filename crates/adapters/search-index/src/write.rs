@@ -1,0 +1,309 @@
+//! Applies experiments and changes to the tables.
+
+use std::sync::Arc;
+
+use rusqlite::types::ToSql;
+use rusqlite::{Connection, OptionalExtension as _, Params, params};
+use tracking::{Change, Edit, Entity, Id, Kind, Section, Status, Summary};
+use types::{LogIndex, Timestamp, codec};
+
+use crate::read::decoded;
+use crate::schema::{FILES, METRICS, PARAMETERS, Place, SEGMENTS, WRITERS, place_of, signed};
+use crate::{Error, Index, Progress};
+
+/// What searches need of a scheduled experiment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Job {
+    /// Its id.
+    pub id: Id,
+    /// The log entry that submitted it.
+    pub position: LogIndex,
+    /// Its name.
+    pub name: String,
+    /// Its owner.
+    pub user: String,
+    /// Its state in `muster ls`.
+    pub state: &'static str,
+    /// Its state for tracking clients.
+    pub status: Status,
+    /// Its queue.
+    pub queue: String,
+    /// The id of its sweep.
+    pub sweep: Option<String>,
+    /// When it was submitted.
+    pub created: Timestamp,
+    /// When its last attempt started.
+    pub started: Option<Timestamp>,
+    /// When it ended.
+    pub ended: Option<Timestamp>,
+    /// Its parameters.
+    pub parameters: Vec<(String, String)>,
+    /// Its encoded record, if it has left the hot state.
+    pub archived_record: Option<Vec<u8>>,
+}
+
+/// One transaction, applied in the order of the fields.
+#[derive(Clone, Debug, Default)]
+pub struct Update {
+    /// New and changed experiments.
+    pub jobs: Vec<Job>,
+    /// Archived audit entries: experiment, sequence number and encoded entry.
+    pub history: Vec<(Id, u64, Vec<u8>)>,
+    /// Changes; those that the index already holds are skipped.
+    pub changes: Vec<Arc<Change>>,
+    /// Entities to delete.
+    pub erased: Vec<Id>,
+    /// What the index holds afterwards.
+    pub progress: Progress,
+}
+
+pub(crate) fn key(id: Id) -> i64 {
+    signed(id.bits())
+}
+
+fn time(at: Option<Timestamp>) -> Option<i64> {
+    at.map(|at| signed(at.0))
+}
+
+struct Writer<'a>(&'a Connection);
+
+impl Index {
+    /// Applies an update.
+    ///
+    /// # Errors
+    /// The database cannot be written.
+    pub fn update(&mut self, update: Update) -> Result<(), Error> {
+        let transaction = self.connection.transaction()?;
+        let writer = Writer(&transaction);
+        for job in &update.jobs {
+            writer.job(job)?;
+        }
+        for (id, sequence, entry) in &update.history {
+            writer.run(
+                "INSERT OR IGNORE INTO archived_history VALUES (?, ?, ?)",
+                (key(*id), signed(*sequence), entry),
+            )?;
+        }
+        for change in update
+            .changes
+            .iter()
+            .filter(|change| change.sequence > self.progress.sequence)
+        {
+            writer.change(change)?;
+        }
+        for id in &update.erased {
+            writer.remove(key(*id))?;
+        }
+        let new = update.progress;
+        if new != self.progress {
+            writer.run(
+                "UPDATE progress SET (history, experiment_archives, ledger_archives, change_archives, sequence, erasures) = (?, ?, ?, ?, ?, ?)",
+                (&new.history, new.experiment_archives, new.ledger_archives, new.change_archives, signed(new.sequence), new.erasures),
+            )?;
+        }
+        transaction.commit()?;
+        self.progress = new;
+        Ok(())
+    }
+
+    /// Merges metrics that are not in the log: those of running entities, and of scheduled experiments. With `is_final`,
+    /// the experiment leaves [`Self::unsummarized`].
+    ///
+    /// # Errors
+    /// The database cannot be written.
+    pub fn merge_metrics(
+        &mut self,
+        metrics: &[(Id, Vec<(String, Summary)>)],
+        is_final: bool,
+    ) -> Result<(), Error> {
+        let transaction = self.connection.transaction()?;
+        let writer = Writer(&transaction);
+        for (id, summaries) in metrics {
+            // No row: it was erased while its metrics were read.
+            if writer.run(
+                "UPDATE entities SET unsummarized = unsummarized AND NOT ? WHERE id = ?",
+                (is_final, key(*id)),
+            )? == 0
+            {
+                continue;
+            }
+            for (name, summary) in summaries {
+                writer.metric(key(*id), name, summary)?;
+            }
+        }
+        Ok(transaction.commit()?)
+    }
+}
+
+impl Writer<'_> {
+    fn run(&self, sql: &str, values: impl Params) -> rusqlite::Result<usize> {
+        self.0.prepare_cached(sql)?.execute(values)
+    }
+
+    /// Once a run has changes of its own, they set its status and times.
+    fn job(&self, job: &Job) -> rusqlite::Result<()> {
+        let id = key(job.id);
+        let (created, started, ended) = (signed(job.created.0), time(job.started), time(job.ended));
+        let inserted = self.run(
+            "INSERT OR IGNORE INTO entities (id, kind, position, name, user, execution, sweep, created, updated)
+             VALUES (?1, ?2, ?3, ?4, ?5, ?1, ?6, ?7, ?7)",
+            params![id, Kind::Run as u8, signed(job.position.0), job.name, job.user, job.sweep, created],
+        )?;
+        for (name, value) in job.parameters.iter().filter(|_| inserted > 0) {
+            self.set_text(id, PARAMETERS, name, value)?;
+        }
+        self.run(
+            "UPDATE entities SET job_state = ?2, queue = ?3, unsummarized = ?4 WHERE id = ?1 AND (job_state, queue) IS NOT (?2, ?3)",
+            (id, job.state, &job.queue, started.is_some() && ended.is_some()),
+        )?;
+        self.run(
+            "UPDATE entities SET status = ?2, started = ?3, ended = ?4, updated = coalesce(?4, ?3, created)
+             WHERE id = ?1 AND revision = 0 AND (status, started, ended) IS NOT (?2, ?3, ?4)",
+            (id, job.status.word(), started, ended),
+        )?;
+        if let Some(record) = &job.archived_record {
+            self.run(
+                "INSERT OR REPLACE INTO archived_experiments VALUES (?, ?)",
+                (id, record),
+            )?;
+        }
+        Ok(())
+    }
+
+    fn change(&self, change: &Change) -> rusqlite::Result<()> {
+        let (id, at) = (key(change.id), signed(change.at.0));
+        if let Some(kind) = change.creates {
+            // During a rebuild, the experiment that executes it has already made the row.
+            self.run(
+                "INSERT INTO entities (id, kind, position, user, created, updated) VALUES (?1, ?2, ?3, ?4, ?5, ?5)
+                 ON CONFLICT DO UPDATE SET (position, user, created, status, execution, started, ended) = (?3, ?4, ?5, 'draft', NULL, NULL, NULL)",
+                (id, kind as u8, signed(change.index.0), &change.user, at),
+            )?;
+        }
+        if self.run(
+            "UPDATE entities SET revision = ?, updated = ? WHERE id = ?",
+            (change.revision, at, id),
+        )? == 0
+        {
+            return Ok(()); // It was removed.
+        }
+        change
+            .edits
+            .iter()
+            .try_for_each(|edit| self.edit(id, change.sequence, edit))
+    }
+
+    fn edit(&self, id: i64, sequence: u64, edit: &Edit) -> rusqlite::Result<()> {
+        match edit {
+            Edit::Name(name) => self.set_column(id, "name", name),
+            Edit::Notes(notes) => self.set_column(id, "notes", notes),
+            Edit::Project(project) => self.set_column(id, "project", &project.map(key)),
+            Edit::Parent(parent) => self.set_column(id, "parent", &parent.map(key)),
+            Edit::Execution(execution) => self.set_column(id, "execution", &execution.map(key)),
+            Edit::Status(status) => self.set_column(id, "status", &status.word()),
+            Edit::Started(at) => self.set_column(id, "started", &time(*at)),
+            Edit::Ended(at) => self.set_column(id, "ended", &time(*at)),
+            Edit::Archived(archived) => self.set_column(id, "archived", archived),
+            Edit::Set(section, name, value) => {
+                if *section == Section::Attribute && name == Entity::QUEUE {
+                    self.set_column(id, "queue", value)?;
+                }
+                match value {
+                    Some(value) => self.set_text(id, place_of(*section), name, value),
+                    None => self.unset(id, place_of(*section), name),
+                }
+            }
+            Edit::File(path, Some(file)) => {
+                self.set(id, FILES, path, &file.hash.to_string(), &signed(file.bytes))
+            }
+            Edit::File(path, None) => self.unset(id, FILES, path),
+            Edit::Metric(name, summary) => self.metric(id, name, summary),
+            Edit::Segment(hash) => self.set(
+                id,
+                SEGMENTS,
+                &hash.to_string(),
+                &hash.to_string(),
+                &signed(sequence),
+            ),
+            Edit::Writer(node, true) => self.set_text(id, WRITERS, node.as_str(), ""),
+            Edit::Writer(node, false) => self.unset(id, WRITERS, node.as_str()),
+            Edit::ClearEvents => {
+                [METRICS, SEGMENTS]
+                    .into_iter()
+                    .try_for_each(|(table, section)| {
+                        self.run(
+                            &format!("DELETE FROM {table} WHERE id = ? AND section = {section}"),
+                            [id],
+                        )
+                        .map(drop)
+                    })
+            }
+            Edit::Remove => self.remove(id),
+        }
+    }
+
+    fn set_column(&self, id: i64, column: &str, value: &dyn ToSql) -> rusqlite::Result<()> {
+        self.run(
+            &format!("UPDATE entities SET {column} = ? WHERE id = ?"),
+            (value, id),
+        )
+        .map(drop)
+    }
+
+    fn set(
+        &self,
+        id: i64,
+        (table, section): Place,
+        name: &str,
+        value: &dyn ToSql,
+        number: &dyn ToSql,
+    ) -> rusqlite::Result<()> {
+        let sql = format!(
+            "INSERT OR REPLACE INTO {table} (id, section, name, value, number) VALUES (?, {section}, ?, ?, ?)"
+        );
+        self.run(&sql, (id, name, value, number)).map(drop)
+    }
+
+    fn set_text(&self, id: i64, place: Place, name: &str, value: &str) -> rusqlite::Result<()> {
+        let number = value.parse::<f64>().ok(); // Most texts are not numbers.
+        self.set(id, place, name, &value, &number)
+    }
+
+    fn unset(&self, id: i64, (table, section): Place, name: &str) -> rusqlite::Result<()> {
+        self.run(
+            &format!("DELETE FROM {table} WHERE id = ? AND section = {section} AND name = ?"),
+            (id, name),
+        )
+        .map(drop)
+    }
+
+    fn metric(&self, id: i64, name: &str, summary: &Summary) -> rusqlite::Result<()> {
+        let mut select = self
+            .0
+            .prepare_cached("SELECT value FROM fields WHERE id = ? AND section = 2 AND name = ?")?;
+        let known: Option<Summary> = select
+            .query_row((id, name), |row| decoded(row, 0))
+            .optional()?;
+        let mut merged = known.unwrap_or(*summary);
+        merged.merge(summary);
+        if known == Some(merged) {
+            return Ok(());
+        }
+        // SQLite stores NaN as NULL, so it matches no comparison and sorts last.
+        self.set(
+            id,
+            METRICS,
+            name,
+            &codec::encode(&merged),
+            &merged.last.value(),
+        )
+    }
+
+    fn remove(&self, id: i64) -> rusqlite::Result<()> {
+        let tables = ["entities", "fields", "details", "archived_experiments"];
+        tables.into_iter().try_for_each(|table| {
+            self.run(&format!("DELETE FROM {table} WHERE id = ?"), [id])
+                .map(drop)
+        })
+    }
+}

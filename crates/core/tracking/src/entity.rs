@@ -1,0 +1,357 @@
+//! An entity: the result of applying its changes in order.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use types::{BlobHash, NodeId, Timestamp};
+
+use crate::Id;
+
+/// What an entity is. Stored: append only.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Kind {
+    /// An experiment, whether muster or a tracking client started it.
+    #[default]
+    Run,
+    /// A named set of runs.
+    Project,
+    /// Model files; the parent is the run that made them.
+    Model,
+    /// A name in the model registry.
+    RegisteredModel,
+    /// A numbered version; the parent is its registered model.
+    ModelVersion,
+    /// The settings for tasks that ClearML clients put into a queue.
+    Queue,
+    /// A `clearml-agent` process.
+    Worker,
+}
+
+impl Kind {
+    /// Every kind, in stored order.
+    pub const ALL: [Self; 7] = [
+        Self::Run,
+        Self::Project,
+        Self::Model,
+        Self::RegisteredModel,
+        Self::ModelVersion,
+        Self::Queue,
+        Self::Worker,
+    ];
+
+    /// Whether no two entities of this kind may have the same name.
+    #[must_use]
+    pub const fn has_unique_names(self) -> bool {
+        !matches!(self, Self::Run | Self::Model | Self::ModelVersion)
+    }
+
+    /// Its name in messages.
+    #[must_use]
+    pub const fn noun(self) -> &'static str {
+        match self {
+            Self::Run => "experiment",
+            Self::Project => "project",
+            Self::Model => "model",
+            Self::RegisteredModel => "registered model",
+            Self::ModelVersion => "model version",
+            Self::Queue => "queue",
+            Self::Worker => "worker",
+        }
+    }
+}
+
+/// The state of a run, model or worker. Stored: append only.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Status {
+    /// Not started, and editable.
+    #[default]
+    Draft,
+    /// Waiting for a node or an agent.
+    Queued,
+    /// Started.
+    Running,
+    /// Succeeded.
+    Finished,
+    /// Failed.
+    Failed,
+    /// Stopped on request.
+    Stopped,
+    /// Its process stopped reporting. It becomes `Running` if the process reports again.
+    Lost,
+}
+
+impl Status {
+    /// Every status.
+    pub const ALL: [Self; 7] = [
+        Self::Draft,
+        Self::Queued,
+        Self::Running,
+        Self::Finished,
+        Self::Failed,
+        Self::Stopped,
+        Self::Lost,
+    ];
+
+    /// Its name in `muster ls`.
+    #[must_use]
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Draft => "draft",
+            Self::Queued => "queued",
+            Self::Running => "running",
+            Self::Finished => "finished",
+            Self::Failed => "failed",
+            Self::Stopped => "stopped",
+            Self::Lost => "lost",
+        }
+    }
+
+    /// Whether the run has reported its end.
+    #[must_use]
+    pub const fn is_final(self) -> bool {
+        matches!(self, Self::Finished | Self::Failed | Self::Stopped)
+    }
+}
+
+/// One value of a metric.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sample {
+    /// The step, as the run counts.
+    pub step: i64,
+    /// The time, by the client's clock.
+    pub at: Timestamp,
+    /// `f64::to_bits` of the value.
+    pub bits: u64,
+}
+
+impl Sample {
+    /// The value.
+    #[must_use]
+    pub const fn value(&self) -> f64 {
+        f64::from_bits(self.bits)
+    }
+}
+
+/// The latest, least and greatest value of a metric. Merging is idempotent and commutative, so summaries may arrive
+/// from several nodes in any order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Summary {
+    /// The sample with the highest step; ties go to the later time, then to the greater value.
+    pub last: Sample,
+    /// Bits of the least value. NaN only if every value is NaN.
+    pub min_bits: u64,
+    /// Bits of the greatest value, likewise.
+    pub max_bits: u64,
+}
+
+impl Summary {
+    /// The summary of one sample.
+    #[must_use]
+    pub const fn of(last: Sample) -> Self {
+        Self {
+            last,
+            min_bits: last.bits,
+            max_bits: last.bits,
+        }
+    }
+
+    /// The least value.
+    #[must_use]
+    pub const fn min(&self) -> f64 {
+        f64::from_bits(self.min_bits)
+    }
+
+    /// The greatest value.
+    #[must_use]
+    pub const fn max(&self) -> f64 {
+        f64::from_bits(self.max_bits)
+    }
+
+    /// Adds the samples that `other` summarizes.
+    pub fn merge(&mut self, other: &Self) {
+        let (own, new) = (self.last, other.last);
+        let order = (new.step, new.at).cmp(&(own.step, own.at));
+        if order.then(new.value().total_cmp(&own.value())).is_gt() {
+            self.last = new;
+        }
+        self.min_bits = self.min().min(other.min()).to_bits();
+        self.max_bits = self.max().max(other.max()).to_bits();
+    }
+
+    /// Merges `sample` into the summary called `name`.
+    pub fn add_to(summaries: &mut BTreeMap<String, Self>, name: &str, sample: Sample) {
+        match summaries.get_mut(name) {
+            Some(known) => known.merge(&Self::of(sample)),
+            None => drop(summaries.insert(name.to_owned(), Self::of(sample))),
+        }
+    }
+}
+
+/// An uploaded file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct File {
+    /// Its blob.
+    pub hash: BlobHash,
+    /// Its size.
+    pub bytes: u64,
+}
+
+/// A collection of an entity. A read loads only the parts that it names.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Part {
+    /// [`Entity::parameters`].
+    Parameters,
+    /// [`Entity::tags`].
+    Tags,
+    /// [`Entity::attributes`] whose names start with this text.
+    Attributes(String),
+    /// [`Entity::metrics`].
+    Metrics,
+    /// [`Entity::files`] whose paths start with this text.
+    Files(String),
+    /// [`Entity::segments`] and [`Entity::writers`].
+    Events,
+}
+
+impl Part {
+    /// Parameters, tags and all attributes.
+    #[must_use]
+    pub fn metadata() -> Vec<Self> {
+        vec![
+            Self::Parameters,
+            Self::Tags,
+            Self::Attributes(String::new()),
+        ]
+    }
+
+    /// The metadata and the metric summaries.
+    #[must_use]
+    pub fn details() -> Vec<Self> {
+        let mut parts = Self::metadata();
+        parts.push(Self::Metrics);
+        parts
+    }
+}
+
+/// A run, project, model or other tracked thing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entity {
+    /// Its id.
+    pub id: Id,
+    /// What it is.
+    pub kind: Kind,
+    /// Counts its changes. 0 for a scheduled experiment that was never edited.
+    pub revision: u32,
+    /// Its name.
+    pub name: String,
+    /// Its owner.
+    pub user: String,
+    /// Free text.
+    pub notes: String,
+    /// Its project; none for the default project.
+    pub project: Option<Id>,
+    /// The entity that it belongs to or was made from.
+    pub parent: Option<Id>,
+    /// The scheduled experiment that runs it. Usually the same id; a task that is enqueued again gets a new one.
+    pub execution: Option<Id>,
+    /// Its state.
+    pub status: Status,
+    /// Archived or deleted in a tracking client, which can restore it.
+    pub archived: bool,
+    /// When it was created.
+    pub created: Timestamp,
+    /// When it last changed.
+    pub updated: Timestamp,
+    /// When it started.
+    pub started: Option<Timestamp>,
+    /// When it ended.
+    pub ended: Option<Timestamp>,
+    /// Hyperparameters.
+    pub parameters: BTreeMap<String, String>,
+    /// Tags; a plain label has an empty value.
+    pub tags: BTreeMap<String, String>,
+    /// Whatever else a client stores.
+    pub attributes: BTreeMap<String, String>,
+    /// Metric summaries.
+    pub metrics: BTreeMap<String, Summary>,
+    /// Files by path.
+    pub files: BTreeMap<String, File>,
+    /// Blobs of [`crate::events`], oldest first.
+    pub segments: Vec<BlobHash>,
+    /// Nodes that may hold events which are in no segment yet.
+    pub writers: Vec<NodeId>,
+}
+
+impl Entity {
+    /// Attribute: the tracking client that reports for it, `mlflow` or `clearml`.
+    pub const CLIENT: &str = "client";
+    /// Attribute: the queue in which it waits or waited.
+    pub const QUEUE: &str = "queue";
+    /// Attribute: present once an agent has taken it from a queue; counts how often it was requeued.
+    pub const REQUEUES: &str = "requeues";
+    /// Attribute: why it has its status.
+    pub const REASON: &str = "reason";
+
+    /// An attribute, or the empty text.
+    #[must_use]
+    pub fn attribute(&self, name: &str) -> &str {
+        self.attributes.get(name).map_or("", String::as_str)
+    }
+
+    /// The attributes whose names start with `prefix`, without it.
+    pub fn attributes_under<'a>(
+        &'a self,
+        prefix: &'a str,
+    ) -> impl Iterator<Item = (&'a str, &'a str)> {
+        let all = self.attributes.iter();
+        all.filter_map(move |(name, value)| Some((name.strip_prefix(prefix)?, value.as_str())))
+    }
+
+    /// An upper estimate of its size as JSON.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        let texts = self
+            .parameters
+            .iter()
+            .chain(&self.tags)
+            .chain(&self.attributes);
+        let texts = texts.map(|(name, value)| name.len() + value.len() * 5 / 4 + 8);
+        let named = self
+            .metrics
+            .keys()
+            .chain(self.files.keys())
+            .map(|name| name.len() + 150);
+        600 + self.notes.len() + texts.chain(named).sum::<usize>() + 70 * self.segments.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn summary(samples: &[(i64, u64, f64)]) -> Summary {
+        let mut all = BTreeMap::new();
+        for (step, at, value) in samples {
+            let (step, at, bits) = (*step, Timestamp(*at), value.to_bits());
+            Summary::add_to(&mut all, "loss", Sample { step, at, bits });
+        }
+        all["loss"]
+    }
+
+    #[test]
+    fn a_nan_is_the_last_value_but_never_an_extreme() {
+        let summary = summary(&[(0, 0, 2.0), (2, 0, f64::NAN), (1, 9, 1.0)]);
+        assert!(summary.last.value().is_nan());
+        assert_eq!((summary.min(), summary.max()), (1.0, 2.0));
+    }
+
+    proptest! {
+        #[test]
+        fn order_and_repeats_do_not_change_a_summary(samples in prop::collection::vec((0..4_i64, 0..4_u64, 1.0..9.0), 1..12)) {
+            let twice: Vec<_> = samples.iter().rev().chain(&samples).copied().collect();
+            prop_assert_eq!(summary(&samples), summary(&twice));
+        }
+    }
+}

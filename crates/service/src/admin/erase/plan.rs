@@ -1,0 +1,249 @@
+//! Decides what an erasure deletes, and commits it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ::tracking::query::{Field, Query};
+use ::tracking::{Change, Edit, Id, Kind, Status};
+use state_machine::{ArchiveContent, ClusterState, Command, Erase, NamedBlobs};
+use types::codec::{self, Requires};
+use types::{Author, BlobHash, SourceTree};
+
+use crate::error::{ErrorKind, ServiceError, invalid};
+use crate::handle::Handle;
+use crate::records::outputs::file_of;
+use crate::replica::index::experiment_in;
+use crate::rpc::propose::small;
+use crate::storage::blobs::{blob_error, tree_blobs};
+
+/// Shared files that a report names.
+const NAMED_FILES: usize = 10;
+
+/// Blobs, each with a path if it is a file.
+type Blobs = BTreeMap<BlobHash, Option<String>>;
+
+impl Handle {
+    /// Returns the experiment, and what it shares with others. A repeat changes nothing.
+    pub(super) async fn commit_erasure(
+        &self,
+        author: &Author,
+        text: &str,
+        reason: String,
+    ) -> Result<(Id, Vec<String>), ServiceError> {
+        let _one_plan = self.inner.admin.planning_erasure.lock().await;
+        let state = self.inner.consensus.state();
+        if let Some(id) = text
+            .parse()
+            .into_iter()
+            .find(|id| state.erasure(*id).is_some())
+        {
+            return Ok((id, Vec::new()));
+        }
+        let subject = self.find_subject(text, Vec::new()).await?;
+        let id = subject.id;
+        if id.to_string() != text {
+            return Err(invalid(&format!(
+                "erasing cannot be undone, so it needs the whole id: {id}"
+            )));
+        }
+        if subject.entity.is_some_and(|run| {
+            run.execution.is_none() && matches!(run.status, Status::Queued | Status::Running)
+        }) {
+            return Err(invalid(&format!(
+                "{id} has not ended: stop it first (`muster stop {id}`)"
+            )));
+        }
+        let models = Query::all(Kind::Model, vec![Field::Parent.equals(id)]);
+        let models = self.with_index(move |index, _| index.all(&models)).await?;
+        let mut ids: Vec<Id> = [id]
+            .into_iter()
+            .chain(models.iter().map(|model| model.id))
+            .collect();
+        let mut own = self.tracked_blobs(&state, &mut ids).await?;
+        own.extend(self.scheduled_blobs(ids.clone()).await?);
+        let shared = self.take_shared(&state, &ids, &mut own).await?;
+        let manifest = codec::encode(&own.into_keys().collect::<Vec<_>>());
+        let manifest = self
+            .inner
+            .blobs
+            .put_bytes(manifest.into())
+            .await
+            .map_err(|error| blob_error(&error))?;
+        self.copy_to_storage(&manifest, &[manifest]).await?;
+        let erase = Erase {
+            level: Requires,
+            experiment: id,
+            related: ids.split_off(1),
+            manifest,
+            shared: shared.len() as u64,
+            reason,
+        };
+        self.propose(author, None, small(Command::Erase(erase))?)
+            .await?;
+        Ok((id, Vec::from_iter(describe_shared(shared))))
+    }
+
+    /// Every blob that a change of `ids` ever referenced, replaced files included. Adds the executions to `ids`.
+    async fn tracked_blobs(
+        &self,
+        state: &ClusterState,
+        ids: &mut Vec<Id>,
+    ) -> Result<Blobs, ServiceError> {
+        let mut blobs = Blobs::new();
+        let mut add = |changes: Vec<Arc<Change>>| {
+            for change in changes {
+                if !ids.contains(&change.id) {
+                    continue;
+                }
+                for edit in &change.edits {
+                    match edit {
+                        Edit::Execution(Some(execution)) if !ids.contains(execution) => {
+                            ids.push(*execution)
+                        }
+                        Edit::File(path, Some(file)) => {
+                            drop(blobs.insert(file.hash, Some(path.clone())))
+                        }
+                        Edit::Segment(hash) => drop(blobs.insert(*hash, None)),
+                        _ => {}
+                    }
+                }
+            }
+        };
+        for archive in state.change_archives() {
+            if let ArchiveContent::Changes { entries, .. } =
+                self.read_archive(&archive.name).await?
+            {
+                add(entries);
+            }
+        }
+        add(state.changes_after(0));
+        Ok(blobs)
+    }
+
+    /// The code, environment, records and outputs of the scheduled experiments among `ids`. Data sets are not theirs.
+    async fn scheduled_blobs(&self, ids: Vec<Id>) -> Result<Blobs, ServiceError> {
+        let found = self.with_index(move |index, state| {
+            ids.iter()
+                .map(|id| experiment_in(index, state, *id))
+                .collect::<Result<Vec<_>, _>>()
+        });
+        let mut named = NamedBlobs::default();
+        for experiment in found.await?.into_iter().flatten() {
+            named.add_experiment(&experiment, true);
+            named
+                .trees
+                .retain(|tree| experiment.spec.data.iter().all(|data| data.tree != *tree));
+        }
+        let mut blobs: Blobs = named
+            .others
+            .iter()
+            .chain(&named.trees)
+            .map(|hash| (*hash, None))
+            .collect();
+        for hash in named.trees {
+            let Some(tree) = self.tree_unless_lost(hash).await? else {
+                continue;
+            };
+            blobs.extend(tree_blobs(&tree).into_iter().map(|hash| (hash, None)));
+            let SourceTree::V1 { entries, .. } = tree;
+            blobs.extend(
+                entries
+                    .into_iter()
+                    .filter_map(|entry| Some((file_of(&entry)?.0, Some(entry.path)))),
+            );
+        }
+        Ok(blobs)
+    }
+
+    /// Moves the blobs that anything else references out of `own`.
+    async fn take_shared(
+        &self,
+        state: &ClusterState,
+        ids: &[Id],
+        own: &mut Blobs,
+    ) -> Result<Vec<Option<String>>, ServiceError> {
+        let time = self.cluster_time();
+        let mut others = NamedBlobs::default();
+        let mut add = |experiment: &state_machine::Experiment| {
+            if !ids.contains(&experiment.id) && state.erasure(experiment.id).is_none() {
+                others.add_experiment(experiment, state.outputs_gone(experiment, time).is_none());
+            }
+        };
+        for archive in state.experiment_archives() {
+            if let ArchiveContent::Experiments { entries, .. } =
+                self.read_archive(&archive.name).await?
+            {
+                entries.iter().for_each(|experiment| add(experiment));
+            }
+        }
+        state.experiments().for_each(|experiment| add(experiment));
+        others.trees.extend(
+            state
+                .data_sets()
+                .flat_map(|(_, set)| &set.versions)
+                .map(|version| version.tree),
+        );
+        let except = ids.to_vec();
+        others.others.extend(
+            self.with_index(move |index, _| index.blobs(&except))
+                .await?,
+        );
+        let mut shared: Vec<_> = others
+            .others
+            .iter()
+            .chain(&others.trees)
+            .filter_map(|hash| own.remove(hash))
+            .collect();
+        for hash in others.trees {
+            if own.is_empty() {
+                break;
+            }
+            let files = self.tree_unless_lost(hash).await?.as_ref().map(tree_blobs);
+            shared.extend(files.iter().flatten().filter_map(|hash| own.remove(hash)));
+        }
+        Ok(shared)
+    }
+
+    /// A file list; none if it is on no member. While a storage node is down, that cannot be known.
+    async fn tree_unless_lost(&self, hash: BlobHash) -> Result<Option<SourceTree>, ServiceError> {
+        match self.source_tree(hash, &[]).await {
+            Err(error) if error.code == "blobs-missing" => {}
+            found => return found.map(Some),
+        }
+        for node in self
+            .storage_for(&hash)
+            .iter()
+            .filter(|node| *node != self.node_id())
+        {
+            if self.bulk_stream(node).await.is_err() {
+                let message = format!(
+                    "nothing was erased: a list of files may be on node {}, which does not answer",
+                    node.short()
+                );
+                return Err(
+                    ServiceError::new(ErrorKind::Conflict, "blobs-missing", message)
+                        .hint("start that node, or remove it"),
+                );
+            }
+        }
+        Ok(None)
+    }
+}
+
+fn describe_shared(shared: Vec<Option<String>>) -> Option<String> {
+    let count = shared.len();
+    let paths: BTreeSet<String> = shared.into_iter().flatten().collect();
+    let mut named: Vec<_> = paths.iter().take(NAMED_FILES).cloned().collect();
+    named.extend((count > named.len()).then(|| {
+        format!(
+            "{} other files, file lists or package lists",
+            count - named.len()
+        )
+    }));
+    (count > 0).then(|| {
+        format!(
+            "content that other experiments or data sets also have: {}",
+            named.join(", ")
+        )
+    })
+}

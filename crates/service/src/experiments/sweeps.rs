@@ -1,0 +1,238 @@
+//! Lists and shows sweeps, including those whose members are archived.
+
+use std::sync::Arc;
+
+use ::tracking::query::{Field, Query};
+use ::tracking::{Id, Kind, Part};
+use api::{Answer, GroupMemberView, GroupSummary, GroupView, StateCount};
+use search_index::Sweep;
+use state_machine::{Attempt, ClusterState, Experiment, ExperimentPhase, Group};
+use types::GroupId;
+
+use crate::error::{ErrorKind, ServiceError};
+use crate::handle::Handle;
+use crate::records::metrics::{Metrics, add_tracked_metrics};
+use crate::replica::index::experiment_in;
+use crate::rpc::call::ReadOptions;
+use crate::views::experiment::{node_ref, reason, state_word};
+
+/// Most sweeps in a list: an answer stays under 8 MiB.
+const MAX_SWEEPS: u32 = 10_000;
+/// Longest description of an archived sweep.
+const MAX_DESCRIPTION: usize = 300;
+
+impl Handle {
+    /// A sweep by its id or a unique prefix.
+    pub(super) async fn find_sweep(&self, text: &str) -> Result<Sweep, ServiceError> {
+        let prefix = text.to_owned();
+        let mut found = self
+            .with_index(move |index, _| index.sweeps(&prefix, 8))
+            .await?;
+        match found.len() {
+            0 => Err(unknown_group(text)),
+            1 if text.len() > 2 => Ok(found.remove(0)),
+            _ => Err(ambiguous_group(
+                text,
+                found.into_iter().map(|sweep| sweep.id),
+            )),
+        }
+    }
+
+    pub(super) async fn sweep_summary(&self, text: &str) -> Result<GroupSummary, ServiceError> {
+        Ok(summary(
+            &self.inner.consensus.state(),
+            &self.find_sweep(text).await?,
+        ))
+    }
+
+    pub(super) async fn read_groups(
+        &self,
+        read: ReadOptions,
+    ) -> Result<Answer<Vec<GroupSummary>>, ServiceError> {
+        let age_ms = self.freshen(read).await?;
+        self.with_index(move |index, state| {
+            let body = index
+                .sweeps("", MAX_SWEEPS)?
+                .iter()
+                .map(|sweep| summary(state, sweep))
+                .collect();
+            Ok(Answer {
+                index: state.applied().0,
+                age_ms,
+                body,
+            })
+        })
+        .await
+    }
+
+    /// The members of a sweep, in order.
+    pub(super) async fn sweep_members(
+        &self,
+        sweep: &Sweep,
+    ) -> Result<Vec<Arc<Experiment>>, ServiceError> {
+        let query = Query::all(Kind::Run, vec![Field::Sweep.equals(&sweep.id)]);
+        let found = self.with_index(move |index, state| {
+            index
+                .all(&query)?
+                .iter()
+                .map(|entity| experiment_in(index, state, entity.id))
+                .collect::<Result<Vec<_>, _>>()
+        });
+        let mut members: Vec<_> = found.await?.into_iter().flatten().collect();
+        members.sort_by_key(|member| member.group.map(|place| place.number));
+        Ok(members)
+    }
+
+    pub(super) async fn read_group(
+        &self,
+        text: &str,
+        read: ReadOptions,
+    ) -> Result<Answer<GroupView>, ServiceError> {
+        let age_ms = self.freshen(read).await?;
+        let sweep = self.find_sweep(text).await?;
+        let members = self.sweep_members(&sweep).await?;
+        let state = self.inner.consensus.state();
+        let varied = match hot_group(&state, &sweep) {
+            Some(group) => group.varied.clone(),
+            None => sweep.varied.iter().map(|(name, _)| name.clone()).collect(),
+        };
+        let members: Vec<&Experiment> = members.iter().map(AsRef::as_ref).collect();
+        let mut metrics = self.last_metrics(&members).await;
+        let ids: Vec<_> = members
+            .iter()
+            .map(|member| state.is_tracked(member.id).then_some(member.id))
+            .collect();
+        self.refresh_metrics(Some(ids.iter().flatten().copied().collect()))
+            .await?;
+        let tracked = self.with_index(move |index, _| {
+            let load =
+                |id: &Option<Id>| id.map_or(Ok(None), |id| index.entity(id, &[Part::Metrics]));
+            ids.iter().map(load).collect::<Result<Vec<_>, _>>()
+        });
+        for ((known, _), entity) in metrics.iter_mut().zip(tracked.await?) {
+            entity
+                .iter()
+                .for_each(|entity| add_tracked_metrics(known, entity));
+        }
+        let rows = members
+            .iter()
+            .zip(metrics)
+            .map(|(member, metrics)| member_view(&state, &varied, member, metrics));
+        let mut summary = summary(&state, &sweep);
+        // From the same read as the rows.
+        summary.states = state_counts(|word| {
+            members.iter().filter(|one| state_word(one) == word).count() as u64
+        });
+        let body = GroupView {
+            experiments: rows.collect(),
+            summary,
+        };
+        Ok(Answer {
+            index: state.applied().0,
+            age_ms,
+            body,
+        })
+    }
+}
+
+pub(super) fn unknown_group(text: &str) -> ServiceError {
+    let error = ServiceError::new(
+        ErrorKind::NotFound,
+        "unknown-group",
+        format!("there is no group {text:?}"),
+    );
+    error.hint("`muster ls --groups` lists them")
+}
+
+fn ambiguous_group(text: &str, ids: impl Iterator<Item = String>) -> ServiceError {
+    let message = format!(
+        "{text:?} is the start of several groups ({}): write more of it",
+        ids.collect::<Vec<_>>().join(", ")
+    );
+    ServiceError::new(ErrorKind::Conflict, "ambiguous", message)
+}
+
+fn hot_group<'a>(state: &'a ClusterState, sweep: &Sweep) -> Option<&'a Arc<Group>> {
+    sweep
+        .id
+        .parse::<GroupId>()
+        .into_iter()
+        .find_map(|id| state.group(id))
+}
+
+fn state_counts(count_of: impl Fn(&str) -> u64) -> Vec<StateCount> {
+    let order = [
+        "queued", "placed", "running", "stopping", "finished", "failed", "stopped",
+    ];
+    let counts = order.map(|word| StateCount {
+        state: word.to_owned(),
+        count: count_of(word),
+    });
+    counts.into_iter().filter(|one| one.count > 0).collect()
+}
+
+/// An archived sweep has no record of its own, so its members describe it.
+fn summary(state: &ClusterState, sweep: &Sweep) -> GroupSummary {
+    let (name, description) = match hot_group(state, sweep) {
+        Some(group) => (group.name.clone(), group.sweep.clone()),
+        None => {
+            let varied: Vec<_> = sweep
+                .varied
+                .iter()
+                .map(|(name, values)| format!("{name}={values}"))
+                .collect();
+            (
+                sweep
+                    .name
+                    .rsplit_once('.')
+                    .map_or(&*sweep.name, |(name, _number)| name)
+                    .to_owned(),
+                varied.join(" ").chars().take(MAX_DESCRIPTION).collect(),
+            )
+        }
+    };
+    GroupSummary {
+        id: sweep.id.clone(),
+        name,
+        sweep: description,
+        user: sweep.user.clone(),
+        submitted_at: sweep.created.0,
+        states: state_counts(|word| {
+            sweep
+                .states
+                .iter()
+                .filter(|(state, _)| state == word)
+                .map(|(_, count)| count)
+                .sum()
+        }),
+    }
+}
+
+fn member_view(
+    state: &ClusterState,
+    varied: &[String],
+    experiment: &Experiment,
+    (metrics, metrics_unknown): Metrics,
+) -> GroupMemberView {
+    let last = experiment.attempts.last();
+    let rank = last.and_then(|attempt| attempt.ranks.first());
+    let parameters = experiment.spec.parameters.iter();
+    GroupMemberView {
+        number: experiment.group.map_or(0, |place| place.number.into()),
+        id: experiment.id.to_string(),
+        state: state_word(experiment).to_owned(),
+        reason: reason(state, experiment),
+        node: rank.map(|rank| node_ref(state, &rank.placement.node)),
+        parameters: parameters
+            .filter(|(name, _)| varied.contains(name))
+            .cloned()
+            .collect(),
+        started_at: last.and_then(Attempt::all_started_at).map(|at| at.0),
+        ended_at: match &experiment.phase {
+            ExperimentPhase::Ended { at, .. } => Some(at.0),
+            ExperimentPhase::Queued { .. } | ExperimentPhase::Active => None,
+        },
+        metrics,
+        metrics_unknown,
+    }
+}

@@ -1,0 +1,373 @@
+//! Events that tracking clients send to this node. They are appended to a local journal before they are acknowledged, and
+//! later sealed into replicated blobs (decision 023).
+
+mod files;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use ::tracking::events::{self, Event};
+use ::tracking::{Edit, Id, Summary};
+use bytes::Bytes;
+use futures::StreamExt as _;
+use state_machine::Target;
+use tokio::time::Instant;
+use types::{AttemptToken, Role};
+
+use self::files::{Files, SEGMENT_BYTES};
+use crate::error::{ErrorKind, ServiceError, invalid};
+use crate::handle::{Handle, lock};
+use crate::rpc::caller::Caller;
+use crate::rpc::peer_message::BulkReply;
+use crate::storage::blobs::{blob_error, blocking};
+
+/// Journals are synced, and checked for sealing, this often.
+const TICK: Duration = Duration::from_secs(1);
+/// Events wait a twentieth of their journal's age before they are sealed, within these bounds. A week-long run then has
+/// about 2,000 segments.
+const SEAL_AFTER: (Duration, Duration) = (Duration::from_secs(10), Duration::from_mins(5));
+/// A journal without new events for this long is closed.
+const CLOSE_AFTER: Duration = Duration::from_mins(10);
+/// Journals that are sealed at once.
+const CONCURRENT_SEALS: usize = 8;
+
+/// The open journals of this node.
+#[derive(Default)]
+pub(super) struct Journals {
+    open: Mutex<BTreeMap<Id, Arc<Journal>>>,
+    opened: tokio::sync::Notify,
+}
+
+struct Journal {
+    files: Files,
+    /// Held while events are appended, and throughout a seal that closes the journal.
+    writing: tokio::sync::Mutex<Writing>,
+    sealing: tokio::sync::Mutex<()>,
+}
+
+struct Writing {
+    /// Users whom the leader has allowed to write.
+    allowed: Vec<String>,
+    /// The job that wrote last. Its node may be terminated soon after it ends.
+    job: Option<AttemptToken>,
+    opened_at: Instant,
+    written_at: Instant,
+    /// When the oldest unsealed event came.
+    unsealed_since: Option<Instant>,
+    unsealed_bytes: usize,
+    is_closed: bool,
+}
+
+impl Handle {
+    fn journal_directory(&self) -> PathBuf {
+        self.inner.config.tracking.journal_directory.clone()
+    }
+
+    fn journal(&self, id: Id) -> Arc<Journal> {
+        let journals = &self.inner.records.journals;
+        let mut open = lock(&journals.open);
+        Arc::clone(open.entry(id).or_insert_with(|| {
+            journals.opened.notify_waiters();
+            let writing = Writing {
+                allowed: Vec::new(),
+                job: None,
+                opened_at: Instant::now(),
+                written_at: Instant::now(),
+                unsealed_since: None,
+                unsealed_bytes: 0,
+                is_closed: false,
+            };
+            Arc::new(Journal {
+                files: Files::new(self.journal_directory().join(id.to_string())),
+                writing: writing.into(),
+                sealing: tokio::sync::Mutex::default(),
+            })
+        }))
+    }
+
+    pub(crate) fn has_journal(&self, id: Id) -> bool {
+        let journal = lock(&self.inner.records.journals.open).get(&id).cloned();
+        journal.is_some_and(|journal| {
+            journal
+                .writing
+                .try_lock()
+                .is_ok_and(|writing| !writing.allowed.is_empty())
+        })
+    }
+
+    /// Appends events. On return they survive a kill of this process.
+    pub(crate) async fn append_events(
+        &self,
+        caller: &Caller,
+        job: Option<AttemptToken>,
+        id: Id,
+        new: &[Event],
+    ) -> Result<(), ServiceError> {
+        new.iter()
+            .try_for_each(Event::check)
+            .map_err(|error| invalid(&error.to_string()))?;
+        let frames = events::encode(new);
+        loop {
+            let journal = self.journal(id);
+            let mut writing = journal.writing.lock().await;
+            if writing.is_closed {
+                continue;
+            }
+            if caller.role < Role::Member || !writing.allowed.contains(&caller.user) {
+                let register = vec![Edit::Writer(self.node_id().clone(), true)];
+                self.change(caller, Target::Any(id), register, None).await?;
+                writing.allowed.push(caller.user.clone());
+            }
+            (writing.job, writing.written_at) = (job, Instant::now());
+            writing.unsealed_since.get_or_insert_with(Instant::now);
+            writing.unsealed_bytes += frames.len();
+            let files = journal.files.clone();
+            return blocking(move || files.append(&frames))
+                .await?
+                .map_err(failed);
+        }
+    }
+
+    /// Seals and closes the journal of `id`, if this node has one. After an error the background task tries again.
+    pub(crate) async fn close_journal(&self, id: Id) {
+        let journal = lock(&self.inner.records.journals.open).get(&id).cloned();
+        if let Some(journal) = journal
+            && let Err(error) = self.seal_journal(id, &journal, true).await
+        {
+            tracing::warn!(%id, %error, "journal not sealed yet");
+        }
+    }
+
+    /// Deletes the journal of `id` without sealing it.
+    pub(crate) async fn discard_journal(&self, id: Id) -> Result<(), ServiceError> {
+        let journal = self.journal(id);
+        let _sealing = journal.sealing.lock().await;
+        let mut writing = journal.writing.lock().await;
+        self.remove_journal(id, &journal, &mut writing).await
+    }
+
+    async fn remove_journal(
+        &self,
+        id: Id,
+        journal: &Journal,
+        writing: &mut Writing,
+    ) -> Result<(), ServiceError> {
+        if !writing.is_closed {
+            let files = journal.files.clone();
+            blocking(move || files.remove_all())
+                .await?
+                .map_err(failed)?;
+            writing.is_closed = true;
+            lock(&self.inner.records.journals.open).remove(&id);
+        }
+        Ok(())
+    }
+
+    async fn seal_journal(
+        &self,
+        id: Id,
+        journal: &Journal,
+        close: bool,
+    ) -> Result<(), ServiceError> {
+        let _sealing = journal.sealing.lock().await;
+        let mut writing = journal.writing.lock().await;
+        if writing.is_closed {
+            return Ok(());
+        }
+        let files = journal.files.clone();
+        let numbers = blocking(move || files.rotate()).await?.map_err(failed)?;
+        let unsealed = (
+            writing.unsealed_since.take(),
+            std::mem::take(&mut writing.unsealed_bytes),
+        );
+        let closing = close.then_some(writing);
+        let committed = self
+            .commit_segments(id, &journal.files, &numbers, close)
+            .await;
+        let mut writing = match closing {
+            Some(writing) => writing,
+            None => journal.writing.lock().await,
+        };
+        match committed {
+            Ok(()) if !close => Ok(()),
+            Err(error) if error.kind != ErrorKind::NotFound => {
+                writing.unsealed_since = unsealed.0.or(writing.unsealed_since);
+                writing.unsealed_bytes += unsealed.1;
+                Err(error)
+            }
+            // Closed, or the entity no longer exists.
+            Ok(()) | Err(_) => self.remove_journal(id, journal, &mut writing).await,
+        }
+    }
+
+    async fn commit_segments(
+        &self,
+        id: Id,
+        files: &Files,
+        numbers: &[u64],
+        close: bool,
+    ) -> Result<(), ServiceError> {
+        let mut summaries = BTreeMap::new();
+        let mut segments = Vec::new();
+        for number in numbers.iter().copied() {
+            let files = files.clone();
+            let read = blocking(move || {
+                files
+                    .read(number)
+                    .map(|bytes| (summarize(&bytes, &mut summaries), bytes, summaries))
+            });
+            let (summarized, bytes, all) = read.await?.map_err(failed)?;
+            summarized?;
+            summaries = all;
+            if !bytes.is_empty() {
+                let hash = self
+                    .inner
+                    .blobs
+                    .put_bytes(bytes.into())
+                    .await
+                    .map_err(|error| blob_error(&error))?;
+                self.copy_to_storage(&hash, &[hash]).await?;
+                segments.push(Edit::Segment(hash));
+            }
+        }
+        let metrics = summaries
+            .into_iter()
+            .map(|(name, summary)| Edit::Metric(name, summary));
+        let done = close.then(|| Edit::Writer(self.node_id().clone(), false));
+        let edits: Vec<_> = metrics.chain(segments).chain(done).collect();
+        if !edits.is_empty() {
+            self.change(&Caller::node(Role::Admin), Target::Any(id), edits, None)
+                .await?;
+        }
+        let (files, numbers) = (files.clone(), numbers.to_vec());
+        blocking(move || {
+            numbers
+                .into_iter()
+                .try_for_each(|number| files.remove(number))
+        })
+        .await?
+        .map_err(failed)
+    }
+
+    /// Syncs and seals journals, starting with those that an earlier process left. Never returns.
+    pub(crate) async fn keep_journals(&self) {
+        let directory = self.journal_directory();
+        match blocking(move || files::names(&directory))
+            .await
+            .and_then(|listed| listed.map_err(failed))
+        {
+            Ok(left) => left.into_iter().for_each(|id| drop(self.journal(id))),
+            Err(error) => tracing::error!(%error, "journals of an earlier process not found"),
+        }
+        // Apart from sealing, which waits while there is no quorum.
+        let syncing = self.for_open_journals(async |_, journal: Arc<Journal>| {
+            blocking(move || journal.files.sync())
+                .await?
+                .map_err(failed)
+        });
+        let sealing = self.for_open_journals(async |id, journal: Arc<Journal>| {
+            self.seal_if_due(id, &journal).await
+        });
+        tokio::join!(syncing, sealing);
+    }
+
+    async fn for_open_journals<F: Future<Output = Result<(), ServiceError>>>(
+        &self,
+        work: impl Fn(Id, Arc<Journal>) -> F,
+    ) {
+        let journals = &self.inner.records.journals;
+        loop {
+            let opened = journals.opened.notified();
+            if lock(&journals.open).is_empty() {
+                opened.await;
+            }
+            tokio::time::sleep(TICK).await;
+            let open = lock(&journals.open).clone();
+            let tasks: Vec<_> = open
+                .into_iter()
+                .map(|(id, journal)| work(id, journal))
+                .collect();
+            let results: Vec<_> = futures::stream::iter(tasks)
+                .buffer_unordered(CONCURRENT_SEALS)
+                .collect()
+                .await;
+            if let Some(error) = results.into_iter().find_map(Result::err) {
+                tracing::debug!(%error, "journal not synced or sealed yet");
+            }
+        }
+    }
+
+    async fn seal_if_due(&self, id: Id, journal: &Journal) -> Result<(), ServiceError> {
+        let writing = journal.writing.lock().await;
+        let has_ended = |job: AttemptToken| {
+            self.inner
+                .executor
+                .running()
+                .iter()
+                .all(|status| status.token != job)
+        };
+        let close = writing.allowed.is_empty()
+            || writing.written_at.elapsed() >= CLOSE_AFTER
+            || writing.job.is_some_and(has_ended);
+        let wait = (writing.opened_at.elapsed() / 20).clamp(SEAL_AFTER.0, SEAL_AFTER.1);
+        let is_due = writing.unsealed_bytes >= SEGMENT_BYTES
+            || writing
+                .unsealed_since
+                .is_some_and(|since| since.elapsed() >= wait);
+        drop(writing);
+        if close || is_due {
+            self.seal_journal(id, journal, close).await?;
+        }
+        Ok(())
+    }
+
+    /// The first journal file of `id` whose number is at least `from`.
+    pub(crate) async fn answer_journal(
+        &self,
+        id: Id,
+        from: u64,
+    ) -> Result<BulkReply, ServiceError> {
+        let files = Files::new(self.journal_directory().join(id.to_string()));
+        let found = blocking(move || files.read_from(from))
+            .await?
+            .map_err(failed)?;
+        Ok(BulkReply::Journal(
+            types::codec::Requires,
+            found.map(|(number, bytes)| (number, Bytes::from(bytes))),
+        ))
+    }
+
+    /// The metric summaries of the journal of `id`.
+    pub(crate) async fn answer_journal_metrics(&self, id: Id) -> Result<BulkReply, ServiceError> {
+        let files = Files::new(self.journal_directory().join(id.to_string()));
+        let read = blocking(move || {
+            let (mut summaries, mut from) = (BTreeMap::new(), 0);
+            while let Some((number, bytes)) = files.read_from(from).map_err(failed)? {
+                summarize(&bytes, &mut summaries)?;
+                from = number + 1;
+            }
+            Ok(summaries.into_iter().collect())
+        });
+        Ok(BulkReply::JournalMetrics(
+            types::codec::Requires,
+            read.await.flatten()?,
+        ))
+    }
+}
+
+fn summarize(frames: &[u8], summaries: &mut BTreeMap<String, Summary>) -> Result<(), ServiceError> {
+    events::summarize(frames, summaries)
+        .map_err(|error| ServiceError::new(ErrorKind::Internal, "journal", error.to_string()))
+}
+
+/// Usually a full disk, so clients should retry.
+#[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
+fn failed(error: std::io::Error) -> ServiceError {
+    ServiceError::new(
+        ErrorKind::Unavailable,
+        "journal",
+        format!("cannot use the journal of tracking events: {error}"),
+    )
+}

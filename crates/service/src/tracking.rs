@@ -1,0 +1,41 @@
+//! Experiment tracking: runs, projects and models that clients create and edit.
+
+pub(crate) mod client;
+mod credentials;
+mod editing;
+mod execution;
+mod leader;
+pub mod registry;
+mod watchdog;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use ::tracking::Id;
+use tokio::time::Instant;
+
+/// The settings of experiment tracking.
+#[derive(Clone, Debug)]
+pub struct TrackingConfig {
+    /// Holds the search index.
+    pub index_directory: PathBuf,
+    /// Holds the journals of events.
+    pub journal_directory: PathBuf,
+    /// Silence after which a ClearML task or agent, which send heartbeats, is lost.
+    pub heartbeat_timeout: Duration,
+    /// Silence after which an MLflow run, which sends none, is lost.
+    pub idle_timeout: Duration,
+}
+
+/// In-memory state, private to this folder.
+#[derive(Default)]
+pub(crate) struct State {
+    /// Entities that reported to this node since it last told the leader.
+    alive: Mutex<BTreeSet<Id>>,
+    /// On the leader: when each running entity last reported.
+    seen: Mutex<BTreeMap<Id, Instant>>,
+    /// The owners of experiments whose jobs have used their token.
+    owners: Mutex<BTreeMap<Id, String>>,
+}

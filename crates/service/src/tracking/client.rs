@@ -1,0 +1,356 @@
+//! What the tracking APIs are built from.
+
+use ::tracking::events::Event;
+use ::tracking::query::{Field, Page, Query};
+use ::tracking::{Edit, Entity, File, Id, Kind, Part, Status};
+use state_machine::Target;
+use tokio::io::AsyncRead;
+use types::Role;
+
+use crate::error::{ErrorKind, ServiceError, invalid};
+use crate::handle::{Handle, lock};
+use crate::records::outputs::OutputFile;
+use crate::records::points::Job;
+use crate::records::tracked::Seen;
+use crate::rpc::caller::Caller;
+use crate::rpc::tracking::TrackingRequest;
+use crate::storage::blobs::blob_error;
+use crate::tracking::leader::{may_edit, unknown_entity};
+
+/// Tries of an update whose entity keeps changing under it.
+const MAX_CONFLICTS: u32 = 100;
+/// Attribute: the attempt of the job whose first run has taken over the job's experiment.
+const BOUND_ATTEMPT: &str = "bound_attempt";
+
+/// A user's or a job's access to tracked entities. Reads are linearizable. Every method fails if the caller lacks the
+/// role, a name or value is out of bounds, or there is no quorum.
+#[derive(Clone, Debug)]
+pub struct Tracker {
+    pub(super) handle: Handle,
+    pub(super) caller: Caller,
+    pub(super) job: Option<Job>,
+}
+
+#[expect(
+    clippy::missing_errors_doc,
+    reason = "the type lists the errors, which are the same for all methods"
+)]
+impl Tracker {
+    /// The user, or the owner of the job.
+    #[must_use]
+    pub fn user(&self) -> &str {
+        &self.caller.user
+    }
+
+    /// Whether the caller may change entities of other users.
+    #[must_use]
+    pub fn is_admin(&self) -> bool {
+        self.caller.role == Role::Admin
+    }
+
+    /// The experiment, if the caller is one of its jobs.
+    #[must_use]
+    pub fn job(&self) -> Option<Id> {
+        self.job.as_ref().map(|job| job.token().experiment)
+    }
+
+    /// One page of a search.
+    pub async fn page(&self, query: Query) -> Result<Page, ServiceError> {
+        self.handle
+            .ask_page(&self.caller, TrackingRequest::Search(query))
+            .await
+    }
+
+    /// As many pages as it takes to reach the query's limit.
+    pub async fn search(&self, mut query: Query) -> Result<Page, ServiceError> {
+        let mut entities = Vec::new();
+        loop {
+            let page = self.page(query.clone()).await?;
+            query.limit = query.limit.saturating_sub(page.entities.len());
+            entities.extend(page.entities);
+            query.cursor = page.cursor;
+            if query.limit == 0 || query.cursor.is_none() {
+                return Ok(Page {
+                    entities,
+                    cursor: query.cursor,
+                });
+            }
+        }
+    }
+
+    /// The entity of this kind whose id is `text`; an error if there is none.
+    pub async fn get(
+        &self,
+        kind: Kind,
+        text: &str,
+        parts: Vec<Part>,
+    ) -> Result<Entity, ServiceError> {
+        let id = text
+            .parse()
+            .map_err(|_malformed| unknown_entity(kind, text))?;
+        let entity = self.handle.entity(id, parts).await?;
+        entity
+            .filter(|entity| entity.kind == kind)
+            .ok_or_else(|| unknown_entity(kind, text))
+    }
+
+    /// Whether an entity of any kind has this id.
+    pub async fn exists(&self, id: Id) -> Result<bool, ServiceError> {
+        Ok(self.handle.entity(id, Vec::new()).await?.is_some())
+    }
+
+    /// The entity of a kind whose names are unique.
+    pub async fn named(
+        &self,
+        kind: Kind,
+        name: &str,
+        parts: Vec<Part>,
+    ) -> Result<Option<Entity>, ServiceError> {
+        let page = self
+            .page(Query::all(kind, vec![Field::Name.equals(name)]).with(parts))
+            .await?;
+        Ok(page.entities.into_iter().next())
+    }
+
+    /// The entity of this name, which is created if necessary.
+    pub async fn ensure(&self, kind: Kind, name: &str) -> Result<Id, ServiceError> {
+        loop {
+            if let Some(entity) = self.named(kind, name, Vec::new()).await? {
+                return Ok(entity.id);
+            }
+            match self.create(kind, vec![Edit::Name(name.to_owned())]).await {
+                Err(error) if error.code == "name-taken" => {}
+                created => return created,
+            }
+        }
+    }
+
+    /// Creates an entity.
+    pub async fn create(&self, kind: Kind, edits: Vec<Edit>) -> Result<Id, ServiceError> {
+        self.handle
+            .change(&self.caller, Target::New(kind), edits, None)
+            .await
+    }
+
+    /// Creates a run. The first that a job creates in each attempt is the job's own experiment; later ones are its children.
+    /// `name` is for a new run whose edits set none.
+    pub async fn create_run(&self, name: &str, edits: Vec<Edit>) -> Result<Id, ServiceError> {
+        let name = (!edits.iter().any(|edit| matches!(edit, Edit::Name(_))))
+            .then(|| Edit::Name(name.to_owned()));
+        let parent = self.job().map(|id| Edit::Parent(Some(id)));
+        let new: Vec<_> = name
+            .into_iter()
+            .chain(parent)
+            .chain(edits.iter().cloned())
+            .collect();
+        let Some(job) = &self.job else {
+            return self.create(Kind::Run, new).await;
+        };
+        let (id, attempt) = (job.token().experiment, job.token().attempt.to_string());
+        let mut is_bound = false;
+        if job.rank() == 0 {
+            let bind = |own: &Entity| {
+                is_bound = own.attribute(BOUND_ATTEMPT) != attempt
+                    && own.attribute(Entity::QUEUE).is_empty();
+                let all = edits
+                    .iter()
+                    .cloned()
+                    .chain([Edit::attribute(BOUND_ATTEMPT, &attempt)]);
+                Ok::<_, ServiceError>(all.filter(|_| is_bound).collect())
+            };
+            let parts =
+                [BOUND_ATTEMPT, Entity::QUEUE].map(|name| Part::Attributes(name.to_owned()));
+            self.update(Kind::Run, &id.to_string(), parts.into(), bind)
+                .await?;
+        }
+        if is_bound {
+            Ok(id)
+        } else {
+            self.create(Kind::Run, new).await
+        }
+    }
+
+    /// Edits an entity, whatever has happened to it since it was read.
+    pub async fn edit(&self, id: Id, edits: Vec<Edit>) -> Result<(), ServiceError> {
+        self.commit(id, Target::Any(id), edits).await
+    }
+
+    /// Reads an entity and commits the edits that `decide` returns, unless the entity has changed meanwhile; then it starts
+    /// over. Returns the entity as it was before the edits.
+    pub async fn update<E: From<ServiceError>>(
+        &self,
+        kind: Kind,
+        text: &str,
+        parts: Vec<Part>,
+        mut decide: impl FnMut(&Entity) -> Result<Vec<Edit>, E>,
+    ) -> Result<Entity, E> {
+        let mut conflicts = 0;
+        loop {
+            let entity = self.get(kind, text, parts.clone()).await?;
+            let edits = decide(&entity)?;
+            match self
+                .commit(
+                    entity.id,
+                    Target::Revision(entity.id, entity.revision),
+                    edits,
+                )
+                .await
+            {
+                Err(error) if error.code == "stale" && conflicts < MAX_CONFLICTS => conflicts += 1,
+                committed => return Ok(committed.map(|()| entity)?),
+            }
+        }
+    }
+
+    /// A run's events are replicated before its end is acknowledged.
+    async fn commit(&self, id: Id, target: Target, edits: Vec<Edit>) -> Result<(), ServiceError> {
+        if edits.is_empty() {
+            return Ok(());
+        }
+        let closes = |edit: &Edit| {
+            matches!(edit, Edit::Archived(true) | Edit::ClearEvents)
+                || matches!(edit, Edit::Status(status) if status.is_final())
+        };
+        if self.caller.role >= Role::Member && edits.iter().any(closes) {
+            self.handle.close_journal(id).await;
+        }
+        if edits.contains(&Edit::Status(Status::Running)) {
+            self.alive(id);
+        }
+        self.handle
+            .change(&self.caller, target, edits, None)
+            .await
+            .map(drop)
+    }
+
+    /// Notes that the entity's process has reported.
+    pub fn alive(&self, id: Id) {
+        /// More than report to one node; ids are not checked here.
+        const MAX_ALIVE: usize = 50_000;
+        let mut alive = lock(&self.handle.inner.tracking.alive);
+        if self.caller.role >= Role::Member && alive.len() < MAX_ALIVE {
+            alive.insert(id);
+        }
+    }
+
+    /// Whether this node has accepted events of the entity lately, so that it exists and is not archived.
+    #[must_use]
+    pub fn is_receiving(&self, id: Id) -> bool {
+        self.handle.has_journal(id)
+    }
+
+    /// Stores events.
+    pub async fn append(&self, id: Id, events: &[Event]) -> Result<(), ServiceError> {
+        if !events.is_empty() {
+            let job = self.job.as_ref().map(|job| *job.token());
+            self.handle
+                .append_events(&self.caller, job, id, events)
+                .await?;
+        }
+        self.alive(id);
+        Ok(())
+    }
+
+    /// Passes every event of a run or model to `take`. For a scheduled experiment this includes the metrics that muster
+    /// read from its output.
+    pub async fn events(
+        &self,
+        kind: Kind,
+        text: &str,
+        mut take: impl FnMut(Event),
+    ) -> Result<Entity, ServiceError> {
+        let entity = self.get(kind, text, vec![Part::Events]).await?;
+        match entity.execution {
+            Some(execution) => {
+                let experiment = self
+                    .handle
+                    .record(&self.caller, &execution.to_string(), Default::default())
+                    .await?;
+                self.handle
+                    .each_merged_event(Some(&entity), Some(&experiment), take)
+                    .await?;
+            }
+            None => {
+                self.handle
+                    .each_event(&entity, &mut Seen::default(), &mut take)
+                    .await?
+            }
+        }
+        Ok(entity)
+    }
+
+    /// Stores a file of a run or model. On return it is on two storage nodes, if two answer.
+    pub async fn put_file(
+        &self,
+        id: Id,
+        path: &str,
+        content: impl AsyncRead + Unpin + Send,
+    ) -> Result<(), ServiceError> {
+        Edit::File(path.to_owned(), None)
+            .check()
+            .map_err(|error| invalid(&error.to_string()))?;
+        let entity = self.handle.entity(id, Vec::new()).await?;
+        let entity = entity.filter(|entity| matches!(entity.kind, Kind::Run | Kind::Model));
+        let entity = entity.ok_or_else(|| unknown_entity(Kind::Run, &id.to_string()))?;
+        may_edit(self.user(), self.caller.role, &entity, &[])?;
+        let stored = self.handle.inner.blobs.put_stream(None, content).await;
+        let (hash, bytes) = stored.map_err(|error| blob_error(&error))?;
+        self.handle.copy_to_storage(&hash, &[hash]).await?;
+        self.edit(
+            id,
+            vec![Edit::File(path.to_owned(), Some(File { hash, bytes }))],
+        )
+        .await
+    }
+
+    /// The files at or below `path`; all of them if it is empty.
+    pub async fn files(&self, id: Id, path: &str) -> Result<Vec<(String, File)>, ServiceError> {
+        let entity = self
+            .handle
+            .entity(id, vec![Part::Files(path.to_owned())])
+            .await?;
+        let is_below = |file: &str| {
+            path.is_empty()
+                || file
+                    .strip_prefix(path)
+                    .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        };
+        Ok(entity
+            .into_iter()
+            .flat_map(|entity| entity.files)
+            .filter(|(file, _)| is_below(file))
+            .collect())
+    }
+
+    /// Opens a file, fetching it from another node if necessary.
+    pub async fn open_file(&self, id: Id, path: &str) -> Result<OutputFile, ServiceError> {
+        let found = self
+            .files(id, path)
+            .await?
+            .into_iter()
+            .find(|(file, _)| file == path);
+        let missing = || {
+            ServiceError::new(
+                ErrorKind::NotFound,
+                "no-output",
+                format!("{id} has no file {path:?}"),
+            )
+        };
+        let (_, File { hash, .. }) = found.ok_or_else(missing)?;
+        let (length, file) = self.handle.read_blob(hash).await?;
+        Ok(OutputFile { length, file, hash })
+    }
+
+    /// Removes the files at or below `path`.
+    pub async fn remove_files(&self, id: Id, path: &str) -> Result<(), ServiceError> {
+        let files = self.files(id, path).await?;
+        self.edit(
+            id,
+            files
+                .into_iter()
+                .map(|(file, _)| Edit::File(file, None))
+                .collect(),
+        )
+        .await
+    }
+}

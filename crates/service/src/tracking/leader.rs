@@ -1,0 +1,145 @@
+//! Answers tracking requests: reads on any replica, changes on the leader.
+
+use ::tracking::query::{Page, Query};
+use ::tracking::{Edit, Entity, Id, Kind, Part, Section, Status};
+use api::SubmitRequest;
+use state_machine::{Command, Outcome, Target, Track};
+use types::codec::Requires;
+use types::{Author, AuthorProof, RequestId, Role};
+
+use crate::error::{ErrorKind, ServiceError, invalid};
+use crate::experiments::submit::key_reused;
+use crate::handle::Handle;
+use crate::rpc::call::ReadOptions;
+
+impl Handle {
+    pub(crate) async fn read_entities(&self, query: Query) -> Result<Page, ServiceError> {
+        self.freshen(ReadOptions::default()).await?;
+        self.refresh_metrics_for(&query).await?;
+        self.with_index(move |index, _| index.search(&query)).await
+    }
+
+    pub(crate) async fn read_entity(&self, id: Id, parts: Vec<Part>) -> Result<Page, ServiceError> {
+        self.freshen(ReadOptions::default()).await?;
+        if parts.contains(&Part::Metrics) {
+            self.refresh_metrics(Some(vec![id])).await?;
+        }
+        let entity = self
+            .with_index(move |index, _| index.entity(id, &parts))
+            .await?;
+        Ok(Page {
+            entities: Vec::from_iter(entity),
+            cursor: None,
+        })
+    }
+
+    pub(crate) async fn execute_change(
+        &self,
+        (author, request_id): (&Author, Option<RequestId>),
+        target: Target,
+        edits: Vec<Edit>,
+        submit: Option<Box<SubmitRequest>>,
+    ) -> Result<Id, ServiceError> {
+        self.require_tracking()?;
+        edits
+            .iter()
+            .try_for_each(Edit::check)
+            .map_err(|error| invalid(&error.to_string()))?;
+        let audited = match target {
+            Target::New(kind) => kind != Kind::Worker,
+            Target::Any(id) | Target::Revision(id, _) => {
+                let entity = self
+                    .with_index(move |index, _| index.entity(id, &[]))
+                    .await?;
+                let entity = entity.ok_or_else(|| unknown_entity(Kind::Run, &id.to_string()))?;
+                may_edit(&author.user, author.role, &entity, &edits)?;
+                is_audited(&entity, &edits)
+            }
+        };
+        let mut author = author.clone();
+        let submit = match submit {
+            Some(request) => {
+                // A job's token is vouched for like a user of the socket, but must not run anything as that local account.
+                if author.known_by().is_some() {
+                    author.proof = AuthorProof::Node;
+                }
+                Some(self.spec_for(*request).await?.0)
+            }
+            None => None,
+        };
+        let command = Track {
+            level: Requires,
+            target,
+            edits,
+            audited,
+            submit,
+        };
+        match self
+            .propose(&author, request_id, Command::Track(Box::new(command)))
+            .await?
+        {
+            (_, Outcome::Submitted(id)) => Ok(id),
+            _ => Err(key_reused()),
+        }
+    }
+}
+
+pub(super) fn unknown_entity(kind: Kind, name: &str) -> ServiceError {
+    let code = format!("unknown-{}", kind.noun().replace(' ', "-"));
+    ServiceError::new(
+        ErrorKind::NotFound,
+        &code,
+        format!("there is no {} {name:?}", kind.noun()),
+    )
+}
+
+/// Runs and models belong to one user. Members share projects and the registry, but only an owner renames or deletes them.
+pub(super) fn may_edit(
+    user: &str,
+    role: Role,
+    entity: &Entity,
+    edits: &[Edit],
+) -> Result<(), ServiceError> {
+    let is_destructive =
+        |edit: &Edit| matches!(edit, Edit::Name(_) | Edit::Archived(_) | Edit::Remove);
+    let is_owner = user == entity.user;
+    let is_allowed = match entity.kind {
+        _ if role != Role::Member => role == Role::Admin,
+        Kind::Run | Kind::Model | Kind::Worker => is_owner,
+        Kind::Project | Kind::RegisteredModel => is_owner || !edits.iter().any(is_destructive),
+        // A version is renamed with its model.
+        Kind::ModelVersion => is_owner || !edits.contains(&Edit::Remove),
+        Kind::Queue => false,
+    };
+    if is_allowed {
+        return Ok(());
+    }
+    let message = match role {
+        Role::Viewer => "a viewer may read but not change anything".to_owned(),
+        Role::Member | Role::Admin => format!(
+            "{} {} belongs to {}",
+            entity.kind.noun(),
+            entity.id,
+            entity.user
+        ),
+    };
+    Err(
+        ServiceError::new(ErrorKind::Forbidden, "not-allowed", message)
+            .hint("ask its owner or an administrator"),
+    )
+}
+
+/// What a running process logs is the record itself; the audit log gets changes of status and every later edit.
+fn is_audited(entity: &Entity, edits: &[Edit]) -> bool {
+    let is_logging = |edit: &Edit| match edit {
+        Edit::Status(status) => *status == entity.status,
+        Edit::Set(Section::Attribute, ..)
+            if entity.status == Status::Draft && entity.kind == Kind::Run =>
+        {
+            true
+        }
+        Edit::Set(..) | Edit::File(..) => entity.status == Status::Running,
+        other => other.subject().is_none(),
+    };
+    entity.kind != Kind::Worker && !edits.iter().all(is_logging)
+}

@@ -1,0 +1,205 @@
+//! The model registry: names, numbered versions and aliases.
+
+use ::tracking::query::{Field, Order, Query};
+use ::tracking::{Edit, Entity, Kind, Part, Section};
+use api::{ModelVersionView, ModelView, RegisterModelRequest};
+
+use crate::error::{ErrorKind, ServiceError, invalid};
+use crate::records::outputs::OutputOptions;
+use crate::tracking::client::Tracker;
+use crate::tracking::leader::unknown_entity;
+
+/// Attribute of a version: its number.
+pub const VERSION: &str = "version";
+/// Attribute of a version: the URI of its files.
+pub const SOURCE: &str = "source";
+/// Attribute of a version: the experiment that made it.
+pub const RUN: &str = "run_id";
+/// Prefix of a model's attributes whose values are version numbers.
+pub const ALIAS: &str = "alias/";
+/// Attribute of a model. Numbers are never reused.
+const LAST_VERSION: &str = "last_version";
+
+/// The aliases of `model` that point at `version`.
+#[must_use]
+pub fn aliases_of(model: &Entity, version: &Entity) -> Vec<String> {
+    let aliases = model
+        .attributes_under(ALIAS)
+        .filter(|(_, number)| *number == version.attribute(VERSION));
+    aliases.map(|(alias, _)| alias.to_owned()).collect()
+}
+
+#[expect(
+    clippy::missing_errors_doc,
+    reason = "the type lists the errors, which are the same for all methods"
+)]
+impl Tracker {
+    /// A registered model with its metadata; an error if there is none.
+    pub async fn model(&self, name: &str) -> Result<Entity, ServiceError> {
+        let model = self
+            .named(Kind::RegisteredModel, name, Part::metadata())
+            .await?;
+        model.ok_or_else(|| unknown_entity(Kind::RegisteredModel, name))
+    }
+
+    /// The versions of a model, newest first.
+    pub async fn versions(&self, model: &Entity) -> Result<Vec<Entity>, ServiceError> {
+        let mut query = Query::all(Kind::ModelVersion, vec![Field::Parent.equals(model.id)])
+            .with(Part::metadata());
+        query.order = vec![Order::by(Field::Attribute(VERSION.to_owned()), true)];
+        Ok(self.search(query).await?.entities)
+    }
+
+    /// One version of a model; an error if there is none.
+    pub async fn version(&self, model: &Entity, number: &str) -> Result<Entity, ServiceError> {
+        let filters = vec![
+            Field::Parent.equals(model.id),
+            Field::Attribute(VERSION.to_owned()).equals(number),
+        ];
+        let found = self
+            .page(Query::all(Kind::ModelVersion, filters).with(Part::metadata()))
+            .await?;
+        found
+            .entities
+            .into_iter()
+            .next()
+            .ok_or_else(|| unknown_entity(Kind::ModelVersion, &format!("{}/{number}", model.name)))
+    }
+
+    /// Adds the next version to a model.
+    pub async fn add_version(
+        &self,
+        model: &Entity,
+        mut edits: Vec<Edit>,
+    ) -> Result<Entity, ServiceError> {
+        let next = |model: &Entity| {
+            (model.attribute(LAST_VERSION).parse::<u32>().unwrap_or(0) + 1).to_string()
+        };
+        let reserve = |model: &Entity| {
+            Ok::<_, ServiceError>(vec![Edit::attribute(LAST_VERSION, next(model))])
+        };
+        let before = self
+            .update(
+                Kind::RegisteredModel,
+                &model.id.to_string(),
+                Part::metadata(),
+                reserve,
+            )
+            .await?;
+        edits.extend([
+            Edit::Name(before.name.clone()),
+            Edit::Parent(Some(model.id)),
+            Edit::attribute(VERSION, next(&before)),
+        ]);
+        let id = self.create(Kind::ModelVersion, edits).await?;
+        self.get(Kind::ModelVersion, &id.to_string(), Part::metadata())
+            .await
+    }
+
+    /// Points an alias at a version, or removes it.
+    pub async fn set_alias(
+        &self,
+        name: &str,
+        alias: &str,
+        number: Option<String>,
+    ) -> Result<(), ServiceError> {
+        let is_plain =
+            |character: char| character.is_ascii_alphanumeric() || matches!(character, '_' | '-');
+        let is_version = alias
+            .strip_prefix(['v', 'V'])
+            .is_some_and(|rest| rest.parse::<u64>().is_ok());
+        if alias.is_empty()
+            || alias.len() > 255
+            || !alias.chars().all(is_plain)
+            || is_version
+            || alias.eq_ignore_ascii_case("latest")
+        {
+            return Err(invalid(&format!(
+                "invalid alias {alias:?}: use letters, digits, _ and -; `latest` and names like `v1` are reserved"
+            )));
+        }
+        let model = self.model(name).await?;
+        if let Some(number) = &number {
+            self.version(&model, number).await?;
+        }
+        self.edit(
+            model.id,
+            vec![Edit::Set(
+                Section::Attribute,
+                format!("{ALIAS}{alias}"),
+                number,
+            )],
+        )
+        .await
+    }
+
+    /// Registers outputs of an experiment, and creates the model if necessary.
+    pub async fn register(
+        &self,
+        name: &str,
+        request: &RegisterModelRequest,
+    ) -> Result<ModelVersionView, ServiceError> {
+        let outputs = self
+            .handle
+            .outputs(&self.caller, &request.experiment, OutputOptions::default())
+            .await?;
+        let (id, path) = (
+            &outputs.experiment,
+            request.path.trim_start_matches("./").trim_end_matches('/'),
+        );
+        if !outputs
+            .entries
+            .iter()
+            .any(|entry| entry.path == path || entry.path.starts_with(&format!("{path}/")))
+        {
+            let error = ServiceError::new(
+                ErrorKind::NotFound,
+                "no-output",
+                format!("{id} has no output {path:?}"),
+            );
+            return Err(error.hint(format!("`muster get {id} --list` lists its outputs")));
+        }
+        self.ensure(Kind::RegisteredModel, name).await?;
+        let model = self.model(name).await?;
+        let edits = vec![
+            Edit::attribute(RUN, id),
+            Edit::attribute(SOURCE, format!("muster:/{id}/{path}")),
+        ];
+        Ok(version_view(
+            &model,
+            &self.add_version(&model, edits).await?,
+        ))
+    }
+
+    /// All registered models, by name.
+    pub async fn models(&self) -> Result<Vec<ModelView>, ServiceError> {
+        let mut query = Query::all(Kind::RegisteredModel, Vec::new()).with(Part::metadata());
+        query.order = vec![Order::by(Field::Name, false)];
+        let mut views = Vec::new();
+        for model in self.search(query).await?.entities {
+            let versions = self
+                .versions(&model)
+                .await?
+                .iter()
+                .map(|version| version_view(&model, version))
+                .collect();
+            views.push(ModelView {
+                name: model.name,
+                notes: model.notes,
+                versions,
+            });
+        }
+        Ok(views)
+    }
+}
+
+fn version_view(model: &Entity, version: &Entity) -> ModelVersionView {
+    ModelVersionView {
+        version: version.attribute(VERSION).parse().unwrap_or(0),
+        aliases: aliases_of(model, version),
+        experiment: version.attribute(RUN).to_owned(),
+        source: version.attribute(SOURCE).to_owned(),
+        user: version.user.clone(),
+        created_at: version.created.0,
+    }
+}

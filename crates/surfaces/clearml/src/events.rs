@@ -1,0 +1,392 @@
+//! Scalars, console output, plots and debug images.
+//!
+//! A scalar's title and series become the metric `title/series`, or just `title` if both are the same.
+
+use std::collections::BTreeMap;
+
+use md5::{Digest as _, Md5};
+use serde_json::{Value, json};
+use service::{ErrorKind, Tracker};
+use tracking::events::{Event, Figure};
+use tracking::{Entity, Id, Kind, Part, Sample};
+use types::Timestamp;
+
+use crate::Error;
+use crate::documents::{self, items, required, texts, time};
+
+/// The step of values reported with `report_single_value`.
+const SINGLE_VALUE_STEP: i64 = i32::MIN as i64;
+/// Least events of a page. Each page reads all events of the task, so small pages would take quadratic time.
+const MIN_PAGE: usize = 50_000;
+
+fn metric_name(title: &str, series: &str) -> String {
+    let name = match title == series && !title.contains('/') {
+        true => title.to_owned(),
+        false => format!("{title}/{}", series.replace('/', "%2F")),
+    };
+    name.replace(char::is_control, " ")
+}
+
+fn title_and_series(name: &str) -> (&str, String) {
+    let (title, series) = name.rsplit_once('/').unwrap_or((name, name));
+    (title, series.replace("%2F", "/"))
+}
+
+fn number(value: f64) -> Value {
+    if value.is_finite() {
+        value.into()
+    } else {
+        value.to_string().to_lowercase().into()
+    }
+}
+
+/// The `last_metrics` of a task or model, keyed by the MD5 of title and series.
+pub(crate) fn last_metrics(entity: &Entity) -> Value {
+    let key = |text: &str| {
+        Md5::digest(text)
+            .iter()
+            .map(|byte| format!("{byte:02x}"))
+            .collect::<String>()
+    };
+    let mut metrics = json!({});
+    for (name, summary) in &entity.metrics {
+        let (title, series) = title_and_series(name);
+        // The SDK's schema accepts only numbers here.
+        metrics[key(title)][key(&series)] = json!({
+            "metric": title,
+            "variant": series,
+            "value": summary.last.value(),
+            "min_value": summary.min(),
+            "max_value": summary.max(),
+        });
+    }
+    metrics
+}
+
+/// The task or model of an event, and the event unless it is of a type that is not stored.
+fn parse(line: &str) -> Option<(Id, Event)> {
+    let event: Value = serde_json::from_str(line).into_iter().next()?;
+    let text = |name: &str| event[name].as_str().unwrap_or_default();
+    let at = event["timestamp"]
+        .as_u64()
+        .map_or_else(service::now, Timestamp);
+    let step = event["iter"].as_i64().unwrap_or(0);
+    let figure = |content: &str| Figure {
+        title: text("metric").to_owned(),
+        series: text("variant").to_owned(),
+        step,
+        at,
+        content: text(content).to_owned(),
+    };
+    let parsed = match text("type") {
+        "training_stats_scalar" => {
+            let bits = event["value"]
+                .as_f64()
+                .or(text("value").parse().into_iter().next())?
+                .to_bits();
+            Event::Point(
+                metric_name(text("metric"), text("variant")),
+                Sample { step, at, bits },
+            )
+        }
+        "log" => Event::Console(at, text("msg").to_owned()),
+        "plot" => Event::Plot(figure("plot_str")),
+        "training_debug_image" => Event::Image(figure("url")),
+        _ => return None,
+    };
+    Some((text("task").parse().into_iter().next()?, parsed))
+        .filter(|(_, event)| event.check().is_ok())
+}
+
+/// One bad event never fails the batch: the SDK would log the error, and send that log as the next batch.
+pub(crate) async fn add(
+    tracker: &Tracker,
+    lines: impl Iterator<Item = &str>,
+) -> Result<Value, Error> {
+    let mut by_task: BTreeMap<Id, Vec<Event>> = BTreeMap::new();
+    let (mut added, mut errors) = (0, 0);
+    for line in lines.filter(|line| !line.trim().is_empty()) {
+        match parse(line) {
+            // muster records a job's console itself, with its secrets masked.
+            Some((id, Event::Console(..))) if tracker.job() == Some(id) => added += 1,
+            Some((id, event)) => by_task.entry(id).or_default().push(event),
+            None => errors += 1,
+        }
+    }
+    for (id, events) in by_task {
+        match tracker.append(id, &events).await {
+            Ok(()) => added += events.len(),
+            Err(error) if error.kind == ErrorKind::NotFound => errors += events.len(),
+            Err(error) => return Err(error.into()),
+        }
+    }
+    let info = if errors > 0 {
+        json!({"unknown task, unsupported type, or over a size limit": errors})
+    } else {
+        json!({})
+    };
+    Ok(json!({"added": added, "errors": errors, "errors_info": info}))
+}
+
+fn view(task: &str, event: &Event) -> Value {
+    let (kind, at, mut view) = match event {
+        Event::Point(name, sample) => {
+            let (title, series) = title_and_series(name);
+            (
+                "training_stats_scalar",
+                sample.at,
+                json!({"metric": title, "variant": series, "iter": sample.step, "value": number(sample.value())}),
+            )
+        }
+        Event::Console(at, text) => ("log", *at, json!({"level": "info", "msg": text})),
+        Event::Plot(plot) => (
+            "plot",
+            plot.at,
+            json!({"metric": plot.title, "variant": plot.series, "iter": plot.step, "plot_str": plot.content}),
+        ),
+        Event::Image(image) => (
+            "training_debug_image",
+            image.at,
+            json!({"metric": image.title, "variant": image.series, "iter": image.step, "url": image.content}),
+        ),
+    };
+    (view["type"], view["task"], view["timestamp"]) = (kind.into(), task.into(), at.0.into());
+    view
+}
+
+async fn read(
+    tracker: &Tracker,
+    task: &str,
+    input: &Value,
+    keep: impl Fn(&Event) -> bool,
+) -> Result<Vec<Event>, Error> {
+    let kind = if input["model_events"] == true {
+        Kind::Model
+    } else {
+        Kind::Run
+    };
+    let mut events = Vec::new();
+    tracker
+        .events(kind, task, |event| events.extend(Some(event).filter(&keep)))
+        .await?;
+    Ok(events)
+}
+
+fn count(input: &Value, name: &str) -> Option<usize> {
+    let count = input[name].as_u64().or(input[name]
+        .as_str()
+        .and_then(|text| text.parse().into_iter().next()))?;
+    usize::try_from(count).into_iter().next()
+}
+
+pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Result<Value, Error> {
+    match action {
+        "add" => add(tracker, [input.to_string().as_str()].into_iter()).await,
+        "get_task_log" => log(tracker, input).await,
+        "get_task_events" => page(tracker, input).await,
+        "scalar_metrics_iter_histogram" => histogram(tracker, input).await,
+        "get_task_single_value_metrics" => single_values(tracker, input).await,
+        "get_task_plots" => {
+            let task = required(input, "task")?;
+            let plots = latest(
+                read(tracker, task, input, |event| {
+                    matches!(event, Event::Plot(_))
+                })
+                .await?,
+                input,
+            );
+            Ok(
+                json!({"returned": plots.len(), "total": plots.len(), "plots": plots.iter().map(|plot| view(task, plot)).collect::<Value>()}),
+            )
+        }
+        "debug_images" => images(tracker, input).await,
+        _ => Err(Error::unsupported()),
+    }
+}
+
+async fn log(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
+    let task = documents::get(tracker, Kind::Run, required(input, "task")?, Vec::new()).await?;
+    let (id, limit) = (
+        task.id.to_string(),
+        count(input, "batch_size").unwrap_or(500).max(1),
+    );
+    let mut events = match task.execution {
+        Some(_) => tracker
+            .console(task.id, 100_000)
+            .await?
+            .into_iter()
+            .map(|(at, text)| Event::Console(at, text))
+            .collect(),
+        None => {
+            read(tracker, &id, input, |event| {
+                matches!(event, Event::Console(..))
+            })
+            .await?
+        }
+    };
+    let (total, from_end) = (events.len(), input["navigate_earlier"] != false);
+    if from_end {
+        events.reverse();
+    }
+    if let Some(from) = input["from_timestamp"].as_u64() {
+        events.retain(|event| matches!(event, Event::Console(at, _) if at.0 != from && (at.0 < from) == from_end));
+    }
+    events.truncate(limit);
+    if input["order"] == if from_end { "asc" } else { "desc" } {
+        events.reverse();
+    }
+    Ok(
+        json!({"returned": events.len(), "total": total, "events": events.iter().map(|event| view(&id, event)).collect::<Value>()}),
+    )
+}
+
+async fn page(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
+    let task = required(input, "task")?;
+    let is_wanted = |event: &Event| match input["event_type"].as_str() {
+        Some("training_stats_scalar") => matches!(event, Event::Point(..)),
+        Some("log") => matches!(event, Event::Console(..)),
+        Some("plot") => matches!(event, Event::Plot(_)),
+        Some("training_debug_image") => matches!(event, Event::Image(_)),
+        other => other.is_none(),
+    };
+    let mut events = read(tracker, task, input, is_wanted).await?;
+    if input["order"] == "desc" {
+        events.reverse();
+    }
+    let (first, size) = (
+        count(input, "scroll_id").unwrap_or(0),
+        count(input, "batch_size").unwrap_or(0).max(MIN_PAGE),
+    );
+    let page: Vec<_> = events
+        .iter()
+        .skip(first)
+        .take(size)
+        .map(|event| view(task, event))
+        .collect();
+    let mut answer = json!({"returned": page.len(), "total": events.len(), "scroll_id": first.saturating_add(page.len()).to_string()});
+    answer["events"] = page.into();
+    Ok(answer)
+}
+
+/// At most `samples` points of each series; neighbours are averaged.
+async fn histogram(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
+    let by_step = input["key"].as_str().is_none_or(|key| key == "iter");
+    let mut all: BTreeMap<String, BTreeMap<i64, f64>> = BTreeMap::new();
+    for event in read(tracker, required(input, "task")?, input, |event| {
+        matches!(event, Event::Point(..))
+    })
+    .await?
+    {
+        if let Event::Point(name, sample) = event
+            && sample.step != SINGLE_VALUE_STEP
+        {
+            let x = if by_step {
+                sample.step
+            } else {
+                i64::try_from(sample.at.0).unwrap_or(0)
+            };
+            all.entry(name).or_default().insert(x, sample.value());
+        }
+    }
+    let limit = count(input, "samples")
+        .filter(|samples| *samples > 0)
+        .unwrap_or(6_000);
+    let mut answer = json!({});
+    for (name, points) in all {
+        let (title, series) = title_and_series(&name);
+        let asked = items(&input["metrics"]);
+        let is_asked = |one: &Value| {
+            one["metric"] == title
+                && (items(&one["variants"]).is_empty()
+                    || texts(&one["variants"]).any(|one| one == series))
+        };
+        if !asked.is_empty() && !asked.iter().any(is_asked) {
+            continue;
+        }
+        let points = Vec::from_iter(points);
+        let average = |bucket: &[(i64, f64)]| {
+            let (sum, count) = bucket
+                .iter()
+                .fold((0.0, 0.0), |(sum, count), (_, y)| (sum + y, count + 1.0));
+            let x = bucket[0].0;
+            (
+                if input["key"] == "iso_time" {
+                    json!(time(Timestamp(x.unsigned_abs())))
+                } else {
+                    json!(x)
+                },
+                number(sum / count),
+            )
+        };
+        let (x, y): (Vec<_>, Vec<_>) = points
+            .chunks(points.len().div_ceil(limit))
+            .map(average)
+            .unzip();
+        answer[title][&series] = json!({"name": series, "x": x, "y": y});
+    }
+    Ok(answer)
+}
+
+async fn single_values(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
+    let kind = if input["model_events"] == true {
+        Kind::Model
+    } else {
+        Kind::Run
+    };
+    let mut tasks = Vec::new();
+    for id in texts(&input["tasks"]) {
+        let task = documents::get(tracker, kind, id, vec![Part::Metrics]).await?;
+        let single = task
+            .metrics
+            .into_iter()
+            .filter(|(_, summary)| summary.last.step == SINGLE_VALUE_STEP);
+        let values: Vec<_> = single
+            .map(|(name, summary)| view(id, &Event::Point(name, summary.last)))
+            .collect();
+        tasks.extend(
+            (!values.is_empty())
+                .then(|| json!({"task": id, "task_name": task.name, "values": values})),
+        );
+    }
+    Ok(json!({"tasks": tasks}))
+}
+
+/// The figures of the last `iters` steps of each series, newest first.
+fn latest(events: Vec<Event>, input: &Value) -> Vec<Event> {
+    let mut series: BTreeMap<(String, String), BTreeMap<i64, Event>> = BTreeMap::new();
+    for event in events {
+        if let Event::Plot(figure) | Event::Image(figure) = &event {
+            series
+                .entry((figure.title.clone(), figure.series.clone()))
+                .or_default()
+                .insert(figure.step, event);
+        }
+    }
+    let steps = count(input, "iters").unwrap_or(1);
+    series
+        .into_values()
+        .flat_map(|by_step| by_step.into_values().rev().take(steps))
+        .collect()
+}
+
+/// Everything is in the first page.
+async fn images(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
+    let mut metrics = Vec::new();
+    for asked in items(&input["metrics"])
+        .iter()
+        .filter(|_| input["scroll_id"].is_null())
+    {
+        let task = required(asked, "task")?;
+        let is_asked = |event: &Event| {
+            matches!(event, Event::Image(image) if asked["metric"].as_str().is_none_or(|title| title == image.title)
+                && (items(&asked["variants"]).is_empty() || texts(&asked["variants"]).any(|series| series == image.series)))
+        };
+        let images = latest(read(tracker, task, input, is_asked).await?, input);
+        let iterations = images
+            .iter()
+            .map(|image| view(task, image))
+            .map(|image| json!({"iter": image["iter"], "events": [image]}));
+        metrics.push(json!({"task": task, "iterations": iterations.collect::<Value>()}));
+    }
+    Ok(json!({"metrics": metrics, "scroll_id": "end"}))
+}

@@ -1,0 +1,235 @@
+//! The calls that create, read and edit tasks.
+
+pub(crate) mod document;
+mod hyperparameters;
+mod status;
+
+use serde_json::{Value, json};
+use service::Tracker;
+use tracking::query::Field;
+use tracking::{Edit, Entity, Kind, Part};
+
+use self::document::{ARTIFACTS, CONFIGURATION, SCRIPT, edit, view};
+pub(crate) use self::status::set_status;
+use crate::documents::{self, Edits, FIELDS, entries, items, required, texts, updated};
+use crate::{Error, filters, queues};
+
+pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Result<Value, Error> {
+    match action {
+        "create" => return create(tracker, input).await,
+        "get_all" => return get_all(tracker, input).await,
+        "get_hyper_params" => return get_hyperparameters(tracker, input).await,
+        "get_by_id" => {
+            return Ok(
+                json!({"task": view(&documents::get(tracker, Kind::Run, required(input, "task")?, Part::details()).await?)}),
+            );
+        }
+        "ping" => required(input, "task")?
+            .parse()
+            .into_iter()
+            .for_each(|id| tracker.alive(id)),
+        "clone" => return make_clone(tracker, input).await,
+        "adopt" => return adopt(tracker, required(input, "task")?).await,
+        "enqueue" => return queues::enqueue(tracker, input).await,
+        "started" | "completed" | "failed" | "stopped" | "stop" | "publish" | "reset"
+        | "dequeue" | "delete" => {
+            return status::change(tracker, action, input).await;
+        }
+        "edit"
+        | "update"
+        | "set_requirements"
+        | "edit_hyper_params"
+        | "delete_hyper_params"
+        | "edit_configuration"
+        | "delete_configuration"
+        | "add_or_update_artifacts"
+        | "delete_artifacts"
+        | "add_or_update_model" => {
+            documents::update(
+                tracker,
+                Kind::Run,
+                required(input, "task")?,
+                |task, edits| change(task, edits, action, input),
+            )
+            .await?;
+        }
+        _ => return Err(Error::unsupported()),
+    }
+    Ok(if action.starts_with("delete") {
+        json!({"deleted": 1})
+    } else {
+        updated()
+    })
+}
+
+fn change(task: &Entity, edits: &mut Edits<'_>, action: &str, input: &Value) -> Result<(), Error> {
+    if action != "update"
+        && input["force"] != true
+        && documents::field(task, status::PUBLISHED).is_string()
+    {
+        return Err(Error::wrong_status(format!(
+            "{} is published, and cannot be edited",
+            task.id
+        )));
+    }
+    match action {
+        "set_requirements" => edits.set(SCRIPT, "requirements", &input["requirements"]),
+        "edit_hyper_params" | "delete_hyper_params" => {
+            hyperparameters::edit_some(task, edits, action == "delete_hyper_params", input)?
+        }
+        "edit_configuration" => {
+            let objects = items(&input["configuration"]);
+            if input["replace_configuration"] == true {
+                edits.retain(CONFIGURATION, |name| {
+                    objects.iter().any(|object| object["name"] == name)
+                });
+            }
+            for object in objects {
+                edits.set(CONFIGURATION, required(object, "name")?, object);
+            }
+        }
+        "delete_configuration" => texts(&input["configuration"])
+            .for_each(|name| edits.set(CONFIGURATION, name, &Value::Null)),
+        "add_or_update_artifacts" | "delete_artifacts" => {
+            for artifact in items(&input["artifacts"]) {
+                edits.set(
+                    ARTIFACTS,
+                    &document::artifact_key(artifact),
+                    if action == "delete_artifacts" {
+                        &Value::Null
+                    } else {
+                        artifact
+                    },
+                );
+            }
+        }
+        "add_or_update_model" => {
+            let model =
+                json!({"name": required(input, "name")?, "model": required(input, "model")?});
+            document::add_model(task, edits, required(input, "type")?, &model)?;
+        }
+        _ => edit(edits, input),
+    }
+    Ok(())
+}
+
+async fn create(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
+    let name = required(input, "name")?;
+    let mut edits = Edits::new_entity();
+    edit(&mut edits, input);
+    // Only `Task.init` tags a task so. Datasets, pipeline steps and `Task.create` are tasks of their own.
+    let id = match texts(&input["system_tags"]).any(|tag| tag == "development") {
+        true => tracker.create_run(name, edits.list).await?,
+        false => tracker.create(Kind::Run, edits.list).await?,
+    };
+    Ok(json!({"id": id}))
+}
+
+/// The inputs of a task, without its results.
+fn template(task: &Entity) -> Value {
+    let mut copy = view(task);
+    let inputs = items(&copy["execution"]["artifacts"])
+        .iter()
+        .filter(|artifact| artifact["mode"] == "input");
+    copy["execution"]["artifacts"] = inputs.cloned().collect();
+    copy["models"]["output"] = json!([]);
+    copy["runtime"] = json!({});
+    copy["output_dest"] = copy["output"]["destination"].clone();
+    copy["system_tags"] = texts(&copy["system_tags"])
+        .filter(|tag| !matches!(*tag, "archived" | "development"))
+        .collect();
+    copy["parent"] = json!(task.parent.unwrap_or(task.id));
+    copy
+}
+
+async fn make_clone(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
+    let mut copy = template(
+        &documents::get(
+            tracker,
+            Kind::Run,
+            required(input, "task")?,
+            Part::metadata(),
+        )
+        .await?,
+    );
+    for (name, value) in entries(input).filter(|(_, value)| !value.is_null()) {
+        if let Some(field) = name.strip_prefix("new_task_") {
+            copy[field] = value.clone();
+        }
+    }
+    for (name, value) in entries(&input["execution_overrides"]) {
+        copy["execution"][name] = value.clone();
+    }
+    if let Some(name) = input["new_project_name"].as_str() {
+        copy["project"] = json!(tracker.ensure(Kind::Project, name).await?);
+    }
+    let mut edits = Edits::new_entity();
+    edit(&mut edits, &copy);
+    Ok(json!({"id": tracker.create(Kind::Run, edits.list).await?}))
+}
+
+/// Not ClearML's: `launch.py` asks which task its job reports to. A job that `muster rerun` or `muster clone` made from the
+/// task's execution becomes a copy of the task, so that it does not write into the original.
+async fn adopt(tracker: &Tracker, original: &str) -> Result<Value, Error> {
+    let job = tracker
+        .job()
+        .ok_or_else(|| Error::invalid("only a job can adopt a task"))?;
+    let task = documents::get(tracker, Kind::Run, original, Part::metadata()).await?;
+    if task.execution == Some(job) {
+        return Ok(json!({"id": task.id}));
+    }
+    let mut copy = template(&task);
+    copy["name"] = Value::Null;
+    let adopt = |own: &Entity, edits: &mut Edits<'_>| {
+        if own.attribute(Entity::QUEUE).is_empty() {
+            edit(edits, &copy);
+            edits.list.extend([
+                Edit::attribute(Entity::CLIENT, "clearml"),
+                Edit::attribute(Entity::QUEUE, task.attribute(Entity::QUEUE)),
+            ]);
+        }
+        Ok(())
+    };
+    documents::update(tracker, Kind::Run, &job.to_string(), adopt).await?;
+    Ok(json!({"id": job}))
+}
+
+async fn get_all(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
+    // Every running task polls its own status this way, so large sections are loaded only when the call uses them.
+    let mut parts = match filters::uses(
+        input,
+        &[
+            "script",
+            "execution",
+            "hyperparams",
+            "configuration",
+            "runtime",
+        ],
+    ) {
+        true => Part::metadata(),
+        false => vec![Part::Tags, Part::Attributes(FIELDS.to_owned())],
+    };
+    parts
+        .extend(filters::uses(input, &["last_metrics", "last_iteration"]).then_some(Part::Metrics));
+    let references = [
+        ("parent", Field::Parent),
+        ("project", Field::ProjectId),
+        ("user", Field::User),
+    ];
+    let tasks = filters::candidates(tracker, Kind::Run, input, &references, parts).await?;
+    Ok(json!({"tasks": filters::select(input, tasks.iter().map(view).collect())?}))
+}
+
+async fn get_hyperparameters(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
+    let mut tasks = Vec::new();
+    for id in texts(&input["tasks"]) {
+        let sections =
+            hyperparameters::view(&documents::get(tracker, Kind::Run, id, Part::metadata()).await?);
+        let all: Value = entries(&sections)
+            .flat_map(|(_, section)| entries(section))
+            .map(|(_, item)| item.clone())
+            .collect();
+        tasks.push(json!({"task": id, "hyperparams": all}));
+    }
+    Ok(json!({"params": tasks}))
+}

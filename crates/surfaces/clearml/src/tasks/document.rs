@@ -1,0 +1,120 @@
+//! A task as a JSON document, and the edits that an incoming one implies.
+
+use serde_json::{Value, json};
+use tracking::{Edit, Entity, Status};
+
+use super::{hyperparameters, status};
+use crate::documents::{Edits, FIELDS, document, entries, field, items, read_map, reference, time};
+use crate::{Error, events};
+
+pub(crate) const SCRIPT: &str = "clearml/script/";
+pub(super) const CONFIGURATION: &str = "clearml/configuration/";
+pub(super) const ARTIFACTS: &str = "clearml/artifacts/";
+pub(super) const RUNTIME: &str = "clearml/runtime/";
+const EXECUTION: &str = "clearml/execution/";
+
+pub(crate) fn view(task: &Entity) -> Value {
+    let mut execution = read_map(task, EXECUTION);
+    execution.entry("parameters").or_insert(json!({}));
+    execution.insert(
+        "artifacts".to_owned(),
+        read_map(task, ARTIFACTS)
+            .into_iter()
+            .map(|(_, artifact)| artifact)
+            .collect(),
+    );
+    execution.extend(
+        task.attributes
+            .get(Entity::QUEUE)
+            .map(|queue| ("queue".to_owned(), json!(queue))),
+    );
+    let defaults = json!({
+        "type": "training",
+        "status": status::word(task),
+        "status_message": "",
+        "status_reason": "",
+        "status_changed": time(task.ended.or(task.started).unwrap_or(task.updated)),
+        "started": task.started.map(time),
+        "completed": task.ended.filter(|_| task.status != Status::Lost).map(time),
+        "active_duration": task.started.map(|started| task.ended.unwrap_or_else(service::now).since(started).0 / 1_000),
+        "parent": task.parent,
+        "output": {"destination": field(task, "output_dest")},
+        "execution": execution,
+        "script": read_map(task, SCRIPT),
+        "container": {},
+        "hyperparams": hyperparameters::view(task),
+        "configuration": read_map(task, CONFIGURATION),
+        "runtime": read_map(task, RUNTIME),
+        "models": {"input": [], "output": []},
+        "last_metrics": events::last_metrics(task),
+        "last_iteration": task.metrics.iter().filter(|(name, _)| !name.starts_with(":monitor:")).map(|(_, one)| one.last.step).fold(0, i64::max),
+    });
+    let mut view = document(task, defaults);
+    view.as_object_mut()
+        .and_then(|fields| fields.remove("output_dest"));
+    view
+}
+
+/// Applies the fields of `tasks.create` and `tasks.edit`.
+pub(super) fn edit(edits: &mut Edits<'_>, input: &Value) {
+    edits.common(input);
+    edits.copy_fields(input, &["type", "container", "output_dest"]);
+    let parent = reference(&input["parent"])
+        .filter(|parent| *parent != edits.before.and_then(|task| task.parent));
+    edits.list.extend(parent.map(Edit::Parent));
+    edits.replace(SCRIPT, &input["script"]);
+    edits.replace(CONFIGURATION, &input["configuration"]);
+    // Merged, because an agent and its task write different keys at the same time.
+    edits.merge(RUNTIME, &input["runtime"]);
+    if input["models"].is_object() {
+        let list = |kind: &str| items(&input["models"][kind]).to_vec();
+        edits.set(
+            FIELDS,
+            "models",
+            &json!({"input": list("input"), "output": list("output")}),
+        );
+    }
+    if input["hyperparams"].is_object() {
+        hyperparameters::replace(edits, &input["hyperparams"]);
+    }
+    for (name, value) in entries(&input["execution"]) {
+        match name.as_str() {
+            "queue" => {}
+            "artifacts" => {
+                let by_key = items(value)
+                    .iter()
+                    .map(|artifact| (artifact_key(artifact), artifact.clone()));
+                edits.replace(ARTIFACTS, &Value::Object(by_key.collect()));
+            }
+            _ => edits.set(EXECUTION, name, value),
+        }
+    }
+}
+
+pub(super) fn artifact_key(artifact: &Value) -> String {
+    format!(
+        "{}/{}",
+        artifact["mode"].as_str().unwrap_or("output"),
+        artifact["key"].as_str().unwrap_or_default()
+    )
+}
+
+pub(super) fn add_model(
+    task: &Entity,
+    edits: &mut Edits<'_>,
+    kind: &str,
+    model: &Value,
+) -> Result<(), Error> {
+    if !matches!(kind, "input" | "output") {
+        return Err(Error::invalid(
+            "the type of a task's model is input or output",
+        ));
+    }
+    let mut models = view(task)["models"].take();
+    let others = items(&models[kind])
+        .iter()
+        .filter(|other| other["name"] != model["name"]);
+    models[kind] = others.chain([model]).cloned().collect();
+    edits.set(FIELDS, "models", &models);
+    Ok(())
+}

@@ -1,0 +1,103 @@
+//! Hyperparameters. `Args/lr` and `General/lr` are muster's parameter `lr`; other sections keep their prefix.
+//!
+//! The value is stored only as the parameter, so that `muster edit` changes what the task reads. An attribute of the same name
+//! holds the section, name, type and description.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+use tracking::{Entity, Section};
+
+use crate::Error;
+use crate::documents::{Edits, entries, items, read_map, required};
+
+const DETAILS: &str = "clearml/hyperparams/";
+const GENERAL: &str = "General";
+
+/// By section and name.
+pub(super) fn view(task: &Entity) -> Value {
+    let mut details = read_map(task, DETAILS);
+    let mut sections = json!({});
+    for (key, value) in &task.parameters {
+        let mut item = details
+            .remove(key)
+            .unwrap_or_else(|| json!({"section": GENERAL, "name": key}));
+        item["value"] = value.as_str().into();
+        let text = |name: &str| item[name].as_str().unwrap_or_default().to_owned();
+        let (section, name) = (text("section"), text("name"));
+        sections[section][name] = item;
+    }
+    sections
+}
+
+pub(super) fn replace(edits: &mut Edits<'_>, sections: &Value) {
+    let mut by_key = BTreeMap::new();
+    for (section, names) in entries(sections) {
+        for (name, item) in entries(names) {
+            let is_plain =
+                section == "Args" || section == GENERAL && sections["Args"][name].is_null();
+            let plain = Some(name.clone()).filter(|name| is_plain && !by_key.contains_key(name));
+            let value = match &item["value"] {
+                Value::Null => String::new(),
+                Value::String(text) => text.clone(),
+                other => other.to_string(),
+            };
+            let details = json!({"section": section, "name": name, "type": item["type"], "description": item["description"]});
+            by_key.insert(
+                plain.unwrap_or_else(|| format!("{section}/{name}")),
+                (value, details),
+            );
+        }
+    }
+    for dropped in edits
+        .before
+        .into_iter()
+        .flat_map(|task| task.parameters.keys())
+        .filter(|key| !by_key.contains_key(*key))
+    {
+        // A parameter that ClearML never wrote belongs to the job's submission or to another client.
+        if edits
+            .before
+            .is_some_and(|task| task.attributes.contains_key(&format!("{DETAILS}{dropped}")))
+        {
+            edits.set_text(Section::Parameter, dropped.clone(), None);
+        }
+    }
+    edits.retain(DETAILS, |key| by_key.contains_key(key));
+    for (key, (value, details)) in by_key {
+        edits.set(DETAILS, &key, &details);
+        edits.set_text(Section::Parameter, key, Some(value));
+    }
+}
+
+/// `tasks.edit_hyper_params` and `tasks.delete_hyper_params`.
+pub(super) fn edit_some(
+    task: &Entity,
+    edits: &mut Edits<'_>,
+    delete: bool,
+    input: &Value,
+) -> Result<(), Error> {
+    let mut sections = if input["replace_hyperparams"] == "all" {
+        json!({})
+    } else {
+        view(task)
+    };
+    let changed = items(&input["hyperparams"]);
+    for item in changed.iter().filter(|item| {
+        input["replace_hyperparams"] == "section" || delete && item["name"].is_null()
+    }) {
+        sections[required(item, "section")?] = json!({});
+    }
+    for item in changed.iter().filter(|item| !item["name"].is_null()) {
+        let (section, name) = (
+            &mut sections[required(item, "section")?],
+            required(item, "name")?,
+        );
+        match delete {
+            true => drop(section.as_object_mut().and_then(|names| names.remove(name))),
+            false => section[name] = item.clone(),
+        }
+    }
+    replace(edits, &sections);
+    Ok(())
+}

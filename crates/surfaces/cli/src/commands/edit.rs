@@ -1,0 +1,81 @@
+//! `muster edit`.
+
+use api::{EditRequest, ExperimentSummary};
+
+use super::{Session, sweep_members};
+use crate::client::{Request, encode};
+use crate::error::Error;
+use crate::output::amounts::plain;
+
+/// Options of `muster edit`.
+#[derive(Debug, clap::Args)]
+#[command(group(clap::ArgGroup::new("change").required(true).multiple(true)))]
+pub struct Arguments {
+    /// Ids, id prefixes or names of experiments, or ids of sweeps
+    #[arg(required = true, value_name = "EXPERIMENT")]
+    experiments: Vec<String>,
+    /// Rename it
+    #[arg(long, group = "change")]
+    name: Option<String>,
+    /// Move it to this project, which is created if necessary; '' for none
+    #[arg(long, group = "change")]
+    project: Option<String>,
+    /// Replace its notes
+    #[arg(long, group = "change", value_name = "TEXT")]
+    notes: Option<String>,
+    /// Add a tag; may be repeated
+    #[arg(long = "tag", group = "change", value_name = "NAME[=VALUE]")]
+    tags: Vec<String>,
+    /// Remove a tag; may be repeated
+    #[arg(long = "untag", group = "change", value_name = "NAME")]
+    removed_tags: Vec<String>,
+    /// Set a parameter, for example of a ClearML draft; may be repeated
+    #[arg(long = "param", group = "change", value_name = "NAME=VALUE", value_parser = assignment)]
+    parameters: Vec<(String, String)>,
+    /// Remove a parameter; may be repeated
+    #[arg(long = "unset-param", group = "change", value_name = "NAME")]
+    removed_parameters: Vec<String>,
+}
+
+fn assignment(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
+    Ok((name.to_owned(), value.to_owned()))
+}
+
+pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), Error> {
+    let changes = |set: Vec<(String, String)>, removed: &[String]| {
+        let removed = removed.iter().map(|name| (name.clone(), None));
+        removed
+            .chain(set.into_iter().map(|(name, value)| (name, Some(value))))
+            .collect()
+    };
+    let tags = arguments
+        .tags
+        .iter()
+        .map(|tag| assignment(tag).unwrap_or_else(|_label| (tag.clone(), String::new())));
+    let request = EditRequest {
+        name: arguments.name.clone(),
+        project: arguments.project.clone(),
+        notes: arguments.notes.clone(),
+        tags: changes(tags.collect(), &arguments.removed_tags),
+        parameters: changes(arguments.parameters.clone(), &arguments.removed_parameters),
+    };
+    for text in &arguments.experiments {
+        let ids = match sweep_members::sweep(text, session).await? {
+            Some(sweep) => sweep
+                .experiments
+                .into_iter()
+                .map(|member| member.id)
+                .collect(),
+            None => vec![text.clone()],
+        };
+        for id in ids {
+            let path = format!("/experiments/{}/edit", encode(&id));
+            let bytes = session.change(|| Request::json(&path, &request)).await?;
+            session.print(&bytes, "an experiment", |edited: &ExperimentSummary, _| {
+                format!("{}  {}  edited", plain(&edited.id), plain(&edited.name))
+            })?;
+        }
+    }
+    Ok(())
+}

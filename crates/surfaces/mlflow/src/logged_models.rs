@@ -1,0 +1,173 @@
+//! The logged models of MLflow 3. Their ids are muster's, after `m-`.
+
+use serde_json::{Value, json};
+use service::Tracker;
+use tracking::query::{Field, Order};
+use tracking::{Edit, Entity, Id, Kind, Part, Section, Status};
+
+use crate::experiments::{self, ARTIFACT_LOCATION, check_active, experiment_id};
+use crate::input::{Input, pairs};
+use crate::{Error, artifacts, metrics, runs, search};
+
+const MODEL_TYPE: &str = "mlflow/model_type";
+
+pub(crate) fn parse_id(text: &str) -> Option<Id> {
+    text.strip_prefix("m-")?.parse().into_iter().next()
+}
+
+pub(crate) const fn status_word(status: Status) -> &'static str {
+    match status {
+        Status::Finished => "READY",
+        Status::Failed => "UPLOAD_FAILED",
+        _ => "PENDING",
+    }
+}
+
+pub(crate) fn artifact_uri(model: &Entity) -> String {
+    let own = || format!("mlflow-artifacts:/{}", experiment_id(model.project));
+    let root = model
+        .attributes
+        .get(ARTIFACT_LOCATION)
+        .cloned()
+        .unwrap_or_else(own);
+    format!(
+        "{}/models/m-{}/artifacts",
+        root.trim_end_matches('/'),
+        model.id
+    )
+}
+
+fn view(model: &Entity) -> Value {
+    let id = format!("m-{}", model.id);
+    let mut latest = metrics::latest(model);
+    for metric in &mut latest {
+        metric["model_id"] = id.as_str().into();
+    }
+    json!({
+        "info": {
+            "model_id": id,
+            "experiment_id": experiment_id(model.project),
+            "name": model.name,
+            "creation_timestamp_ms": model.created,
+            "last_updated_timestamp_ms": model.updated,
+            "artifact_uri": artifact_uri(model),
+            "status": format!("LOGGED_MODEL_{}", status_word(model.status)),
+            "model_type": model.attributes.get(MODEL_TYPE),
+            "source_run_id": model.parent,
+            "tags": pairs(&model.tags),
+        },
+        "data": {"params": pairs(&model.parameters), "metrics": latest},
+    })
+}
+
+pub(crate) async fn get(tracker: &Tracker, id: &str, parts: Vec<Part>) -> Result<Entity, Error> {
+    let model = tracker
+        .get(Kind::Model, id.trim_start_matches("m-"), parts)
+        .await?;
+    if model.archived {
+        Err(Error::missing(format!("the model {id} was deleted")))
+    } else {
+        Ok(model)
+    }
+}
+
+pub(crate) async fn call(
+    tracker: &Tracker,
+    (method, path): (&str, &str),
+    input: Input<'_>,
+) -> Result<Value, Error> {
+    let (id, action) = path.split_once('/').unwrap_or((path, ""));
+    let answer =
+        async |id: &str| Ok(json!({"model": view(&get(tracker, id, Part::details()).await?)}));
+    let edits = match (method, id, action) {
+        ("POST", "", "") => return answer(&create(tracker, input).await?.to_string()).await,
+        ("POST", "search", "") => {
+            let mut query =
+                search::query(Kind::Model, input, vec![Order::by(Field::Position, true)])?;
+            query.filters.extend([
+                experiments::members(input),
+                Field::Attribute(Entity::CLIENT.to_owned()).equals("mlflow"),
+            ]);
+            return Ok(search::results(
+                "models",
+                &tracker.search(query).await?,
+                view,
+            ));
+        }
+        ("GET", _, "") => return answer(id).await,
+        ("GET", _, "artifacts/directories") => {
+            let model = get(tracker, id, Part::metadata()).await?;
+            return artifacts::list_from_root(
+                tracker,
+                &model,
+                artifact_uri(&model),
+                input.given("artifact_directory_path"),
+            )
+            .await;
+        }
+        ("PATCH", _, "") => match input.required("status")? {
+            "LOGGED_MODEL_READY" => vec![Edit::Status(Status::Finished)],
+            "LOGGED_MODEL_UPLOAD_FAILED" => vec![Edit::Status(Status::Failed)],
+            other => {
+                return Err(Error::invalid(format!(
+                    "a model cannot be finalized as {other}"
+                )));
+            }
+        },
+        ("DELETE", _, "") => vec![Edit::Archived(true)],
+        ("PATCH", _, "tags") => input.edits("tags", Section::Tag)?,
+        ("POST", _, "params") => {
+            let parameters: Vec<_> = input
+                .list("params")
+                .map(Input::pair)
+                .collect::<Result<_, _>>()?;
+            runs::new_parameters(
+                &get(tracker, id, vec![Part::Parameters]).await?,
+                &parameters,
+                false,
+            )?
+        }
+        ("DELETE", _, tag) if tag.starts_with("tags/") => {
+            vec![Edit::unset(Section::Tag, &tag["tags/".len()..])]
+        }
+        _ => return Err(Error::unsupported()),
+    };
+    tracker
+        .edit(get(tracker, id, Vec::new()).await?.id, edits)
+        .await?;
+    if method == "PATCH" {
+        answer(id).await
+    } else {
+        Ok(json!({}))
+    }
+}
+
+async fn create(tracker: &Tracker, input: Input<'_>) -> Result<Id, Error> {
+    let project = experiments::get(tracker, &input.id("experiment_id")?).await?;
+    check_active(&project)?;
+    let mut edits = vec![
+        Edit::Name(input.text("name").unwrap_or("model").to_owned()),
+        Edit::Project(experiments::membership(&project)),
+        Edit::Parent(
+            input
+                .text("source_run_id")
+                .and_then(|id| id.parse().into_iter().next()),
+        ),
+        Edit::Status(Status::Running),
+        Edit::attribute(Entity::CLIENT, "mlflow"),
+    ];
+    edits.extend(
+        project
+            .attributes
+            .get(ARTIFACT_LOCATION)
+            .map(|location| Edit::attribute(ARTIFACT_LOCATION, location)),
+    );
+    edits.extend(
+        input
+            .text("model_type")
+            .map(|kind| Edit::attribute(MODEL_TYPE, kind)),
+    );
+    edits.extend(input.edits("params", Section::Parameter)?);
+    edits.extend(input.edits("tags", Section::Tag)?);
+    Ok(tracker.create(Kind::Model, edits).await?)
+}

@@ -1,0 +1,126 @@
+//! Metric points.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+use service::Tracker;
+use tracking::events::Event;
+use tracking::{Entity, Id, Kind, Sample};
+
+use crate::input::{Input, missing};
+use crate::{Error, logged_models, search};
+
+/// The points of a call: those of the run, and again those of each logged model that they name.
+#[derive(Default)]
+pub(crate) struct Points {
+    run: Vec<Event>,
+    models: BTreeMap<Id, Vec<Event>>,
+}
+
+impl Points {
+    pub(crate) fn read<'a>(items: impl Iterator<Item = Input<'a>>) -> Result<Self, Error> {
+        let mut points = Self::default();
+        for item in items {
+            let value = match &item.0["value"] {
+                Value::String(text) => text.parse().into_iter().next(),
+                other => other.as_f64(),
+            };
+            let sample = Sample {
+                step: item.integer("step")?.unwrap_or(0),
+                at: item
+                    .time("timestamp")?
+                    .ok_or_else(|| missing("timestamp"))?,
+                bits: value
+                    .ok_or_else(|| Error::invalid("the value of a metric must be a number"))?
+                    .to_bits(),
+            };
+            let event = Event::Point(item.required("key")?.to_owned(), sample);
+            event
+                .check()
+                .map_err(|error| Error::invalid(error.to_string()))?;
+            if let Some(model) = item.text("model_id").and_then(logged_models::parse_id) {
+                points.models.entry(model).or_default().push(event.clone());
+            }
+            points.run.push(event);
+        }
+        Ok(points)
+    }
+
+    pub(crate) async fn store(self, tracker: &Tracker, run: Id) -> Result<(), Error> {
+        tracker.append(run, &self.run).await?;
+        for (model, events) in self.models {
+            match tracker.append(model, &events).await {
+                // Anybody may evaluate a model; the points are then on the run only.
+                Err(error)
+                    if matches!(
+                        error.kind,
+                        service::ErrorKind::Forbidden | service::ErrorKind::NotFound
+                    ) => {}
+                stored => stored?,
+            }
+        }
+        Ok(())
+    }
+}
+
+fn view(key: &str, sample: &Sample) -> Value {
+    let value = match sample.value() {
+        value if value.is_nan() => json!("NaN"),
+        f64::INFINITY => json!("Infinity"),
+        f64::NEG_INFINITY => json!("-Infinity"),
+        value => json!(value),
+    };
+    json!({"key": key, "value": value, "timestamp": sample.at, "step": sample.step})
+}
+
+/// The latest point of each metric.
+pub(crate) fn latest(entity: &Entity) -> Vec<Value> {
+    entity
+        .metrics
+        .iter()
+        .map(|(key, summary)| view(key, &summary.last))
+        .collect()
+}
+
+pub(crate) async fn history(tracker: &Tracker, input: Input<'_>) -> Result<Value, Error> {
+    let key = input.required("metric_key")?;
+    let mut samples = Vec::new();
+    let collect = |event| match event {
+        Event::Point(name, sample) if name == key => samples.push(sample),
+        _ => {}
+    };
+    tracker.events(Kind::Run, input.run_id()?, collect).await?;
+    samples.sort_by(|one, other| {
+        (one.at, one.step)
+            .cmp(&(other.at, other.step))
+            .then(one.value().total_cmp(&other.value()))
+    });
+    samples.dedup();
+    let count = |name: &str| {
+        Ok::<_, Error>(
+            input
+                .integer(name)?
+                .and_then(|count| usize::try_from(count).into_iter().next()),
+        )
+    };
+    let first = if input.text("page_token").is_some() {
+        count("page_token")?.unwrap_or(0)
+    } else {
+        0
+    };
+    let limit = count("max_results")?
+        .filter(|limit| *limit > 0)
+        .unwrap_or(usize::MAX);
+    let points: Vec<_> = samples
+        .iter()
+        .skip(first)
+        .take(limit)
+        .map(|sample| view(key, sample))
+        .collect();
+    let next = first.saturating_add(points.len());
+    Ok(search::paged(
+        "metrics",
+        points,
+        (next < samples.len()).then(|| next.to_string()),
+    ))
+}

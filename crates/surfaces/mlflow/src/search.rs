@@ -1,0 +1,190 @@
+//! MLflow's search parameters and field names.
+
+use serde_json::{Value, json};
+use tracking::query::{
+    Field, Filter, Operator, Order, Page, Query, Value as Literal, parse_filter, parse_order,
+};
+use tracking::{Entity, Kind, Part, Status};
+
+use crate::Error;
+use crate::experiments::project_id;
+use crate::input::Input;
+use crate::runs::{DATASET, NAME_TAG, NOTES_TAG, status_word};
+
+/// Most results of a page, as on MLflow's server.
+const MAX_RESULTS: i64 = 50_000;
+/// Clients add `!= 'true'` on this tag to every registry search, and it must match models without the tag.
+const PROMPT_TAG: &str = "mlflow.prompt.is_prompt";
+
+pub(crate) fn field(kind: Kind, name: &str) -> Result<Field, String> {
+    let (prefix, key) = name.split_once('.').unwrap_or(("attribute", name));
+    Ok(match (prefix, kind, key) {
+        ("tag" | "tags", Kind::Run, NAME_TAG) => Field::Name,
+        ("tag" | "tags", Kind::Run | Kind::Project, NOTES_TAG) => Field::Notes,
+        ("tag" | "tags", ..) => Field::Tag(key.to_owned()),
+        ("metric" | "metrics", Kind::Run | Kind::Model, _) => Field::Metric(key.to_owned()),
+        ("param" | "params" | "parameter" | "parameters", Kind::Run | Kind::Model, _) => {
+            Field::Parameter(key.to_owned())
+        }
+        ("dataset" | "datasets", Kind::Run, "name" | "digest" | "context") => {
+            Field::Attribute(format!("{DATASET}{key}/"))
+        }
+        ("attribute" | "attributes" | "attr" | "run", ..) => {
+            attribute(kind, key).ok_or_else(|| format!("unknown attribute {key:?}"))?
+        }
+        _ => return Err(format!("unknown field {name:?}")),
+    })
+}
+
+fn attribute(kind: Kind, key: &str) -> Option<Field> {
+    Some(match (kind, key) {
+        (Kind::Run, "run_name" | "Run Name" | "run name") | (_, "name") => Field::Name,
+        (Kind::Run, "run_id") | (Kind::Project, "experiment_id") | (Kind::Model, "model_id") => {
+            Field::Id
+        }
+        (Kind::Run | Kind::Model, "status") => Field::Status,
+        (Kind::Run, "user_id") => Field::User,
+        (Kind::Run, "start_time" | "created" | "Created") => Field::Started,
+        (Kind::Run, "end_time") => Field::Ended,
+        (Kind::Model, "source_run_id") => Field::Parent,
+        (Kind::ModelVersion, "version_number") => {
+            Field::Attribute(service::registry::VERSION.to_owned())
+        }
+        (Kind::ModelVersion, "run_id") => Field::Attribute(service::registry::RUN.to_owned()),
+        (Kind::ModelVersion, "source_path") => {
+            Field::Attribute(service::registry::SOURCE.to_owned())
+        }
+        (_, "creation_time" | "creation_timestamp") => Field::Created,
+        (_, "last_update_time" | "last_updated_time" | "last_updated_timestamp" | "timestamp") => {
+            Field::Updated
+        }
+        _ => return None,
+    })
+}
+
+/// Rewrites the conditions whose values are not stored as MLflow writes them.
+fn translate(kind: Kind, filter: Filter) -> Result<Filter, Error> {
+    let each = |filters: Vec<Filter>| {
+        filters
+            .into_iter()
+            .map(|filter| translate(kind, filter))
+            .collect::<Result<Vec<_>, _>>()
+    };
+    let (field, operator, values) = match filter {
+        Filter::All(filters) => return each(filters).map(Filter::All),
+        Filter::Any(filters) => return each(filters).map(Filter::Any),
+        Filter::Not(inner) => return Ok(Filter::Not(Box::new(translate(kind, *inner)?))),
+        Filter::Test(field, operator, values) => (field, operator, values),
+    };
+    let texts = || {
+        values
+            .iter()
+            .map(|(Literal::Number(text) | Literal::Text(text))| text.as_str())
+    };
+    let matching = match &field {
+        Field::Status => {
+            let word = |status: Status| {
+                if kind == Kind::Run {
+                    status_word(status)
+                } else {
+                    crate::logged_models::status_word(status)
+                }
+            };
+            let statuses = Status::ALL
+                .into_iter()
+                .filter(|status| texts().any(|text| text == word(*status)));
+            Field::Status.among(statuses.map(Status::word))
+        }
+        Field::Id if kind == Kind::Model => {
+            Field::Id.among(texts().map(|text| text.trim_start_matches("m-")))
+        }
+        Field::Id if kind == Kind::Project => Field::Id.among(texts().filter_map(project_id)),
+        Field::Tag(name) if name == PROMPT_TAG => field.clone().among(texts()),
+        Field::Attribute(prefix) if prefix.starts_with(DATASET) => {
+            let has = |text: &str| {
+                Filter::Test(
+                    Field::Attribute(format!("{prefix}{text}")),
+                    Operator::Exists,
+                    Vec::new(),
+                )
+            };
+            Filter::Any(texts().take(100).map(has).collect())
+        }
+        _ => return Ok(Filter::Test(field, operator, values)),
+    };
+    match operator {
+        Operator::In => Ok(matching),
+        Operator::NotIn => Ok(Filter::Not(Box::new(matching))),
+        _ => Err(Error::invalid(
+            "statuses, ids and datasets support only =, !=, IN and NOT IN",
+        )),
+    }
+}
+
+/// The query of a search call. `default_order` follows the requested keys.
+pub(crate) fn query(
+    kind: Kind,
+    input: Input<'_>,
+    default_order: Vec<Order>,
+) -> Result<Query, Error> {
+    let resolve = |name: &str| field(kind, name);
+    let mut order = Vec::new();
+    for key in input.list("order_by") {
+        let requested = match key.0.as_str() {
+            Some(text) => parse_order(text, &resolve)?,
+            None => Order::by(
+                parse_order(key.required("field_name")?, &resolve)?.field,
+                key.0["ascending"] == false,
+            ),
+        };
+        let as_text = matches!(requested.field, Field::Parameter(_) | Field::Tag(_));
+        order.push(Order {
+            as_text,
+            ..requested
+        });
+    }
+    order.extend(default_order);
+    let limit = input.integer("max_results")?.unwrap_or(1_000);
+    if !(1..=MAX_RESULTS).contains(&limit) {
+        return Err(Error::invalid(format!(
+            "max_results must be between 1 and {MAX_RESULTS}"
+        )));
+    }
+    let view = input.text("run_view_type").or(input.text("view_type"));
+    let lifecycle =
+        (view != Some("ALL")).then(|| Field::Archived.equals(view == Some("DELETED_ONLY")));
+    let filter = translate(
+        kind,
+        parse_filter(input.given("filter").unwrap_or_default(), &resolve)?,
+    )?;
+    Ok(Query {
+        kind,
+        filters: lifecycle.into_iter().chain([filter]).collect(),
+        order,
+        cursor: input.text("page_token").map(str::to_owned),
+        limit: usize::try_from(limit).unwrap_or(usize::MAX),
+        parts: if matches!(kind, Kind::Run | Kind::Model) {
+            Part::details()
+        } else {
+            Part::metadata()
+        },
+    })
+}
+
+/// The answer to a search call.
+pub(crate) fn results(name: &str, page: &Page, view: impl Fn(&Entity) -> Value) -> Value {
+    paged(
+        name,
+        page.entities.iter().map(view).collect(),
+        page.cursor.clone(),
+    )
+}
+
+pub(crate) fn paged(name: &str, items: Vec<Value>, token: Option<String>) -> Value {
+    let mut answer = json!({});
+    answer[name] = items.into();
+    if let Some(token) = token {
+        answer["next_page_token"] = token.into();
+    }
+    answer
+}

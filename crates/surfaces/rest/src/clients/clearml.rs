@@ -1,0 +1,125 @@
+//! Requests of the ClearML SDK and agent. They send JSON bodies with any method, including `GET`.
+
+use std::io;
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::http::header;
+use axum::http::request::Parts;
+use axum::response::{IntoResponse as _, Response};
+use clearml::{Error, envelope, files};
+use futures::TryStreamExt as _;
+use serde_json::json;
+use service::{ErrorKind, Tracker};
+use tokio_util::io::StreamReader;
+use tracking::Id;
+
+use super::{MAX_BODY_BYTES, authenticate, decode_path, json_response};
+use crate::body::{Patience, paced, read_whole};
+use crate::error::Refusal;
+use crate::routes::{Api, download};
+
+/// Most bytes of a multipart body outside its files.
+const MAX_FORM_OVERHEAD: usize = 1 << 20;
+
+fn header_text(parts: &Parts, name: header::HeaderName) -> &str {
+    parts
+        .headers
+        .get(name)
+        .into_iter()
+        .flat_map(|value| value.to_str())
+        .next()
+        .unwrap_or_default()
+}
+
+pub(super) async fn answer(api: &Api, endpoint: (&str, &str), request: Request) -> Response {
+    let (parts, body) = request.into_parts();
+    let answered = async {
+        let (tracker, token) = authenticate(api, &parts).await?;
+        let origin = format!("{}://{}", api.scheme, header_text(&parts, header::HOST));
+        let body = read_whole(Request::from_parts(parts, body), MAX_BODY_BYTES).await;
+        let body = body.map_err(|refusal| Error::invalid(refusal.into_message()))?;
+        match endpoint {
+            ("auth", "login") => Ok(clearml::auth::login(tracker.user(), &token)),
+            _ => clearml::call(&tracker, endpoint, &body, &origin).await,
+        }
+    };
+    let (status, body) = envelope(endpoint, answered.await);
+    json_response(status, &body)
+}
+
+/// The file server has no envelope.
+pub(super) async fn answer_files(api: &Api, path: &str, request: Request) -> Response {
+    let (parts, body) = request.into_parts();
+    let answered = async {
+        let (tracker, _) = authenticate(api, &parts).await?;
+        let path = decode_path(path);
+        match parts.method.as_str() {
+            "POST" => upload(&tracker, &path, &parts, body).await?,
+            "GET" | "HEAD" => {
+                let (id, file) = locate(&tracker, &path).await?;
+                return download(tracker.open_file(id, &file).await?, &parts.headers).await;
+            }
+            "DELETE" => {
+                let (id, file) = locate(&tracker, &path).await?;
+                tracker.remove_files(id, &file).await?;
+            }
+            _ => return Err(Refusal::wrong_method()),
+        }
+        Ok(json_response(200, &json!([])))
+    };
+    answered
+        .await
+        .unwrap_or_else(|refusal: Refusal| refusal.into_response())
+}
+
+async fn locate(tracker: &Tracker, path: &str) -> Result<(Id, String), Refusal> {
+    for (id, file) in files::owners(path) {
+        if tracker.exists(id).await? {
+            return Ok((id, file.to_owned()));
+        }
+    }
+    let message = format!(
+        "{path:?} is not in the directory of a task or model, and muster stores no other ClearML files"
+    );
+    Err(service::ServiceError::new(ErrorKind::NotFound, "no-task", message).into())
+}
+
+/// Each field of the form is a file, named by its path.
+async fn upload(
+    tracker: &Tracker,
+    directory: &str,
+    parts: &Parts,
+    body: Body,
+) -> Result<(), Refusal> {
+    let malformed = |error: multer::Error| Refusal::invalid("bad-form", error.to_string(), "");
+    let boundary =
+        multer::parse_boundary(header_text(parts, header::CONTENT_TYPE)).map_err(malformed)?;
+    // multer buffers a preamble or headers without limit, so count what it has read but not yet handed out.
+    let buffered = &std::sync::atomic::AtomicUsize::new(0);
+    let order = std::sync::atomic::Ordering::Relaxed;
+    let frames = paced(body, Patience::default()).0.and_then(async |frame| {
+        // Yielding ends multer's eager reading, so that it hands out what it has.
+        tokio::task::yield_now().await;
+        match buffered.fetch_add(frame.len(), order) > MAX_FORM_OVERHEAD {
+            true => Err(io::Error::other("the form's headers are too long")),
+            false => Ok(frame),
+        }
+    });
+    let mut form = multer::Multipart::new(frames, boundary);
+    while let Some(field) = form.next_field().await.map_err(malformed)? {
+        let name = field.file_name().or(field.name()).unwrap_or_default();
+        let (id, file) = locate(
+            tracker,
+            &format!("{directory}/{}", name.trim_start_matches('/')),
+        )
+        .await?;
+        let content = field
+            .inspect_ok(|_| buffered.store(0, order))
+            .map_err(io::Error::other);
+        tracker
+            .put_file(id, &file, StreamReader::new(Box::pin(content)))
+            .await?;
+    }
+    Ok(())
+}

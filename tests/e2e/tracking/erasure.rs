@@ -1,0 +1,119 @@
+//! `muster delete` leaves nothing in any file of any node.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use service::view::ErasureView;
+
+use super::{Client, names};
+use crate::harness::{Lab, Node, PATIENCE, entries, leader_and_others, wait_until};
+
+const MARK: &str = "PATIENT-4711";
+
+/// The files below `directory` that contain `text`.
+pub(crate) fn files_with(directory: &Path, text: &str) -> Vec<PathBuf> {
+    let below =
+        |path: PathBuf| match fs::symlink_metadata(&path).map(|metadata| metadata.file_type()) {
+            Ok(kind) if kind.is_dir() => files_with(&path, text),
+            Ok(kind) if kind.is_file() => {
+                let found =
+                    String::from_utf8_lossy(&fs::read(&path).unwrap_or_default()).contains(text);
+                Vec::from_iter(found.then_some(path))
+            }
+            _ => Vec::new(),
+        };
+    entries(directory).into_iter().flat_map(below).collect()
+}
+
+fn wait_clean(node: &Node) {
+    let mut left = Vec::new();
+    let deadline = std::time::Instant::now() + PATIENCE / 2;
+    wait_until(PATIENCE, "the node has erased it", || {
+        left = files_with(&node.data(), MARK);
+        (left.is_empty() || std::time::Instant::now() > deadline).then_some(())
+    });
+    assert_eq!(left, Vec::<PathBuf>::new());
+}
+
+#[test]
+fn an_erased_experiment_is_in_no_file_of_any_node_even_one_that_was_down() {
+    let lab = Lab::new();
+    let nodes = lab.three();
+    let (leader, [second, absent]) = leader_and_others(&nodes);
+    let code = lab.path().join("code");
+    fs::create_dir(&code).unwrap();
+    fs::write(code.join("shared.txt"), "in both experiments").unwrap();
+    let kept = leader.submit_code(&code, &["--name", "kept", "--", "cat", "shared.txt"]);
+    fs::write(
+        code.join("job.sh"),
+        format!("# {MARK}\necho $WHO; seq 3000; echo $WHO > result.txt; echo $WHO >&2; exit 1"),
+    )
+    .unwrap();
+    let (variable, parameter) = (format!("WHO={MARK}"), format!("case={MARK}"));
+    let job = second.submit_code(
+        &code,
+        &[
+            "--env", &variable, "--param", &parameter, "--", "sh", "job.sh", "{case}",
+        ],
+    );
+    let client = Client::of(absent);
+    let run = client.start(MARK);
+    client.set(&run, MARK, MARK);
+    client.log(&run, 0, 1.0);
+    assert_eq!(client.upload(&run, MARK, &format!("{MARK} replaced")), 200);
+    assert_eq!(client.upload(&run, MARK, MARK), 200);
+    client.fill_journal();
+    let refused = leader.muster(&["delete", &run]).failure(1);
+    assert!(refused.contains("stop it first"), "{refused}");
+    leader.muster(&["stop", &run]).success();
+    for node in &nodes {
+        node.wait_end(&kept);
+        node.wait_end(&job);
+        assert_eq!(
+            names(
+                node,
+                &[
+                    "--where",
+                    &format!("params.case = '{MARK}' or name = '{MARK}'")
+                ]
+            )
+            .len(),
+            2
+        );
+        assert!(!files_with(&node.data(), MARK).is_empty());
+    }
+
+    let report: ErasureView = second.ask(&["delete", &job, "--reason", "request 12"]);
+    assert!(
+        report.pending.is_empty() && report.not_reached[0].contains("shared.txt"),
+        "{report:?}"
+    );
+    absent.kill();
+    let said = leader.muster(&["delete", &run]);
+    assert!(
+        said.out.contains(&format!("- {}: ", absent.name)),
+        "{said:?}"
+    );
+    said.failure(3);
+    wait_clean(leader);
+    wait_clean(second);
+    absent.up(&[]);
+    wait_clean(absent);
+
+    leader.kill();
+    leader.up(&[]);
+    for node in &nodes {
+        assert_eq!(names(node, &["--all"]), ["filler", "kept"]);
+        assert!(
+            node.muster(&["show", &job])
+                .failure(1)
+                .contains("request 12")
+        );
+        node.muster(&["audit", "verify"]).success();
+    }
+    let history = leader.muster(&["audit", "--experiment", &job]).success();
+    assert!(history.contains("experiment-erased"), "{history}");
+    let again: service::view::SubmitReply = leader.ask(&["rerun", &kept]);
+    leader.wait_end(&again.id);
+    assert_eq!(leader.logs(&again.id), "in both experiments");
+}

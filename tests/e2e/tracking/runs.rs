@@ -1,0 +1,222 @@
+//! Durability, liveness and permissions of tracked runs.
+
+use serde_json::{Value, json};
+use service::view::TokenCreated;
+
+use super::{Client, configure, names, steps, variables};
+use crate::harness::{Lab, leader_and_others};
+
+#[test]
+fn acknowledged_points_survive_a_killed_leader_and_two_nodes_serve_one_run() {
+    let lab = Lab::new();
+    let nodes = lab.three();
+    let (leader, [second, third]) = leader_and_others(&nodes);
+    let client = Client::of(leader);
+    let id = client.start("run");
+    (0..3).for_each(|step| client.log(&id, step, 1.0));
+    client.at(second).log(&id, 3, 0.5);
+    assert_eq!(
+        steps(third, &id, "loss"),
+        [0, 1, 2, 3],
+        "unsealed points are read from both journals"
+    );
+    leader.kill();
+    let other = client.at(second);
+    other.log(&id, 3, 0.5); // A retry.
+    other.log(&id, 4, 0.25);
+    assert_eq!(other.upload(&id, "model.txt", "weights"), 200);
+    other.finish(&id);
+    leader.up(&[]);
+    assert_eq!(steps(leader, &id, "loss"), [0, 1, 2, 3, 4]);
+    second.kill();
+    assert_eq!(
+        third
+            .muster(&["get", &id, "artifacts/model.txt", "--to", "-"])
+            .success(),
+        "weights"
+    );
+    assert_eq!(
+        names(
+            third,
+            &["--where", "metrics.loss = 0.25 and state = finished"]
+        ),
+        ["run"]
+    );
+}
+
+#[test]
+fn a_worker_serves_tracking_and_a_backup_restores_it() {
+    let lab = Lab::new();
+    let (node, worker) = (lab.one(), lab.machine("w"));
+    let token: TokenCreated = node.ask(&["token", "new"]);
+    worker.up(&["--join", &token.token, "--no-work"]);
+    let client = Client::of(&worker);
+    let id = client.start("run");
+    client.log(&id, 0, 1.0);
+    assert_eq!(client.upload(&id, "a.txt", "kept"), 200);
+    client.finish(&id);
+    client.fill_journal();
+    let file = lab.path().join("all.backup").display().to_string();
+    worker.muster(&["backup", &file, "--with-blobs"]).success();
+    let copy = lab.machine("r");
+    crate::backups::restore(&copy, file.as_ref(), &["--with-blobs"]).success();
+    copy.up(&[]);
+    assert_eq!(steps(&copy, "run", "loss"), [0]);
+    assert_eq!(
+        copy.muster(&["get", &id, "artifacts/a.txt", "--to", "-"])
+            .success(),
+        "kept"
+    );
+}
+
+#[test]
+fn a_silent_run_is_lost_until_it_reports_again_and_an_agents_task_is_requeued() {
+    let lab = Lab::new();
+    let node = lab.machine("a");
+    configure(
+        &node,
+        "tracking_heartbeat_timeout = \"3s\"\ntracking_idle_timeout = \"3s\"",
+    );
+    node.up(&["--new"]);
+    let client = Client::of(&node);
+    let id = client.start("silent");
+    let task = client.post(
+        "/tasks.create",
+        &json!({"name": "task", "type": "training"}),
+    )["data"]["id"]
+        .clone();
+    client.post(
+        "/workers.register",
+        &json!({"worker": "w", "queues": ["default"]}),
+    );
+    client.post("/tasks.enqueue", &json!({"task": task, "queue": "default"}));
+    let next = || {
+        client.post("/queues.get_next_task", &json!({"queue": "default"}))["data"]["entry"]["task"]
+            .clone()
+    };
+    assert_eq!(next(), task);
+
+    node.wait_state(&id, &["lost"]);
+    node.wait_state("task", &["queued"]);
+    assert_eq!(next(), task);
+    client.log(&id, 0, 1.0);
+    crate::harness::wait_until(crate::harness::PATIENCE, "it runs again", || {
+        node.show(&id)
+            .history
+            .iter()
+            .any(|entry| entry.detail.ends_with("running"))
+            .then_some(())
+    });
+}
+
+#[test]
+fn roles_apply_and_bad_calls_fail_in_each_clients_own_form() {
+    let lab = Lab::new();
+    let node = lab.one();
+    assert_eq!(
+        variables(&node),
+        variables(&node),
+        "one token serves every shell"
+    );
+    let with_role = |user, role| Client {
+        node: &node,
+        token: node
+            .ask::<TokenCreated>(&["user", "add", user, "--role", role])
+            .token,
+    };
+    let (owner, other, viewer) = (
+        with_role("owner", "member"),
+        with_role("other", "member"),
+        with_role("viewer", "viewer"),
+    );
+    let id = owner.start("run");
+    owner.log(&id, 0, 1.0);
+    let point = json!({"run_id": id, "key": "loss", "value": 1, "timestamp": 1}).to_string();
+    for client in [&other, &viewer] {
+        assert_eq!(
+            client
+                .send("POST", "/api/2.0/mlflow/runs/log-metric", &point)
+                .0,
+            403
+        );
+        assert_eq!(client.upload(&id, "a", "x"), 403);
+        assert_eq!(
+            client
+                .send("GET", "/tasks.failed", &json!({"task": id}).to_string())
+                .0,
+            403
+        );
+        assert_eq!(
+            client
+                .send("DELETE", &format!("/api/v1/experiments/{id}"), "")
+                .0,
+            403
+        );
+        assert_eq!(
+            client
+                .send("GET", &format!("/api/2.0/mlflow/runs/get?run_id={id}"), "")
+                .0,
+            200
+        );
+    }
+    assert_eq!(
+        owner.send("POST", "/api/v1/client-variables", "").0,
+        400,
+        "a token makes no other"
+    );
+    assert_eq!(owner.upload(&id, "%2E%2E/escape", "x"), 400);
+    let stranger = Client {
+        node: &node,
+        token: "none".to_owned(),
+    };
+    for (client, path, body, expected) in [
+        (&owner, "/v2.23/frames.get_all", "{}", 404),
+        (&owner, "/tasks.create", "{not json", 400),
+        (&owner, "/tasks.get_by_id", r#"{"task": "unknown"}"#, 400),
+        (
+            &owner,
+            "/tasks.get_all",
+            r#"{"name": "(", "only_fields": ["a.b"]}"#,
+            400,
+        ),
+        (&stranger, "/auth.login", "", 401),
+        (&owner, "/api/2.0/mlflow/traces", "{}", 404),
+        (
+            &owner,
+            "/api/2.0/mlflow/runs/create",
+            r#"{"run_name": "a\nb"}"#,
+            400,
+        ),
+        (&stranger, "/api/2.0/mlflow/runs/search", "{}", 401),
+    ] {
+        let (status, answer) = client.send("POST", path, body);
+        let answer: Value = serde_json::from_str(&answer).unwrap();
+        let has_form = if path.starts_with("/api") {
+            answer["error_code"].is_string()
+        } else {
+            answer["meta"]["result_code"] == expected
+        };
+        assert!(status == expected && has_form, "{path}: {status} {answer}");
+    }
+    assert_eq!(steps(&node, &id, "loss"), [0]);
+}
+
+#[test]
+fn a_job_gets_the_variables_of_a_client_unless_it_names_another_server() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "echo $MLFLOW_TRACKING_URI ${MLFLOW_TRACKING_TOKEN:-none} $CLEARML_API_HOST";
+    let id = node.submit(&[
+        "--env",
+        "MLFLOW_TRACKING_URI=file:mlruns",
+        "--",
+        "sh",
+        "-c",
+        script,
+    ]);
+    node.wait_end(&id);
+    assert_eq!(
+        node.logs(&id),
+        format!("file:mlruns none http://{}\n", node.tcp())
+    );
+}
