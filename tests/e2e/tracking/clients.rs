@@ -9,10 +9,8 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use service::view::{ExperimentDetail, ExperimentList, ModelView, SubmitReply};
 
 use super::{configure, names, steps, variables};
-use crate::harness::{
-    Lab, Node, leader_and_others, read_lossy, run_within, wait_until,
-};
 use crate::harness::skip::say_skipped;
+use crate::harness::{Lab, Node, leader_and_others, read_lossy, run_within, wait_until};
 use crate::training::{index_variables, shell};
 
 /// Importing the clients takes seconds, and the SDK waits several more whenever a task closes.
@@ -159,7 +157,9 @@ fn both_examples_are_tracked_from_a_shell_and_as_jobs() {
         ]);
         assert!(
             both.experiments.len() == 2 && both.experiments.iter().any(|one| one.id == job),
-            "{both:?}"
+            "{both:?} {:?} {:?}",
+            node.show(&job),
+            node.muster(&["logs", &job])
         );
         for one in both.experiments {
             assert_eq!(
@@ -310,6 +310,11 @@ fn clearml_tasks_optimizers_and_pipelines_run_on_the_cluster() {
         node.logs(&base).contains("uncommitted 3.000"),
         "{}",
         node.logs(&base)
+    );
+    assert!(
+        node.muster(&["show", &base, "--diff"])
+            .success()
+            .contains("+    print(f\"uncommitted")
     );
     assert!(
         node.muster(&["show", &base, "--packages"])

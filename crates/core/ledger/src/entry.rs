@@ -125,9 +125,9 @@ pub enum Action {
     /// The cluster switched to a higher data level.
     DataLevelRaised,
     /// A tracked run, project or model was created.
-    EntityCreated,
+    Created,
     /// It was edited.
-    EntityChanged,
+    Changed,
     /// An administrator erased an experiment.
     ExperimentErased,
 }

@@ -289,6 +289,8 @@ impl Entity {
     pub const QUEUE: &str = "queue";
     /// Attribute: present once an agent has taken it from a queue; counts how often it was requeued.
     pub const REQUEUES: &str = "requeues";
+    /// Prefix of the attributes in which ClearML records the code and packages, each as JSON.
+    pub const SCRIPT: &str = "clearml/script/";
     /// Attribute: why it has its status.
     pub const REASON: &str = "reason";
 

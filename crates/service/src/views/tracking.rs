@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use ::tracking::{Entity, Status};
-use api::{CauseView, ExperimentSummary, MetricView};
+use ::tracking::{Entity, Part, Status};
+use api::{CauseView, ExperimentSummary, MetricView, SourceChanges};
+use serde_json::Value;
 use state_machine::{Experiment, ExperimentPhase};
 use types::{Author, ExperimentSpec, LogIndex, NodeId, QueueName};
 
@@ -96,4 +97,49 @@ pub(crate) fn last_values(entity: &Entity) -> impl Iterator<Item = MetricView> {
         step: summary.last.step,
         value: summary.last.value(),
     })
+}
+
+/// The parts that [`recorded_changes`] and [`recorded_packages`] need.
+pub(crate) fn script_parts() -> Vec<Part> {
+    vec![Part::Attributes(Entity::SCRIPT.to_owned())]
+}
+
+fn script_field(entity: &Entity, name: &str) -> Value {
+    serde_json::from_str(entity.attribute(&format!("{}{name}", Entity::SCRIPT))).unwrap_or_default()
+}
+
+/// The commit and uncommitted changes that a ClearML client recorded, if its script was in a repository.
+pub(crate) fn recorded_changes(entity: &Entity) -> Option<SourceChanges> {
+    let text = |name| {
+        script_field(entity, name)
+            .as_str()
+            .unwrap_or_default()
+            .to_owned()
+    };
+    let (commit, diff) = (text("version_num"), text("diff"));
+    (!commit.is_empty()).then(|| SourceChanges {
+        experiment: entity.id.to_string(),
+        commit,
+        branch: text("branch"),
+        remote: text("repository"),
+        diff_bytes: diff.len() as u64,
+        diff,
+        ..SourceChanges::default()
+    })
+}
+
+/// The pinned packages that a ClearML client or agent recorded.
+pub(crate) fn recorded_packages(entity: &Entity) -> Vec<(String, String)> {
+    let listed = script_field(entity, "requirements")["pip"].take();
+    let texts = listed
+        .as_array()
+        .map_or(std::slice::from_ref(&listed), Vec::as_slice);
+    let lines = texts
+        .iter()
+        .filter_map(Value::as_str)
+        .flat_map(str::lines)
+        .filter(|line| !line.starts_with('#'));
+    let pins = lines.filter_map(|line| line.split_once("=="));
+    pins.map(|(name, version)| (name.trim().to_owned(), version.trim().to_owned()))
+        .collect()
 }

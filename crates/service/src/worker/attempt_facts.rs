@@ -13,6 +13,7 @@ use crate::error::ServiceError;
 use crate::handle::Handle;
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
+use crate::views::tracking::{recorded_packages, script_parts};
 
 /// Variables that are recorded unless the settings name others: what numeric libraries, CUDA and Python choose their
 /// algorithms by, where model hubs keep their files, and language and time. None of them holds a password.
@@ -137,10 +138,18 @@ impl Handle {
         id: &str,
         read: ReadOptions,
     ) -> Result<InstalledView, ServiceError> {
-        let experiment = self.record(caller, id, read).await?;
+        let subject = self.subject(caller, id, script_parts(), read).await?;
+        let packages = match &subject.experiment {
+            Some(experiment) => self.installed(experiment).await?,
+            None => subject
+                .entity
+                .as_ref()
+                .map(recorded_packages)
+                .unwrap_or_default(),
+        };
         Ok(InstalledView {
-            experiment: experiment.id.to_string(),
-            packages: self.installed(&experiment).await?,
+            experiment: subject.id.to_string(),
+            packages,
         })
     }
 

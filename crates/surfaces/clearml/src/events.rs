@@ -11,8 +11,8 @@ use tracking::events::{Event, Figure};
 use tracking::{Entity, Id, Kind, Part, Sample};
 use types::Timestamp;
 
-use crate::Error;
 use crate::documents::{self, items, required, texts, time};
+use crate::{Error, files};
 
 /// The step of values reported with `report_single_value`.
 const SINGLE_VALUE_STEP: i64 = i32::MIN as i64;
@@ -76,7 +76,7 @@ fn parse(line: &str) -> Option<(Id, Event)> {
         series: text("variant").to_owned(),
         step,
         at,
-        content: text(content).to_owned(),
+        content: files::to_portable(text(content)).into_owned(),
     };
     let parsed = match text("type") {
         "training_stats_scalar" => {

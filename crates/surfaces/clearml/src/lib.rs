@@ -47,13 +47,11 @@ pub async fn call(
     body: &[u8],
     origin: &str,
 ) -> Result<Value, Error> {
-    let body = files::to_portable(
-        str::from_utf8(body).map_err(|error| Error::invalid(error.to_string()))?,
-    );
+    let body = str::from_utf8(body).map_err(|error| Error::invalid(error.to_string()))?;
     if (service, action) == ("events", "add_batch") {
         return events::add(tracker, body.lines()).await;
     }
-    let input = match body.trim() {
+    let input = match files::to_portable(body).trim() {
         "" => Value::Null,
         text => serde_json::from_str(text)
             .map_err(|error| Error::invalid(format!("the body is not JSON: {error}")))?,

@@ -126,15 +126,12 @@ impl Track {
 
     fn audit_entry(&self, kind: Kind, id: Id) -> (Action, Message) {
         if matches!(self.target, Target::New(_)) {
-            return (
-                Action::EntityCreated,
-                messages::entity_created(&kind.noun(), &id),
-            );
+            return (Action::Created, messages::entity_created(&kind.noun(), &id));
         }
         let subjects: BTreeSet<_> = self.edits.iter().filter_map(Edit::subject).collect();
         let subjects = Vec::from_iter(subjects).join(", ");
         (
-            Action::EntityChanged,
+            Action::Changed,
             messages::entity_edited(&kind.noun(), &id, &subjects),
         )
     }

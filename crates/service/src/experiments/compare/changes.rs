@@ -11,6 +11,7 @@ use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
+use crate::views::tracking::{recorded_changes, script_parts};
 
 /// Most of a difference that is answered: more is data, not changes that a person reads.
 const MAX_DIFF_BYTES: u64 = 4 << 20;
@@ -26,9 +27,26 @@ impl Handle {
         id: &str,
         read: ReadOptions,
     ) -> Result<SourceChanges, ServiceError> {
-        let experiment = self.record(caller, id, read).await?;
-        let id = experiment.id.to_string();
-        let Some(source) = &experiment.spec.source else {
+        let subject = self.subject(caller, id, script_parts(), read).await?;
+        if let Some(recorded) = subject.entity.as_ref().and_then(recorded_changes) {
+            // A job that was submitted from a checkout has its own, which includes untracked files.
+            let is_enqueued = |one: &state_machine::Experiment| {
+                one.submitted_at
+                    > subject
+                        .entity
+                        .as_ref()
+                        .map_or(one.submitted_at, |entity| entity.created)
+            };
+            if subject.experiment.as_ref().is_none_or(is_enqueued) {
+                return Ok(recorded);
+            }
+        }
+        let id = subject.id.to_string();
+        let Some(source) = subject
+            .experiment
+            .as_ref()
+            .and_then(|experiment| experiment.spec.source.as_ref())
+        else {
             let message = format!("experiment {id} has no code of its own");
             return Err(ServiceError::new(ErrorKind::NotFound, "no-code", message));
         };

@@ -7,7 +7,7 @@ use super::{hyperparameters, status};
 use crate::documents::{Edits, FIELDS, document, entries, field, items, read_map, reference, time};
 use crate::{Error, events};
 
-pub(crate) const SCRIPT: &str = "clearml/script/";
+pub(crate) const SCRIPT: &str = Entity::SCRIPT;
 pub(super) const CONFIGURATION: &str = "clearml/configuration/";
 pub(super) const ARTIFACTS: &str = "clearml/artifacts/";
 pub(super) const RUNTIME: &str = "clearml/runtime/";

@@ -8,7 +8,7 @@ use axum::http::header;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse as _, Response};
 use clearml::{Error, envelope, files};
-use futures::TryStreamExt as _;
+use futures::{StreamExt as _, TryStreamExt as _};
 use serde_json::json;
 use service::{ErrorKind, Tracker};
 use tokio_util::io::StreamReader;
@@ -106,7 +106,9 @@ async fn upload(
             false => Ok(frame),
         }
     });
-    let mut form = multer::Multipart::new(frames, boundary);
+    // multer reports a truncated form if it reads the last frame and the end in one poll.
+    let end = futures::stream::once(tokio::task::yield_now()).filter_map(async |()| None);
+    let mut form = multer::Multipart::new(frames.chain(end), boundary);
     while let Some(field) = form.next_field().await.map_err(malformed)? {
         let name = field.file_name().or(field.name()).unwrap_or_default();
         let (id, file) = locate(
