@@ -123,6 +123,7 @@ fn both_examples_are_tracked_from_a_shell_and_as_jobs() {
         return;
     };
     let node = lab.one();
+    clients.use_git();
     let python = clients.bin.join("python").display().to_string();
     for (script, name, model) in [
         ("with_mlflow.py", "line-mlflow", "artifacts/model.json"),
@@ -146,7 +147,8 @@ fn both_examples_are_tracked_from_a_shell_and_as_jobs() {
                 "0.25",
             ],
         );
-        clients.run(&node, &["python", script, "--lr", "0.25"]);
+        let printed = clients.run(&node, &["python", script, "--lr", "0.25"]);
+        assert!(!printed.contains("analysis timed out"), "{printed}");
         finished(&node, &job);
         let both: ExperimentList = node.ask(&[
             "ls",
@@ -171,7 +173,7 @@ fn both_examples_are_tracked_from_a_shell_and_as_jobs() {
                     .success()
                     .contains("slope")
             );
-            assert!(name == "line-mlflow" || node.logs(&one.id).contains("slope 3.000"));
+            assert!(name == "line-mlflow" || node.logs(&one.id).contains("uncommitted 3.000"));
         }
     }
     assert_eq!(names(&node, &["--all"]).len(), 4);

@@ -265,12 +265,24 @@ fn project(document: Value, fields: &Value) -> Value {
         return document;
     }
     let mut projected = json!({"id": document["id"]});
-    for path in texts(fields).filter(|path| !at(&document, path).is_null()) {
-        *path
-            .split('.')
-            .fold(&mut projected, |value, name| &mut value[name]) = at(&document, path).clone();
+    for path in texts(fields) {
+        copy_path(&document, &mut projected, path);
     }
     projected
+}
+
+/// The objects on the way to a missing field are kept, as the SDK reads `task.runtime.get(…)` without a check.
+fn copy_path(from: &Value, to: &mut Value, path: &str) {
+    match path.split_once('.') {
+        Some((name, rest)) if from[name].is_object() => {
+            if to[name].is_null() {
+                to[name] = json!({});
+            }
+            copy_path(&from[name], &mut to[name], rest);
+        }
+        None if !from[path].is_null() => to[path] = from[path].clone(),
+        _ => {}
+    }
 }
 
 #[cfg(test)]
@@ -289,6 +301,16 @@ mod tests {
             .iter()
             .map(|one| one["id"].as_str().unwrap().to_owned())
             .collect()
+    }
+
+    #[test]
+    fn a_projection_keeps_the_parent_of_a_missing_field() {
+        let document = json!({"id": "a", "name": "n", "runtime": {"hash": "x"}});
+        let fields = json!(["runtime.version", "name.first", "other.field"]);
+        assert_eq!(
+            project(document, &fields),
+            json!({"id": "a", "runtime": {}})
+        );
     }
 
     #[test]

@@ -7,7 +7,7 @@ mod status;
 use serde_json::{Value, json};
 use service::Tracker;
 use tracking::query::Field;
-use tracking::{Edit, Entity, Kind, Part};
+use tracking::{Edit, Entity, Kind, Part, Section};
 
 use self::document::{ARTIFACTS, CONFIGURATION, SCRIPT, edit, view};
 pub(crate) use self::status::set_status;
@@ -116,6 +116,12 @@ fn change(task: &Entity, edits: &mut Edits<'_>, action: &str, input: &Value) -> 
 async fn create(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
     let name = required(input, "name")?;
     let mut edits = Edits::new_entity();
+    // A job's experiment may still have the script of an earlier attempt.
+    edits.list.push(Edit::Set(
+        Section::Attribute,
+        format!("{SCRIPT}entry_point"),
+        None,
+    ));
     edit(&mut edits, input);
     // Only `Task.init` tags a task so. Datasets, pipeline steps and `Task.create` are tasks of their own.
     let id = match texts(&input["system_tags"]).any(|tag| tag == "development") {
@@ -195,6 +201,13 @@ async fn adopt(tracker: &Tracker, original: &str) -> Result<Value, Error> {
 }
 
 async fn get_all(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
+    // `clearml-agent` takes an id of fewer than 30 characters for a name, and resolves it with exactly this call.
+    if input["only_fields"] == json!(["name", "id"])
+        && let Some(id) = input["name"].as_str().and_then(|name| name.parse().ok())
+        && tracker.exists(id).await?
+    {
+        return Ok(json!({"tasks": [{"id": id, "name": id}]}));
+    }
     // Every running task polls its own status this way, so large sections are loaded only when the call uses them.
     let mut parts = match filters::uses(
         input,
