@@ -146,6 +146,7 @@ struct RawConfig {
     providers: BTreeMap<String, RawProvider>,
     renting: renting::RawRenting,
     webhook: Option<String>,
+    experiment_webhook: Option<String>,
 }
 
 impl Default for RawConfig {
@@ -198,6 +199,7 @@ impl Default for RawConfig {
             providers: BTreeMap::new(),
             renting: renting::RawRenting::default(),
             webhook: None,
+            experiment_webhook: None,
         }
     }
 }
@@ -228,8 +230,7 @@ pub(crate) struct Config {
     /// Programs that start machines, by name.
     pub(crate) providers: BTreeMap<String, RawProvider>,
     pub(crate) renting: service::RentTimes,
-    /// Where alerts go.
-    pub(crate) webhook: Option<String>,
+    pub(crate) webhooks: crate::loops::webhooks::Webhooks,
     pub(crate) allowed_hosts: Vec<String>,
     pub(crate) bulk_bytes_per_second: Option<u64>,
     pub(crate) disk_reserve_bytes: u64,
@@ -370,7 +371,10 @@ impl Config {
             price_microdollars_per_hour: price.unwrap_or(0),
             providers: renting::providers(raw.providers)?,
             renting: raw.renting.checked()?,
-            webhook: raw.webhook,
+            webhooks: crate::loops::webhooks::Webhooks {
+                alerts: raw.webhook,
+                experiments: raw.experiment_webhook,
+            },
             disk_reserve_bytes: types::parse_bytes(&raw.disk_reserve).context("disk_reserve")?,
             copies,
             far_store: raw.far_store.map(far::opened).transpose()?,

@@ -3,6 +3,7 @@
 mod client;
 mod cloud;
 mod example;
+mod showcase;
 mod steps;
 
 use std::path::PathBuf;
@@ -95,7 +96,9 @@ async fn show(cluster: &mut Cluster) -> anyhow::Result<()> {
     let runner = cluster.wait_until_running(&id).await?;
     cluster.kill_the_leader(&id, &runner).await?;
     cluster.wait_for_the_end(&id, &runner, &example).await?;
+    showcase::submit(cluster).await?;
     cluster.show_urls()?;
+    showcase::show_link(cluster).await?;
     say(&format!("done in {:.1} s", began.elapsed().as_secs_f64()))
 }
 

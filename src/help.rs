@@ -10,8 +10,8 @@ const GROUPS: [(&str, &[&str]); 7] = [
     (
         "Inspect experiments",
         &[
-            "ls", "show", "why", "logs", "metrics", "usage", "compare", "verify", "exec", "attach",
-            "forward",
+            "ui", "ls", "show", "why", "logs", "metrics", "usage", "compare", "verify", "exec",
+            "attach", "forward",
         ],
     ),
     ("Tracking", &["env", "edit", "projects", "model"]),

@@ -1,6 +1,5 @@
 //! The loops of a node, one file per flow. Events wake them, state decides; a lost event costs latency, not truth.
 
-pub(crate) mod alerts;
 pub(crate) mod attempt;
 pub(crate) mod execution;
 pub(crate) mod leases;
@@ -12,3 +11,4 @@ pub(crate) mod renting;
 pub(crate) mod reports;
 pub(crate) mod scheduling;
 pub(crate) mod wanted;
+pub(crate) mod webhooks;

@@ -48,6 +48,9 @@ enum Command {
     Recover(offline::RecoverFlags),
     /// Start a three-node demo cluster on this machine
     Demo(demo::DemoFlags),
+    /// Print the description of the HTTP API, for code generators
+    #[command(hide = true)]
+    Openapi,
     /// (internal) Hold one attempt.
     #[command(hide = true)]
     HoldAttempt {
@@ -98,6 +101,9 @@ fn main() -> ExitCode {
         Command::Demo(flags) => runtime
             .block_on(demo::run(&flags))
             .unwrap_or_else(|error| fail(&error)),
+        Command::Openapi => {
+            report(serde_json::to_writer(std::io::stdout(), &rest::openapi()).map_err(Into::into))
+        }
         Command::HoldAttempt { directory } => executor::hold(&directory),
         Command::ProvideLocal { arguments } => {
             let provided = provisioner::provide_local(&["provide-local"], arguments);

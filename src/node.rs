@@ -201,7 +201,7 @@ struct Started {
     members: Option<MemberList>,
     preempt_after: DurationMs,
     providers: Vec<ProviderProcess>,
-    webhook: Option<String>,
+    webhooks: loops::webhooks::Webhooks,
 }
 
 impl Started {
@@ -274,7 +274,7 @@ impl Started {
             members,
             preempt_after: config.preempt_after,
             providers: providers.processes,
-            webhook: config.webhook.clone(),
+            webhooks: config.webhooks.clone(),
         })
     }
 
@@ -299,7 +299,7 @@ impl Started {
             members,
             preempt_after,
             providers,
-            webhook,
+            webhooks,
         } = self;
         let (sealed, sealed_events) = mpsc::channel(SEALED_QUEUE);
         let (h, c) = (|| handle.clone(), || cancel.clone());
@@ -314,7 +314,7 @@ impl Started {
         loops.spawn(watch_members(h(), c()));
         loops.spawn(loops::scheduling::run(h(), preempt_after, c()));
         loops.spawn(loops::renting::run(h(), c()));
-        loops.spawn(loops::alerts::run(h(), webhook, c()));
+        loops.spawn(loops::webhooks::run(h(), webhooks, c()));
         for process in providers {
             loops.spawn(until_cancelled(
                 "provider",

@@ -72,6 +72,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "provisioner",
         ],
     ),
+    ("web", &[]),
     ("mlflow", &["types", "tracking", "service"]),
     ("clearml", &["types", "tracking", "api", "service"]),
     (
@@ -84,6 +85,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "service",
             "mlflow",
             "clearml",
+            "web",
         ],
     ),
     ("cli", &["types", "api", "signature", "formats"]),

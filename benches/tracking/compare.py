@@ -1,99 +1,30 @@
 """Measures muster's MLflow API beside `mlflow server` on SQLite, with the same HTTP requests.
 
-    python benches/tracking/compare.py target/release/muster [--runs 10000 100000]
+    python benches/tracking/compare.py target/release/muster [--runs 10000 100000] [--browser chromium]
 
-Run it with a Python that has mlflow installed. muster is filled through its API. MLflow's tables are filled directly with
-the same runs, because its API would take hours.
+Run it with a Python that has mlflow installed, and playwright for --browser, which also compares the web UIs. muster is filled
+through its API. MLflow's tables are filled directly with the same runs, because its API would take hours.
 """
 
 from __future__ import annotations
 
 import argparse
-import http.client
-import json
+import math
 import os
 import random
-import socket
 import sqlite3
 import statistics
-import subprocess
-import sys
 import tempfile
 import time
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import closing
 from pathlib import Path
 from typing import Any, Callable
 
-import psutil
+from servers import Server, mlflow, muster
 
 CLIENTS = 16
 SEARCH = {"filter": "params.p0 = '3' and metrics.m1 > 0.5", "order_by": ["metrics.m0 DESC"], "max_results": 100}
-
-
-class Server:
-    def __init__(self, port: int, token: str, pid: int) -> None:
-        self.port, self.token, self.pid = port, token, pid
-
-    def connect(self) -> Callable[..., Any]:
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=900)
-
-        def call(endpoint: str, body: dict[str, Any] | None = None) -> Any:
-            headers = {"Content-Type": "application/json", "Authorization": f"Bearer {self.token}"}
-            connection.request("POST" if body else "GET", f"/api/2.0/mlflow/{endpoint}", body and json.dumps(body), headers)
-            response = connection.getresponse()
-            answer = json.load(response)
-            if response.status != 200:
-                raise RuntimeError(f"{endpoint}: {answer}")
-            return answer
-
-        return call
-
-    def mebibytes(self) -> float:
-        process = psutil.Process(self.pid)
-        return float(sum(one.memory_info().rss for one in [process, *process.children(recursive=True)])) / 2**20
-
-
-@contextmanager
-def started(command: list[str], directory: Path, ready: Callable[[], bool]) -> Iterator[int]:
-    environment = {**os.environ, "MLFLOW_DISABLE_TELEMETRY": "true", "MLFLOW_SERVER_ENABLE_JOB_EXECUTION": "false"}
-    with (directory / "servers.log").open("a") as log:
-        process = subprocess.Popen(command, cwd=directory, env=environment, stdout=log, stderr=log)
-    try:
-        while not ready():
-            if process.poll() is not None:
-                sys.exit((directory / "servers.log").read_text())
-            time.sleep(0.2)
-        yield process.pid
-    finally:
-        for one in [*psutil.Process(process.pid).children(recursive=True), process]:
-            one.terminate()
-        process.wait()
-
-
-@contextmanager
-def muster(binary: str, directory: Path) -> Iterator[Server]:
-    path = str(directory / "socket")
-    up = [binary, "up", "--new", "--no-mdns", "--listen", "127.0.0.1", "--port", "0", "--data-dir", "data", "--socket", path]
-    env = [binary, "--json", "--node", path, "env"]
-    with started(up, directory, lambda: subprocess.run(env, capture_output=True).returncode == 0) as pid:
-        variables = json.loads(subprocess.check_output(env))["variables"]
-        yield Server(int(variables["MLFLOW_TRACKING_URI"].rsplit(":", 1)[1]), variables["MLFLOW_TRACKING_TOKEN"], pid)
-
-
-@contextmanager
-def mlflow(directory: Path) -> Iterator[Server]:
-    with closing(socket.create_server(("127.0.0.1", 0))) as free:
-        port = free.getsockname()[1]
-
-    def listens() -> bool:
-        with socket.socket() as probe:
-            return probe.connect_ex(("127.0.0.1", port)) == 0
-
-    command = [sys.executable, "-m", "mlflow", "server", "--workers", "1", "--port", str(port)]
-    with started([*command, "--backend-store-uri", "sqlite:///mlflow.db"], directory, listens) as pid:
-        yield Server(port, "unused", pid)
 
 
 def content(number: int) -> tuple[dict[str, str], dict[str, float]]:
@@ -186,6 +117,25 @@ def search(server: Server, experiment: str) -> tuple[float, list[str]]:
     return seconds(lambda: call("runs/search", body), 7) * 1_000, names
 
 
+def fill_curves(server: Server, database: Path | None) -> tuple[str, list[str]]:
+    """An experiment with 100 runs of 10,000 steps, and then one run with 5,000 metrics."""
+    call = server.connect()
+    experiment = call("experiments/create", {"name": "curves"})["experiment_id"]
+    runs = [start_run(call, experiment, number) for number in range(101)]
+    for number, run in enumerate(runs):
+        curve = [point for step in range(10_000) for point in points({"loss": math.exp(-step / (500 + 50 * number))}, step)]
+        logged = curve if number < 100 else [one for step in range(2) for one in points({f"layer{n}": n for n in range(5_000)}, step)]
+        if database and number < 100:
+            with closing(sqlite3.connect(database)) as connection, connection:
+                names = "metrics (key, value, timestamp, step, is_nan, run_uuid)"
+                connection.executemany(f"INSERT INTO {names} VALUES (:key, :value, :timestamp, :step, 0, '{run}')", logged[:-1])
+            logged = logged[-1:]
+        for first in range(0, len(logged), 1_000):
+            call("runs/log-batch", {"run_id": run, "metrics": logged[first : first + 1_000]})
+        call("runs/update", {"run_id": run, "status": "FINISHED"})
+    return experiment, runs
+
+
 def row(label: str, ours: float, theirs: float) -> None:
     print(f"{label:52} {ours:10.1f} {theirs:10.1f} {theirs / ours:8.1f}", flush=True)
 
@@ -194,6 +144,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("muster", type=os.path.abspath)
     parser.add_argument("--runs", type=int, nargs="+", default=[10_000, 100_000])
+    parser.add_argument("--browser", help="the Chromium program")
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory() as name, muster(arguments.muster, Path(name)) as ours, mlflow(Path(name)) as theirs:
         print(f"{'':52} {'muster':>10} {'MLflow':>10} {'ratio':>8}")
@@ -209,6 +160,12 @@ def main() -> None:
             assert our_page == their_page, "the servers found different runs"
             row(f"filtered, sorted page of {count:,} runs, ms", our_time, their_time)
             row("resident memory, MiB", ours.mebibytes(), theirs.mebibytes())
+        if arguments.browser:
+            from browser import compare
+
+            curves = fill_curves(ours, None), fill_curves(theirs, Path(name, "mlflow.db"))
+            for result in compare(arguments.browser, (ours, theirs), experiments, f"run-{count - 1}", curves):
+                row(*result)
 
 
 if __name__ == "__main__":

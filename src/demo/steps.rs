@@ -367,6 +367,11 @@ impl Cluster {
         Ok(())
     }
 
+    /// The command line at a node that runs.
+    pub(super) fn live_client(&self) -> anyhow::Result<&Client> {
+        Ok(&self.alive()?.client)
+    }
+
     fn alive(&self) -> anyhow::Result<&Node> {
         self.nodes
             .iter()

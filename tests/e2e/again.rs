@@ -211,11 +211,7 @@ fn one_that_ended_long_ago_is_rerun_from_the_archive_until_its_code_is_gone() {
         assert_eq!(group.experiments.len(), 1_000);
         a.muster(&["stop", &group.id]).success();
     }
-    let said = a.muster(&["show", &original[..7]]).failure(1);
-    assert!(
-        said.contains("no experiment"),
-        "by its whole id only: {said}"
-    );
+    assert_eq!(a.show(&original[..7]).summary.id, original);
 
     let (orphan, orphan_text) = ("nobody names this", b"nobody names this");
     let hash = types::BlobHash::of(orphan_text).to_string();

@@ -24,7 +24,10 @@ fn shown(more: &[&str], patience: Duration) -> String {
 #[test]
 fn the_demo_shows_a_cluster_that_survives_its_leader_and_cleans_up() {
     let said = shown(&[], Duration::from_secs(330));
-    assert!(said.contains("done in"), "{said}");
+    assert!(
+        said.contains("done in") && said.contains("/#ticket="),
+        "{said}"
+    );
 }
 
 #[test]

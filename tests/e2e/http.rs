@@ -154,7 +154,45 @@ const fn change(
 const NO_HASH: &str = "0000000000000000000000000000000000000000000000000000000000000000";
 
 /// Every route that is not only read; the document says whether one is missing.
-const CHANGES: [Change; 49] = [
+const CHANGES: [Change; 57] = [
+    change("DELETE", "/experiments/{id}", "no-such", "", Role::Admin),
+    change("POST", "/client-variables", "", "", Role::Viewer),
+    change("POST", "/login-links", "", "", Role::Viewer),
+    change(
+        "POST",
+        "/experiments/{id}/outputs/link",
+        "no-such",
+        r#"{"path":"x"}"#,
+        Role::Viewer,
+    ),
+    change(
+        "POST",
+        "/experiments/{id}/edit",
+        "no-such",
+        r#"{"notes":"x"}"#,
+        Role::Member,
+    ),
+    change(
+        "POST",
+        "/models/{name}/aliases/{alias}",
+        "no-such",
+        r#"{"version":1}"#,
+        Role::Member,
+    ),
+    change(
+        "POST",
+        "/models/{name}/versions",
+        "no-such",
+        r#"{"experiment":"no-such","path":"x"}"#,
+        Role::Member,
+    ),
+    change(
+        "POST",
+        "/queues/{name}/resources",
+        "no-such",
+        r#"{"nodes":0}"#,
+        Role::Admin,
+    ),
     change(
         "POST",
         "/experiments/{id}/sessions",
@@ -399,6 +437,10 @@ fn every_route_of_the_document_that_changes_something_is_in_the_table_of_roles()
             }
         }
     }
+    assert!(
+        found.remove("POST /login"),
+        "it takes a ticket instead of a token"
+    );
     let known: BTreeSet<_> = CHANGES.iter().map(Change::name).collect();
     let missing: Vec<_> = found.difference(&known).collect();
     assert!(missing.is_empty(), "not in CHANGES: {missing:?}");

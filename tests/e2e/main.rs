@@ -112,6 +112,8 @@ mod upgrade;
 mod usage;
 #[cfg(test)]
 mod verify;
+#[cfg(test)]
+mod web;
 
 /// These tests mostly wait for timers, so several share a core.
 #[cfg(test)]

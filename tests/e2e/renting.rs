@@ -611,7 +611,7 @@ done"#,
 }
 
 /// The next request that comes, answered.
-fn hear(hooks: &TcpListener) -> String {
+pub(crate) fn hear(hooks: &TcpListener) -> String {
     let (mut stream, _) = hooks.accept().unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
     let mut heard = Vec::new();

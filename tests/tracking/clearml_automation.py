@@ -9,7 +9,7 @@ base, mode = sys.argv[1:]
 
 
 def double(number):
-    return 2 * number
+    return [number, number]
 
 
 if mode == "optimize":
@@ -37,4 +37,4 @@ else:
     pipeline.add_function_step("double", double, {"number": 21}, ["result"], parents=["train"], packages=["clearml"])
     pipeline.start_locally()
     assert pipeline.is_successful()
-    assert Task.get_task(pipeline.get_pipeline_dag()["double"].executed).artifacts["result"].get() == 42
+    assert Task.get_task(pipeline.get_pipeline_dag()["double"].executed).artifacts["result"].get() == [21, 21]

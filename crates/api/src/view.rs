@@ -9,6 +9,7 @@ mod doctor;
 mod experiment;
 mod facts;
 mod group;
+mod links;
 mod log;
 mod machine;
 mod node;
@@ -42,6 +43,7 @@ pub use group::{
     GroupMemberView, GroupReply, GroupRequest, GroupSummary, GroupView, MetricView, OriginView,
     RerunRequest, StateCount,
 };
+pub use links::{DownloadLink, DownloadRequest, LoginLink, LoginReply, LoginRequest};
 pub use log::LogItem;
 pub use machine::{
     DiskDetail, GpuDetail, GpuProcess, HostDetail, InterfaceDetail, MachineSample, MachineView,
@@ -75,7 +77,7 @@ pub use steer::{
 pub use token::{CallerView, JoinTokenView, UserTokenView};
 pub use tracking::{
     AliasRequest, ClientVariables, EditRequest, ErasureView, LoggedModelView, ModelVersionView,
-    ModelView, ProjectView, RegisterModelRequest,
+    ModelView, PlotView, ProjectView, RegisterModelRequest,
 };
 pub use verification::{
     Difference, SignedVerification, Tolerances, Verification, VerifiedMetric, VerifiedOutput,

@@ -5,6 +5,7 @@ mod credentials;
 mod editing;
 mod execution;
 mod leader;
+mod plots;
 pub mod registry;
 mod watchdog;
 

@@ -147,9 +147,9 @@ fn both_examples_are_tracked_from_a_shell_and_as_jobs() {
                 "0.25",
             ],
         );
+        finished(&node, &job);
         let printed = clients.run(&node, &["python", script, "--lr", "0.25"]);
         assert!(!printed.contains("analysis timed out"), "{printed}");
-        finished(&node, &job);
         let both: ExperimentList = node.ask(&[
             "ls",
             "--name",

@@ -220,3 +220,15 @@ fn a_job_gets_the_variables_of_a_client_unless_it_names_another_server() {
         format!("file:mlruns none http://{}\n", node.tcp())
     );
 }
+
+#[test]
+fn jobs_that_create_the_same_mlflow_experiment_all_get_its_id() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let created = Client::of(&node).mlflow("experiments/create", &json!({"name": "shared"}));
+    let script = r#"curl -s -H "Authorization: Bearer $MLFLOW_TRACKING_TOKEN" --json '{"name": "shared"}' \
+        "$MLFLOW_TRACKING_URI/api/2.0/mlflow/experiments/create""#;
+    let id = node.submit(&["--", "sh", "-c", script]);
+    node.wait_end(&id);
+    assert_eq!(node.logs(&id).trim(), created.to_string());
+}

@@ -52,7 +52,7 @@ fn event_files_are_read_live_and_verified_by_their_scalars() {
     );
     assert!(!node.muster(&["metrics", &id]).success().contains("stale"));
     assert!(
-        node.muster(&["verify", &id])
+        node.muster(&["verify", &id, "--report", lab.path().to_str().unwrap()])
             .success()
             .contains("identical")
     );

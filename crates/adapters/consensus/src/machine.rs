@@ -124,6 +124,9 @@ impl Machine {
 
     /// Shows the state, then answers: who gets an answer finds its write in the state.
     fn finish(&self, effects: Effects) {
+        // First, so that whoever sees an archive in the state can read it.
+        let has_archives = !effects.archives.is_empty();
+        self.stores.archives.add(effects.archives);
         failpoint::reached("apply.before_publish");
         let before = self.applied.as_ref().map(|applied| {
             let term = **applied.committed_leader_id();
@@ -136,8 +139,7 @@ impl Machine {
             responder.send(reply);
         }
         self.stores.published.announce(effects.events);
-        if !effects.archives.is_empty() {
-            self.stores.archives.add(effects.archives);
+        if has_archives {
             let storing = store_archives(self.stores.clone(), before);
             self.stores.writers.spawn(storing);
         }

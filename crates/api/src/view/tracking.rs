@@ -138,3 +138,16 @@ pub struct ErasureView {
     /// What the erasure does not cover.
     pub not_reached: Vec<String>,
 }
+
+/// A plot that a tracking client reported.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PlotView {
+    /// Its title.
+    pub title: String,
+    /// Its series under that title.
+    pub series: String,
+    /// Its step.
+    pub step: i64,
+    /// A Plotly figure as JSON, unchecked.
+    pub figure: String,
+}

@@ -187,10 +187,31 @@ fn gpu_views(
             utilisation_percent: gpu.utilisation_percent,
             booked_milli,
             booked_vram_bytes,
+            attempts: attempts_on(state, node, GpuIndex(index)),
             warnings: overuse::of_gpu(state, node, GpuIndex(index)),
         }
     };
     (0..).zip(gpus).map(view).collect()
+}
+
+fn attempts_on(state: &ClusterState, node: &NodeId, gpu: GpuIndex) -> Vec<String> {
+    let booking = state.booking(node);
+    let attempts = booking
+        .attempts
+        .iter()
+        .filter_map(|token| state.experiment(token.experiment)?.current_attempt());
+    let holders = attempts.filter(|attempt| {
+        attempt.numbered().any(|(_, rank)| {
+            rank.placement.node == *node
+                && rank
+                    .placement
+                    .resources
+                    .gpus
+                    .iter()
+                    .any(|share| share.index == gpu)
+        })
+    });
+    holders.map(|attempt| attempt.token.to_string()).collect()
 }
 
 const fn health_word(health: Health) -> &'static str {

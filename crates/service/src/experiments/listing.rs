@@ -9,6 +9,7 @@ use api::{Answer, ExperimentFilter, ExperimentList, ExperimentSummary};
 use search_index::Index;
 use serde_json::Value;
 use state_machine::{ClusterState, Experiment};
+use types::Timestamp;
 
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
@@ -121,6 +122,43 @@ impl Handle {
             age_ms,
             body,
         })
+    }
+
+    /// The experiments that have finished or failed since then, oldest first.
+    ///
+    /// # Errors
+    /// This node has no index.
+    pub async fn ended_since(
+        &self,
+        since: Timestamp,
+    ) -> Result<Vec<ExperimentSummary>, ServiceError> {
+        let mut filter = ExperimentFilter {
+            condition: Some(format!(
+                "ended >= {} and state in (finished, failed)",
+                since.0
+            )),
+            sort: vec!["ended".to_owned()],
+            limit: 5_000,
+            ..ExperimentFilter::default()
+        };
+        let mut ended = Vec::new();
+        loop {
+            let page = self
+                .read_experiments(
+                    &filter,
+                    ReadOptions {
+                        stale: true,
+                        min_index: 0,
+                    },
+                )
+                .await?
+                .body;
+            ended.extend(page.experiments);
+            filter.cursor = page.cursor;
+            if filter.cursor.is_none() {
+                return Ok(ended);
+            }
+        }
     }
 
     pub(super) fn summarise_row(&self, state: &ClusterState, row: &Row) -> ExperimentSummary {

@@ -73,6 +73,15 @@ impl Handle {
     /// # Errors
     /// The caller came with a token, the node has no HTTP port, or there is no quorum.
     pub async fn client_variables(&self, caller: &Caller) -> Result<ClientVariables, ServiceError> {
+        let (url, token) = self.url_and_token(caller).await?;
+        Ok(ClientVariables::new(&url, &token))
+    }
+
+    /// This node's HTTP address, and a token for a user of its socket.
+    ///
+    /// # Errors
+    /// As for [`Self::client_variables`].
+    pub async fn url_and_token(&self, caller: &Caller) -> Result<(String, String), ServiceError> {
         if caller.proof != CallerProof::Socket {
             return Err(invalid(
                 "a token cannot be used to create another: use the same token in the tracking clients",
@@ -82,7 +91,7 @@ impl Handle {
             ServiceError::new(
                 ErrorKind::Conflict,
                 "no-http-port",
-                "this node has no HTTP port, which tracking clients need",
+                "this node has no HTTP port, which tracking clients and the web UI need",
             )
             .hint("start it with an api_address")
         })?;
@@ -99,7 +108,7 @@ impl Handle {
                 .await
                 .is_ok_and(|holder| (&holder.user, holder.role) == (&caller.user, caller.role))
             {
-                return Ok(ClientVariables::new(&url, &token));
+                return Ok((url, token));
             }
         }
         let id = random_token_id()?;
@@ -108,7 +117,7 @@ impl Handle {
             .await?;
         // A follower authenticates from its own state.
         self.user_tokens(caller, ReadOptions::default()).await?;
-        Ok(ClientVariables::new(&url, &token))
+        Ok((url, token))
     }
 
     /// The token and the hash of its secret. Only this node can derive it, because Ed25519 signatures are deterministic.

@@ -35,6 +35,7 @@ mod stop;
 mod sweep_members;
 mod token;
 mod top;
+mod ui;
 mod usage;
 mod user;
 mod verify;
@@ -73,6 +74,8 @@ const INTERRUPTED: u8 = 128 + 2;
 pub enum Command {
     /// Submit a command with the code of this directory
     Run(Box<run::Arguments>),
+    /// Open the web UI, signed in as you
+    Ui(ui::Arguments),
     /// List experiments
     Ls(ls::Arguments),
     /// Show the details of an experiment or a sweep
@@ -236,6 +239,7 @@ async fn dispatch(command: Command, session: &Session) -> Result<ExitCode, Error
         Command::Attach(arguments) => return attach::run(&arguments, session).await,
         Command::Forward(arguments) => return forward::run(&arguments, session).await,
         Command::Stop(arguments) => return stop::run(&arguments, session).await,
+        Command::Ui(arguments) => ui::run(&arguments, session).await?,
         Command::Ls(arguments) => ls::run(&arguments, session).await?,
         Command::Show(arguments) => show::run(&arguments, session).await?,
         Command::Get(arguments) => get::run(&arguments, session).await?,

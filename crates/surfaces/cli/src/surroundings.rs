@@ -20,6 +20,8 @@ pub struct Surroundings {
     pub token: Option<String>,
     /// `NO_COLOR` is set and not empty (<https://no-color.org>).
     pub no_color: bool,
+    /// The program that opens links: `BROWSER`, or `xdg-open` on a desktop.
+    pub browser: Option<OsString>,
 }
 
 impl Surroundings {
@@ -38,6 +40,11 @@ impl Surroundings {
                 .or_else(|| directory("HOME").map(|home| home.join(".cache"))),
             token: set("MUSTER_TOKEN").map(|token| token.to_string_lossy().trim().to_owned()),
             no_color: set("NO_COLOR").is_some(),
+            browser: set("BROWSER").or_else(|| {
+                set("DISPLAY")
+                    .or_else(|| set("WAYLAND_DISPLAY"))
+                    .map(|_| "xdg-open".into())
+            }),
         }
     }
 
@@ -79,6 +86,7 @@ mod tests {
             cache_directory: None,
             token: None,
             no_color: false,
+            browser: None,
         }
     }
 

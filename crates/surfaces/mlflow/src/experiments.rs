@@ -11,6 +11,8 @@ use crate::{Error, search};
 
 /// Holds the experiments that have no project.
 const DEFAULT: &str = "Default";
+/// For this long, a job that creates an existing experiment is taken to have lost a race.
+const RACE_MS: u64 = 30_000;
 /// Attribute of a project or run whose artifacts are in the user's own storage.
 pub(crate) const ARTIFACT_LOCATION: &str = "mlflow/artifact_location";
 
@@ -164,5 +166,16 @@ async fn create(tracker: &Tracker, input: Input<'_>) -> Result<Value, Error> {
             .map(|location| Edit::attribute(ARTIFACT_LOCATION, location)),
     );
     edits.extend(input.list("tags").map(tag).collect::<Result<Vec<_>, _>>()?);
-    Ok(json!({"experiment_id": experiment_id(Some(tracker.create(Kind::Project, edits).await?))}))
+    let id = match tracker.create(Kind::Project, edits).await {
+        // The jobs of a sweep all create it at once, and a client that is told it exists logs to the default experiment.
+        Err(error) if error.code == "name-taken" && tracker.job().is_some() => {
+            let existing = tracker.named(Kind::Project, name, Vec::new()).await?;
+            existing
+                .filter(|project| service::now().0.saturating_sub(project.created.0) < RACE_MS)
+                .ok_or(error)?
+                .id
+        }
+        created => created?,
+    };
+    Ok(json!({"experiment_id": experiment_id(Some(id))}))
 }

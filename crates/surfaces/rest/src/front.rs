@@ -40,7 +40,9 @@ impl Front {
             header::X_CONTENT_TYPE_OPTIONS,
             HeaderValue::from_static("nosniff"),
         );
-        headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+        headers
+            .entry(header::CACHE_CONTROL)
+            .or_insert(HeaderValue::from_static("no-store"));
         headers
             .entry(header::CONTENT_SECURITY_POLICY)
             .or_insert(NO_CONTENT_SOURCES);
@@ -53,6 +55,9 @@ impl Front {
             && let Err(refusal) = self.hosts.check(request.uri(), request.headers(), local)
         {
             return refusal.into_response();
+        }
+        if let Some(page) = crate::page::answer(&request) {
+            return page;
         }
         if let Err(refusal) = check_origin(request.headers()) {
             return refusal.into_response();

@@ -195,7 +195,7 @@ fn caller_of(door: Option<&Door>) -> Result<Arc<Caller>, Refusal> {
 }
 
 /// The token in an `Authorization` value.
-fn bearer(value: &HeaderValue) -> Result<&str, Refusal> {
+pub(crate) fn bearer(value: &HeaderValue) -> Result<&str, Refusal> {
     let token = value
         .to_str()
         .ok() // the reason does not matter: it is no token

@@ -19,12 +19,14 @@ mod identity;
 mod log_stream;
 mod origin;
 mod packages;
+mod page;
 mod passwd;
 mod range;
 mod routes;
 mod sandboxed;
 mod serve;
 mod sources;
+mod tickets;
 mod tls;
 
 pub use api as wire;

@@ -9,12 +9,13 @@ mod data;
 mod experiments;
 mod groups;
 mod ledger;
+mod links;
 mod logs;
 mod machines;
 mod metrics;
+mod monitoring;
 mod nodes;
 mod outputs;
-mod page;
 mod program;
 mod queues;
 mod samples;
@@ -53,6 +54,8 @@ pub(crate) struct Api {
     pub(crate) sessions: Arc<Semaphore>,
     /// `http` or `https`, as on the TCP port.
     pub(crate) scheme: &'static str,
+    /// One-time links that have not been used.
+    pub(crate) links: Arc<links::Links>,
 }
 
 #[derive(utoipa::OpenApi)]
@@ -199,6 +202,11 @@ fn documented() -> OpenApiRouter<Arc<Api>> {
         .routes(routes!(ledger::records))
         .routes(routes!(ledger::head))
         .routes(routes!(tokens::list_join, tokens::create_join))
+        .routes(routes!(links::login_link))
+        .routes(routes!(links::login))
+        .routes(routes!(links::download_link))
+        .routes(routes!(links::linked_file))
+        .routes(routes!(tracking::plots))
         .routes(routes!(users::me))
         .routes(routes!(users::list, users::create))
         .routes(routes!(users::remove))
@@ -217,13 +225,16 @@ pub(crate) fn router(
 ) -> Router {
     let (router, _) = documented().split_for_parts();
     router
-        .route("/", axum::routing::get(page::show))
+        .route("/metrics", axum::routing::get(monitoring::metrics))
+        .route("/healthz", axum::routing::get(cluster::health))
+        .route("/readyz", axum::routing::get(monitoring::ready))
         .fallback(crate::clients::fallback)
         .method_not_allowed_fallback(async || Refusal::wrong_method())
         .with_state(Arc::new(Api {
             service,
             shutdown,
             scheme,
+            links: Arc::default(),
             sessions: Arc::new(Semaphore::new(sessions::MAX_SESSIONS)),
         }))
 }
@@ -234,7 +245,12 @@ mod tests {
 
     use super::*;
 
-    const ROUTES: [&str; 98] = [
+    const ROUTES: [&str; 103] = [
+        "POST /login-links",
+        "POST /login",
+        "POST /experiments/{id}/outputs/link",
+        "GET /downloads/{ticket}",
+        "GET /experiments/{id}/plots",
         "POST /scale/instances/{id}/end",
         "GET /scale",
         "GET /scale/plan",

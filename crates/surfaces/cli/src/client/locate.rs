@@ -266,6 +266,7 @@ mod tests {
             cache_directory: None,
             token: Some("mt1.a.b".into()),
             no_color: false,
+            browser: None,
         };
         let locate = |text| locate(Some(text), &surroundings);
         assert_eq!(

@@ -9,6 +9,8 @@ use crate::output;
 
 /// Rows of a series that a person gets: as many as fit on a screen with the rest.
 const ROWS: u32 = 20;
+/// Points of a plot: about one for each column of dots.
+const PLOT_POINTS: u32 = 160;
 
 /// Options of `muster metrics`.
 #[derive(Debug, clap::Args)]
@@ -48,6 +50,19 @@ pub struct Arguments {
     /// Print CSV
     #[arg(long)]
     csv: bool,
+    /// Draw the curve in the terminal
+    #[arg(long, requires = "name", conflicts_with = "csv")]
+    plot: bool,
+}
+
+impl Arguments {
+    fn renderer(&self) -> fn(&SeriesView, &output::Look) -> String {
+        if self.plot {
+            output::plot
+        } else {
+            output::series
+        }
+    }
 }
 
 pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), Error> {
@@ -68,7 +83,7 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
             let view: SeriesView = parse(&bytes, "a metric")?;
             session.terminal.print(&output::series_csv(&view))
         }
-        (Some(_), false) => session.print(&bytes, "a metric", output::series),
+        (Some(_), false) => session.print(&bytes, "a metric", arguments.renderer()),
     }
 }
 
@@ -112,7 +127,7 @@ async fn run_for_sweep(
                 documents.push(parse::<serde_json::Value>(bytes, "metrics")?)
             }
             None => views.push((*member, parse(bytes, "metrics")?)),
-            Some(_) => parts.push(output::series(
+            Some(_) => parts.push(arguments.renderer()(
                 &parse(bytes, "a metric")?,
                 &session.terminal.look(),
             )),
@@ -136,7 +151,7 @@ fn path(experiment: &str, arguments: &Arguments, is_for_people: bool) -> String 
         if arguments.by_time {
             query.push("by=time".to_owned());
         }
-        let rows = is_for_people.then_some(ROWS);
+        let rows = is_for_people.then_some(if arguments.plot { PLOT_POINTS } else { ROWS });
         let points = arguments.points.or(rows);
         query.extend(points.map(|points| format!("points={points}")));
         query.extend(arguments.from.map(|from| format!("from={from}")));
@@ -167,6 +182,7 @@ mod tests {
             attempt: None,
             rank: None,
             csv: false,
+            plot: false,
         };
         assert_eq!(path("a b", &list, true), "/experiments/a%20b/metrics");
         let series = Arguments {

@@ -140,6 +140,7 @@ mod tests {
             utilisation_percent: 0,
             booked_milli: 500,
             booked_vram_bytes: 40 << 30,
+            attempts: Vec::new(),
             warnings: Vec::new(),
         };
         second.gpus = vec![gpu];

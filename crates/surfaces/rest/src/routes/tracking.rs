@@ -157,3 +157,15 @@ pub(super) async fn set_task_resources(
         .await?;
     Ok(axum::Json(resources))
 }
+
+/// The plots that a ClearML client reported: the latest of each title and series.
+#[utoipa::path(get, path = "/api/v1/experiments/{id}/plots", tag = "experiments",
+    params(("id" = String, Path, description = "Id, unique prefix, or name")),
+    responses((status = 200, description = "The plots", body = [api::PlotView])))]
+pub(super) async fn plots(
+    State(api): State<Arc<Api>>,
+    caller: Authenticated,
+    Path(id): Path<String>,
+) -> Result<axum::Json<Vec<api::PlotView>>, Refusal> {
+    Ok(axum::Json(api.service.plots(&caller.0, &id).await?))
+}

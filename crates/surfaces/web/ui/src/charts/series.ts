@@ -1,0 +1,76 @@
+import type { UseQueryOptions } from "@tanstack/react-query";
+import { api, body, type Schemas } from "../api/client";
+import { LIVE } from "../api/queries";
+
+export type Axis = "step" | "time";
+export type Range = readonly [number, number];
+
+export interface Line {
+  label: string;
+  color: string;
+  x: number[];
+  y: (number | null)[];
+  /** The least and greatest values behind each point. */
+  band?: [(number | null)[], (number | null)[]];
+}
+
+const PALETTE = ["#6366f1", "#f97316", "#10b981", "#ec4899", "#0ea5e9", "#eab308", "#a855f7", "#ef4444", "#14b8a6"];
+
+export function color(index: number): string {
+  return PALETTE[index] ?? `hsl(${Math.round((index * 137.5) % 360)} 65% 55%)`;
+}
+
+export interface SeriesRequest {
+  id: string;
+  name: string;
+  axis: Axis;
+  /** The time that is 0 on a time axis, whose unit is the second. */
+  origin: number;
+  range?: Range;
+  points: number;
+  attempt?: number;
+  live: boolean;
+}
+
+/** A zoomed chart reads its range again, in more detail. */
+export function seriesOf(request: SeriesRequest): UseQueryOptions<Schemas["SeriesView"]> {
+  const { id, name, axis, origin, range, points, attempt, live } = request;
+  const [from, to] = range?.map((x) => (axis === "time" ? origin + x * 1000 : x)) ?? [];
+  const query = { name, by: axis, points, attempt, from: from && Math.floor(from), to: to && Math.ceil(to) };
+  return {
+    queryKey: ["series", id, query, live],
+    queryFn: ({ signal }) =>
+      body(api.GET("/api/v1/experiments/{id}/metrics/series", { params: { path: { id }, query }, signal })),
+    refetchInterval: live && LIVE,
+  };
+}
+
+/** NaN and infinities arrive as text. */
+function finite(value: number): number | null {
+  return Number.isFinite(value) ? value : null;
+}
+
+/** An exponential moving average, corrected so that it does not start at zero. */
+function smooth(values: (number | null)[], weight: number): (number | null)[] {
+  let [sum, total] = [0, 0];
+  return values.map((value) => {
+    if (value === null) return null;
+    sum = sum * weight + value;
+    total = total * weight + 1;
+    return sum / total;
+  });
+}
+
+export function curve(
+  series: Schemas["SeriesView"],
+  origin: number,
+  smoothing: number,
+): Pick<Line, "x" | "y" | "band"> {
+  const { points } = series;
+  const values = (name: "mean" | "min" | "max") => points.map((point) => finite(point[name]));
+  return {
+    x: points.map((point) => (series.by === "time" ? (point.last_at - origin) / 1000 : point.last_step)),
+    y: smooth(values("mean"), smoothing),
+    band: [values("min"), values("max")],
+  };
+}

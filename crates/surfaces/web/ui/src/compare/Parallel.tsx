@@ -1,0 +1,120 @@
+import { useState, type ReactNode } from "react";
+import { navigate } from "wouter/use-browser-location";
+import { shortName } from "../api/fields";
+import { chosenMetrics } from "../charts/controls";
+import { Select } from "../components/layout";
+import { Empty } from "../components/states";
+import { number } from "../format";
+import { useView } from "../shell/url";
+import type { Compared } from "./ComparePage";
+
+const [WIDTH, HEIGHT, TOP, SIDE] = [1100, 380, 44, 90];
+const MAX_PARAMETERS = 9;
+
+interface Scale {
+  /** From 0 at the bottom to 1 at the top. */
+  position: (value: unknown) => number;
+  ticks: unknown[];
+}
+
+/** Numbers that span several orders of magnitude get a log scale; other values are evenly spaced. */
+function scaleOf(all: unknown[]): Scale {
+  const values: unknown[] = [...new Set(all.filter((value) => value !== undefined))];
+  const numbers = values.map(Number).sort((one, other) => one - other);
+  if (values.includes("") || !numbers.every(Number.isFinite)) {
+    values.sort();
+    const position = (value: unknown) => (values.length > 1 ? values.indexOf(value) / (values.length - 1) : 0.5);
+    return { position, ticks: values.filter((_, index) => index % Math.ceil(values.length / 12) === 0) };
+  }
+  const [min = 0, max = 0] = [numbers[0], numbers.at(-1)];
+  const [to, from] = min > 0 && max / min >= 100 ? [Math.log, Math.exp] : [Number, Number];
+  const even = [0, 1, 2, 3, 4].map((part) => from(to(min) + ((to(max) - to(min)) * part) / 4));
+  const position = (value: unknown) => (max > min ? (to(Number(value)) - to(min)) / (to(max) - to(min)) : 0.5);
+  const isSparse = numbers.every(
+    (value, index) => index === 0 || position(value) - position(numbers[index - 1]) > 0.05,
+  );
+  return { position, ticks: isSparse ? numbers : even };
+}
+
+export function Parallel({ runs, columns }: Compared): ReactNode {
+  const [params, change] = useView();
+  const [hovered, setHovered] = useState<string>();
+  const valuesOf = (name: string) => runs.map((run) => run.columns?.[name]);
+  const metrics = chosenMetrics(columns.filter((name) => name.startsWith("metrics.")).map(shortName), "");
+  const metric = params.get("by") ?? metrics[0];
+  const varying = columns.filter((name) => name.startsWith("params.") && new Set(valuesOf(name)).size > 1);
+  if (!metric || varying.length === 0) {
+    return (
+      <Empty title="Nothing to plot">This view needs a metric, and parameters that differ between experiments.</Empty>
+    );
+  }
+  const names = [...varying.slice(0, MAX_PARAMETERS), `metrics.${metric}`];
+  const axes = names.map((name, index) => ({
+    name,
+    x: SIDE + (index * (WIDTH - 2 * SIDE)) / (names.length - 1),
+    ...scaleOf(valuesOf(name).filter((value) => name.startsWith("params.") || typeof value === "number")),
+  }));
+  const y = (position: number) => TOP + (1 - position) * HEIGHT;
+  const lines = runs.flatMap((run) => {
+    const positions = axes.map((axis) =>
+      run.columns?.[axis.name] === undefined ? NaN : axis.position(run.columns[axis.name]),
+    );
+    const points = axes.flatMap((axis, index) =>
+      Number.isNaN(positions[index]) ? [] : [`${axis.x},${y(positions[index] ?? 0)}`],
+    );
+    const score = positions.at(-1) ?? NaN;
+    return [
+      { run, points: points.join(" "), stroke: Number.isNaN(score) ? "gray" : `hsl(${240 + 150 * score} 80% 58%)` },
+    ];
+  });
+  const shown = runs.find((run) => run.id === hovered);
+  return (
+    <>
+      <div className="toolbar">
+        <Select
+          label="Metric"
+          value={metric}
+          options={metrics.map((name) => [name, name])}
+          onChange={(by) => change({ by })}
+        />
+        <span className="muted">
+          {shown
+            ? `${shown.name}: ${names.map((name) => `${shortName(name)} = ${number(shown.columns?.[name])}`).join(", ")}`
+            : "Each line is an experiment. Click one to open it."}
+        </span>
+      </div>
+      <div className="card parallel" tabIndex={0} role="region" aria-label="Parallel coordinates">
+        <svg viewBox={`0 0 ${WIDTH} ${HEIGHT + TOP + 20}`} role="img" aria-label={`Parameters against ${metric}`}>
+          {lines.map(({ run, points, stroke }) => (
+            <polyline
+              key={run.id}
+              {...{ points, stroke }}
+              opacity={hovered === undefined ? 0.75 : hovered === run.id ? 1 : 0.15}
+              onMouseEnter={() => setHovered(run.id)}
+              onMouseLeave={() => setHovered(undefined)}
+              onClick={() => navigate(`/experiments/${run.id}`)}
+            />
+          ))}
+          {axes.map(({ name, x, ticks, position }, index) => (
+            <g key={name} transform={`translate(${x})`}>
+              <text y={22} textAnchor="middle" className="title">
+                {shortName(name).slice(0, 22)}
+              </text>
+              <line y1={TOP} y2={TOP + HEIGHT} />
+              {ticks.map((tick, at) => (
+                <text
+                  key={at}
+                  x={index === axes.length - 1 ? 8 : -8}
+                  y={y(position(tick)) + 4}
+                  textAnchor={index === axes.length - 1 ? "start" : "end"}
+                >
+                  {number(tick).slice(0, 12)}
+                </text>
+              ))}
+            </g>
+          ))}
+        </svg>
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,59 @@
+// Numbers, sizes and times as the pages show them.
+
+export function number(value: unknown): string {
+  if (typeof value !== "number") return value === null || value === undefined ? "" : String(value);
+  if (Number.isInteger(value) && Math.abs(value) < 1e9) return String(value);
+  const size = Math.abs(value);
+  return size < 1e-4 || size >= 1e9 ? value.toExponential(2) : String(Number(value.toPrecision(size < 1e4 ? 4 : 9)));
+}
+
+export function bytes(count: number): string {
+  const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
+  const power = Math.max(0, Math.min(5, Math.floor(Math.log2(count || 1) / 10)));
+  const scaled = count / 1024 ** power;
+  return `${Number(scaled.toFixed(scaled < 10 ? 1 : 0))} ${units[power]}`;
+}
+
+export function duration(ms: number): string {
+  if (Math.abs(ms) < 59_500) return `${Number((ms / 1000).toFixed(ms < 10_000 ? 2 : 0))}s`;
+  const seconds = Math.round(ms / 1000);
+  const pair = (large: number, unit: string, small: number, smallUnit: string) =>
+    `${Math.floor(large)}${unit}${Math.floor(small) ? ` ${Math.floor(small)}${smallUnit}` : ""}`;
+  if (seconds < 3600) return pair(seconds / 60, "m", seconds % 60, "s");
+  if (seconds < 86_400) return pair(seconds / 3600, "h", (seconds / 60) % 60, "m");
+  return pair(seconds / 86_400, "d", (seconds / 3600) % 24, "h");
+}
+
+const dates = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
+const days = new Intl.DateTimeFormat(undefined, { dateStyle: "medium" });
+
+export function date(at: number): string {
+  return dates.format(at);
+}
+
+export function ago(at: number): string {
+  const ms = Date.now() - at;
+  if (ms < 60_000) return "just now";
+  return ms < 7 * 86_400_000 ? `${duration(ms).split(" ")[0]} ago` : days.format(at);
+}
+
+export function runTime(run: { started_at?: number | null; ended_at?: number | null }): string {
+  return run.started_at ? duration(Math.max(0, (run.ended_at ?? Date.now()) - run.started_at)) : "";
+}
+
+export function dollars(micro: number): string {
+  return micro > 0 && micro < 5000
+    ? "<$0.01"
+    : (micro / 1e6).toLocaleString("en-US", { style: "currency", currency: "USD" });
+}
+
+export function count(amount: number, noun: string): string {
+  return `${amount.toLocaleString()} ${noun}${amount === 1 ? "" : "s"}`;
+}
+
+export function capitalized(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}
+
+/** Sorts `gpu2` before `gpu10`. */
+export const natural = new Intl.Collator("en", { numeric: true }).compare;
