@@ -13,7 +13,7 @@ ARG CLOUD=ec2
 
 FROM rust:1.95-slim-bookworm AS source
 RUN apt-get update \
- && apt-get install -y --no-install-recommends build-essential \
+ && apt-get install -y --no-install-recommends build-essential nodejs npm \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .

@@ -326,7 +326,6 @@ impl Config {
         let join = join_token(flags)?;
         let copies = copies::copy_times(&raw)?;
         let jobs = jobs::jobs(&raw)?;
-        let log_reserve_bytes = types::parse_bytes(&raw.log_reserve).context("log_reserve")?;
         let http = raw
             .api_address
             .parse()
@@ -383,7 +382,7 @@ impl Config {
                 &raw.tracking_heartbeat_timeout,
                 &raw.tracking_idle_timeout,
             )?,
-            log_reserve_bytes,
+            log_reserve_bytes: types::parse_bytes(&raw.log_reserve).context("log_reserve")?,
             join,
         })
     }

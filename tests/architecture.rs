@@ -550,7 +550,7 @@ fn rust_files() -> Vec<PathBuf> {
         };
         for entry in entries {
             let path = entry.expect("the repository can be listed").path();
-            if path.is_dir() {
+            if path.is_dir() && !path.ends_with("node_modules") {
                 open.push(path);
             } else if path.extension().is_some_and(|extension| extension == "rs") {
                 found.push(path);

@@ -11,7 +11,7 @@ const NAMING_TESTS: [&str; 2] = ["docs/faults.md", "ARCHITECTURE.md"];
 /// Rows of the table of faults.
 const FAULTS: usize = 71;
 /// Directories without sources of ours.
-const SKIPPED: [&str; 3] = ["target", ".git", "corpus"];
+const SKIPPED: [&str; 5] = ["target", ".git", "corpus", "node_modules", "test-results"];
 
 fn sources(directory: &Path, wanted: &str, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(directory).expect("a directory of the repository") {

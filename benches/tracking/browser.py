@@ -13,7 +13,9 @@ from playwright.sync_api import Browser, TimeoutError, sync_playwright
 from servers import Server
 
 REPEATS = 3
-TIMEOUT_MS = 120_000
+# A view that takes longer is measured once.
+SLOW_MS = 20_000
+TIMEOUT_MS = 100_000
 TRANSFERRED = """[...performance.getEntriesByType("navigation"), ...performance.getEntriesByType("resource")]
     .filter((one) => !/api\\/|graphql/.test(one.name)).reduce((sum, one) => sum + one.transferSize, 0) / 1024"""
 
@@ -34,26 +36,29 @@ def load(browser: Browser, server: Server, path: str, selector: str) -> tuple[fl
                 return TIMEOUT_MS, size
             times.append((time.perf_counter() - begin) * 1_000)
             size = page.evaluate(TRANSFERRED)
+        if times[-1] > SLOW_MS:
+            break
     return statistics.median(times), size
 
 
 def compare(
-    program: str, servers: tuple[Server, Server], experiments: list[str], newest: str, curves: tuple[tuple[str, list[str]], ...]
+    program: str, servers: tuple[Server, Server], experiments: list[str], curves: tuple[tuple[str, list[str]], ...]
 ) -> Iterator[tuple[str, float, float]]:
     (_, our_runs), (experiment, their_runs) = curves
     overlay = {"runs": their_runs[:100], "metric": "loss", "experiments": [experiment], "plot_metric_keys": ["loss"]}
     query = "&".join(f"{name}={quote(json.dumps(value))}" for name, value in overlay.items())
-    row = f'a:text-is("{newest}")'
+    row = 'a:has-text("run-")'
+    curve = ".js-plotly-plot .trace"
     drawn = "figure:has(figcaption span:not(:empty)) canvas"
     views = {
         "table of all runs": (("/?project=many", row), (f"/#/experiments/{experiments[1]}/runs", row)),
         "100 runs of 10,000 steps, overlaid": (
             (f"/compare?ids={','.join(our_runs[:100])}", "figure canvas"),
-            (f"/#/metric?{query}", ".legend .traces >> nth=99"),
+            (f"/#/metric?{query}", curve),
         ),
         "first chart of a run with 5,000 metrics": (
             (f"/experiments/{our_runs[100]}", drawn),
-            (f"/#/experiments/{experiment}/runs/{their_runs[100]}/model-metrics", ".js-plotly-plot .trace"),
+            (f"/#/experiments/{experiment}/runs/{their_runs[100]}/model-metrics", curve),
         ),
     }
     with sync_playwright() as playwright:

@@ -65,6 +65,7 @@ def fill_mlflow(database: Path, experiment: str, numbers: range) -> None:
                 " artifact_uri, experiment_id) VALUES (?, ?, 'LOCAL', 'user', 'FINISHED', ?, ?, 'active', '', ?)",
                 (run, f"run-{number}", number + 1, number + 2, experiment),
             )
+            connection.execute("INSERT INTO tags (key, value, run_uuid) VALUES ('mlflow.runName', ?, ?)", (f"run-{number}", run))
             connection.executemany(f"INSERT INTO params (key, value, run_uuid) VALUES (?, ?, '{run}')", parameters.items())
             for table in ("metrics", "latest_metrics"):
                 insert = f"INSERT INTO {table} (key, value, timestamp, step, is_nan, run_uuid) VALUES (?, ?, 1, 0, 0, '{run}')"
@@ -104,7 +105,8 @@ def many_names(server: Server) -> float:
 
     def log_and_read() -> None:
         for first in range(0, 10_000, 1_000):
-            call("runs/log-batch", {"run_id": run, "metrics": points({f"layer/{key}": key for key in range(first, first + 1_000)})})
+            metrics = points({f"layer/{key}": key for key in range(first, first + 1_000)})
+            call("runs/log-batch", {"run_id": run, "metrics": metrics})
         call("runs/update", {"run_id": run, "status": "FINISHED"})
         assert len(call(f"runs/get?run_id={run}")["run"]["data"]["metrics"]) == 10_000
 
@@ -114,7 +116,7 @@ def many_names(server: Server) -> float:
 def search(server: Server, experiment: str) -> tuple[float, list[str]]:
     call, body = server.connect(), {**SEARCH, "experiment_ids": [experiment]}
     names = [run["info"]["run_name"] for run in call("runs/search", body)["runs"]]
-    return seconds(lambda: call("runs/search", body), 7) * 1_000, names
+    return seconds(lambda: call("runs/search", body), 3) * 1_000, names
 
 
 def fill_curves(server: Server, database: Path | None) -> tuple[str, list[str]]:
@@ -122,9 +124,10 @@ def fill_curves(server: Server, database: Path | None) -> tuple[str, list[str]]:
     call = server.connect()
     experiment = call("experiments/create", {"name": "curves"})["experiment_id"]
     runs = [start_run(call, experiment, number) for number in range(101)]
+    wide = {f"layer{number}": float(number) for number in range(5_000)}
     for number, run in enumerate(runs):
         curve = [point for step in range(10_000) for point in points({"loss": math.exp(-step / (500 + 50 * number))}, step)]
-        logged = curve if number < 100 else [one for step in range(2) for one in points({f"layer{n}": n for n in range(5_000)}, step)]
+        logged = curve if number < 100 else points(wide, 0) + points(wide, 1)
         if database and number < 100:
             with closing(sqlite3.connect(database)) as connection, connection:
                 names = "metrics (key, value, timestamp, step, is_nan, run_uuid)"
@@ -164,7 +167,7 @@ def main() -> None:
             from browser import compare
 
             curves = fill_curves(ours, None), fill_curves(theirs, Path(name, "mlflow.db"))
-            for result in compare(arguments.browser, (ours, theirs), experiments, f"run-{count - 1}", curves):
+            for result in compare(arguments.browser, (ours, theirs), experiments, curves):
                 row(*result)
 
 

@@ -26,7 +26,8 @@ class Server:
 
         def call(endpoint: str, body: dict[str, Any] | None = None) -> Any:
             headers = {"Content-Type": "application/json", "Authorization": f"Bearer {self.token}"}
-            connection.request("POST" if body else "GET", f"/api/2.0/mlflow/{endpoint}", body and json.dumps(body), headers)
+            method, text = ("POST", json.dumps(body)) if body else ("GET", None)
+            connection.request(method, f"/api/2.0/mlflow/{endpoint}", text, headers)
             response = connection.getresponse()
             answer = json.load(response)
             if response.status != 200:

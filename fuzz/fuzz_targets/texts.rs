@@ -8,6 +8,7 @@ use types::{
 };
 
 fuzz_target!(|bytes: &[u8]| {
+    tracking::events::frames(bytes).for_each(|frame| drop(tracking::events::decode(frame)));
     let Ok(text) = std::str::from_utf8(bytes) else {
         return;
     };
@@ -24,6 +25,7 @@ fuzz_target!(|bytes: &[u8]| {
     again::<GroupId>(text);
     again::<StopRule>(text);
     service::fuzzing::sweep(text);
+    drop(tracking::query::parse_filter(text, &tracking::query::Field::resolve));
     let parameters = [("a".to_owned(), "{a}b".to_owned())];
     assert!(fill_parameters(text, &parameters).len() as u64 <= filled_length(text, &parameters));
     drop((parse_bytes(text), parse_cpus(text), parse_gpus(text), parse_duration(text)));

@@ -105,6 +105,7 @@ mod sweeps;
 mod top;
 #[cfg(test)]
 mod tracking;
+#[cfg(test)]
 mod training;
 #[cfg(test)]
 mod upgrade;

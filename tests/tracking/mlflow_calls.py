@@ -22,7 +22,16 @@ def say(label, call):
 
 def run_view(run):
     info, data = run.info, run.data
-    return [info.run_name, info.status, info.start_time, info.end_time, info.lifecycle_stage, data.params, data.metrics, data.tags]
+    return [
+        info.run_name,
+        info.status,
+        info.start_time,
+        info.end_time,
+        info.lifecycle_stage,
+        data.params,
+        data.metrics,
+        data.tags,
+    ]
 
 
 def version_view(version):
@@ -128,9 +137,15 @@ def artifacts(run_id):
         client.log_artifacts(run_id, str(source), "out")
         client.log_text(run_id, "replaced", "out/a b.txt")
         for path in (None, "out", "out/plots", "out/a b.txt", "none"):
-            say(f"list {path}", lambda path=path: [[one.path, one.is_dir, one.file_size] for one in client.list_artifacts(run_id, path)])
+            say(
+                f"list {path}",
+                lambda path=path: [[one.path, one.is_dir, one.file_size] for one in client.list_artifacts(run_id, path)],
+            )
         copy = Path(client.download_artifacts(run_id, "out", directory))
-        say("download", lambda: sorted([str(one.relative_to(copy)), one.stat().st_size] for one in copy.rglob("*") if one.is_file()))
+        say(
+            "download",
+            lambda: sorted([str(one.relative_to(copy)), one.stat().st_size] for one in copy.rglob("*") if one.is_file()),
+        )
 
 
 def logged_models(project, run_id):
@@ -165,7 +180,10 @@ def registry(run_id):
     say("by alias", lambda: version_view(client.get_model_version_by_alias("net", "best")))
     client.rename_registered_model("net", "renamed")
     say("latest", lambda: sorted([one.version, one.current_stage] for one in client.get_latest_versions("renamed")))
-    say("versions", lambda: [one.version for one in client.search_model_versions(f"run_id = '{run_id}'", order_by=["version_number"])])
+    say(
+        "versions",
+        lambda: [one.version for one in client.search_model_versions(f"run_id = '{run_id}'", order_by=["version_number"])],
+    )
     say("models", lambda: [[one.name, one.description, one.tags] for one in client.search_registered_models("name LIKE 're%'")])
     client.delete_registered_model("renamed")
     say("deleted registered", lambda: client.get_registered_model("renamed"))

@@ -2,8 +2,6 @@
 //!
 //! Everything happens in `OUT_DIR`, so the source tree may be read-only.
 
-#![expect(clippy::print_stdout, reason = "cargo reads a build script's output")]
-
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -35,27 +35,33 @@ fn wait_clean(node: &Node) {
     assert_eq!(left, Vec::<PathBuf>::new());
 }
 
-#[test]
-fn an_erased_experiment_is_in_no_file_of_any_node_even_one_that_was_down() {
-    let lab = Lab::new();
-    let nodes = lab.three();
-    let (leader, [second, absent]) = leader_and_others(&nodes);
+/// Two jobs that share a file. The second has the mark in its code, variables, parameters, console and outputs.
+fn submit_two(lab: &Lab, node: &Node) -> (String, String) {
     let code = lab.path().join("code");
     fs::create_dir(&code).unwrap();
     fs::write(code.join("shared.txt"), "in both experiments").unwrap();
-    let kept = leader.submit_code(&code, &["--name", "kept", "--", "cat", "shared.txt"]);
+    let kept = node.submit_code(&code, &["--name", "kept", "--", "cat", "shared.txt"]);
     fs::write(
         code.join("job.sh"),
         format!("# {MARK}\necho $WHO; seq 3000; echo $WHO > result.txt; echo $WHO >&2; exit 1"),
     )
     .unwrap();
     let (variable, parameter) = (format!("WHO={MARK}"), format!("case={MARK}"));
-    let job = second.submit_code(
+    let job = node.submit_code(
         &code,
         &[
             "--env", &variable, "--param", &parameter, "--", "sh", "job.sh", "{case}",
         ],
     );
+    (kept, job)
+}
+
+#[test]
+fn an_erased_experiment_is_in_no_file_of_any_node_even_one_that_was_down() {
+    let lab = Lab::new();
+    let nodes = lab.three();
+    let (leader, [second, absent]) = leader_and_others(&nodes);
+    let (kept, job) = submit_two(&lab, second);
     let client = Client::of(absent);
     let run = client.start(MARK);
     client.set(&run, MARK, MARK);

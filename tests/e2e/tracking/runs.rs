@@ -110,7 +110,7 @@ fn a_silent_run_is_lost_until_it_reports_again_and_an_agents_task_is_requeued() 
 }
 
 #[test]
-fn roles_apply_and_bad_calls_fail_in_each_clients_own_form() {
+fn roles_apply_to_tracking_clients() {
     let lab = Lab::new();
     let node = lab.one();
     assert_eq!(
@@ -165,6 +165,14 @@ fn roles_apply_and_bad_calls_fail_in_each_clients_own_form() {
         "a token makes no other"
     );
     assert_eq!(owner.upload(&id, "%2E%2E/escape", "x"), 400);
+    assert_eq!(steps(&node, &id, "loss"), [0]);
+}
+
+#[test]
+fn bad_calls_fail_in_each_clients_own_form() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let owner = Client::of(&node);
     let stranger = Client {
         node: &node,
         token: "none".to_owned(),
@@ -198,7 +206,6 @@ fn roles_apply_and_bad_calls_fail_in_each_clients_own_form() {
         };
         assert!(status == expected && has_form, "{path}: {status} {answer}");
     }
-    assert_eq!(steps(&node, &id, "loss"), [0]);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::fs;
 use service::view::{ExperimentList, GroupReply, ModelView};
 
 use super::{Client, names};
-use crate::harness::Lab;
+use crate::harness::{Lab, Node};
 
 #[test]
 fn one_search_covers_scheduled_and_tracked_experiments() {
@@ -65,11 +65,14 @@ fn one_search_covers_scheduled_and_tracked_experiments() {
     );
     let error = node.muster(&["ls", "--where", "lr < 1"]).failure(1);
     assert!(error.contains("unknown field \"lr\""), "{error}");
+    edit_compare_and_register(&node, &sweep, &ended);
+}
 
+fn edit_compare_and_register(node: &Node, sweep: &GroupReply, ended: &str) {
     node.muster(&[
         "edit",
         &sweep.id,
-        &ended,
+        ended,
         "--project",
         "p",
         "--tag",
@@ -81,12 +84,12 @@ fn one_search_covers_scheduled_and_tracked_experiments() {
     node.muster(&["edit", "job.1", "--name", "best", "--untag", "good"])
         .success();
     assert_eq!(
-        names(&node, &["--project", "p", "--where", "tags.good is null"]),
+        names(node, &["--project", "p", "--where", "tags.good is null"]),
         ["best"]
     );
     let error = node.muster(&["edit", "best", "--param", "lr=1"]).failure(1);
     assert!(error.contains("muster clone"), "{error}");
-    let compared = node.muster(&["compare", "best", &ended]).success();
+    let compared = node.muster(&["compare", "best", ended]).success();
     assert!(
         compared.contains("0.005") && compared.contains("0.05"),
         "{compared}"
