@@ -53,7 +53,8 @@ pub(crate) async fn run(flags: &DemoFlags) -> anyhow::Result<ExitCode> {
             ("MUSTER_RENTING__LIST_EVERY".to_owned(), "1s".to_owned()),
         ]);
         cluster.last_settings = cloud::provider(&program, &directory.0)?;
-        cloud::show(&mut cluster).await
+        cloud::show(&mut cluster).await?;
+        showcase::show_link(&cluster).await
     };
     let shown = tokio::select! {
         shown = tokio::time::timeout(PATIENCE, steps) => {

@@ -274,6 +274,8 @@ fn clearml_reads_back_all_it_reports_although_the_leader_is_killed() {
         "{output:?}"
     );
     output.success();
+    let script = other.muster(&["show", "all features", "--diff"]).success();
+    assert!(script.contains("+import tempfile"), "{script}");
     let read = "from clearml import Task; print(Task.get_task(task_name='all features').artifacts['settings'].get(force_download=True))";
     assert!(
         clients

@@ -66,7 +66,9 @@ pub(crate) fn holds(path: &str) -> &'static str {
         "png" | "jpg" | "jpeg" | "gif" | "svg" | "webp" | "bmp" | "tiff" => "image",
         "csv" | "tsv" | "parquet" | "arrow" | "feather" | "xlsx" => "table",
         "txt" | "md" | "log" | "json" | "jsonl" | "yaml" | "yml" | "toml" | "html" => "text",
-        "pt" | "pth" | "ckpt" | "safetensors" | "onnx" | "h5" | "gguf" => "model",
+        "pt" | "pth" | "ckpt" | "safetensors" | "onnx" | "h5" | "gguf" | "keras" | "joblib" => {
+            "model"
+        }
         _ => "file",
     }
 }

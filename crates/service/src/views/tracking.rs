@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ::tracking::{Entity, Part, Status};
-use api::{CauseView, ExperimentSummary, MetricView, SourceChanges};
+use api::{CauseView, ExperimentSummary, FileDifference, MetricView, SourceChanges};
 use serde_json::Value;
 use state_machine::{Experiment, ExperimentPhase};
 use types::{Author, ExperimentSpec, LogIndex, NodeId, QueueName};
@@ -108,7 +108,7 @@ fn script_field(entity: &Entity, name: &str) -> Value {
     serde_json::from_str(entity.attribute(&format!("{}{name}", Entity::SCRIPT))).unwrap_or_default()
 }
 
-/// The commit and uncommitted changes that a ClearML client recorded, if its script was in a repository.
+/// The commit and uncommitted changes that a ClearML client recorded. Outside a repository it records the whole script.
 pub(crate) fn recorded_changes(entity: &Entity) -> Option<SourceChanges> {
     let text = |name| {
         script_field(entity, name)
@@ -117,6 +117,26 @@ pub(crate) fn recorded_changes(entity: &Entity) -> Option<SourceChanges> {
             .to_owned()
     };
     let (commit, diff) = (text("version_num"), text("diff"));
+    if commit.is_empty() && !diff.is_empty() && text("repository").is_empty() {
+        let path = text("entry_point");
+        let head = format!(
+            "--- /dev/null\n+++ b/{path}\n@@ -0,0 +1,{} @@\n",
+            diff.lines().count()
+        );
+        let script = FileDifference {
+            path,
+            change: "added".to_owned(),
+            diff: diff
+                .lines()
+                .fold(head, |text, line| text + "+" + line + "\n"),
+            note: String::new(),
+        };
+        return Some(SourceChanges {
+            experiment: entity.id.to_string(),
+            untracked: vec![script],
+            ..SourceChanges::default()
+        });
+    }
     (!commit.is_empty()).then(|| SourceChanges {
         experiment: entity.id.to_string(),
         commit,

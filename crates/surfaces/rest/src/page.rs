@@ -4,9 +4,11 @@ use axum::extract::Request;
 use axum::http::{Method, header};
 use axum::response::{IntoResponse as _, Response};
 
-/// Users' images are shown from `data:` URLs, which have no origin.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; \
-                      base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+/// Users' images are shown from `data:` URLs, which have no origin. The hash is that of an empty style element, to which
+/// Plotly adds its rules by script.
+const POLICY: &str = "default-src 'none'; script-src 'self'; img-src 'self' data:; connect-src 'self'; \
+    style-src 'self' 'sha256-47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU='; \
+    base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// The response, if the request is for a file of the UI.
 pub(crate) fn answer(request: &Request) -> Option<Response> {

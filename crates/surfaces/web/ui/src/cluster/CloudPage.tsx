@@ -111,7 +111,7 @@ function Autoscaling({ scale }: { scale: Schemas["ScaleView"] }): ReactNode {
       label={label}
       value={limit ? spent : 0}
       max={limit ?? 0}
-      text={`${dollars(spent)} of ${limit ? dollars(limit) : "no limit"}`}
+      text={limit ? `${dollars(spent)} of ${dollars(limit)}` : `${dollars(spent)}, no limit`}
     />
   );
   const hourly = instances.reduce((sum, one) => sum + one.price_microdollars_per_hour, 0);

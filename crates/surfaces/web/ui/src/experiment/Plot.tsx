@@ -48,7 +48,7 @@ function Graph({ figure }: { figure: Figure }): ReactNode {
     void Plotly.newPlot(target, figure.data as Data[], layout, { responsive: true, displayModeBar: false });
     return () => Plotly.purge(target);
   }, [figure, theme]);
-  return <div ref={element} className="plotly-figure" />;
+  return <div ref={element} />;
 }
 
 /** A figure that a ClearML client reported. */
