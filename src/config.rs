@@ -29,49 +29,47 @@ pub(crate) use renting::RawProvider;
 /// Flags of `muster up`.
 #[derive(Clone, Debug, Default, clap::Args, Serialize)]
 pub(crate) struct UpFlags {
-    /// Join the cluster of this token (`muster token new` on any member prints one); @FILE or - reads it from a file or
-    /// standard input, where no other user of the machine sees it.
+    /// Join with a token from `muster token new`; @FILE or - reads it from a file or standard input
     #[arg(long, value_name = "TOKEN")]
     #[serde(skip)]
     pub(crate) join: Option<String>,
-    /// Join anew under a new key after the disk was lost or damaged; the old files are kept aside.
+    /// Join with a new identity after the disk was lost or damaged; old files are moved aside
     #[arg(long, value_name = "TOKEN", conflicts_with = "join")]
     #[serde(skip)]
     pub(crate) rejoin: Option<String>,
-    /// Make a new cluster without first listening for others on the local network.
+    /// Create a cluster without first looking for one on the local network
     #[arg(long, conflicts_with_all = ["join", "rejoin"])]
     #[serde(skip)]
     pub(crate) new: bool,
-    /// Submit only: take no attempts, hold no vote (a laptop).
+    /// Only submit: run no jobs and never vote, as on a laptop
     #[arg(long)]
     #[serde(skip)]
     pub(crate) no_work: bool,
-    /// Settings file; default: muster.toml in the data directory, if there.
+    /// Settings file (default: muster.toml in the data directory)
     #[arg(long, value_name = "FILE")]
     #[serde(skip)]
     pub(crate) config: Option<PathBuf>,
-    /// Directory of this node's key, log, blobs and attempts.
+    /// Directory for this node's key, log, blobs and attempts
     #[arg(long, value_name = "DIR", env = "MUSTER_DATA_DIR")]
     #[serde(skip)]
     data_dir: Option<PathBuf>,
-    /// Name of this node; default: the host name.
+    /// Name of this node (default: the host name)
     #[arg(long)]
     #[serde(skip_serializing_if = "Option::is_none")]
     name: Option<String>,
-    /// Address for peers, an IP or IP:PORT; the bulk plane listens on the port after it. Default 0.0.0.0:7718.
+    /// Address for other nodes; bulk transfers use the next port (default 0.0.0.0:7718)
     #[arg(long, value_name = "IP[:PORT]")]
     #[serde(skip_serializing_if = "Option::is_none")]
     listen: Option<String>,
-    /// Address of the HTTP API; default 127.0.0.1. One that other machines reach speaks TLS and needs a user token to be
-    /// there (`muster user add`).
+    /// Address of the HTTP API (default 127.0.0.1). Beyond loopback it uses TLS, and a user token must exist
     #[arg(long, value_name = "IP")]
     #[serde(skip_serializing_if = "Option::is_none")]
     api_address: Option<String>,
-    /// TCP port of the HTTP API; default 7717, 0 takes any free one.
+    /// Port of the HTTP API and web UI (default 7717; 0: any free one)
     #[arg(long, value_name = "PORT")]
     #[serde(skip_serializing_if = "Option::is_none")]
     port: Option<u16>,
-    /// Unix socket of the command line; default: `NAME.sock` where `muster` looks for it.
+    /// Unix socket for the command line (default: `NAME.sock`, where `muster` finds it)
     #[arg(long, value_name = "PATH")]
     #[serde(skip_serializing_if = "Option::is_none")]
     socket: Option<PathBuf>,
@@ -79,11 +77,11 @@ pub(crate) struct UpFlags {
     #[arg(long)]
     #[serde(skip)]
     pub(crate) no_mdns: bool,
-    /// What to do with an experiment that holds more GPU memory than it was given: warn, or stop it. Default warn.
+    /// What to do when a job exceeds its share of a GPU's memory (default: warn)
     #[arg(long, value_name = "warn|stop")]
     #[serde(skip_serializing_if = "Option::is_none")]
     vram_overuse: Option<String>,
-    /// Timing of a new cluster: lan, or wan for machines far apart.
+    /// Timeouts of a new cluster: lan, or wan for distant machines
     #[arg(long, value_name = "lan|wan")]
     #[serde(skip_serializing_if = "Option::is_none")]
     timing: Option<String>,

@@ -22,13 +22,13 @@ const PATIENCE: Duration = Duration::from_secs(300);
 /// Flags of `muster demo`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct DemoFlags {
-    /// End when the demonstration is over, with 0 or 1, instead of leaving the cluster up.
+    /// Exit after the demo instead of leaving the cluster running
     #[arg(long)]
     exit: bool,
-    /// First of three HTTP ports on 127.0.0.1; default: free ones.
+    /// First of three HTTP ports on 127.0.0.1 (default: free ones)
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
-    /// Show instead how machines are rented when the queue fills, and given back.
+    /// Demonstrate autoscaling on a simulated cloud
     #[arg(long)]
     cloud: bool,
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-const GROUPS: [(&str, &[&str]); 7] = [
+pub(crate) const GROUPS: [(&str, &[&str]); 7] = [
     (
         "Run experiments",
         &["run", "clone", "rerun", "stop", "migrate"],
@@ -35,8 +35,18 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ),
 ];
 
-/// Replaces the flat list of subcommands in the help of `command`.
-pub(crate) fn grouped(command: clap::Command) -> clap::Command {
+/// Commands that talk to no running node, and so have no use for the global options.
+const OFFLINE: [&str; 4] = ["up", "demo", "restore", "recover"];
+
+/// Replaces the flat list of subcommands in the help of `command`, and hides the global options where they do nothing.
+pub(crate) fn grouped(mut command: clap::Command) -> clap::Command {
+    let hidden: Vec<_> = command
+        .get_arguments()
+        .map(|global| global.clone().hide(true))
+        .collect();
+    for name in OFFLINE {
+        command = command.mut_subcommand(name, |subcommand| subcommand.args(&hidden));
+    }
     let heading = *command.get_styles().get_header();
     let mut list = String::new();
     for (title, names) in GROUPS {
@@ -56,6 +66,22 @@ pub(crate) fn grouped(command: clap::Command) -> clap::Command {
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory as _;
+
+    #[test]
+    fn up_accepts_the_global_options_but_does_not_list_them() {
+        let mut command = super::grouped(crate::Arguments::command());
+        let help = command
+            .try_get_matches_from_mut(["muster", "up", "--help"])
+            .unwrap_err()
+            .to_string();
+        assert!(
+            help.contains("--join") && !help.contains("--stale"),
+            "{help}"
+        );
+        command
+            .try_get_matches_from_mut(["muster", "up", "--no-color"])
+            .unwrap();
+    }
 
     #[test]
     fn every_visible_command_is_listed_once_within_100_columns() {

@@ -17,6 +17,8 @@ mod node;
 mod offline;
 mod providing;
 mod raft_transport;
+#[cfg(test)]
+mod reference;
 mod removal;
 mod signals;
 

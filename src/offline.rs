@@ -18,16 +18,16 @@ pub(crate) struct RestoreFlags {
     /// An empty directory for the node.
     #[arg(long, value_name = "DIR", env = "MUSTER_DATA_DIR")]
     data_dir: Option<PathBuf>,
-    /// Put source trees and recorded output back too, of a backup made with --with-blobs.
+    /// Also restore code, logs and outputs, from a backup made with --with-blobs
     #[arg(long)]
     with_blobs: bool,
-    /// Go on as the same cluster instead of as a new one. Only if the old one is gone for good.
+    /// Keep the cluster's identity; use it only if the old cluster is permanently gone
     #[arg(long, requires = "cluster_key")]
     same_cluster: bool,
     /// The old cluster's key: `cluster.key` in the data directory of one of its voters.
     #[arg(long, value_name = "FILE", requires = "same_cluster")]
     cluster_key: Option<PathBuf>,
-    /// Number of the new history, if one above the backup's was used by an earlier restore or recovery.
+    /// The new incarnation number, if an earlier restore or recovery used the next one
     #[arg(long, value_name = "N")]
     incarnation: Option<u64>,
 }
@@ -38,19 +38,19 @@ pub(crate) struct RecoverFlags {
     /// Directory of the stopped node.
     #[arg(long, value_name = "DIR", env = "MUSTER_DATA_DIR")]
     data_dir: Option<PathBuf>,
-    /// Do it.
+    /// Perform the recovery
     #[arg(long)]
     force: bool,
-    /// A voter whose disk never comes back, by name or id; each other voter must be named.
+    /// A voter whose disk is permanently lost; name every other voter
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     i_have_lost: Vec<String>,
-    /// Do not look whether the other voters still answer.
+    /// Skip the check that the other voters are unreachable
     #[arg(long)]
     offline_voters_are_gone: bool,
-    /// The cluster's key, where this node has none because it never voted.
+    /// The cluster's key, if this node has none because it never voted
     #[arg(long, value_name = "FILE")]
     cluster_key: Option<PathBuf>,
-    /// Number of the new history, if the next one was used already.
+    /// The new incarnation number, if the next one is already used
     #[arg(long, value_name = "N")]
     incarnation: Option<u64>,
 }

@@ -108,6 +108,8 @@ mod tracking;
 #[cfg(test)]
 mod training;
 #[cfg(test)]
+mod tutorial;
+#[cfg(test)]
 mod upgrade;
 #[cfg(test)]
 mod usage;

@@ -11,9 +11,9 @@ use crate::output::amounts::plain;
 /// Options of `muster accept`.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Id, start of an id, or name
+    /// An experiment: its id, an id prefix or its name
     experiment: String,
-    /// Number of the attempt; default: the newest that succeeded late
+    /// Attempt number (default: the newest that succeeded after it was marked lost)
     #[arg(long, value_name = "N")]
     attempt: Option<u32>,
 }

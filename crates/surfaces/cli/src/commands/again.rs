@@ -14,16 +14,16 @@ use crate::retry::while_unavailable;
 /// What both have.
 #[derive(Debug, clap::Args)]
 pub(super) struct Submission {
-    /// Names this submission: the same key submits once (default: a random one)
+    /// Idempotency key: submissions with the same key run once (default: random)
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
-    /// Refuse at once when no node of the cluster could ever run it
+    /// Fail at once if no node could ever run it
     #[arg(long)]
     fail_if_impossible: bool,
-    /// Print the output until the end, and exit as the command does
+    /// Follow the output, and exit with the command's exit code
     #[arg(short, long)]
     follow: bool,
-    /// Go on from its last checkpoint instead of from the beginning
+    /// Resume from its last checkpoint
     #[arg(long)]
     from_checkpoint: bool,
 }
@@ -34,13 +34,13 @@ pub(super) struct Submission {
     after_help = "An option that is not given keeps the original's value instead of its default.\n--env, --param, --secret, --data, --output and --mount add to the original's."
 )]
 pub struct Clone {
-    /// Id, the start of one, or a name
+    /// An experiment: its id, an id prefix or its name
     experiment: String,
     #[command(flatten)]
     submission: Submission,
     #[command(flatten)]
     options: Options,
-    /// Another command and its arguments
+    /// A different command, with its arguments
     #[arg(trailing_var_arg = true, value_name = "COMMAND")]
     command: Vec<String>,
 }
@@ -48,9 +48,9 @@ pub struct Clone {
 /// Options of `muster rerun`.
 #[derive(Debug, clap::Args)]
 pub struct Rerun {
-    /// Id, the start of one, or a name
+    /// An experiment: its id, an id prefix or its name
     experiment: String,
-    /// The node on which it is to run (default: wherever it fits)
+    /// Run on this node (default: any that fits)
     #[arg(long, value_name = "NODE")]
     on: Option<String>,
     #[command(flatten)]

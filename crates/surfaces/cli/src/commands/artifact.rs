@@ -22,23 +22,23 @@ const PIECES_WAITING: usize = 4;
 /// Options of `muster artifact`.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Id, the start of one, or a name; it must be running
+    /// A running experiment: its id, an id prefix or its name
     experiment: String,
-    /// The file: a plot, a table, a text, anything
+    /// The file to add
     file: PathBuf,
-    /// What it is called (default: the name of the file)
+    /// Its path among the outputs (default: the file's name)
     #[arg(long, value_name = "PATH")]
     name: Option<String>,
-    /// Rank of an experiment on several nodes; default: the first
+    /// Rank of a multi-node experiment (default 0)
     #[arg(long, value_name = "NUMBER")]
     rank: Option<u32>,
-    /// The step of the training that it belongs to
+    /// The training step that it belongs to
     #[arg(long, value_name = "NUMBER")]
     step: Option<u64>,
-    /// What it shows
+    /// A caption
     #[arg(long, value_name = "TEXT")]
     caption: Option<String>,
-    /// What it is, where its name does not say it: image, table, text, model, file
+    /// Its kind: image, table, text, model or file (default: by its extension)
     #[arg(long, value_name = "KIND")]
     kind: Option<String>,
 }

@@ -25,7 +25,7 @@ const RECONNECT_WINDOW: Duration = Duration::from_secs(60);
 /// Options of `muster attach`.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Id, the start of one, or a name
+    /// An experiment: its id, an id prefix or its name
     experiment: String,
 }
 

@@ -16,14 +16,14 @@ use crate::retry::while_unavailable;
 /// What to do with the history.
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
-    /// Check the whole history: every hash, and the signatures of the replicas under its end
+    /// Verify the hash chain and the replicas' signatures
     Verify {
-        /// An exported file; without it, what the node has now. Needs no node
+        /// An exported file, which needs no node (default: the cluster's log)
         file: Option<PathBuf>,
     },
-    /// Write the whole history to a file that can be checked anywhere
+    /// Export the audit log to a file that can be verified offline
     Export {
-        /// Where to; must not exist
+        /// The file to create
         file: PathBuf,
     },
 }
@@ -34,19 +34,19 @@ pub(super) enum Command {
 pub struct Arguments {
     #[command(subcommand)]
     command: Option<Command>,
-    /// Only what was done about this experiment: id, the start of one, or a name
+    /// Only entries about this experiment
     #[arg(long, short)]
     experiment: Option<String>,
-    /// Only what was done by this user, node, or user@node
+    /// Only entries by this user, node or user@node
     #[arg(long)]
     by: Option<String>,
-    /// Only this action, as `attempt-placed`
+    /// Only this action, such as `attempt-placed`
     #[arg(long)]
     action: Option<String>,
-    /// Only from this time on, as `2026-11-24T12:00Z`, `2026-11-24` or `3h` (ago)
+    /// Only entries since this time, such as `2026-11-24T12:00Z`, `2026-11-24` or `3h`
     #[arg(long, value_parser = super::moment::parse)]
     since: Option<u64>,
-    /// At most so many entries, the newest
+    /// Maximum number of entries; the newest are shown
     #[arg(long, default_value_t = 100)]
     limit: u64,
 }

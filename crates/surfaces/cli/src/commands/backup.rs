@@ -18,7 +18,7 @@ use super::{READ_WINDOW, Session};
 /// What to do with a backup.
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// Check a backup from its first byte to its last; needs no node
+    /// Verify a backup file; needs no node
     Verify {
         /// The backup
         file: PathBuf,
@@ -31,10 +31,10 @@ enum Command {
 pub struct Arguments {
     #[command(subcommand)]
     command: Option<Command>,
-    /// Where to; must not exist
+    /// The file to create
     #[arg(required = true)]
     file: Option<PathBuf>,
-    /// Also all source trees and recorded output
+    /// Include code, logs and outputs
     #[arg(long)]
     with_blobs: bool,
 }

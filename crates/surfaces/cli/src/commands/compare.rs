@@ -9,10 +9,10 @@ use super::Session;
 /// Options of `muster compare`.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Two to eight ids, starts of ids, or names; the code of all is compared with that of the first
+    /// Two to eight experiments; code is compared with that of the first
     #[arg(required = true, num_args = 2..=8)]
     experiments: Vec<String>,
-    /// Also what is the same in all of them
+    /// Also show equal values
     #[arg(short, long)]
     all: bool,
     /// Only name the files that differ

@@ -10,14 +10,14 @@ use crate::output;
 /// What a bill is made for.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Lines for what
+    /// Group the costs by this
     #[arg(long, value_name = "user|queue|node|day|experiment", default_value = "user",
         value_parser = ["user", "queue", "node", "day", "experiment"])]
     by: String,
     /// From this day on, such as 2026-12-01 or 7d (ago); costs are kept by whole UTC days (default: today)
     #[arg(long, value_name = "TIME", value_parser = how_far_back)]
     since: Option<DurationMs>,
-    /// Comma-separated lines for other programs
+    /// Print CSV
     #[arg(long)]
     csv: bool,
 }

@@ -23,64 +23,64 @@ const MAX_ALL: &str = "16TiB";
 /// What to do with data sets: directories with a name, in numbered versions, that experiments read by `run --data`.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Store a directory as a new version of a data set; files that are stored already are not sent again
+    /// Upload a directory as a new version; unchanged files are not sent again
     Put {
         /// The directory
         directory: PathBuf,
         /// Name of the data set
         #[arg(long, value_name = "NAME", value_parser = name)]
         name: String,
-        /// From now on keep the data set on so many machines (0: as many as everything else, two by default)
+        /// Number of replicas from now on (0: the cluster's default, usually two)
         #[arg(long, value_name = "NUMBER")]
         copies: Option<u32>,
-        /// From now on keep so many versions by themselves (0: all); those that are pinned or read stay too
+        /// Number of versions to keep from now on, besides pinned and used ones (0: all)
         #[arg(long, value_name = "NUMBER")]
         keep: Option<u32>,
     },
     /// List data sets and their versions
     Ls {
-        /// Only this one, with its files
+        /// List the files of this version
         #[arg(value_name = "NAME[@VERSION]", value_parser = reference)]
         data: Option<Reference>,
     },
-    /// Fetch a version into a directory; what is there already is kept, so that it goes on where it was cut off
+    /// Download a version; an interrupted download resumes
     Get {
-        /// Name, and the version if not the newest
+        /// The data set, and its version (default: the newest)
         #[arg(value_name = "NAME[@VERSION]", value_parser = reference)]
         data: Reference,
-        /// Where to
+        /// The destination
         directory: PathBuf,
     },
-    /// Say which files differ between two versions
+    /// List the files that differ between two versions
     Diff {
-        /// The one
+        /// The first version
         #[arg(value_name = "NAME@VERSION", value_parser = reference)]
         old: Reference,
-        /// The other
+        /// The second version
         #[arg(value_name = "NAME@VERSION", value_parser = reference)]
         new: Reference,
     },
-    /// Remove a version that is not pinned and that nothing reads that waits or runs
+    /// Remove a version that is neither pinned nor in use
     Rm {
-        /// Which
+        /// The version
         #[arg(value_name = "NAME@VERSION", value_parser = numbered)]
         data: Reference,
     },
-    /// Have a version stay until it is unpinned
+    /// Protect a version from removal
     Pin {
-        /// Which
+        /// The version
         #[arg(value_name = "NAME@VERSION", value_parser = numbered)]
         data: Reference,
     },
-    /// Let a version be removed again
+    /// Allow a version to be removed
     Unpin {
-        /// Which
+        /// The version
         #[arg(value_name = "NAME@VERSION", value_parser = numbered)]
         data: Reference,
     },
-    /// Remove stored files that nothing needs any more, now instead of within the hour (administrators)
+    /// Collect unreferenced files now instead of within the hour (administrators only)
     Gc {
-        /// Only say, for each machine, what would go and why the rest stays
+        /// Only report what each node would delete and keep
         #[arg(long)]
         dry_run: bool,
     },

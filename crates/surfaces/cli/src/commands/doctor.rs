@@ -12,7 +12,7 @@ use crate::output;
 /// Options of `muster doctor`.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Only these nodes: name, id, or the start of either
+    /// Only these nodes: names, ids or prefixes
     #[arg(value_name = "NODE")]
     machines: Vec<String>,
 }

@@ -15,15 +15,15 @@ pub(super) const HUNG_UP: u8 = 128 + 1;
 /// Options of `muster exec`.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Id, the start of one, or a name; it must be running
+    /// A running experiment: its id, an id prefix or its name
     experiment: String,
-    /// Give the command a terminal: for a shell and whatever is not only read
+    /// Allocate a terminal
     #[arg(short, long)]
     tty: bool,
-    /// Pass standard input: it always is; for hands that type -it
+    /// Accepted so that -it works; standard input is always passed
     #[arg(short, long)]
     interactive: bool,
-    /// Rank of an experiment on several nodes; default: the first
+    /// Rank of a multi-node experiment (default 0)
     #[arg(long, value_name = "NUMBER")]
     rank: Option<u32>,
     /// The command and its arguments, run without a shell

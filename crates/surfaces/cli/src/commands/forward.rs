@@ -26,15 +26,15 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 /// Options of `muster forward`.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Id, the start of one, or a name; it must be running
+    /// A running experiment: its id, an id prefix or its name
     experiment: String,
-    /// Port of this machine, and that on which the experiment listens if it is another; 0: a free one of this machine
+    /// The local port (0: any free one), and the job's port if it differs
     #[arg(value_name = "[LOCAL:]REMOTE", value_parser = ports)]
     ports: Ports,
-    /// Rank of an experiment on several nodes; default: the first
+    /// Rank of a multi-node experiment (default 0)
     #[arg(long, value_name = "NUMBER")]
     rank: Option<u32>,
-    /// Address of this machine to listen on; any other than this one lets other machines in
+    /// Local address to listen on; one beyond loopback admits other machines
     #[arg(long, value_name = "IP", default_value_t = IpAddr::V4(Ipv4Addr::LOCALHOST))]
     address: IpAddr,
 }

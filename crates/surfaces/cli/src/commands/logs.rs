@@ -13,24 +13,24 @@ use crate::retry::while_unavailable;
 /// Options of `muster logs`.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Id, the start of one, or a name
+    /// An experiment: its id, an id prefix or its name
     experiment: String,
-    /// Go on until the experiment ends
+    /// Follow the output until the experiment ends
     #[arg(short, long)]
     follow: bool,
     /// Only this attempt
     #[arg(long, value_name = "NUMBER")]
     attempt: Option<u32>,
-    /// Only this rank of an experiment on several nodes
+    /// Only this rank of a multi-node experiment
     #[arg(long, value_name = "NUMBER")]
     rank: Option<u32>,
-    /// From this record on
+    /// Start at this record
     #[arg(long, value_name = "NUMBER", requires = "attempt")]
     from: Option<u64>,
-    /// Only the last so many lines, then, with -f, what comes
+    /// Start with this many of the last lines
     #[arg(long, value_name = "LINES", conflicts_with = "from")]
     tail: Option<u64>,
-    /// Put the time (UTC) before each line
+    /// Prefix each line with its time (UTC)
     #[arg(short, long)]
     timestamps: bool,
 }

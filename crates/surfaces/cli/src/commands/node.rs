@@ -22,82 +22,82 @@ const LOOK: Duration = Duration::from_millis(500);
 /// What to do with machines: each by its name, id, or a unique start of either.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Place nothing new on a node and give its vote back, before it is stopped or removed
+    /// Stop scheduling on a node and remove its vote, for maintenance or removal
     Drain {
         /// The node
         #[arg(value_name = "NODE")]
         machine: String,
-        /// Move what runs there, instead of letting it finish
+        /// Migrate its jobs instead of letting them finish
         #[arg(long)]
         now: bool,
-        /// Return when nothing runs there and it does not vote any more
+        /// Wait until it has no jobs and no vote
         #[arg(long)]
         wait: bool,
-        /// Why, for the others
+        /// The reason, shown to other users
         #[arg(long, default_value = "")]
         reason: String,
     },
-    /// Take a drained node into use again
+    /// Return a drained node to service
     Undrain {
         /// The node
         #[arg(value_name = "NODE")]
         machine: String,
     },
-    /// Take a node out of the cluster, for good
+    /// Remove a node permanently
     Remove {
         /// The node
         #[arg(value_name = "NODE")]
         machine: String,
-        /// Also while it runs something: that is placed again when its leases are over
+        /// Remove it despite running jobs; they are rescheduled when their leases expire
         #[arg(long)]
         now: bool,
-        /// The machine will never run again: what it ran is placed again at once
+        /// Confirm that the machine will never run again, and reschedule its jobs at once
         #[arg(long, conflicts_with = "now")]
         is_dead: bool,
-        /// Why, for the others and for the screen of that machine
+        /// The reason, shown to other users and on that node
         #[arg(long, default_value = "")]
         reason: String,
     },
-    /// Make a node vote, before others
+    /// Make a node a preferred voter
     Promote {
         /// The node
         #[arg(value_name = "NODE")]
         machine: String,
     },
-    /// Make a node not vote
+    /// Prevent a node from voting
     Demote {
         /// The node
         #[arg(value_name = "NODE")]
         machine: String,
     },
-    /// Give labels to a node, or take them off with NAME=; without any, show them
+    /// Show, set or remove a node's labels
     Label {
         /// The node
         #[arg(value_name = "NODE")]
         machine: String,
-        /// Labels; NAME= takes one off, whatever the node's settings say
+        /// Labels to set; NAME= removes one, even if it is in the node's settings
         #[arg(value_name = "NAME=VALUE", value_parser = label)]
         labels: Vec<(String, Option<String>)>,
     },
-    /// Let a node take experiments of one person only, for a time
+    /// Reserve a node for one user, for a limited time
     Reserve {
         /// The node
         #[arg(value_name = "NODE")]
         machine: String,
-        /// Whose it is to be
+        /// The user
         #[arg(long = "for", value_name = "USER")]
         user: String,
-        /// For how long, such as 4h or 2d
+        /// The duration, such as 4h or 2d
         #[arg(long, value_name = "TIME", value_parser = parse_duration)]
         time: DurationMs,
     },
-    /// Let a node take experiments of everybody again
+    /// End a node's reservation
     Unreserve {
         /// The node
         #[arg(value_name = "NODE")]
         machine: String,
     },
-    /// Leave the vote of a node to the rule again
+    /// Undo promote or demote
     Unpin {
         /// The node
         #[arg(value_name = "NODE")]

@@ -11,10 +11,10 @@ use crate::output::amounts::plain;
 /// Options of `muster purge`.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Ids, starts of ids, or names
+    /// Experiments: ids, id prefixes or names
     #[arg(required = true, value_name = "EXPERIMENT")]
     experiments: Vec<String>,
-    /// Why, for people and the audit
+    /// The reason, for the audit log
     #[arg(long, default_value = "", value_name = "TEXT")]
     reason: String,
 }

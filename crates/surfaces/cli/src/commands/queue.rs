@@ -22,7 +22,7 @@ use crate::retry::while_unavailable;
 pub enum Command {
     /// List queues
     Ls,
-    /// Make a queue
+    /// Create a queue
     Create {
         /// Its name
         name: String,
@@ -30,35 +30,35 @@ pub enum Command {
         #[arg(long, default_value_t = 0, allow_negative_numbers = true)]
         priority: i32,
     },
-    /// Place nothing of a queue until it is resumed; what runs goes on
+    /// Stop starting a queue's experiments; running ones continue
     Pause {
         /// The queue
         queue: String,
-        /// Why, for the others
+        /// The reason, shown to other users
         #[arg(long, default_value = "")]
         reason: String,
     },
-    /// Let a paused queue go on
+    /// Resume a paused queue
     Resume {
         /// The queue
         queue: String,
     },
-    /// Set priority, part and limits of a queue; what is not given stays
+    /// Change a queue's priority, weight or limits
     Set(Shape),
     /// Show or set the GPUs, CPUs and memory of each ClearML task in a queue
     Resources(resources::Arguments),
-    /// Give a waiting experiment another place in its queue (in front: administrators, or while nobody else waits there)
+    /// Reorder a waiting experiment; only administrators can overtake other users
     Reorder {
-        /// Id, the start of one, or a name
+        /// An experiment: its id, an id prefix or its name
         experiment: String,
         #[command(flatten)]
         place: Place,
     },
     /// Move a waiting experiment to another queue
     Move {
-        /// Id, the start of one, or a name
+        /// An experiment: its id, an id prefix or its name
         experiment: String,
-        /// Where to
+        /// The destination
         queue: String,
     },
 }
@@ -67,16 +67,16 @@ pub enum Command {
 #[derive(Debug, clap::Args)]
 #[group(required = true, multiple = false)]
 pub struct Place {
-    /// Before all others
+    /// Move it to the front
     #[arg(long)]
     first: bool,
-    /// After all others
+    /// Move it to the back
     #[arg(long)]
     last: bool,
-    /// Right before this one
+    /// Move it directly before this experiment
     #[arg(long, value_name = "EXPERIMENT")]
     before: Option<String>,
-    /// Where its priority and age put it
+    /// Restore the order by priority and age
     #[arg(long)]
     ordinary: bool,
 }
@@ -89,34 +89,34 @@ pub struct Shape {
     /// Queues of higher priority are served first
     #[arg(long, allow_negative_numbers = true)]
     priority: Option<i32>,
-    /// Its part among queues of the same priority (1 is ordinary)
+    /// Its fair-share weight among queues of the same priority (default 1)
     #[arg(long, value_name = "NUMBER")]
     weight: Option<u32>,
-    /// Most experiments at once (0: no limit)
+    /// Maximum running experiments (0: no limit)
     #[arg(long, value_name = "NUMBER")]
     max_running: Option<u64>,
-    /// Most GPUs at once (0: no limit)
+    /// Maximum GPUs (0: no limit)
     #[arg(long, value_name = "NUMBER", value_parser = parse_gpus)]
     max_gpus: Option<u64>,
-    /// Most cores at once (0: no limit)
+    /// Maximum CPU cores (0: no limit)
     #[arg(long, value_name = "NUMBER", value_parser = parse_cpus)]
     max_cpus: Option<u64>,
-    /// Most memory at once (0: no limit)
+    /// Maximum memory (0: no limit)
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     max_memory: Option<u64>,
-    /// Most experiments of each user at once (0: no limit)
+    /// Maximum running experiments per user (0: no limit)
     #[arg(long, value_name = "NUMBER")]
     max_running_per_user: Option<u64>,
-    /// Most GPUs of each user at once (0: no limit)
+    /// Maximum GPUs per user (0: no limit)
     #[arg(long, value_name = "NUMBER", value_parser = parse_gpus)]
     max_gpus_per_user: Option<u64>,
-    /// Most cores of each user at once (0: no limit)
+    /// Maximum CPU cores per user (0: no limit)
     #[arg(long, value_name = "NUMBER", value_parser = parse_cpus)]
     max_cpus_per_user: Option<u64>,
-    /// Most memory of each user at once (0: no limit)
+    /// Maximum memory per user (0: no limit)
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     max_memory_per_user: Option<u64>,
-    /// No limits, but those that are given with this
+    /// Remove all limits except those given here
     #[arg(long)]
     no_limits: bool,
 }

@@ -20,42 +20,42 @@ use crate::output;
 /// What to do with rented machines.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Show what may be rented, what is rented and what it has cost (as without a word)
+    /// Show the policy, instances and spend (the default)
     Show,
-    /// Show what would be rented or given back now, and why; nothing is done
+    /// Show what would be launched or terminated now, and why
     Plan,
-    /// Show rented machines that are gone too, with the reasons of their start and end
+    /// List current and past instances, with the reasons for their start and end
     History,
-    /// Change what may be rented; what is not given stays
+    /// Change the autoscaling limits and policy
     Policy(Policy),
-    /// Rent no machines for now; what runs goes on, and ends when it is empty
+    /// Stop launching instances; existing ones terminate when idle
     Pause {
-        /// Why, for the others
+        /// The reason, shown to other users
         #[arg(long, default_value = "")]
         reason: String,
     },
-    /// Pause, and give back all rented machines, each when what runs there has finished
+    /// Pause, and terminate each instance when its jobs have finished
     ToZero {
-        /// Do not wait: what runs there saves its work and is queued again
+        /// Checkpoint and requeue running jobs instead of waiting for them
         #[arg(long)]
         now: bool,
-        /// Why, for the others
+        /// The reason, shown to other users
         #[arg(long, default_value = "")]
         reason: String,
     },
-    /// Rent machines again
+    /// Resume autoscaling
     Resume,
-    /// End a rented machine; what runs there goes on elsewhere
+    /// Terminate an instance, and reschedule its jobs
     End {
         /// Its id, or the name of its node
         machine: String,
-        /// Why, for the others
+        /// The reason, shown to other users
         #[arg(long, default_value = "")]
         reason: String,
     },
-    /// Check that providers have what a launch needs: credentials, permissions, images, networks
+    /// Check each provider's credentials, permissions, images and networks
     Doctor,
-    /// Prices that count more than what providers say
+    /// Override the providers' prices
     #[command(subcommand)]
     Prices(Prices),
 }
@@ -71,47 +71,47 @@ pub enum Prices {
         /// The file
         file: PathBuf,
     },
-    /// Forget them: what providers say counts
+    /// Remove the imported prices
     Clear,
 }
 
 /// What may be rented.
 #[derive(Debug, clap::Args)]
 pub struct Policy {
-    /// Machines at once (0: none)
+    /// Maximum instances (0: none)
     #[arg(long, value_name = "NUMBER")]
     max_instances: Option<u32>,
-    /// GPUs of them at once (0: no limit)
+    /// Maximum GPUs of all instances (0: no limit)
     #[arg(long, value_name = "NUMBER")]
     max_gpus: Option<u32>,
-    /// Dollars for an hour of all of them (0: no limit)
+    /// Maximum hourly price of all instances (0: no limit)
     #[arg(long, value_name = "DOLLARS", value_parser = parse_dollars)]
     max_per_hour: Option<u64>,
-    /// Dollars a day, UTC (0: no limit)
+    /// Daily budget, in UTC (0: no limit)
     #[arg(long, value_name = "DOLLARS", value_parser = parse_dollars)]
     max_per_day: Option<u64>,
-    /// Dollars a month, UTC (0: no limit)
+    /// Monthly budget, in UTC (0: no limit)
     #[arg(long, value_name = "DOLLARS", value_parser = parse_dollars)]
     max_per_month: Option<u64>,
-    /// Part of the daily limit that one user may cause, in percent (0: all of it)
+    /// Share of the daily budget that one user may spend (0: all)
     #[arg(long, value_name = "PERCENT")]
     user_percent: Option<u32>,
-    /// Dollars a day that the experiments of a queue may cause on rented machines (0: no limit); may be given several times
+    /// Daily budget of a queue (0: no limit; repeatable)
     #[arg(long = "queue-per-day", value_name = "QUEUE=DOLLARS", value_parser = queue_limit)]
     queues: Vec<(String, u64)>,
-    /// How long an experiment may wait for room that comes free before a machine is started for it
+    /// How long an experiment may wait for existing capacity before an instance is launched
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     wait: Option<DurationMs>,
-    /// Spot machines: never, for experiments with checkpoints, or for all
+    /// Use spot instances never, for experiments with checkpoints, or always
     #[arg(long, value_name = "never|resumable|always")]
     spot: Option<String>,
-    /// Start none in these hours of the day, UTC, as 20-6 (0-0: always allowed)
+    /// Launch nothing in these hours (UTC), such as 20-6 (0-0: no quiet hours)
     #[arg(long, value_name = "FROM-TO", value_parser = hours)]
     quiet: Option<(u8, u8)>,
-    /// Machines that are kept even when nothing waits
+    /// Minimum number of instances
     #[arg(long, value_name = "NUMBER")]
     keep: Option<u32>,
-    /// End what does nothing for so long on a rented machine, unless it has a limit of its own (0s: nothing)
+    /// Stop jobs that are idle for this long on an instance, unless they have their own limit (0s: never)
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     idle_limit: Option<DurationMs>,
 }

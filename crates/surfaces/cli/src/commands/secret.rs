@@ -14,29 +14,29 @@ use crate::{output, secret_input};
 /// What to do with secrets, which experiments use by `run --secret`.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Keep a secret, or give it another value: typed without being shown, out of a file, or from another program
+    /// Create or update a secret, from a hidden prompt, a file or standard input
     Set {
-        /// Its name, which is also that of the variable that carries it
+        /// Its name, which is also the name of its environment variable
         #[arg(value_parser = name)]
         name: String,
-        /// Read it from standard input; a value here would be in the history of your shell, and is refused
+        /// Read it from standard input; a value is rejected here, to keep it out of your shell history
         #[arg(value_name = "-", num_args = 0..)]
         source: Vec<String>,
         /// Read it from a file
         #[arg(long, value_name = "FILE", conflicts_with = "source")]
         from_file: Option<PathBuf>,
-        /// All members may use it; you and administrators change it
+        /// Let all members use it; only you and administrators can change it
         #[arg(long)]
         shared: bool,
     },
-    /// List the secrets that you may use, without their values: who set them, and who used them last
+    /// List your secrets, with who set and last used them
     Ls,
-    /// Forget a secret; what runs with it keeps it
+    /// Delete a secret; running jobs keep its value
     Rm {
         /// Its name
         #[arg(value_parser = name)]
         name: String,
-        /// The one that all members may use
+        /// Delete the shared secret of this name
         #[arg(long)]
         shared: bool,
     },

@@ -17,15 +17,15 @@ const USED_PATIENCE: Duration = Duration::from_secs(3);
 /// Options of `muster show`.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Id, the start of one, or a name; or the id of a group
+    /// An experiment (id, id prefix or name), or the id of a sweep
     experiment: String,
-    /// A metric that the table of a group shows; may be given several times (default: the first four by name)
+    /// Show this metric in a sweep's table (repeatable; default: the first four by name)
     #[arg(long = "metric", value_name = "NAME")]
     metrics: Vec<String>,
-    /// How its code differed from the commit, as a patch that `git apply` takes
+    /// Print its uncommitted changes as a patch for `git apply`
     #[arg(long, conflicts_with = "metrics")]
     diff: bool,
-    /// What was installed in its environment, one `name==version` to a line
+    /// Print its installed packages as `name==version`
     #[arg(long, conflicts_with_all = ["metrics", "diff"])]
     packages: bool,
 }

@@ -11,9 +11,9 @@ use crate::output::amounts::plain;
 /// Options of `muster hold`.
 #[derive(Debug, clap::Args)]
 pub struct Hold {
-    /// Id, the start of one, or a name
+    /// An experiment: its id, an id prefix or its name
     experiment: String,
-    /// Why, for the others
+    /// The reason, shown to other users
     #[arg(long, default_value = "")]
     reason: String,
 }
@@ -21,16 +21,16 @@ pub struct Hold {
 /// Options of `muster release`.
 #[derive(Debug, clap::Args)]
 pub struct Release {
-    /// Id, the start of one, or a name
+    /// An experiment: its id, an id prefix or its name
     experiment: String,
 }
 
 /// Options of `muster priority`.
 #[derive(Debug, clap::Args)]
 pub struct Priority {
-    /// Id, the start of one, or a name
+    /// An experiment: its id, an id prefix or its name
     experiment: String,
-    /// Higher goes first
+    /// The new priority; higher ones start first
     #[arg(allow_negative_numbers = true)]
     priority: i32,
 }
@@ -38,12 +38,12 @@ pub struct Priority {
 /// Options of `muster migrate`.
 #[derive(Debug, clap::Args)]
 pub struct Migrate {
-    /// Id, the start of one, or a name
+    /// An experiment: its id, an id prefix or its name
     experiment: String,
-    /// The node on which it is to go on, or one of its ranks if it has several (default: wherever it fits)
+    /// Move it, or one of its ranks, to this node (default: any that fits)
     #[arg(long, value_name = "NODE")]
     to: Option<String>,
-    /// It may begin anew, if it leaves no checkpoints
+    /// Restart it if it has no checkpoints
     #[arg(long)]
     restart: bool,
 }

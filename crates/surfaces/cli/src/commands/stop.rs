@@ -14,7 +14,7 @@ use crate::output::amounts::plain;
 /// Options of `muster stop`.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Ids, starts of ids, or names; or ids of groups
+    /// Experiments (ids, id prefixes or names), or ids of sweeps
     #[arg(required = true)]
     experiments: Vec<String>,
 }

@@ -17,22 +17,22 @@ const ROUNDING_MS: u64 = 1_000;
 /// What to do with tokens.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Make a token that lets machines join; it is printed once
+    /// Create a join token, and print it once
     #[command(visible_alias = "create")]
     New {
         /// How many machines may join with it (default 1)
         #[arg(long)]
         uses: Option<u32>,
-        /// How long it works, such as 30m or 2h (default 1h)
+        /// Its lifetime, such as 30m or 2h (default 1h)
         #[arg(long, value_name = "TIME", value_parser = parse_duration)]
         expires: Option<DurationMs>,
     },
-    /// List the tokens that let machines join
+    /// List join tokens
     #[command(visible_alias = "list")]
     Ls,
-    /// Make a token useless from now on, also one of a person
+    /// Revoke a join token or a user token
     Revoke {
-        /// Its id, the part that is no secret
+        /// The token's id, as shown by `token ls` or `user ls`
         id: String,
     },
 }

@@ -18,10 +18,10 @@ const CLEAR: &str = "\u{1b}[H\u{1b}[J";
 /// Options of `muster top`.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Only these nodes: name, id, or the start of either
+    /// Only these nodes: names, ids or prefixes
     #[arg(value_name = "NODE")]
     machines: Vec<String>,
-    /// Print it once, as is done where the output is no terminal
+    /// Print once; this is the default without a terminal
     #[arg(long)]
     once: bool,
 }

@@ -11,12 +11,12 @@ use crate::retry::while_unavailable;
 /// Options of `muster usage`.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Id, the start of one, or a name
+    /// An experiment: its id, an id prefix or its name
     experiment: String,
-    /// This attempt; default: the last one
+    /// Attempt number (default: the last)
     #[arg(long, value_name = "NUMBER")]
     attempt: Option<u32>,
-    /// This rank of an experiment on several nodes; default: the first
+    /// Rank of a multi-node experiment (default 0)
     #[arg(long, value_name = "NUMBER")]
     rank: Option<u32>,
 }

@@ -22,34 +22,34 @@ pub struct Arguments {
 /// What to do with people.
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// Make a token that lets a person use the cluster over TCP; it is printed once
+    /// Create a user token, and print it once
     #[command(visible_alias = "token")]
     Add {
-        /// The person
+        /// The user
         user: String,
-        /// What they may do
+        /// The user's role
         #[arg(long, value_enum, default_value_t = Role::Member)]
         role: Role,
-        /// How long it works, such as 8h or 30d (default 90d)
+        /// Its lifetime, such as 8h or 30d (default 90d)
         #[arg(long, value_name = "TIME", value_parser = parse_duration)]
         expires: Option<DurationMs>,
-        /// It works until it is revoked
+        /// Keep it valid until it is revoked
         #[arg(long, conflicts_with = "expires")]
         never_expires: bool,
     },
-    /// List the tokens of people: an administrator sees all, others their own
+    /// List your user tokens; administrators see all
     #[command(visible_alias = "list")]
     Ls,
-    /// Give a person another part among those of a queue (administrators; 1 is ordinary)
+    /// Set a user's fair-share weight (administrators only)
     Weigh {
-        /// The person
+        /// The user
         user: String,
-        /// The part: one with 2 is served as if they used half
+        /// The weight (default 1); a user with 2 is treated as using half as much
         weight: u32,
     },
-    /// Make all tokens of a person useless from now on
+    /// Revoke all tokens of a user
     Remove {
-        /// The person
+        /// The user
         user: String,
     },
 }
@@ -57,11 +57,11 @@ enum Command {
 /// What a person may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Role {
-    /// Look
+    /// Read everything
     Viewer,
-    /// Look, submit, and stop own experiments
+    /// Also submit, and manage own experiments
     Member,
-    /// Everything
+    /// Do everything
     Admin,
 }
 

@@ -23,28 +23,28 @@ const NOTHING: u8 = 4;
 /// Options of `muster verify`.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Id, the start of one, or a name: it has ended, and is run again exactly as it was
+    /// An ended experiment: its id, an id prefix or its name
     #[arg(required_unless_present = "check")]
     experiment: Option<String>,
-    /// The node on which it is run again (default: wherever it fits)
+    /// Rerun on this node (default: any that fits)
     #[arg(long, value_name = "NODE", conflicts_with = "against")]
     on: Option<String>,
-    /// Do not run it again: compare with this experiment, which has ended
+    /// Compare with this ended experiment instead of rerunning
     #[arg(long, value_name = "EXPERIMENT")]
     against: Option<String>,
-    /// Numbers a and b are near enough when |a - b| <= T + T * |a|; 0: only the same bits are
+    /// Accept a and b if abs(a - b) <= T + T * abs(a); 0 requires identical bits
     #[arg(long, value_name = "T", default_value = "0")]
     tolerance: f64,
-    /// Another tolerance for one metric; may be given several times
+    /// Tolerance for one metric (repeatable)
     #[arg(long = "tolerance-of", value_name = "METRIC=T", value_parser = tolerance_of)]
     tolerances: Vec<String>,
-    /// A metric or the path of an output that is not judged, such as seconds or log/*; may be given several times
+    /// Ignore this metric or output, such as seconds or log/* (repeatable)
     #[arg(long, value_name = "NAME")]
     ignore: Vec<String>,
     /// Directory for the report
     #[arg(long, value_name = "DIR", default_value = ".")]
     report: PathBuf,
-    /// Check a report (JSON or HTML): was it changed after it was signed, and by whom was it? Needs no node
+    /// Check the signature of a JSON or HTML report; needs no node
     #[arg(long, value_name = "FILE", conflicts_with_all = ["experiment", "on", "against", "tolerance", "tolerances", "ignore", "report"])]
     check: Option<PathBuf>,
 }

@@ -9,7 +9,7 @@ use super::Session;
 /// Options of `muster why`.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Id, the start of one, or a name
+    /// An experiment: its id, an id prefix or its name
     experiment: String,
 }
 
