@@ -44,7 +44,8 @@ impl Handle {
             true => Ok(()),
             false => self.possible_here(&state, resources),
         };
-        let risk = self.stop_risk(&state);
+        // Whoever has one machine knows that everything depends on it.
+        let risk = self.stop_risk(&state).filter(|_| state.nodes().count() > 1);
         let mut warnings: Vec<_> = risk.into_iter().collect();
         if let Err(why) = possible {
             // A repeat of one that was accepted is answered with that, whatever machines have gone since.

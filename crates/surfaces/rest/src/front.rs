@@ -86,10 +86,10 @@ mod tests {
 
     async fn ask(door: Door, pairs: &[(&str, &str)]) -> Response {
         let front = Front::new(
-            Router::new().route("/", get(async || "here")),
+            Router::new().route("/route", get(async || "here")),
             HostNames::new(&[]),
         );
-        let mut request = Request::builder().uri("/");
+        let mut request = Request::builder().uri("/route");
         for (name, value) in pairs {
             request = request.header(*name, *value);
         }

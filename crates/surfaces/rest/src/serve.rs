@@ -239,7 +239,7 @@ mod tests {
     }
 
     async fn ask(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> String {
-        let request = b"GET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+        let request = b"GET /route HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
         stream.write_all(request).await.unwrap();
         let mut answer = String::new();
         in_time(stream.read_to_string(&mut answer)).await.unwrap();
@@ -255,7 +255,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_socket_user_is_known_by_the_kernel_and_a_tcp_user_is_not() {
-        let running = start(Router::new().route("/", get(who))).await;
+        let running = start(Router::new().route("/route", get(who))).await;
         let user_id = rustix::process::geteuid().as_raw();
         let expected = format!(
             "{} the {:?}",
@@ -270,9 +270,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_shutdown_ends_idle_connections_and_removes_the_socket() {
-        let running = start(Router::new().route("/", get(who))).await;
+        let running = start(Router::new().route("/route", get(who))).await;
         let mut idle = TcpStream::connect(running.tcp).await.unwrap();
-        idle.write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        idle.write_all(b"GET /route HTTP/1.1\r\nHost: localhost\r\n\r\n")
             .await
             .unwrap();
         let mut first = [0; 15];
@@ -295,7 +295,7 @@ mod tests {
             released.notified().await;
             "answered"
         };
-        let running = start(Router::new().route("/", get(slow))).await;
+        let running = start(Router::new().route("/route", get(slow))).await;
         let asking = tokio::spawn(ask(TcpStream::connect(running.tcp).await.unwrap()));
         in_time(entered.notified()).await;
         running.shutdown.cancel();
@@ -306,7 +306,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_full_door_does_not_close_the_other() {
-        let running = start(Router::new().route("/", get(who))).await;
+        let running = start(Router::new().route("/route", get(who))).await;
         let mut held = Vec::new();
         for _ in 0..MAX_CONNECTIONS_PER_DOOR {
             held.push(TcpStream::connect(running.tcp).await.unwrap());
@@ -334,7 +334,7 @@ mod tests {
 
     async fn wait_served(stream: &mut TcpStream) {
         stream
-            .write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            .write_all(b"GET /route HTTP/1.1\r\nHost: localhost\r\n\r\n")
             .await
             .unwrap();
         let mut first = [0; 15];
@@ -344,9 +344,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_client_whose_headers_do_not_come_is_closed() {
-        let running = start(Router::new().route("/", get(who))).await;
+        let running = start(Router::new().route("/route", get(who))).await;
         let mut slow = TcpStream::connect(running.tcp).await.unwrap();
-        slow.write_all(b"GET / HTTP/1.1\r\nHost: loc")
+        slow.write_all(b"GET /route HTTP/1.1\r\nHost: loc")
             .await
             .unwrap();
         let mut answer = Vec::new();
@@ -360,7 +360,7 @@ mod tests {
 
     #[tokio::test]
     async fn with_a_certificate_the_door_speaks_tls_and_nothing_else() {
-        let running = start_with(Router::new().route("/", get(who)), true).await;
+        let running = start_with(Router::new().route("/route", get(who)), true).await;
         let plain = TcpStream::connect(running.tcp).await.unwrap();
         assert!(
             !ask(plain).await.starts_with("HTTP"),

@@ -93,6 +93,7 @@ function optionsOf(element: HTMLElement, current: () => Props, show: (text: stri
     width: element.clientWidth,
     height,
     padding: [16, 18, 0, 0],
+    pxAlign: false,
     legend: { show: false },
     focus: { alpha: 0.25 },
     cursor: {
@@ -114,7 +115,12 @@ function optionsOf(element: HTMLElement, current: () => Props, show: (text: stri
         incrs: axis === "time" ? TIME_STEPS : [...Array(15).keys()].flatMap((n) => [1, 2, 5].map((m) => m * 10 ** n)),
         values: (_, ticks) => ticks.map((x) => formatX(axis, x)),
       },
-      { ...look, size: 66, values: (_, ticks) => ticks.map((y) => (y === null ? null : (unit ?? number)(y))) },
+      {
+        ...look,
+        size: 66,
+        incrs: unit?.(1).includes("B") ? [...Array(50).keys()].map((power) => 2 ** power) : undefined,
+        values: (_, ticks) => ticks.map((y) => (y === null ? null : (unit ?? number)(y))),
+      },
     ],
     series: [
       {},
@@ -176,7 +182,17 @@ export function Chart(props: Props): ReactNode {
     <figure className="card chart">
       <figcaption>
         <strong title={props.title}>{props.title}</strong>
-        <span className="muted">{hovered || (typeof last === "number" && (props.unit ?? number)(last))}</span>
+        <span className="muted">
+          {hovered || (typeof last === "number" && (props.unit ?? number)(last))}
+          {!hovered &&
+            props.unit &&
+            others.length > 0 &&
+            props.lines.map((line) => (
+              <span key={line.label} className="key">
+                <i style={{ background: line.color }} /> {line.label}
+              </span>
+            ))}
+        </span>
       </figcaption>
       <div
         ref={element}
