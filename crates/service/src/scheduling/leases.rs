@@ -277,6 +277,7 @@ impl Handle {
             if let Err(error) = self.inner.executor.extend_lease(&token, deadline).await {
                 tracing::warn!(%token, %error, "holder not told of its longer lease");
             }
+            self.inner.executor.flush_requests(&token).await;
         }
     }
 

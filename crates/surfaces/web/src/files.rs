@@ -6,7 +6,7 @@ use std::io::Read as _;
 const FILES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/files.rs"));
 /// First path segments that the UI routes itself. The last three are those of ClearML's links.
 const PAGES: [&str; 12] = [
-    "",
+    "plan",
     "experiments",
     "compare",
     "queues",
@@ -49,7 +49,7 @@ impl File {
 /// The file at the path of a URL. Every page of the UI is the same document.
 #[must_use]
 pub fn find(path: &str) -> Option<File> {
-    let is_page = PAGES.contains(&path.split('/').nth(1)?);
+    let is_page = path == "/" || PAGES.contains(&path.split('/').nth(1)?);
     let wanted = if is_page { "/" } else { path };
     let (_, gzipped) = FILES.iter().find(|(name, _)| *name == wanted)?;
     let media_type = match wanted.rsplit_once('.') {
@@ -85,6 +85,7 @@ mod tests {
         for path in [
             "/api/v1/nodes",
             "/projects.get_all",
+            "//api/v1/nodes",
             "/metrics",
             "/assets/../x",
             "*",

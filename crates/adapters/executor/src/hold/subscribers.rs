@@ -1,6 +1,7 @@
 //! Node processes connected to this holder: usually one, two while one replaces another.
 
 use std::io::{self, Read as _, Write as _};
+use std::net::Shutdown;
 use std::os::unix::net::{UnixListener, UnixStream};
 
 use crate::attempt::protocol::{MAX_MESSAGE_BYTES, Notice, Request, frame, take_request};
@@ -84,10 +85,15 @@ impl Subscribers {
         self.flush();
     }
 
-    /// Sends what can be sent.
+    /// Sends what can be sent. A connection that fails is shut down but kept until [`Self::requests`] has read it to its end:
+    /// a node's last request before it exits is the one that extends the lease.
     pub(super) fn flush(&mut self) {
-        self.connected
-            .retain_mut(|subscriber| subscriber.send().is_ok());
+        self.connected.retain_mut(|subscriber| {
+            subscriber.send().is_ok() || {
+                subscriber.unsent.clear();
+                subscriber.stream.shutdown(Shutdown::Both).is_ok()
+            }
+        });
     }
 }
 
@@ -127,5 +133,27 @@ impl Subscriber {
             return Err(io::Error::other("the node does not read"));
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_request_of_a_node_is_read_even_if_a_notice_to_it_fails_first() {
+        let directory = tempfile::tempdir().unwrap();
+        let listener = UnixListener::bind(directory.path().join("socket")).unwrap();
+        let (mut node, holder) = UnixStream::pair().unwrap();
+        holder.set_nonblocking(true).unwrap();
+        let mut subscribers = Subscribers::new(listener, Some(holder));
+        let extend = Request::Extend {
+            deadline_boottime_ms: 7,
+        };
+        node.write_all(&frame(&extend)).unwrap();
+        node.shutdown(Shutdown::Both).unwrap();
+        subscribers.tell(&Notice::Inside { pid: 1 });
+        assert_eq!(subscribers.requests(), [extend]);
+        assert!(subscribers.connected.is_empty());
     }
 }

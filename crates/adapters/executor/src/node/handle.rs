@@ -149,6 +149,14 @@ impl Handle {
         Ok(())
     }
 
+    /// Waits until the requests made so far have left the queue to the attempt's holder, or the attempt has ended.
+    pub async fn flush_requests(&self, token: &AttemptToken) {
+        if let Ok(attempt) = self.shared.attempt(token) {
+            let queue = &attempt.requests;
+            drop(queue.reserve_many(queue.max_capacity()).await);
+        }
+    }
+
     /// Ends the tree: SIGTERM, `grace`, SIGKILL of everything. Repeats and stops after the end change
     /// nothing, but a shorter grace hastens it.
     ///
