@@ -10,6 +10,7 @@ mod own_machine;
 mod renting;
 mod resources;
 mod tracking;
+mod unknown;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -295,19 +296,23 @@ impl Config {
         if flags.config.is_some() && !file.is_file() {
             bail!("there is no settings file {}", file.display());
         }
-        let raw: RawConfig = Figment::from(Serialized::defaults(RawConfig::default()))
-            .merge(Toml::file(&file))
-            .merge(
-                Env::prefixed("MUSTER_")
-                    .ignore(&OTHER_VARIABLES)
-                    .split("__"),
-            )
-            .merge(Serialized::defaults(flags))
-            .extract()
-            .with_context(|| {
-                let file = file.display();
-                format!("settings ({file}, MUSTER_* variables and flags) make no sense")
-            })?;
+        let raw = unknown::extract(|unrelated| {
+            let unrelated = unrelated.to_vec();
+            let variables = Env::prefixed("MUSTER_")
+                .ignore(&OTHER_VARIABLES)
+                .split("__");
+            let variables = variables.filter(move |key| {
+                let first = key.as_str().split('.').next().unwrap_or_default();
+                !unrelated
+                    .iter()
+                    .any(|name| name.eq_ignore_ascii_case(first))
+            });
+            Figment::from(Serialized::defaults(RawConfig::default()))
+                .merge(Toml::file(&file))
+                .merge(variables)
+                .merge(Serialized::defaults(flags))
+        });
+        let raw: RawConfig = raw.context("invalid settings")?;
         Self::check(raw, data_directory, flags)
     }
 

@@ -20,9 +20,10 @@ pub(crate) const GROUPS: [(&str, &[&str]); 7] = [
         &["get", "artifact", "purge", "data", "secret"],
     ),
     (
-        "Queues and cost",
+        "Queues, cost and capacity",
         &[
-            "queue", "hold", "release", "priority", "accept", "scale", "cost",
+            "queue", "hold", "release", "priority", "accept", "scale", "cost", "simulate",
+            "what-if",
         ],
     ),
     (

@@ -72,6 +72,9 @@ enum Command {
         /// Which, as in deploy/wake.toml.
         settings: PathBuf,
     },
+    /// Runs one simulation for a node.
+    #[command(hide = true)]
+    PlanWorker,
     #[command(flatten)]
     Client(cli::Command),
 }
@@ -115,6 +118,7 @@ fn main() -> ExitCode {
             let provided = provisioner::provide_wake(&settings);
             report(runtime.block_on(provided).map_err(Into::into))
         }
+        Command::PlanWorker => cli::plan_worker().unwrap_or_else(|error| fail(&error.into())),
         Command::Client(command) => runtime.block_on(cli::execute(command, arguments.globals)),
     }
 }

@@ -33,6 +33,18 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // shared by server and client
     ("api", &["types", "ledger", "signature"]),
     // adapters do; only consensus knows the state machine, because it applies it
+    (
+        "capacity",
+        &[
+            "types",
+            "api",
+            "formats",
+            "state-machine",
+            "membership",
+            "scheduler",
+            "autoscaler",
+        ],
+    ),
     ("network", &["types", "signature"]),
     ("consensus", &["types", "state-machine"]),
     ("blobs", &["types"]),
@@ -88,7 +100,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "web",
         ],
     ),
-    ("cli", &["types", "api", "signature", "formats"]),
+    ("cli", &["types", "api", "signature", "formats", "capacity"]),
     // the binary connects everything
     (
         "muster",
@@ -124,6 +136,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "simulations",
         &[
+            "api",
+            "capacity",
             "types",
             "formats",
             "state-machine",
@@ -209,7 +223,11 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("prost", &["formats"]),
     ("regex", &["formats", "clearml"]),
     // settings of programs beside the node
-    ("toml", &["cli", "provisioner", "provisioner-ec2"]),
+    ("plotters", &["capacity"]),
+    (
+        "toml",
+        &["cli", "capacity", "provisioner", "provisioner-ec2"],
+    ),
     // the cloud's kit never gets into the node
     ("aws-config", &["provisioner-ec2"]),
     ("aws-sdk-ec2", &["provisioner-ec2"]),
@@ -351,15 +369,19 @@ fn the_table_itself_keeps_the_rooms_apart() {
                 assert_eq!(*allowed, ["types", "provisioner", "formats"]);
             }
             "adapters" => may(&["core", "api", "formats", "tests"]),
+            "capacity" => may(&["core", "api", "formats"]),
             "service" => may(&["core", "api", "formats", "adapters"]),
             "surfaces" if *name == "cli" => {
-                assert_eq!(*allowed, ["types", "api", "signature", "formats"])
+                assert_eq!(
+                    *allowed,
+                    ["types", "api", "signature", "formats", "capacity"]
+                )
             }
             // It serves the APIs of the tracking clients on its port.
             "surfaces" if *name == "rest" => may(&["core", "api", "service", "surfaces"]),
             "surfaces" => may(&["core", "api", "service"]),
             "formats" | "patched" | "tests" => may(&[]),
-            _ if *name == "simulations" => may(&["core", "formats"]),
+            _ if *name == "simulations" => may(&["core", "api", "formats", "capacity"]),
             _ => assert_eq!(*name, "muster", "an unknown room"),
         }
     }

@@ -15,9 +15,9 @@ use types::{
     LogIndex, NodeFacts, NodeId, NodeReport, Policy, QueueName, ResourceRequest, Timestamp,
 };
 
+use crate::Random;
 use crate::clients::spec;
 use crate::placement::{Task, Trace, TraceNode};
-use crate::random::Random;
 
 const NOW: Timestamp = Timestamp(1_000_000);
 /// Memory of a GPU in lists that do not say.
@@ -89,7 +89,7 @@ impl Decider {
         decider
     }
 
-    pub(crate) fn of_nodes(nodes: &[TraceNode]) -> Self {
+    fn of_nodes(nodes: &[TraceNode]) -> Self {
         let mut decider = Self {
             state: ClusterState::default(),
             view: View::default(),
@@ -173,7 +173,7 @@ impl Decider {
     }
 
     /// Applies one placement: what runs now, and where.
-    pub(crate) fn place_one(&mut self, placement: PlaceAttempt) -> Option<(AttemptToken, NodeId)> {
+    fn place_one(&mut self, placement: PlaceAttempt) -> Option<(AttemptToken, NodeId)> {
         let node = placement.ranks[0].0.node.clone();
         match self.apply(Command::PlaceAttempt(placement)) {
             Outcome::Placed(token) => Some((token, node)),
@@ -194,7 +194,7 @@ impl Decider {
     }
 
     /// One that runs ends.
-    pub(crate) fn end_one(&mut self, token: AttemptToken, node: &NodeId, kind: CauseKind) {
+    fn end_one(&mut self, token: AttemptToken, node: &NodeId, kind: CauseKind) {
         let end = AttemptEnd::bare(Cause::new(kind, vec!["simulated".to_owned()]), self.now);
         self.apply(Command::ReportAttempt(Box::new(ReportAttempt {
             token,
@@ -202,34 +202,6 @@ impl Decider {
             rank: 0,
             report: AttemptReport::without_records(end),
         })));
-    }
-
-    /// It is later now.
-    pub(crate) fn pass_to(&mut self, now: Timestamp) {
-        self.now = now;
-        self.config.clock = now;
-    }
-
-    /// All machines report again.
-    pub(crate) fn report_all(&mut self, now: Timestamp) {
-        let nodes: Vec<_> = self.state.nodes().map(|node| node.node.clone()).collect();
-        let known = nodes.iter().filter_map(|node| self.view.get(node));
-        let reports: Vec<_> = known.map(|known| known.report.clone()).collect();
-        for mut report in reports {
-            report.sequence += 1;
-            self.view.observe(report, now);
-        }
-    }
-
-    /// Whether this attempt still runs.
-    pub(crate) fn runs(&self, token: AttemptToken) -> bool {
-        let experiment = self.state.experiment(token.experiment);
-        let attempt = experiment.and_then(|one| one.current_attempt());
-        attempt.is_some_and(|attempt| attempt.token == token)
-    }
-
-    pub(crate) fn state(&self) -> &ClusterState {
-        &self.state
     }
 
     /// Most placements of a round: one that has fewer leaves nothing that fits.
@@ -255,7 +227,7 @@ impl Decider {
         self.submit_request(user, queue, resources, policy);
     }
 
-    pub(crate) fn submit_request(
+    fn submit_request(
         &mut self,
         user: &str,
         queue: QueueName,
@@ -276,7 +248,7 @@ impl Decider {
         )
     }
 
-    pub(crate) fn apply(&mut self, command: Command) -> Outcome {
+    fn apply(&mut self, command: Command) -> Outcome {
         self.apply_by(Author::node(node_id(0)), command)
     }
 

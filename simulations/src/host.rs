@@ -12,7 +12,7 @@ use types::{AttemptStart, AttemptToken, DurationMs, NodeId, NodeReport, Timestam
 
 pub use holder::HolderStep;
 
-use crate::random::Random;
+use crate::Random;
 use holder::Holder;
 
 /// What a machine gives to attempts.

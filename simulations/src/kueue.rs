@@ -4,21 +4,13 @@
 //! A cohort, whose queues may lend all they have to each other, is a machine that has what they have together; a
 //! queue's nominal quota and what it may borrow are its limit. Priorities are kept: 50, 100 and 200 are three classes.
 
-use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use state_machine::{
-    Command, CreateQueue, LabelNode, Limits, PlaceAttempt, PreemptFor, ShapeQueue,
-};
-use types::{
-    AttemptToken, CauseKind, DurationMs, NodeId, Policy, QueueName, ResourceRequest, Timestamp,
-};
+use api::{WorkloadLimits, WorkloadQueue};
+use capacity::{Fleet, Job, Kind, Machines, catalog};
+use types::{DurationMs, MachineOffer, QueueName, ResourceRequest, Timestamp};
 
-use crate::decisions::{Decider, node_id};
-use crate::placement::TraceNode;
-
-/// When the generator begins; any time after that at which the machines joined.
 const BEGIN: Timestamp = Timestamp(2_000_000);
 /// What each queue has of its own, and what it may borrow of its cohort.
 const NOMINAL_UNITS: u64 = 20;
@@ -26,8 +18,6 @@ const BORROWED_UNITS: u64 = 100;
 /// A unit is a core and no memory to speak of.
 const UNIT_CPU_MILLI: u64 = 1_000;
 const UNIT_MEMORY_BYTES: u64 = 1 << 20;
-/// The longest time between two reports of a machine.
-const REPORT_EVERY: DurationMs = DurationMs::from_secs(5);
 /// Name of the label that says which cohort a machine is.
 const COHORT: &str = "cohort";
 
@@ -145,233 +135,100 @@ pub struct Figures {
     pub mean_wait_ms: [u64; 3],
 }
 
-/// What happens next, by time.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Event {
-    /// The next workload of a stream comes into every queue.
-    Arrive { stream: usize, left: u64 },
-    /// A process is done, if it still runs.
-    End { token: AttemptToken, node: NodeId },
-}
-
-struct Run<'a> {
-    generator: &'a Generator,
-    decider: Decider,
-    events: BinaryHeap<Reverse<(Timestamp, u64, Event)>>,
-    sequence: u64,
-    now: Timestamp,
-    reported: Timestamp,
-    figures: Figures,
-    waited_ms: [u64; 3],
-}
-
 /// Runs the generator to its end.
 ///
 /// # Panics
 /// If the state refuses a command: a bug in this file, or in the scheduler.
 #[must_use]
 pub fn generate(generator: &Generator) -> Figures {
-    let mut run = Run::new(generator);
-    while let Some(at) = run.next_at() {
-        run.pass_to(at);
-        // What happens at the same moment is one look.
-        while run.next_at() == Some(at)
-            && let Some(Reverse((_, _, event))) = run.events.pop()
-        {
-            run.happen(event);
-        }
-        run.decide();
+    let (jobs, fleet) = (generator.jobs(), generator.fleet());
+    let begun = Instant::now();
+    let run = capacity::simulate(&jobs, &fleet, (BEGIN, DurationMs(0)), 1)
+        .expect("the generator is valid");
+    let mean_wait_ms = generator.streams.map(|stream| {
+        let own = jobs
+            .iter()
+            .zip(&run.fates)
+            .filter(|(job, _)| job.kind.priority == stream.priority);
+        let waits: Vec<_> = own.filter_map(|(_, fate)| Some(fate.wait?.0)).collect();
+        waits.iter().sum::<u64>() / (waits.len() as u64).max(1)
+    });
+    Figures {
+        wall: run.last_end.since(BEGIN).into(),
+        deciding: run.deciding,
+        applying: begun.elapsed().saturating_sub(run.deciding),
+        rounds: run.rounds,
+        finished: run.fates.iter().filter(|fate| fate.finished).count() as u64,
+        placed: run.placements,
+        preempted: run.preemptions,
+        mean_wait_ms,
     }
-    run.finish()
 }
 
-impl<'a> Run<'a> {
-    fn new(generator: &'a Generator) -> Self {
-        let units = NOMINAL_UNITS * u64::from(generator.queues);
-        let machine = TraceNode {
+impl Generator {
+    /// Each queue with its cohort.
+    fn all_queues(&self) -> impl Iterator<Item = (u32, String)> {
+        let of_cohort = |cohort| {
+            (0..self.queues).map(move |queue| (cohort, Self::queue_name(cohort, queue).to_string()))
+        };
+        (0..self.cohorts).flat_map(of_cohort)
+    }
+
+    fn fleet(&self) -> Fleet {
+        let units = NOMINAL_UNITS * u64::from(self.queues);
+        let shape = MachineOffer {
             cpu_milli: units * UNIT_CPU_MILLI,
-            memory_mib: (units * UNIT_MEMORY_BYTES) >> 20,
-            gpus: 0,
-            model: String::new(),
+            memory_bytes: units * UNIT_MEMORY_BYTES,
+            ..catalog::empty_machine(COHORT)
         };
-        let machines = (0..generator.cohorts).map(|_| machine.clone());
-        let mut decider = Decider::of_nodes(&machines.collect::<Vec<_>>());
-        for cohort in 0..generator.cohorts {
-            decider.apply(Command::LabelNode(LabelNode {
-                node: node_id(cohort),
-                labels: vec![(COHORT.to_owned(), Some(cohort.to_string()))],
-            }));
-            for queue in 0..generator.queues {
-                make_queue(&mut decider, Generator::queue_name(cohort, queue));
+        let machines = (0..self.cohorts).map(|cohort| Machines {
+            labels: vec![(COHORT.to_owned(), cohort.to_string())],
+            ..Machines::new(1, shape.clone())
+        });
+        let queues = self.all_queues().map(|(_, name)| WorkloadQueue {
+            name,
+            limits: WorkloadLimits {
+                cpu_milli: (NOMINAL_UNITS + BORROWED_UNITS) * UNIT_CPU_MILLI,
+                ..WorkloadLimits::default()
+            },
+            ..WorkloadQueue::default()
+        });
+        Fleet {
+            machines: machines.collect(),
+            queues: queues.collect(),
+            sees_whole_queue: true,
+            ..Fleet::default()
+        }
+    }
+
+    fn jobs(&self) -> Vec<Job> {
+        let mut jobs = Vec::new();
+        for stream in &self.streams {
+            for (cohort, queue) in self.all_queues() {
+                let kind = Arc::new(Kind {
+                    needs: ResourceRequest {
+                        cpu_milli: stream.units * UNIT_CPU_MILLI,
+                        memory_bytes: stream.units * UNIT_MEMORY_BYTES,
+                        constraints: vec![(COHORT.to_owned(), cohort.to_string())],
+                        ..ResourceRequest::default()
+                    },
+                    queue,
+                    priority: stream.priority,
+                    ..Kind::default()
+                });
+                jobs.extend((0..stream.count).map(|number| Job {
+                    name: self.name.into(),
+                    arrival: BEGIN + DurationMs(number * stream.every_ms),
+                    duration: DurationMs(stream.runs_ms),
+                    expected: DurationMs(0),
+                    recorded_wait: None,
+                    kind: Arc::clone(&kind),
+                }));
             }
         }
-        let mut run = Self {
-            generator,
-            decider,
-            events: BinaryHeap::new(),
-            sequence: 0,
-            now: BEGIN,
-            reported: Timestamp(0),
-            figures: Figures::default(),
-            waited_ms: [0; 3],
-        };
-        for (stream, one) in generator.streams.iter().enumerate() {
-            let left = one.count;
-            run.schedule(BEGIN, Event::Arrive { stream, left });
-        }
-        run
+        jobs.sort_by_key(|job| job.arrival);
+        jobs
     }
-
-    fn schedule(&mut self, at: Timestamp, event: Event) {
-        self.sequence += 1;
-        self.events.push(Reverse((at, self.sequence, event)));
-    }
-
-    fn next_at(&self) -> Option<Timestamp> {
-        self.events.peek().map(|Reverse((at, _, _))| *at)
-    }
-
-    fn pass_to(&mut self, at: Timestamp) {
-        self.now = at;
-        if at.since(self.reported) >= REPORT_EVERY {
-            self.reported = at;
-            self.decider.report_all(at);
-        }
-        self.decider.pass_to(at);
-    }
-
-    fn happen(&mut self, event: Event) {
-        match event {
-            Event::Arrive { stream, left } => self.arrive(stream, left),
-            Event::End { token, node } => {
-                if self.decider.runs(token) {
-                    self.decider.end_one(token, &node, CauseKind::Finished);
-                    self.figures.wall = Duration::from_millis(self.now.since(BEGIN).0);
-                    self.figures.finished += 1;
-                }
-            }
-        }
-    }
-
-    fn arrive(&mut self, stream: usize, left: u64) {
-        let one = self.generator.streams[stream];
-        for cohort in 0..self.generator.cohorts {
-            let resources = ResourceRequest {
-                cpu_milli: one.units * UNIT_CPU_MILLI,
-                memory_bytes: one.units * UNIT_MEMORY_BYTES,
-                constraints: vec![(COHORT.to_owned(), cohort.to_string())],
-                ..ResourceRequest::default()
-            };
-            let policy = Policy {
-                priority: one.priority,
-                ..Policy::default()
-            };
-            for queue in 0..self.generator.queues {
-                let queue = Generator::queue_name(cohort, queue);
-                let (resources, policy) = (resources.clone(), policy.clone());
-                self.decider
-                    .submit_request("bench", queue, resources, policy);
-            }
-        }
-        if left > 1 {
-            let next = self.now + DurationMs(one.every_ms);
-            let left = left - 1;
-            self.schedule(next, Event::Arrive { stream, left });
-        }
-    }
-
-    /// Places what fits, then lets others make room, until there is nothing left to decide.
-    fn decide(&mut self) {
-        loop {
-            let begun = Instant::now();
-            let round = self.decider.decide();
-            self.figures.deciding += begun.elapsed();
-            self.figures.rounds += 1;
-            let is_last = round.len() < self.decider.most();
-            let begun = Instant::now();
-            for placement in round {
-                self.place(placement);
-            }
-            self.figures.applying += begun.elapsed();
-            if !is_last {
-                continue;
-            }
-            let begun = Instant::now();
-            let room = self.decider.decide_room();
-            self.figures.deciding += begun.elapsed();
-            match room {
-                Some(room) => self.make_room(room),
-                None => return,
-            }
-        }
-    }
-
-    fn place(&mut self, placement: PlaceAttempt) {
-        let Some((token, node)) = self.decider.place_one(placement) else {
-            return;
-        };
-        self.figures.placed += 1;
-        let Some(experiment) = self.decider.state().experiment(token.experiment) else {
-            return;
-        };
-        let priority = experiment.priority;
-        let waited = self.now.since(experiment.submitted_at).0;
-        let streams = self.generator.streams.iter().enumerate();
-        for (number, stream) in streams.filter(|(_, one)| one.priority == priority) {
-            self.waited_ms[number] += if token.attempt == 1 { waited } else { 0 };
-            let end = self.now + DurationMs(stream.runs_ms);
-            self.sequence += 1;
-            let event = Event::End {
-                token,
-                node: node.clone(),
-            };
-            self.events.push(Reverse((end, self.sequence, event)));
-        }
-    }
-
-    /// What makes room ends at once: a process that sleeps does so at the first signal.
-    fn make_room(&mut self, room: PreemptFor) {
-        // A workload has one node.
-        let Some(node) = room.places.first().map(|place| place.node.clone()) else {
-            return;
-        };
-        let victims = room.victims.clone();
-        self.decider.apply(Command::PreemptFor(Box::new(room)));
-        for token in victims {
-            self.figures.preempted += 1;
-            let by = "the scheduler".to_owned();
-            self.decider
-                .end_one(token, &node, CauseKind::Stopped { by });
-        }
-    }
-
-    fn finish(mut self) -> Figures {
-        let queues = u64::from(self.generator.cohorts * self.generator.queues);
-        let streams = self.generator.streams.iter().zip(self.waited_ms);
-        let means: Vec<_> = streams
-            .map(|(one, sum)| sum / (one.count * queues))
-            .collect();
-        self.figures.mean_wait_ms.copy_from_slice(&means);
-        self.figures
-    }
-}
-
-fn make_queue(decider: &mut Decider, name: QueueName) {
-    decider.apply(Command::CreateQueue(CreateQueue {
-        name: name.clone(),
-        priority: 0,
-    }));
-    let limits = Limits {
-        cpu_milli: (NOMINAL_UNITS + BORROWED_UNITS) * UNIT_CPU_MILLI,
-        ..Limits::default()
-    };
-    decider.apply(Command::ShapeQueue(ShapeQueue {
-        queue: name,
-        priority: None,
-        weight: None,
-        limits: Some(limits),
-        user_limits: None,
-    }));
 }
 
 #[cfg(test)]

@@ -16,27 +16,25 @@ mod leader;
 mod log;
 mod network;
 mod placement;
-mod random;
 mod renting;
 mod scaling;
 mod schedule;
-mod table;
 mod traffic;
 mod voters;
 mod whole;
 mod world;
 
 pub use brain::{Brain, BrainBugs, Purpose};
+pub use capacity::Random;
+pub use capacity::table::TableError;
 pub use decisions::Decider;
 pub use host::{
     Effect, HOST_CPU_MILLI, HOST_MEMORY_BYTES, HolderStep, Host, HostBugs, LeaseAnswers, Timer,
 };
 pub use kueue::{Figures, Generator, generate};
 pub use placement::{Allocation, PlacementPolicy, Task, Trace, TraceNode, allocate};
-pub use random::Random;
 pub use renting::{Rented, Span, rent};
 pub use scaling::{Bill, ScalingError, Scenario, bill_all};
 pub use schedule::{Backlog, most_resident_bytes};
-pub use table::TableError;
 pub use traffic::{Kept, Question, Rate, Role, traffic};
 pub use world::{Outcome, Plant, Report, run};

@@ -1,5 +1,7 @@
 //! `cargo run --release -p simulations -- faults --seeds 1000`: histories of a virtual cluster, each from one seed.
 
+mod capacity_command;
+mod erlang_command;
 mod renting_command;
 mod scaling_command;
 
@@ -95,6 +97,10 @@ enum Scenario {
     Renting(renting_command::Arguments),
     /// What it costs to rent machines for jobs as they come, and how long they wait, by policy.
     Scaling(scaling_command::Arguments),
+    /// Compares the capacity simulator with the Erlang C formula.
+    Erlang,
+    /// Times one run of the capacity simulator.
+    Capacity(capacity_command::Arguments),
     /// How much of a cluster's GPUs each policy fills: the openb allocation experiment (Weng et al. 2023).
     Placement {
         /// Machines: a file with the columns `cpu_milli`, `memory_mib`, `gpu`, `model`.
@@ -192,6 +198,8 @@ fn main() -> anyhow::Result<ExitCode> {
         } => print_traffic(&nodes, gpus, (&timing, report_ms), all_links),
         Scenario::Kueue { sizes } => kueue(&sizes),
         Scenario::Renting(arguments) => renting_command::run(&arguments),
+        Scenario::Capacity(arguments) => capacity_command::run(&arguments),
+        Scenario::Erlang => erlang_command::run(),
         Scenario::Scaling(arguments) => scaling_command::run(&arguments),
         Scenario::Placement {
             nodes,

@@ -12,7 +12,7 @@ mod trace;
 
 pub use trace::{Task, Trace, TraceNode};
 
-use crate::random::Random;
+use crate::Random;
 use cluster::{Cluster, Place};
 
 /// Demand up to which tasks arrive, as a part of all GPUs.

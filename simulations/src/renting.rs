@@ -19,10 +19,10 @@ use types::{
     MachineOffer, NodeId, Policy, ResourceRequest, ScalePolicy, Timestamp,
 };
 
+use crate::Random;
 use crate::clients::spec;
 use crate::decisions::{facts, node_id, report};
 use crate::placement::TraceNode;
-use crate::random::Random;
 use calls::{Answer, Call};
 use cloud::Cloud;
 

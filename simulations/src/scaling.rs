@@ -6,22 +6,20 @@
 mod baselines;
 mod bound;
 mod fleet;
-mod jobs;
-mod ours;
-mod spot;
 
+use std::sync::Arc;
+
+use capacity::table::TableError;
+use capacity::{Cloud, Job, Kind, Random, Zone, catalog, read_trace};
 use scheduler::MachineRoom;
-use types::{DurationMs, MachineOffer};
+use types::{DurationMs, MachineOffer, ScalePolicy, Timestamp};
 
-use crate::random::Random;
-use crate::table::TableError;
 use baselines::Baseline;
 use bound::{Bound, dollars};
 use fleet::Fleet;
-use jobs::{Job, read_jobs, read_offers, read_spot_offers};
-use ours::Ours;
-use spot::{Zone, Zones};
 
+/// With spot capacity, jobs save a checkpoint this often.
+const CHECKPOINT_INTERVAL: DurationMs = DurationMs::from_secs(600);
 /// Boot times that are drawn for a seed.
 const BOOTS: usize = 4_099;
 
@@ -34,7 +32,7 @@ pub struct Scenario {
     /// How long jobs may wait, as the policy of muster is told.
     wait_target: DurationMs,
     /// Offers with those of spot machines, and the zones that have them.
-    spot: Option<(Vec<MachineOffer>, Zones)>,
+    spot: Option<Cloud>,
     /// Jobs for which no machine is large enough: they are left out.
     pub too_large: usize,
 }
@@ -59,6 +57,9 @@ pub enum ScalingError {
     /// The lower bound was not found.
     #[error("the linear program of the lower bound")]
     Bound(#[from] microlp::Error),
+    /// The simulation of muster's own policy failed.
+    #[error(transparent)]
+    Simulation(#[from] capacity::Error),
 }
 
 impl Scenario {
@@ -72,15 +73,19 @@ impl Scenario {
         families: &[String],
         (boot, wait_target): (DurationMs, DurationMs),
     ) -> Result<Self, ScalingError> {
-        let offers = read_offers(offers, families, boot)?;
+        let mut offers = catalog::read_offers(offers, boot)?;
+        offers.retain(|offer| {
+            let is_named = families.iter().any(|name| catalog::is_named(offer, name));
+            !offer.spot && (is_named || families.is_empty() && !offer.name.contains("metal"))
+        });
         if offers.is_empty() {
             return Err(ScalingError::NoOffers(families.to_vec()));
         }
-        let mut jobs = read_jobs(jobs)?;
+        let mut jobs = read_trace(jobs)?;
         let all = jobs.len();
         jobs.retain(|job| {
             let mut offers = offers.iter();
-            offers.any(|offer| MachineRoom::of(offer).fits(offer, &job.needs))
+            offers.any(|offer| MachineRoom::of(offer).fits(offer, &job.kind.needs))
         });
         if jobs.is_empty() {
             return Err(ScalingError::NoJobs);
@@ -108,9 +113,19 @@ impl Scenario {
             Zone::read(name, text).ok_or_else(|| ScalingError::Trace(name.clone()))
         });
         let zones: Vec<_> = zones.collect::<Result<_, _>>()?;
-        let mut all = self.offers.clone();
-        all.extend(read_spot_offers(offers, &self.offers, &zones)?);
-        self.spot = Some((all, Zones(zones)));
+        let mut spot = catalog::read_offers(offers, self.boot)?;
+        spot.retain(|offer| offer.spot && self.offers.iter().any(|one| one.name == offer.name));
+        let in_zones = zones.iter().flat_map(|zone| {
+            spot.iter().map(|offer| MachineOffer {
+                zone: zone.name.clone(),
+                ..offer.clone()
+            })
+        });
+        self.spot = Some(Cloud {
+            offers: self.offers.iter().cloned().chain(in_zones).collect(),
+            spot_lifetime: DurationMs(0),
+            zones,
+        });
         Ok(())
     }
 }
@@ -167,16 +182,16 @@ pub fn bill_all(
     let mut bound = Bound::new(&scenario.jobs, &scenario.offers);
     let (least_now, least_work) = (bound.without_waits()?, bound.of_work()?);
     let boots = boots(scenario.boot, seed);
-    let mut bill = |policy, mut fleet: Fleet<'_>| {
-        fleet.waits.sort();
+    let mut bill = |policy, microdollars, mut waits: Vec<DurationMs>, (lost, moved)| {
+        waits.sort();
         tell(Bill {
             policy,
-            cost: dollars(fleet.microdollars),
+            cost: dollars(microdollars),
             least_now,
             least_work,
-            lost: fleet.waiting.len(),
-            moved: fleet.moved,
-            waits: fleet.waits,
+            lost,
+            moved,
+            waits,
         });
     };
     for baseline in Baseline::ALL {
@@ -190,35 +205,50 @@ pub fn bill_all(
             look = baseline.act(&mut fleet, &scenario.offers, event);
         }
         fleet.close();
-        bill(baseline.name(), fleet);
+        let lost = fleet.waiting.len();
+        bill(baseline.name(), fleet.microdollars, fleet.waits, (lost, 0));
     }
-    if let Some((offers, zones)) = &scenario.spot {
+    let on_demand = Cloud {
+        offers: scenario.offers.clone(),
+        ..Cloud::default()
+    };
+    let spot = scenario.spot.clone().map(|cloud| ("muster-spot", cloud));
+    for (policy, cloud) in spot.into_iter().chain([("muster", on_demand)]) {
+        let run = run_ours(scenario, cloud, seed)?;
+        let waits = run.fates.iter().filter_map(|fate| fate.wait).collect();
+        let lost = run.fates.iter().filter(|fate| !fate.finished).count();
         bill(
-            "muster-spot",
-            run_ours(scenario, (offers, zones), boots.clone()),
+            policy,
+            run.autoscaled_microdollars,
+            waits,
+            (lost, run.evacuations),
         );
     }
-    let none = Zones::default();
-    bill(
-        "muster",
-        run_ours(scenario, (&scenario.offers, &none), boots),
-    );
     Ok(())
 }
 
-fn run_ours<'a>(
-    scenario: &'a Scenario,
-    (offers, zones): (&'a [MachineOffer], &'a Zones),
-    boots: Vec<DurationMs>,
-) -> Fleet<'a> {
-    let mut fleet = Fleet::new(&scenario.jobs, boots);
-    let mut ours = Ours::new(offers, zones, scenario.wait_target);
-    let mut look = None;
-    while let Some(event) = fleet.next(look) {
-        look = ours.act(&mut fleet, event);
+fn run_ours(
+    scenario: &Scenario,
+    cloud: Cloud,
+    seed: u64,
+) -> Result<capacity::Run, capacity::Error> {
+    let mut jobs = scenario.jobs.clone();
+    for job in jobs.iter_mut().filter(|_| !cloud.zones.is_empty()) {
+        job.kind = Arc::new(Kind {
+            checkpoint_interval: CHECKPOINT_INTERVAL,
+            ..Kind::clone(&job.kind)
+        });
     }
-    fleet.close();
-    fleet
+    let fleet = capacity::Fleet {
+        cloud,
+        policy: ScalePolicy {
+            max_instances: u32::MAX,
+            wait_target_ms: scenario.wait_target,
+            ..ScalePolicy::default()
+        },
+        ..capacity::Fleet::default()
+    };
+    capacity::simulate(&jobs, &fleet, (Timestamp(0), DurationMs(0)), seed)
 }
 
 fn boots(boot: DurationMs, seed: u64) -> Vec<DurationMs> {

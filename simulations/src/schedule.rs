@@ -8,9 +8,9 @@ use state_machine::{
 };
 use types::{Author, ClusterId, LogIndex, NodeReport, Policy, ResourceRequest, Timestamp};
 
+use crate::Random;
 use crate::clients::spec;
 use crate::decisions::{facts, node_id};
-use crate::random::Random;
 
 const NOW: Timestamp = Timestamp(1_000);
 

@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use membership::{Action, Detector, Input, MAX_LEARNERS, Timing, size_for};
 use types::{DurationMs, GpuReport, NodeId, NodeReport, Timestamp, codec};
 
+use crate::Random;
 use crate::decisions::node_id;
-use crate::random::Random;
 
 /// Time before bytes are counted, and time over which they are.
 const SETTLE_MS: u64 = 30_000;

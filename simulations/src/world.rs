@@ -6,6 +6,7 @@ use membership::View;
 use state_machine::{ClusterState, ExperimentPhase};
 use types::LogIndex;
 
+use crate::Random;
 use crate::clients::Client;
 use crate::faults::Fault;
 use crate::host::{Effect, Host, HostBugs, Timer};
@@ -13,7 +14,6 @@ use crate::invariants::{self, Fact, Invariant, Scene};
 use crate::leader::Leader;
 use crate::log::LogModel;
 use crate::network::{Message, Weather};
-use crate::random::Random;
 
 /// Faults and submissions happen before this virtual time, in milliseconds.
 pub(crate) const FAULTS_END: u64 = 120_000;

@@ -154,7 +154,8 @@ const fn change(
 const NO_HASH: &str = "0000000000000000000000000000000000000000000000000000000000000000";
 
 /// Every route that is not only read; the document says whether one is missing.
-const CHANGES: [Change; 57] = [
+const CHANGES: [Change; 58] = [
+    change("POST", "/what-if", "", r#"{"since":"x"}"#, Role::Viewer),
     change("DELETE", "/experiments/{id}", "no-such", "", Role::Admin),
     change("POST", "/client-variables", "", "", Role::Viewer),
     change("POST", "/login-links", "", "", Role::Viewer),

@@ -74,6 +74,8 @@ mod overload;
 #[cfg(test)]
 mod packages;
 #[cfg(test)]
+mod planning;
+#[cfg(test)]
 mod recovery;
 #[cfg(test)]
 mod released_data;
@@ -91,6 +93,8 @@ mod restarts;
 mod sandbox;
 #[cfg(test)]
 mod secrets;
+#[cfg(test)]
+mod settings;
 #[cfg(test)]
 mod sharing;
 #[cfg(test)]

@@ -15,6 +15,7 @@ mod machine;
 mod node;
 mod options;
 mod outputs;
+mod plan;
 mod request;
 mod samples;
 mod scale;
@@ -55,6 +56,10 @@ pub use node::{
 };
 pub use options::{CloneRequest, ExperimentOptions, SubmitRequest};
 pub use outputs::{ArtifactAbout, ArtifactAccepted, KeptView, OutputView, OutputsView};
+pub use plan::{
+    PlanActual, PlanOption, PlanPoint, PlanRequest, PlanView, PlanWaits, WorkloadJob,
+    WorkloadLimits, WorkloadMachine, WorkloadQueue, WorkloadView,
+};
 pub use request::{
     BlobHashes, CreateJoinTokenRequest, CreateQueueRequest, CreateUserTokenRequest, DataRequest,
     EnvironmentView, MoveRequest, ResourcesView, SourceView, SubmitReply, TokenCreated,

@@ -42,7 +42,15 @@ impl Table {
     pub fn parse(text: &str) -> Result<Self, TableError> {
         let columns = |delimiter: &u8| rows(text, *delimiter).next().map(|row| row.cells.len());
         let delimiter = DELIMITERS.into_iter().rev().max_by_key(columns);
-        let mut rows = rows(text, delimiter.unwrap_or(b','));
+        Self::parse_with(text, delimiter.unwrap_or(b','))
+    }
+
+    /// Parses text with a known delimiter. Between `|`, as Slurm prints, quotes are ordinary characters.
+    ///
+    /// # Errors
+    /// A row is longer than the header.
+    pub fn parse_with(text: &str, delimiter: u8) -> Result<Self, TableError> {
+        let mut rows = rows(text, delimiter);
         let Some(first) = rows.next() else {
             return Ok(Self::default());
         };
@@ -75,6 +83,7 @@ impl Table {
 fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = Row> {
     let reader = csv::ReaderBuilder::new()
         .delimiter(delimiter)
+        .quoting(delimiter != b'|')
         .has_headers(false)
         .flexible(true)
         .trim(csv::Trim::All)

@@ -19,3 +19,4 @@ pub(crate) mod submit;
 pub(crate) mod sweep;
 mod sweeps;
 pub mod verification;
+mod workload;

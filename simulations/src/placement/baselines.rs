@@ -3,7 +3,7 @@
 
 use super::Chooser;
 use super::cluster::{Cluster, Left, Place, Shape};
-use crate::random::Random;
+use crate::Random;
 
 /// Part of the tasks that the typical ones cover.
 const COVERAGE_PERCENT: u64 = 95;

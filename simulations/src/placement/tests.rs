@@ -1,5 +1,5 @@
 use super::*;
-use crate::table::TableError;
+use capacity::table::TableError;
 
 const NODES: &str = "sn,cpu_milli,memory_mib,gpu,model\na,8000,65536,2,T4\nb,16000,65536,4,A100\n";
 const TASKS: &str = "name,cpu_milli,memory_mib,num_gpu,gpu_milli,gpu_spec\n\

@@ -1,6 +1,6 @@
 //! Clusters and task lists as files: comma separated, with a line of names first (the openb format).
 
-use crate::table::{Table, TableError};
+use capacity::table::{Table, TableError};
 
 /// Thousandths of a GPU.
 pub(super) const WHOLE: u64 = 1_000;

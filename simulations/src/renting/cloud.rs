@@ -4,7 +4,7 @@
 use autoscaler::{ListedMachine, ListedState};
 use types::{InstanceId, TokenId};
 
-use crate::random::Random;
+use crate::Random;
 
 /// A machine that was started.
 #[derive(Clone, Debug)]

@@ -70,7 +70,7 @@ impl Baseline {
             let used: u64 = machine
                 .tenants
                 .iter()
-                .map(|one| fleet.jobs[one.job].needs.cpu_milli)
+                .map(|one| fleet.jobs[one.job].kind.needs.cpu_milli)
                 .sum();
             (machine.offer.cpu_milli - used) * 1_000 / machine.offer.cpu_milli
         };
@@ -154,7 +154,7 @@ fn cheapest<'a>(
     job: usize,
     copies: usize,
 ) -> Option<&'a MachineOffer> {
-    let needs = &fleet.jobs[job].needs;
+    let needs = &fleet.jobs[job].kind.needs;
     let large = offers.iter().filter(|offer| {
         let mut room = MachineRoom::of(offer);
         (0..copies).all(|_| room.take(offer, needs).is_some())

@@ -10,7 +10,7 @@ use microlp::{ComparisonOp, OptimizationDirection, Problem};
 use scheduler::MachineRoom;
 use types::{MachineOffer, ResourceRequest};
 
-use super::jobs::Job;
+use capacity::Job;
 
 /// The linear programs for one list of jobs and one of offers.
 pub(super) struct Bound<'a> {
@@ -27,8 +27,8 @@ impl<'a> Bound<'a> {
         let mut places = BTreeMap::new();
         let mut kinds = Vec::new();
         let kind_of = jobs.iter().map(|job| {
-            *places.entry(&job.needs).or_insert_with(|| {
-                kinds.push(&job.needs);
+            *places.entry(&job.kind.needs).or_insert_with(|| {
+                kinds.push(&job.kind.needs);
                 kinds.len() - 1
             })
         });

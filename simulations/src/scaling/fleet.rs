@@ -1,14 +1,11 @@
-//! Rented machines on virtual time, and what they cost.
+//! The rented machines of the baseline policies, which have no scheduler, and what they cost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use scheduler::{Held, MachineRoom, cost};
 use types::{DurationMs, MachineOffer, Timestamp};
 
-use super::jobs::Job;
-
-/// So often jobs leave checkpoints.
-const CHECKPOINT: DurationMs = DurationMs::from_secs(600);
+use capacity::Job;
 
 /// Something that happens; of those at one moment, the first in this order goes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,10 +55,6 @@ pub(crate) struct Fleet<'a> {
     asked: usize,
     pub(crate) microdollars: u64,
     pub(crate) waits: Vec<DurationMs>,
-    /// What is left to do of each job.
-    left: Vec<DurationMs>,
-    /// Times that work had to leave a machine: the provider took it back, or it was too large for what was left on it.
-    pub(crate) moved: u32,
 }
 
 impl<'a> Fleet<'a> {
@@ -81,8 +74,6 @@ impl<'a> Fleet<'a> {
             asked: 0,
             microdollars: 0,
             waits: vec![DurationMs(0); jobs.len()],
-            left: jobs.iter().map(|job| job.duration).collect(),
-            moved: 0,
         }
     }
 
@@ -149,11 +140,11 @@ impl<'a> Fleet<'a> {
 
     /// Whether the job could start there now.
     pub(crate) fn has_room(&self, machine: &Rented<'a>, job: usize) -> bool {
-        machine.ready_at <= self.now && machine.room.fits(machine.offer, &self.jobs[job].needs)
+        machine.ready_at <= self.now && machine.room.fits(machine.offer, &self.jobs[job].kind.needs)
     }
 
     pub(crate) fn start(&mut self, job: usize, number: usize) {
-        let (now, needs) = (self.now, &self.jobs[job].needs);
+        let (now, needs) = (self.now, &self.jobs[job].kind.needs);
         let Some(machine) = self.machines.get_mut(&number) else {
             return;
         };
@@ -171,10 +162,8 @@ impl<'a> Fleet<'a> {
         machine.idle_since = None;
         self.waiting.remove(&job);
         self.where_is.insert(job, number);
-        if self.left[job] == self.jobs[job].duration {
-            self.waits[job] = now.since(self.jobs[job].arrival);
-        }
-        let end = now + self.left[job];
+        self.waits[job] = now.since(self.jobs[job].arrival);
+        let end = now + self.jobs[job].duration;
         self.events.insert((end, Event::Ended(job)));
     }
 
@@ -192,24 +181,6 @@ impl<'a> Fleet<'a> {
         if machine.tenants.is_empty() {
             machine.idle_since = Some(self.now);
         }
-    }
-
-    /// The provider takes a machine back: what runs there waits again, and goes on from its last checkpoint.
-    pub(crate) fn take_back(&mut self, number: usize) {
-        let Some(machine) = self.machines.get_mut(&number) else {
-            return;
-        };
-        let tenants = std::mem::take(&mut machine.tenants);
-        self.moved += u32::from(!tenants.is_empty());
-        for Tenant { job, since, .. } in tenants {
-            self.events
-                .remove(&(since + self.left[job], Event::Ended(job)));
-            self.where_is.remove(&job);
-            let kept = self.now.since(since).0 / CHECKPOINT.0 * CHECKPOINT.0;
-            self.left[job] = DurationMs(self.left[job].0 - kept);
-            self.waiting.insert(job);
-        }
-        self.terminate(number);
     }
 
     /// Ends all that is left when nothing comes any more.

@@ -6,7 +6,7 @@ use crate::error::Error;
 use crate::settings::Settings;
 
 /// Figures of one region.
-const BUILT_IN: &str = include_str!("../data/us-east-1.csv");
+const BUILT_IN: &str = formats::EC2_PRICES;
 const BUILT_IN_REGION: &str = "us-east-1";
 /// The dearest regions cost so many hundredths more: without a table of its own another one is taken to do so, that no budget
 /// is passed.

@@ -38,6 +38,9 @@ pub(crate) fn demand_and_placements(
     now: Timestamp,
     config: &SchedulerConfig,
 ) -> (Vec<Unmet>, Vec<PlaceAttempt>) {
+    if state.waiting_count() == 0 {
+        return (Vec::new(), Vec::new());
+    }
     let (mut waits, placed) = unplaced(state, view, now, config);
     let offers = offers(state, view, now);
     let unmet = state.demand().filter_map(|demand| {

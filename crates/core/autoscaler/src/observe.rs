@@ -286,8 +286,8 @@ fn lately(
         let known = has_room.entry(request.clone());
         !*known.or_insert_with(|| own.iter().any(|offer| !fits(offer, who).is_empty()))
     };
-    let new = state.experiments();
-    new.filter(|one| now.since(one.submitted_at) < LATELY && needs_more(one))
+    let new = state.submitted_after(now - LATELY);
+    new.filter(|one| needs_more(one))
         .map(|one| (one.submitted_at, one.spec.resources.clone()))
         .collect()
 }

@@ -6,13 +6,14 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use scheduler::{Life, MachineRoom, Newcomer, cost, worth_of_waiting};
-use types::{Dollars, DurationMs, MachineOffer, ResourceRequest};
+use scheduler::{Life, MachineRoom, Newcomer, cost, urgency, worth_of_waiting};
+use types::{Dollars, DurationMs, MachineOffer, ResourceRequest, Timestamp};
 
 use crate::decision::{Action, Decision};
 use crate::launch::priced;
 use crate::money::Purse;
 use crate::plan::Plan;
+use crate::situation::Machine;
 
 /// What came within these times says what will come: the longer one three quarters of it.
 pub(crate) const LATELY: DurationMs = DurationMs::from_secs(2 * 3_600);
@@ -150,6 +151,10 @@ impl<'a> Plan<'a> {
                 decision.look_again(Some(self.now + LOOK));
                 continue;
             }
+            if let Some(until) = self.warm_until(machine).filter(|until| self.now < *until) {
+                decision.look_again(Some(until));
+                continue;
+            }
             kept -= 1;
             for comer in comers.iter_mut() {
                 comer.saves.remove(&at);
@@ -172,6 +177,16 @@ impl<'a> Plan<'a> {
                 ),
             });
         }
+    }
+
+    /// A short wait target keeps an idle instance until that has cost what one more boot would be worth, whatever came lately.
+    /// This serves the next sweep, of which recent arrivals say nothing.
+    fn warm_until(&self, machine: &Machine) -> Option<Timestamp> {
+        let offer = &machine.offer;
+        let worth = urgency(self.policy, offer.boot_ms).saturating_mul(offer.boot_ms.0);
+        let time = worth.checked_div(offer.price_microdollars_per_hour)?;
+        let since = machine.idle_since.filter(|_| !self.is_at_limit)?;
+        Some(since + DurationMs(time))
     }
 
     /// Starts what is missing of the machines that the policy keeps always.

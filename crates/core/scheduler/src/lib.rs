@@ -16,6 +16,7 @@ mod limits;
 mod line;
 mod lots;
 mod machine_room;
+mod memory;
 mod mirror;
 mod misfits;
 mod offer;
@@ -37,14 +38,15 @@ pub use fit::{
 };
 pub use lengths::{Lengths, Life, Outlook, Outlooks};
 pub use machine_room::{Held, MachineRoom, share_of};
+pub use memory::Memory;
 pub use mirror::missing_mirrors;
 pub use offer::{GpuOffer, NODE_LABEL, NodeOffer, Tenants, offers};
 pub use packing::{Choice, Merit, Openness, Packing, Wishes};
-pub use place::{
-    Memory, SchedulerConfig, keeps_nodes_free, place_new, place_next, place_next_with,
-};
+pub use place::{SchedulerConfig, keeps_nodes_free, place_new, place_next, place_next_with};
 pub use planner::{Planner, Step};
 pub use preempt::preempt_next;
-pub use rented::{Newcomer, Tenancy, TooDear, cheapest_for, cost, cost_of, worth_of_waiting};
+pub use rented::{
+    Newcomer, Tenancy, TooDear, cheapest_for, cost, cost_of, urgency, worth_of_waiting,
+};
 pub use shortfall::{Amounts, GpuShortfall, Shortfall};
 pub use unplaced::{Waits, unplaced};

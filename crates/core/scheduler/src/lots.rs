@@ -1,5 +1,6 @@
 //! The nodes that are rented, and who may go there by [`crate::rented`]. A cluster without any pays nothing for it.
 
+use std::cell::{LazyCell, OnceCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -25,7 +26,8 @@ pub(crate) struct Lots<'a> {
     outlooks: Arc<Outlooks>,
     lots: BTreeMap<usize, Lot<'a>>,
     /// What could be rented instead, the cheapest first.
-    instead: Vec<MachineOffer>,
+    instead: OnceCell<Vec<MachineOffer>>,
+    now: Timestamp,
     /// Users and queues that have caused today what they may.
     spent: BTreeSet<Spender>,
 }
@@ -56,11 +58,6 @@ impl<'a> Lots<'a> {
             (at, Lot { instance, life })
         });
         let lots: BTreeMap<_, _> = lots.collect();
-        let mut instead = match lots.is_empty() {
-            true => Vec::new(),
-            false => state.open_offers(now),
-        };
-        instead.sort_by_key(|offer| offer.price_microdollars_per_hour);
         let policy = state.scale_policy();
         let all = match policy.has_parts() && !lots.is_empty() {
             true => state.spendings(now),
@@ -74,7 +71,8 @@ impl<'a> Lots<'a> {
             state,
             outlooks: Arc::clone(outlooks),
             lots,
-            instead,
+            instead: OnceCell::new(),
+            now,
             spent: spent.map(|(spender, _)| spender).collect(),
         }
     }
@@ -106,7 +104,7 @@ impl<'a> Lots<'a> {
         if self.lots.is_empty() || self.is_spent(experiment) {
             return BTreeMap::new();
         }
-        let newcomer = self.newcomer(experiment);
+        let newcomer = LazyCell::new(|| self.newcomer(experiment));
         let open = self.lots.iter().filter(|(at, lot)| {
             self.allows_spot(lot, experiment) && !fits(&offers[**at], who).is_empty()
         });
@@ -147,8 +145,12 @@ impl<'a> Lots<'a> {
     fn newcomer(&self, experiment: &Experiment) -> Newcomer {
         let needs = &experiment.spec.resources;
         let spot = may_use_spot(self.state, experiment);
-        let large = self
-            .instead
+        let instead = self.instead.get_or_init(|| {
+            let mut offers = self.state.open_offers(self.now);
+            offers.sort_by_key(|offer| offer.price_microdollars_per_hour);
+            offers
+        });
+        let large = instead
             .iter()
             .filter(|offer| (spot || !offer.spot) && MachineRoom::of(offer).fits(offer, needs));
         let outlook = outlook(self.state, &self.outlooks, experiment);

@@ -261,19 +261,26 @@ impl NodeOffer {
 /// All members with what they have left, by id. A member that never reported has nothing to give.
 #[must_use]
 pub fn offers(state: &ClusterState, view: &View, now: Timestamp) -> Vec<NodeOffer> {
-    state
-        .nodes()
-        .map(|record| {
-            let observed = view.get(&record.node);
-            let health = view.health(&record.node, now);
-            let booking = state.booking(&record.node);
-            let report = observed.map(|observed| &observed.report);
-            let mut offer = offer(record, report, health, &booking);
-            add_claims(state, &mut offer, &booking);
-            offer.company = Company::of(view, &record.node);
-            offer
-        })
+    let nodes = state.nodes();
+    nodes
+        .map(|record| offer_of(state, view, now, record))
         .collect()
+}
+
+pub(crate) fn offer_of(
+    state: &ClusterState,
+    view: &View,
+    now: Timestamp,
+    record: &NodeRecord,
+) -> NodeOffer {
+    let observed = view.get(&record.node);
+    let health = view.health(&record.node, now);
+    let booking = state.booking(&record.node);
+    let report = observed.map(|observed| &observed.report);
+    let mut offer = offer(record, report, health, &booking);
+    add_claims(state, &mut offer, &booking);
+    offer.company = Company::of(view, &record.node);
+    offer
 }
 
 fn offer(

@@ -3,7 +3,7 @@
 mod gang;
 mod merit;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use types::{BlobHash, NodeId, ResourceRequest, Resources};
@@ -44,6 +44,8 @@ pub struct Packing {
     oldest: usize,
     /// Largest amounts of any node: what left-overs are measured by.
     scale: (u64, u64),
+    /// The nodes that were changed, until somebody clears this.
+    pub(crate) touched: BTreeSet<usize>,
 }
 
 /// How a request fits a node at one version of it.
@@ -147,6 +149,7 @@ impl Packing {
             places: BTreeMap::new(),
             found: Vec::new(),
             oldest: 0,
+            touched: BTreeSet::new(),
             accepted,
             experience,
             offers,
@@ -157,7 +160,7 @@ impl Packing {
     pub(crate) fn renewed(mut self, offers: Vec<NodeOffer>, experience: &Arc<Experience>) -> Self {
         let same =
             |(old, new): (&NodeOffer, &NodeOffer)| old.node == new.node && has_same_gpus(old, new);
-        let is_alike = Arc::ptr_eq(&self.experience, experience)
+        let is_alike = self.has_learned(experience)
             && self.offers.len() == offers.len()
             && self.scale == scale(&offers)
             && self.offers.iter().zip(&offers).all(same);
@@ -165,12 +168,21 @@ impl Packing {
             return Self::new(offers, Arc::clone(experience));
         }
         for (at, offer) in offers.into_iter().enumerate() {
-            if self.offers[at] != offer {
-                self.offers[at] = offer;
-                self.renew(at);
-            }
+            self.replace(at, offer);
         }
         self
+    }
+
+    pub(crate) fn has_learned(&self, experience: &Arc<Experience>) -> bool {
+        Arc::ptr_eq(&self.experience, experience)
+    }
+
+    /// Takes a newer offer of the same node with the same GPUs.
+    pub(crate) fn replace(&mut self, at: usize, offer: NodeOffer) {
+        if self.offers[at] != offer {
+            self.offers[at] = offer;
+            self.renew(at);
+        }
     }
 
     /// The nodes.
@@ -197,6 +209,7 @@ impl Packing {
     }
 
     fn renew(&mut self, at: usize) {
+        self.touched.insert(at);
         self.versions[at] += 1;
         self.grown[at] = self.versions[at];
         self.gpu_bytes[at] = gpu_bytes(&self.offers[at]);

@@ -9,9 +9,9 @@ use types::{DurationMs, ExperimentId, ResourceRequest, Timestamp};
 use crate::experience::Experience;
 use crate::fit::could_ever_run;
 use crate::line::held;
+use crate::memory::Memory;
 use crate::misfits::asks_more;
 use crate::offer::offers;
-use crate::packing::Packing;
 use crate::round::Round;
 
 /// Requests that were found not to fit in this round and are compared with later ones; more differing shapes than
@@ -52,10 +52,6 @@ impl Default for SchedulerConfig {
     }
 }
 
-/// What earlier rounds have found out of the nodes; saves time, changes nothing.
-#[derive(Debug, Default)]
-pub struct Memory(Option<Packing>);
-
 /// [`place_next_with`] for who does not decide again.
 #[must_use]
 pub fn place_next(
@@ -90,12 +86,12 @@ pub fn place_next_with(
     config: &SchedulerConfig,
     memory: &mut Memory,
 ) -> Vec<PlaceAttempt> {
-    let offers = offers(state, view, now);
-    let packing = match memory.0.take() {
-        Some(packing) => packing.renewed(offers, &config.experience),
-        None => Packing::new(offers, Arc::clone(&config.experience)),
-    };
-    let mut round = Round::with(state, packing, config);
+    memory.with_round(state, (view, now), config, |round| {
+        place_in_line(round, config)
+    })
+}
+
+fn place_in_line(round: &mut Round<'_>, config: &SchedulerConfig) -> Vec<PlaceAttempt> {
     let mut line = round.line();
     let mut placements = Vec::new();
     while placements.len() < config.max_placements_per_round && !round.is_closed() {
@@ -113,7 +109,6 @@ pub fn place_next_with(
             None => round.keep_nodes_for(experiment),
         }
     }
-    memory.0 = Some(round.packing);
     placements
 }
 

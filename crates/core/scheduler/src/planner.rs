@@ -5,8 +5,9 @@ use membership::View;
 use state_machine::{ClusterState, Command, Event, PlaceAttempt, PreemptFor, class};
 use types::{DurationMs, ExperimentId, Timestamp};
 
-use crate::place::{Memory, SchedulerConfig, keeps_nodes_free, place_new, place_next_with};
-use crate::preempt::preempt_next;
+use crate::memory::Memory;
+use crate::place::{SchedulerConfig, keeps_nodes_free, place_new, place_next_with};
+use crate::preempt::preempt_in_line;
 
 /// What to propose next.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,9 +51,21 @@ impl Planner {
     /// How often to call [`Self::review_all`] without an event: reservations expire and waiting experiments age.
     pub const REVIEW_INTERVAL: DurationMs = DurationMs::from_secs(5);
 
+    /// A planner for a simulation, in which reports never change and every event is noted. It reads only the nodes that an event
+    /// changed, and decides the same.
+    #[must_use]
+    pub fn with_static_view() -> Self {
+        let mut planner = Self::default();
+        planner.memory.has_static_view = true;
+        planner
+    }
+
     /// Records an applied event.
     pub fn note(&mut self, event: &Event) {
+        self.memory.note(event);
         match event {
+            // The incremental path reads every node.
+            Event::ExperimentQueued(_) if self.memory.has_static_view => self.review_all(),
             Event::ExperimentQueued(id) => match &mut self.due {
                 Due::Nothing => self.due = Due::New(vec![*id]),
                 Due::New(new) => new.push(*id),
@@ -96,9 +109,10 @@ impl Planner {
                 _ if state.waiting_count() == 0 => return None,
                 Due::Nothing => return None,
                 Due::Preemption => {
-                    return preempt_next(state, view, now, config)
-                        .map(Box::new)
-                        .map(Step::Preempt);
+                    let decision = self.memory.with_round(state, (view, now), config, |round| {
+                        preempt_in_line(state, round, config)
+                    });
+                    return decision.map(Box::new).map(Step::Preempt);
                 }
                 Due::New(new) => {
                     let Some(placements) = place_incrementally(state, view, now, config, &new)

@@ -91,13 +91,25 @@ pub fn preempt_next(
     now: Timestamp,
     config: &SchedulerConfig,
 ) -> Option<PreemptFor> {
-    let mut round = Round::new(state, offers(state, view, now), config);
+    preempt_in_line(
+        state,
+        &mut Round::new(state, offers(state, view, now), config),
+        config,
+    )
+}
+
+pub(crate) fn preempt_in_line<'a>(
+    state: &'a ClusterState,
+    round: &mut Round<'a>,
+    config: &SchedulerConfig,
+) -> Option<PreemptFor> {
     let mut line = Line::of(
         state,
         after_all_have_gone(state, round.shares()),
         round.aging(),
     );
     let fair = OnceCell::new();
+    let lowest_class = state.active().map(|(one, _)| class(one)).min()?;
     for _ in 0..MAX_LOOKED_AT {
         let experiment = line.next()?;
         if state.kept_place(experiment.id).is_some() || !round.may_run(experiment, &line.shares) {
@@ -109,7 +121,8 @@ pub fn preempt_next(
             continue;
         }
         let shares = (&line.shares, &fair);
-        if let Some(decision) = preempt_for(state, &round, config, shares, experiment) {
+        if let Some(decision) = preempt_for(state, round, config, shares, experiment, lowest_class)
+        {
             return Some(decision);
         }
         round.keep_nodes_for(experiment);
@@ -141,6 +154,7 @@ fn preempt_for<'a>(
     config: &SchedulerConfig,
     (shares, fair): (&Shares, &OnceCell<FairShares>),
     experiment: &'a Experiment,
+    lowest_class: i32,
 ) -> Option<PreemptFor> {
     let ExperimentPhase::Queued { since } = experiment.phase else {
         return None;
@@ -148,12 +162,13 @@ fn preempt_for<'a>(
     let is_old = round.now.since(since) >= config.preempt_after;
     // Only who is old takes by its share: to know who may have how much, all that waits is looked through.
     let nobody = FairShares::default();
-    let fair = match is_old {
-        true => fair.get_or_init(|| FairShares::of(state)),
-        false => &nobody,
-    };
+    let fair = is_old.then(|| fair.get_or_init(|| FairShares::of(state)));
+    let fair = fair.unwrap_or(&nobody);
     let more = limits::wanted(round.packing.offers(), experiment);
     let deserves = is_old && fair.deserves(state, shares, experiment, more);
+    if !deserves && class(experiment) <= lowest_class {
+        return None;
+    }
     let who = round.who(experiment);
     let ranks = who.request.nodes as usize;
     let limits = Allowance::by_gpu(state, shares, experiment);

@@ -10,8 +10,8 @@ use types::{Dollars, DurationMs, MachineOffer, ScalePolicy};
 
 use crate::lengths::{Life, Outlook};
 
-/// What it is worth that somebody does not wait for an hour, when the policy wants no wait at all: found on traces of two
-/// clusters; half and twice of it cost or wait a few percent more (decision 020).
+/// The worth of an hour of waiting, before [`urgency`] is added: found on traces of two clusters; half and twice of it cost or
+/// wait a few percent more (decision 020).
 const HOUR_OF_WAITING: u64 = 15_000_000;
 const HOUR_MS: u64 = 3_600_000;
 
@@ -20,7 +20,20 @@ const HOUR_MS: u64 = 3_600_000;
 #[must_use]
 pub fn worth_of_waiting(policy: &ScalePolicy, boot: DurationMs) -> u64 {
     let early = boot.0.saturating_sub(policy.wait_target_ms.0);
-    HOUR_OF_WAITING * early / boot.0.max(1)
+    HOUR_OF_WAITING * early / boot.0.max(1) + urgency(policy, boot)
+}
+
+/// The part of [`worth_of_waiting`] that a target below the default adds. It grows as the target nears 0, because each further
+/// second must be bought with instances for rarer arrivals. Instances that boot within the default target need none.
+#[must_use]
+pub fn urgency(policy: &ScalePolicy, boot: DurationMs) -> u64 {
+    const FLOOR_MS: u64 = 5_000;
+    let (default, target) = (
+        ScalePolicy::default().wait_target_ms.0,
+        policy.wait_target_ms.0,
+    );
+    let usual = HOUR_OF_WAITING * boot.0.saturating_sub(default) / boot.0.max(1);
+    usual * default.saturating_sub(target) / target.saturating_add(FLOOR_MS)
 }
 
 /// What a price per hour comes to in a time.

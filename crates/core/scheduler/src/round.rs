@@ -42,7 +42,7 @@ pub(crate) struct Round<'a> {
     placed: Vec<(RankPlacement, Option<Timestamp>)>,
     misfits: Misfits<'a>,
     /// Who may keep the second copy of records.
-    mirrors: Mirrors,
+    pub(crate) mirrors: Mirrors,
     /// Nodes that are rented.
     lots: Lots<'a>,
     /// State time.
@@ -55,13 +55,14 @@ impl<'a> Round<'a> {
         offers: Vec<NodeOffer>,
         config: &'a SchedulerConfig,
     ) -> Self {
+        let mirrors = Mirrors::of(&offers);
         let packing = Packing::new(offers, Arc::clone(&config.experience));
-        Self::with(state, packing, config)
+        Self::with(state, (packing, mirrors), config)
     }
 
     pub(crate) fn with(
         state: &'a ClusterState,
-        packing: Packing,
+        (packing, mirrors): (Packing, Mirrors),
         config: &'a SchedulerConfig,
     ) -> Self {
         let offers = packing.offers();
@@ -71,7 +72,7 @@ impl<'a> Round<'a> {
             lots: Lots::of(state, offers, config.experience.outlooks(), now),
             state,
             config,
-            mirrors: Mirrors::of(offers),
+            mirrors,
             packing,
             kept: BTreeMap::new(),
             somebody_waits: false,

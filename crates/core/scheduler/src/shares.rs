@@ -2,8 +2,9 @@
 //! 2011), with a history that fades.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
-use state_machine::{ClusterState, Consumer, HOUR, HOURS_KEPT, Holding, Hours, Usage};
+use state_machine::{ClusterState, Consumer, HOUR, HOURS_KEPT, Holding, Hours};
 use types::{QueueName, Resources, Timestamp};
 
 /// A share of everything: parts per million of the cluster.
@@ -71,9 +72,8 @@ impl Shares {
             users: BTreeMap::new(),
             queues: BTreeMap::new(),
         };
-        let decay = Decay::new();
         for (consumer, hours) in state.consumers() {
-            let lately = decay.average(hours, now);
+            let lately = WEIGHTS.average(hours, now);
             shares.note(state, consumer, |part| {
                 part.lately = part.lately.plus(lately)
             });
@@ -153,9 +153,10 @@ impl Shares {
     }
 }
 
-/// Weights of past hours.
+/// The weights of past hours by their age: 2^32 · 2^(−age/168).
+static WEIGHTS: LazyLock<Decay> = LazyLock::new(Decay::new);
+
 struct Decay {
-    /// 2^32 · 2^(−age/168) by age in hours.
     weights: Vec<u64>,
     /// Their sum times the seconds of an hour.
     norm: u128,
@@ -177,29 +178,32 @@ impl Decay {
         }
     }
 
-    /// What was held on average, where an hour counts half a week later.
+    /// What was held on average, recent hours weighing more.
     fn average(&self, hours: &Hours, now: Timestamp) -> Holding {
         let current = now.0 / HOUR.0;
-        let sum = |of: fn(&Usage) -> u64| {
-            let weighed = hours.iter().filter_map(|(hour, usage)| {
-                let age = usize::try_from(current.saturating_sub(*hour)).ok()?; // older than any that is kept
-                let weight = self.weights.get(age)?;
-                Some(u128::from(of(usage)) * u128::from(*weight))
-            });
-            let average = weighed.sum::<u128>() / self.norm;
-            u64::try_from(average).unwrap_or(u64::MAX)
-        };
+        let mut sums = [0_u128; 3];
+        for (hour, usage) in hours {
+            let age = usize::try_from(current.saturating_sub(*hour)).unwrap_or(usize::MAX);
+            let weight = u128::from(self.weights.get(age).copied().unwrap_or(0));
+            sums[0] += u128::from(usage.cpu_milli_s) * weight;
+            sums[1] += u128::from(usage.memory_mib_s) * weight;
+            sums[2] += u128::from(usage.gpu_milli_s) * weight;
+        }
+        let [cpu_milli, memory_mib, gpu_milli] =
+            sums.map(|sum| u64::try_from(sum / self.norm).unwrap_or(u64::MAX));
         Holding {
             experiments: 0,
-            cpu_milli: sum(|usage| usage.cpu_milli_s),
-            memory_bytes: sum(|usage| usage.memory_mib_s).saturating_mul(1 << 20),
-            gpu_milli: sum(|usage| usage.gpu_milli_s),
+            cpu_milli,
+            memory_bytes: memory_mib.saturating_mul(1 << 20),
+            gpu_milli,
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use state_machine::Usage;
+
     use super::*;
 
     #[test]

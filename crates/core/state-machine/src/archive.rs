@@ -216,3 +216,26 @@ fn reference(file: &ArchiveFile, entries: usize) -> ArchiveRef {
         entries: u32::try_from(entries).expect("some thousands"),
     }
 }
+
+impl ClusterState {
+    /// For simulations only: drops what only people read, so that long runs neither encode archives nor search past instances. The
+    /// result is no longer a valid replica.
+    pub fn discard_history(&mut self) {
+        if self.ledger.len() >= ARCHIVE_EXPERIMENTS {
+            self.ledger.clear();
+            self.costs.clear();
+        }
+        if !self.departures.is_empty() {
+            self.departures.clear();
+        }
+        let gone = self.instances.values().find(|one| !one.is_live());
+        if let Some(id) = gone.map(|one| one.id) {
+            self.instances.remove(&id);
+        }
+        if self.ended.len() + 1 >= HOT_EXPERIMENTS
+            && let Some(oldest) = self.ended.pop_front()
+        {
+            self.forget(oldest);
+        }
+    }
+}

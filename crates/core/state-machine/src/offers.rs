@@ -167,7 +167,27 @@ impl Quota<'_> {
     }
 }
 
+/// An [`OfferKey`] without copies of its texts.
+type BorrowedKey<'a> = (&'a str, &'a str, &'a str, bool);
+
+fn borrowed_key(offer: &MachineOffer) -> BorrowedKey<'_> {
+    (&offer.name, &offer.provider, &offer.zone, offer.spot)
+}
+
 impl ClusterState {
+    fn memories_where(
+        &self,
+        test: impl Fn(&OfferMemory) -> bool,
+    ) -> BTreeMap<BorrowedKey<'_>, &OfferMemory> {
+        let chosen = self
+            .offer_memories
+            .iter()
+            .filter(|(_, memory)| test(memory));
+        chosen
+            .map(|(key, memory)| ((&*key.name, &*key.provider, &*key.zone, key.spot), memory))
+            .collect()
+    }
+
     /// The owner's prices by instance type, in millionths of a dollar per hour.
     pub fn imported_prices(&self) -> impl Iterator<Item = (&String, &u64)> {
         self.prices.iter()
@@ -188,9 +208,10 @@ impl ClusterState {
                 *known = capacity;
             }
         }
+        let memories = self.memories_where(|_| true);
         let all = self.provider_offers.values().flat_map(|one| &one.offers);
         let known = all.filter_map(|offer| {
-            let memory = self.offer_memories.get(&OfferKey::from(offer));
+            let memory = memories.get(&borrowed_key(offer));
             let boot_ms = memory.map_or(DurationMs(0), |memory| memory.boot_ms);
             let listed = self.prices.get(&offer.name).filter(|_| !offer.spot);
             let price = listed.copied().unwrap_or(offer.price_microdollars_per_hour);
@@ -254,11 +275,11 @@ impl ClusterState {
             Some((provider, closed))
         });
         let closed: BTreeMap<_, _> = closed.collect();
+        let blocked = self.memories_where(|memory| now < memory.blocked_until);
         let mut resting = Vec::new();
-        let mut open = Vec::new();
+        let mut open = Vec::with_capacity(all.len());
         for offer in all {
-            let own = self.offer_memories.get(&OfferKey::from(&offer));
-            let own = own.filter(|memory| now < memory.blocked_until);
+            let own = blocked.get(&borrowed_key(&offer)).copied();
             let quota = || quotas.iter().find(|quota| quota.covers(&offer));
             let memory = own.or_else(|| quota().map(|quota| quota.memory));
             let why = match (closed.get(&offer.provider), memory) {
@@ -286,7 +307,11 @@ impl ClusterState {
         let lasting = open.iter().filter(|offer| !offer.spot).map(gpu_model);
         let scarce = lasting.filter(|model| failed.contains_key(model));
         let scarce: BTreeSet<_> = scarce.map(|model| model.map(str::to_owned)).collect();
-        open.retain(|offer| !offer.spot || !scarce.contains(&gpu_model(offer).map(str::to_owned)));
+        open.retain(|offer| {
+            !offer.spot
+                || scarce.is_empty()
+                || !scarce.contains(&gpu_model(offer).map(str::to_owned))
+        });
         (open, resting)
     }
 

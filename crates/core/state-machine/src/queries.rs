@@ -12,6 +12,7 @@ use types::{
 use crate::archive::ArchiveRef;
 use crate::outcome::Outcome;
 use crate::queue::Queue;
+use crate::records::ExperimentPhase;
 use crate::records::{
     Attempt, Booking, Experiment, JoinToken, NodeRecord, UserToken, UserTokenTerms,
 };
@@ -194,6 +195,19 @@ impl ClusterState {
     /// All experiments of the hot state, newest submission last per id order.
     pub fn experiments(&self) -> impl Iterator<Item = &Arc<Experiment>> {
         self.experiments.values()
+    }
+
+    /// The experiments that were submitted after `time`, without visiting those that ended before it.
+    pub fn submitted_after(&self, time: Timestamp) -> impl Iterator<Item = &Arc<Experiment>> {
+        let ended = self.ended.iter().rev();
+        let ended = ended.filter_map(|id| self.experiments.get(id));
+        let recent = ended.take_while(move |one| match one.phase {
+            ExperimentPhase::Ended { at, .. } => at > time,
+            ExperimentPhase::Queued { .. } | ExperimentPhase::Active => true,
+        });
+        let active = self.active.iter().filter_map(|id| self.experiments.get(id));
+        let all = recent.chain(active).chain(self.waiting());
+        all.filter(move |one| one.submitted_at > time)
     }
 
     /// Waiting experiments, the one to serve first in front.

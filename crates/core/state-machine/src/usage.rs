@@ -189,9 +189,13 @@ impl ClusterState {
             .usage
             .iter()
             .filter(|(_, hours)| any_old(hours))
-            .map(|(consumer, hours)| (consumer.clone(), hours.split(&oldest.saturating_sub(1)).1))
+            .map(|(consumer, hours)| (consumer.clone(), hours.clone()))
             .collect();
-        for (consumer, hours) in old {
+        for (consumer, mut hours) in old {
+            while let Some((hour, _)) = hours.get_min().copied().filter(|(hour, _)| *hour < oldest)
+            {
+                hours.remove(&hour);
+            }
             if hours.is_empty() {
                 self.usage.remove(&consumer);
             } else {

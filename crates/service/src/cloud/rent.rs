@@ -23,6 +23,7 @@ use types::{DurationMs, InstanceId, NodeId};
 
 use crate::handle::{Handle, lock, view_now};
 
+pub(crate) use views::policy_view;
 pub(crate) use waits::is_rentable;
 
 /// How long the leader waits for what.

@@ -40,6 +40,10 @@ impl Handle {
             TrackingRequest::Search(query) => {
                 self.read_entities(query).await.map(TrackingReply::Page)
             }
+            TrackingRequest::Workload(from, cursor) => {
+                let view = self.read_workload(from, cursor).await?;
+                Ok(TrackingReply::Workload(Box::new(view)))
+            }
             TrackingRequest::Get(id, parts) => {
                 self.read_entity(id, parts).await.map(TrackingReply::Page)
             }

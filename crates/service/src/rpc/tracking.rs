@@ -2,10 +2,10 @@
 
 use ::tracking::query::{Page, Query};
 use ::tracking::{Edit, Id, Part};
-use api::{ErasureView, SubmitRequest};
+use api::{ErasureView, SubmitRequest, WorkloadView};
 use serde::{Deserialize, Serialize};
 use state_machine::{TRACKING_LEVEL, Target};
-use types::{Role, TokenId};
+use types::{Role, Timestamp, TokenId};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::handle::Handle;
@@ -36,6 +36,8 @@ pub(crate) enum TrackingRequest {
         experiment: String,
         reason: String,
     },
+    /// A page of the experiments since a time, for capacity planning.
+    Workload(Timestamp, Option<String>),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -45,19 +47,27 @@ pub(crate) enum TrackingReply {
     Changed(Id),
     Erased(ErasureView),
     Done,
+    Workload(Box<WorkloadView>),
 }
 
 impl TrackingRequest {
     pub(crate) const fn needed_role(&self) -> Role {
         match self {
-            Self::Search(_) | Self::Get(..) | Self::Find(..) | Self::IssueToken(..) => Role::Viewer,
+            Self::Search(_)
+            | Self::Get(..)
+            | Self::Find(..)
+            | Self::Workload(..)
+            | Self::IssueToken(..) => Role::Viewer,
             Self::Change { .. } | Self::Alive(_) => Role::Member,
             Self::Erase { .. } => Role::Admin,
         }
     }
 
     pub(crate) const fn is_read(&self) -> bool {
-        matches!(self, Self::Search(_) | Self::Get(..) | Self::Find(..))
+        matches!(
+            self,
+            Self::Search(_) | Self::Get(..) | Self::Find(..) | Self::Workload(..)
+        )
     }
 }
 

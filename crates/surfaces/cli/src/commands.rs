@@ -24,6 +24,7 @@ mod moment;
 mod node;
 mod nodes;
 mod options;
+mod plan;
 mod purge;
 mod queue;
 mod run;
@@ -55,6 +56,8 @@ use crate::output::Look;
 use crate::retry::while_unavailable;
 use crate::surroundings::Surroundings;
 use crate::terminal::Terminal;
+
+pub use plan::plan_worker;
 
 /// Names a request, so that a repeated one is the same.
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
@@ -155,6 +158,10 @@ pub enum Command {
     },
     /// Show the cost of experiments and machines
     Cost(cost::Arguments),
+    /// Simulate a workload on owned and rented machines, without a cluster
+    Simulate(Box<plan::Simulate>),
+    /// Replay this cluster's history with other machines, budgets or load
+    WhatIf(Box<plan::WhatIf>),
     /// Manage the secrets that `run --secret` passes to jobs
     #[command(subcommand)]
     Secret(secret::Command),
@@ -199,6 +206,10 @@ pub async fn execute(command: Command, globals: Globals) -> ExitCode {
     {
         let report = verify::check(file).and_then(|report| terminal.print(&report));
         return code_of(report.map(|()| ExitCode::SUCCESS), &terminal);
+    }
+    if let Command::Simulate(arguments) = &command {
+        let done = plan::simulate(arguments, &terminal);
+        return code_of(done.map(|()| ExitCode::SUCCESS), &terminal);
     }
     let done = match Client::locate(&globals, &surroundings) {
         Ok(client) => {
@@ -273,6 +284,8 @@ async fn dispatch(command: Command, session: &Session) -> Result<ExitCode, Error
         Command::Queue(command) => queue::run(&command, session).await?,
         Command::Scale { command } => return scale::run(command.as_ref(), session).await,
         Command::Cost(arguments) => cost::run(&arguments, session).await?,
+        Command::Simulate(arguments) => plan::simulate(&arguments, &session.terminal)?,
+        Command::WhatIf(arguments) => plan::what_if(&arguments, session).await?,
         Command::Token(command) => token::run(&command, session).await?,
         Command::User(arguments) => user::run(&arguments, session).await?,
         Command::Backup(arguments) => backup::run(&arguments, session).await?,

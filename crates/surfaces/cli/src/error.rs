@@ -21,6 +21,17 @@ pub enum Error {
         /// Sockets that nobody listens on.
         left_over: Vec<PathBuf>,
     },
+    /// A scenario, trace or change cannot be simulated.
+    #[error(transparent)]
+    Simulation(capacity::Error),
+    /// A report or trace cannot be saved.
+    #[error("cannot write {}", path.display())]
+    WriteFile {
+        /// The file.
+        path: PathBuf,
+        /// Why.
+        source: io::Error,
+    },
     /// More than one node and no `--node`.
     #[error("{} muster nodes run on this machine: {}", names.len(), names.join(", "))]
     SeveralNodes {

@@ -26,7 +26,7 @@ mod test_node;
 mod upload;
 mod verification_file;
 
-pub use commands::{Command, execute};
+pub use commands::{Command, execute, plan_worker};
 pub use error::Error;
 pub use globals::Globals;
 pub use secret_file::read_secret_file;

@@ -16,6 +16,7 @@ mod metrics;
 mod monitoring;
 mod nodes;
 mod outputs;
+mod plan;
 mod program;
 mod queues;
 mod samples;
@@ -195,6 +196,8 @@ fn documented() -> OpenApiRouter<Arc<Api>> {
         .routes(routes!(scale::prices))
         .routes(routes!(scale::end))
         .routes(routes!(scale::costs))
+        .routes(routes!(plan::workload))
+        .routes(routes!(plan::what_if))
         .routes(routes!(secrets::list))
         .routes(routes!(secrets::set, secrets::remove))
         .routes(routes!(backup::take))
@@ -245,7 +248,7 @@ mod tests {
 
     use super::*;
 
-    const ROUTES: [&str; 103] = [
+    const ROUTES: [&str; 105] = [
         "POST /login-links",
         "POST /login",
         "POST /experiments/{id}/outputs/link",
@@ -261,6 +264,8 @@ mod tests {
         "POST /scale/to-zero",
         "POST /scale/prices",
         "GET /costs",
+        "GET /workload",
+        "POST /what-if",
         "GET /health",
         "GET /openapi.json",
         "GET /program",

@@ -586,6 +586,37 @@ fn an_idle_machine_ends_and_a_working_one_does_not() {
 }
 
 #[test]
+fn a_shorter_wait_target_keeps_an_idle_machine_longer_unless_it_boots_quickly() {
+    let idle_minutes = |target: u64, boot: u64| {
+        let mut idle = machine(1, offer("small", 4, 1, 526), MachinePhase::Ready);
+        idle.offer.boot_ms = DurationMs::from_secs(boot);
+        idle.idle_since = Some(NOW);
+        let situation = Situation {
+            machines: vec![idle],
+            offers: offers(),
+            ..Situation::default()
+        };
+        let policy = ScalePolicy {
+            wait_target_ms: DurationMs::from_secs(target),
+            ..policy()
+        };
+        let end = decide(&situation, &policy, NOW)
+            .look_again_at
+            .unwrap_or(NOW);
+        assert!(matches!(
+            decide(&situation, &policy, end).actions[..],
+            [Action::Retire { .. }]
+        ));
+        end.since(NOW).0 / 60_000
+    };
+    assert_eq!(
+        [60, 30, 0].map(|target| idle_minutes(target, 180)),
+        [0, 48, 684]
+    );
+    assert_eq!(idle_minutes(0, 60), 0);
+}
+
+#[test]
 fn quiet_hours_start_nothing_until_they_end() {
     let situation = Situation {
         waiting: vec![waiting(1, gpus(1))],

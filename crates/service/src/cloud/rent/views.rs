@@ -336,7 +336,7 @@ fn queue_limits(
     Ok(limits.into_iter().collect())
 }
 
-fn policy_view(policy: &ScalePolicy) -> ScalePolicyView {
+pub(crate) fn policy_view(policy: &ScalePolicy) -> ScalePolicyView {
     let spot = match policy.spot {
         SpotUse::Never => "never",
         SpotUse::Resumable => "resumable",

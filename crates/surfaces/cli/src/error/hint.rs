@@ -70,7 +70,7 @@ pub(super) fn hint(error: &Error) -> String {
             | Error::Prompt(_)
             | Error::Worker(_)
             | Error::Signal(_)
-            | Error::Output(_) => String::new(),
+            | Error::Simulation(_) | Error::WriteFile { .. } | Error::Output(_) => String::new(),
         }
 }
 

@@ -15,6 +15,7 @@ pub(crate) struct Progress {
     what: &'static str,
     started: Instant,
     is_shown: bool,
+    template: &'static str,
     total: AtomicU64,
     done: AtomicU64,
     bar: OnceLock<ProgressBar>,
@@ -26,10 +27,17 @@ impl Progress {
             what,
             started: Instant::now(),
             is_shown,
+            template: "{msg} {bar:30} {binary_bytes}/{binary_total_bytes} {binary_bytes_per_sec}, {eta} left",
             total: AtomicU64::new(0),
             done: AtomicU64::new(0),
             bar: OnceLock::new(),
         }
+    }
+
+    /// Counts runs instead of bytes.
+    pub(crate) fn counting_runs(mut self) -> Self {
+        self.template = "{msg} {bar:30} {pos}/{len} runs, {elapsed}";
+        self
     }
 
     /// A bar that nobody sees.
@@ -47,15 +55,15 @@ impl Progress {
     pub(crate) fn add(&self, bytes: u64) {
         let done = self.done.fetch_add(bytes, Ordering::Relaxed) + bytes;
         if self.is_shown && self.started.elapsed() > PATIENCE {
-            self.bar.get_or_init(|| self.bar()).set_position(done);
+            let bar = self.bar.get_or_init(|| self.bar());
+            bar.set_length(self.total.load(Ordering::Relaxed));
+            bar.set_position(done);
         }
     }
 
     fn bar(&self) -> ProgressBar {
-        let style = ProgressStyle::with_template(
-            "{msg} {bar:30} {binary_bytes}/{binary_total_bytes} {binary_bytes_per_sec}, {eta} left",
-        )
-        .expect("the template is well formed");
+        let style =
+            ProgressStyle::with_template(self.template).expect("the template is well formed");
         let total = self.total.load(Ordering::Relaxed);
         ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::stderr())
             .with_style(style)

@@ -13,7 +13,7 @@ use crate::error::Refusal;
 use crate::identity::KnownOrJoining;
 
 /// This process's program, also after the file was replaced by a newer one.
-const ITSELF: &str = "/proc/self/exe";
+pub(super) const ITSELF: &str = "/proc/self/exe";
 /// Sent at the same time: each is some ten megabytes.
 const MOST_SENT: usize = 4;
 

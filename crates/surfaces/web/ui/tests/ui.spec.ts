@@ -203,6 +203,7 @@ test("every page is accessible, also when dark and narrow", async ({ page, node,
     ["queues", "/queues", "large"],
     ["cluster", "/cluster", "segmenter"],
     ["cloud", "/cloud", "Spend by user"],
+    ["plan", "/plan?run=search&growth=20&add=g5.xlarge", "what happened"],
     ["data", "/data", "frames"],
     ["models", "/models", "curve.svg"],
     ["audit", "/audit", "experiment-submitted"],
@@ -218,6 +219,19 @@ test("every page is accessible, also when dark and narrow", async ({ page, node,
   }
   node.run("stop", waiting, live);
   await node.ended(live);
+});
+
+test("the plan page replays the history with changes, and explains a bad one", async ({ page, node }) => {
+  await node.ended(node.ask("run", "--", "python3", "train.py", "0.1", "2").id);
+  await open(page, "/plan");
+  await page.getByLabel("Add machines").fill("2x8xZ9");
+  await page.getByRole("button", { name: "Simulate" }).click();
+  await expect(page.getByRole("alert")).toContainText("Unknown machine");
+  await page.getByLabel("Add machines").fill("2x8xH100");
+  await page.getByRole("button", { name: "Simulate" }).click();
+  await expect(page.getByRole("row", { name: "with the changes" })).toContainText("$167,");
+  await page.reload();
+  await expect(page.getByRole("row", { name: "what happened" })).toBeVisible();
 });
 
 // Last, because it destroys the cluster.

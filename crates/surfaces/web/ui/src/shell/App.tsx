@@ -8,6 +8,7 @@ import { AuditPage } from "../catalog/AuditPage";
 import { DataPage } from "../catalog/DataPage";
 import { ModelsPage } from "../catalog/ModelsPage";
 import { CloudPage } from "../cluster/CloudPage";
+import { PlanPage } from "../plan/PlanPage";
 import { ClusterPage } from "../cluster/ClusterPage";
 import { QueuesPage } from "../cluster/QueuesPage";
 import { ComparePage } from "../compare/ComparePage";
@@ -24,6 +25,7 @@ const PAGES = [
   ["/queues", "Queues"],
   ["/cluster", "Cluster"],
   ["/cloud", "Cloud and cost"],
+  ["/plan", "Plan"],
   ["/data", "Data sets"],
   ["/models", "Models"],
   ["/audit", "Audit log"],
@@ -104,6 +106,7 @@ function Routes(): ReactNode {
       <Route path="/queues" component={QueuesPage} />
       <Route path="/cluster" component={ClusterPage} />
       <Route path="/cloud" component={CloudPage} />
+      <Route path="/plan" component={PlanPage} />
       <Route path="/data" component={DataPage} />
       <Route path="/models" component={ModelsPage} />
       <Route path="/audit" component={AuditPage} />

@@ -46,3 +46,23 @@ impl Random {
         self.range(0..1_000) < permille
     }
 }
+
+/// Continuous distributions, by inversion and by the Box-Muller transform.
+impl Random {
+    /// Uniform in (0, 1].
+    pub(crate) fn unit(&mut self) -> f64 {
+        ((self.draw() >> 11) + 1) as f64 / (1_u64 << 53) as f64
+    }
+
+    /// The time between the events of a Poisson process.
+    pub fn exponential(&mut self, mean: f64) -> f64 {
+        -mean * self.unit().ln()
+    }
+
+    /// `sigma` is the standard deviation of the logarithm.
+    pub(crate) fn lognormal(&mut self, mean: f64, sigma: f64) -> f64 {
+        let radius = (-2.0 * self.unit().ln()).sqrt();
+        let normal = radius * (std::f64::consts::TAU * self.unit()).cos();
+        mean * (sigma * normal - sigma * sigma / 2.0).exp()
+    }
+}

@@ -1,0 +1,187 @@
+//! Jobs to replay, from a trace, a cluster's history or a generator.
+
+pub(crate) mod generator;
+pub(crate) mod history;
+mod sacct;
+mod trace;
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use types::{DurationMs, ResourceRequest, Timestamp};
+
+use crate::error::{Error, invalid, read_file};
+use crate::numbers::{DAY_MS, whole};
+use crate::random::Random;
+use generator::Stream;
+
+pub use history::history_csv;
+pub use trace::read_trace;
+
+/// Bounds the memory of a run.
+pub(crate) const MAX_JOBS: u64 = 5_000_000;
+/// Cores and memory per GPU where a workload does not state them: they fit the smallest GPU instances.
+pub(crate) const CPU_MILLI_PER_GPU: u64 = 3_500;
+pub(crate) const MEMORY_MIB_PER_GPU: u64 = 14 * 1_024;
+/// Assumed for jobs of which it is only known that they can resume.
+pub(crate) const CHECKPOINT_INTERVAL: DurationMs = DurationMs::from_secs(600);
+
+/// What many jobs have in common.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Kind {
+    /// The resources, per node.
+    pub needs: ResourceRequest,
+    /// Who submits it.
+    pub user: String,
+    /// Its queue; the default queue if empty.
+    pub queue: String,
+    /// Higher goes first.
+    pub priority: i32,
+    /// The work between two checkpoints; 0 if it cannot resume.
+    pub checkpoint_interval: DurationMs,
+}
+
+/// One experiment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Job {
+    /// Identifies it in messages.
+    pub name: Arc<str>,
+    /// When it is submitted. Days and months of budgets count from 1970.
+    pub arrival: Timestamp,
+    /// Its run time without interruptions, which the scheduler is not told.
+    pub duration: DurationMs,
+    /// The run time that the scheduler is told; 0 for none.
+    pub expected: DurationMs,
+    /// How long it really waited, if it is from a record.
+    pub recorded_wait: Option<DurationMs>,
+    /// Everything else.
+    pub kind: Arc<Kind>,
+}
+
+impl Job {
+    /// When it would end if it never waited.
+    #[must_use]
+    pub fn end(&self) -> Timestamp {
+        self.arrival + self.duration
+    }
+}
+
+/// Shares equal kinds between jobs.
+#[derive(Default)]
+pub(crate) struct Kinds(BTreeSet<Arc<Kind>>);
+
+impl Kinds {
+    pub(crate) fn share(&mut self, kind: Kind) -> Arc<Kind> {
+        self.0.get(&kind).cloned().unwrap_or_else(|| {
+            let new = Arc::new(kind);
+            self.0.insert(Arc::clone(&new));
+            new
+        })
+    }
+}
+
+/// The jobs of a period.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Workload {
+    /// In order of arrival.
+    pub(crate) recorded: Vec<Job>,
+    pub(crate) streams: Vec<Stream>,
+    pub(crate) start: Timestamp,
+    pub(crate) period: DurationMs,
+    /// What the source holds but cannot be replayed.
+    pub(crate) warnings: Vec<String>,
+}
+
+impl Workload {
+    /// Reads a CSV trace or the output of `sacct`.
+    pub(crate) fn read(path: &Path) -> Result<Self, Error> {
+        let text = read_file(path)?;
+        let parsed = match sacct::is_sacct(&text) {
+            true => sacct::read(&text),
+            false => read_trace(&text).map(|jobs| (jobs, Vec::new())),
+        };
+        let (recorded, warnings) = parsed.map_err(|error| Error::from(error).in_file(path))?;
+        let (Some(first), Some(last)) = (recorded.first(), recorded.last()) else {
+            return Err(invalid("it has no job that started").in_file(path));
+        };
+        // A few long jobs must not stretch the period of a long trace. A short trace may be one burst, which has no length.
+        let end = match last.arrival.since(first.arrival).0 >= DAY_MS {
+            true => last.arrival,
+            false => recorded.iter().map(Job::end).max().unwrap_or_default(),
+        };
+        Ok(Self {
+            start: first.arrival,
+            period: end.since(first.arrival).max(DurationMs(1)),
+            recorded,
+            streams: Vec::new(),
+            warnings,
+        })
+    }
+
+    /// Gives a checkpoint interval to the recorded jobs that have none.
+    pub(crate) fn assume_checkpoints(&mut self, interval: DurationMs) {
+        let mut kinds = Kinds::default();
+        for job in &mut self.recorded {
+            if job.kind.checkpoint_interval.0 == 0 {
+                job.kind = kinds.share(Kind {
+                    checkpoint_interval: interval,
+                    ..Kind::clone(&job.kind)
+                });
+            }
+        }
+    }
+
+    /// The jobs of one seed, `growth` times as many as usual, in order of arrival.
+    pub(crate) fn jobs(&self, growth: f64, seed: u64) -> Result<Cow<'_, [Job]>, Error> {
+        let generated = self.streams.iter().map(|one| one.mean_jobs(self.period));
+        let count = whole((generated.sum::<f64>() + self.recorded.len() as f64) * growth);
+        if count > MAX_JOBS {
+            return Err(invalid(format!(
+                "the workload has about {count} jobs, and at most {MAX_JOBS} can be simulated: shorten the period"
+            )));
+        }
+        if self.streams.is_empty() && is_one(growth) {
+            return Ok(Cow::Borrowed(&self.recorded));
+        }
+        let mut random = Random::new(seed);
+        let mut jobs = self.grown(growth, &mut random.fork());
+        for stream in &self.streams {
+            let period = (self.start, self.period);
+            stream.generate(period, growth, &mut random.fork(), &mut jobs);
+        }
+        jobs.sort_by_key(|job| job.arrival);
+        Ok(Cow::Owned(jobs))
+    }
+
+    /// Copies of the record, each rotated within the period by whole weeks or days, so that bursts and working hours survive. The
+    /// last copy is a random sample.
+    fn grown(&self, growth: f64, random: &mut Random) -> Vec<Job> {
+        let mut steps = [7 * DAY_MS, DAY_MS].into_iter();
+        let step = steps.find(|step| self.period.0 >= 4 * step).unwrap_or(1);
+        let length = self.period.0.div_ceil(step).max(1) * step;
+        let mut jobs = Vec::new();
+        for copy in 0..whole(growth.ceil()) {
+            let shift = match copy {
+                0 => 0,
+                _ => step * random.range(1..(length / step).max(2)),
+            };
+            let share = growth - copy as f64;
+            let sample = self.recorded.iter().filter(|_| random.unit() <= share);
+            jobs.extend(sample.map(|job| {
+                let offset = job.arrival.since(self.start).0;
+                let rotated = (offset + shift) % length;
+                Job {
+                    arrival: self.start + DurationMs(if copy == 0 { offset } else { rotated }),
+                    ..job.clone()
+                }
+            }));
+        }
+        jobs
+    }
+}
+
+pub(crate) fn is_one(growth: f64) -> bool {
+    (growth - 1.0).abs() < 1e-9
+}

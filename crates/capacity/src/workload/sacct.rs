@@ -1,0 +1,227 @@
+//! Slurm's accounting records, as `sacct` prints them: with `--parsable2`, in columns, or saved as CSV.
+
+use types::{DurationMs, ResourceRequest, Timestamp};
+
+use super::{Job, Kind, Kinds};
+use crate::numbers::{MIB, whole};
+use crate::table::{Row, Table, TableError};
+
+const COLUMNS: [&str; 9] = [
+    "Submit",
+    "Start",
+    "AllocTRES",
+    "End",
+    "Elapsed",
+    "jobid*",
+    "User",
+    "Partition",
+    "Timelimit",
+];
+const REQUIRED: usize = 3;
+const MOST_NAMED: usize = 5;
+
+pub(super) fn is_sacct(text: &str) -> bool {
+    let header = text.trim_start().lines().next().unwrap_or_default();
+    let header = header.to_ascii_lowercase();
+    !header.contains("arrival_s") && (header.contains("jobid") || header.contains("alloctres"))
+}
+
+/// The jobs in order of submission, and a warning about those that never started.
+pub(super) fn read(text: &str) -> Result<(Vec<Job>, Vec<String>), TableError> {
+    let table = match without_padding(text) {
+        Some(text) => formats::table::Table::parse_with(&text, b'|'),
+        None if text
+            .trim_start()
+            .lines()
+            .take(1)
+            .any(|line| line.contains('|')) =>
+        {
+            formats::table::Table::parse_with(text, b'|')
+        }
+        None => formats::table::Table::parse(text),
+    };
+    let (required, optional) = COLUMNS.split_at(REQUIRED);
+    let (mut kinds, mut unstarted) = (Kinds::default(), Vec::new());
+    let jobs = Table::of(table?, required, optional)?.rows(|row| {
+        // A step runs inside its job's allocation. Outputs that were concatenated repeat the header.
+        if row.text(5).contains('.') || row.text(0) == COLUMNS[0] {
+            return Ok(None);
+        }
+        let job = job(&row, &mut kinds)?;
+        if job.is_none() {
+            unstarted.push(row.line().to_string());
+        }
+        Ok(job)
+    })?;
+    let mut jobs: Vec<_> = jobs.into_iter().flatten().collect();
+    jobs.sort_by_key(|job| job.arrival);
+    let warning = (!unstarted.is_empty()).then(|| {
+        let more = if unstarted.len() > MOST_NAMED { ", …" } else { "" };
+        let lines = unstarted[..unstarted.len().min(MOST_NAMED)].join(", ");
+        let count = crate::study::text::count(unstarted.len() as u64, "job");
+        format!("Left out {count} that never started, so that the run time is unknown: line {lines}{more}.")
+    });
+    Ok((jobs, warning.into_iter().collect()))
+}
+
+/// Turns padded columns into `|`-separated ones. The second line has dashes under each column.
+fn without_padding(text: &str) -> Option<String> {
+    let is_rule = |line: &str| line.contains("--") && line.chars().all(|one| "- ".contains(one));
+    let rule = text.lines().nth(1).filter(|line| is_rule(line))?.as_bytes();
+    let lines = text.lines().map(|line| {
+        let letters = line.chars().enumerate().filter(|_| !is_rule(line));
+        let separated = letters.map(|(at, letter)| match (rule.get(at), letter) {
+            (Some(b' '), _) => '|',
+            (_, '|') => ' ',
+            _ => letter,
+        });
+        separated.chain(['\n']).collect::<String>()
+    });
+    Some(lines.collect())
+}
+
+fn job(row: &Row<'_>, kinds: &mut Kinds) -> Result<Option<Job>, TableError> {
+    let submitted = moment(row, 0)?.ok_or_else(|| row.unexpected(0, "a time"))?;
+    let Some(started) = moment(row, 1)?.filter(|_| !row.text(2).is_empty()) else {
+        return Ok(None);
+    };
+    let duration = match (elapsed(row.text(4)), moment(row, 3)?) {
+        (Some(elapsed), _) => elapsed,
+        (None, Some(ended)) if ended >= started => ended.since(started),
+        (None, _) => return Err(row.unexpected(4, "a run time such as 1-02:30:00")),
+    };
+    let expected = "resources such as cpu=8,mem=32G,gres/gpu=1,node=1 (sacct --parsable2 does not truncate them)";
+    let kind = Kind {
+        needs: resources(row.text(2)).ok_or_else(|| row.unexpected(2, expected))?,
+        user: row.text(6).to_owned(),
+        queue: row.text(7).to_owned(),
+        ..Kind::default()
+    };
+    Ok(Some(Job {
+        name: match row.text(5) {
+            "" => format!("line {}", row.line()).into(),
+            id => id.into(),
+        },
+        arrival: submitted,
+        duration,
+        // It may be `UNLIMITED` or `Partition_Limit`.
+        expected: elapsed(row.text(8)).unwrap_or_default(),
+        recorded_wait: Some(started.since(submitted)),
+        kind: kinds.share(kind),
+    }))
+}
+
+/// Local times are taken as UTC.
+fn moment(row: &Row<'_>, column: usize) -> Result<Option<Timestamp>, TableError> {
+    let text = row.text(column);
+    if ["", "None", "Unknown"].contains(&text) {
+        return Ok(None);
+    }
+    let civil = || {
+        let time = text.parse::<jiff::civil::DateTime>().ok()?; // Reported below.
+        let zoned = time.to_zoned(jiff::tz::TimeZone::UTC).ok()?; // The same.
+        u32::try_from(zoned.timestamp().as_second()).ok() // The same.
+    };
+    let seconds = text.parse::<u32>().ok().or_else(civil); // With SLURM_TIME_FORMAT=%s it is a number.
+    let at = seconds.map(|seconds| Timestamp(u64::from(seconds) * 1_000));
+    at.map(Some)
+        .ok_or_else(|| row.unexpected(column, "a time such as 2026-01-31T14:00:00"))
+}
+
+/// `[DAYS-][HOURS:]MINUTES:SECONDS`.
+fn elapsed(text: &str) -> Option<DurationMs> {
+    let padded = match text.matches(':').count() {
+        1 => format!("00:{text}"),
+        2 => text.to_owned(),
+        _ => return None,
+    };
+    types::parse_duration(&padded).ok() // The caller reports it.
+}
+
+/// Slurm counts resources over all nodes, and muster per node. GPU models are dropped, so that other machines can be tried.
+fn resources(tres: &str) -> Option<ResourceRequest> {
+    let (mut cpus, mut memory, mut nodes) = (1, 0, 1);
+    let (mut gpus, mut typed_gpus) = (None, 0_u64);
+    for part in tres.split(',') {
+        let (name, amount) = part.split_once('=').filter(|_| !part.ends_with('+'))?;
+        let count = || amount.parse::<u32>().ok().map(u64::from); // The caller reports it.
+        match name {
+            "cpu" => cpus = count()?,
+            "node" => nodes = count()?.max(1),
+            "mem" => memory = mebibytes(amount)?,
+            "gres/gpu" => gpus = Some(count()?),
+            _ if name.starts_with("gres/gpu:") => typed_gpus += count()?,
+            _ => {}
+        }
+    }
+    Some(ResourceRequest {
+        cpu_milli: cpus * 1_000 / nodes,
+        memory_bytes: (memory / nodes).max(1) * MIB,
+        gpu_milli: gpus.unwrap_or(typed_gpus).div_ceil(nodes) * 1_000,
+        nodes: u32::try_from(nodes).unwrap_or(u32::MAX),
+        ..ResourceRequest::default()
+    })
+}
+
+fn mebibytes(amount: &str) -> Option<u64> {
+    let units = [('K', -10), ('M', 0), ('G', 10), ('T', 20), ('P', 30)];
+    let mut scaled = units
+        .iter()
+        .filter_map(|(unit, power)| Some((amount.strip_suffix(*unit)?, *power)));
+    let (number, power) = scaled.next().unwrap_or((amount, 0));
+    let mebibytes = number.parse::<f64>().ok()? * 2_f64.powi(power); // The caller reports it.
+    (0.0..1e12).contains(&mebibytes).then(|| whole(mebibytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PARSABLE: &str = "JobID|User|Partition|Submit|Start|Elapsed|Timelimit|AllocTRES
+7|ada|gpu|2026-01-05T08:00:00|2026-01-05T08:01:00|1-00:00:10|UNLIMITED|billing=9,cpu=16,gres/gpu:a100=4,gres/gpu=4,mem=62.50G,node=2
+7.batch|||2026-01-05T08:01:00|2026-01-05T08:01:00|1-00:00:10||cpu=8,mem=1G,node=1
+8_[1-9]|bo|gpu|2026-01-05T08:00:00|None|00:00:00|01:00:00|
+";
+
+    #[test]
+    fn jobs_are_read_per_node_without_steps_and_unstarted_ones_are_named() {
+        let (jobs, warnings) = read(PARSABLE).unwrap();
+        let [job] = &jobs[..] else { panic!("{jobs:?}") };
+        assert_eq!((job.duration.0, job.expected.0), (86_410_000, 0));
+        assert_eq!(job.recorded_wait, Some(DurationMs(60_000)));
+        let needs = &job.kind.needs;
+        assert_eq!(
+            (needs.nodes, needs.gpu_milli, needs.cpu_milli),
+            (2, 2_000, 8_000)
+        );
+        assert_eq!(needs.memory_bytes, 32_000 * MIB);
+        assert!(warnings[0].ends_with("line 4."), "{warnings:?}");
+    }
+
+    #[test]
+    fn padded_and_spreadsheet_forms_give_the_same_jobs() {
+        let join = |cell: fn(&str) -> String, between: &str| -> Vec<String> {
+            let lines = PARSABLE.lines();
+            lines
+                .map(|line| line.split('|').map(cell).collect::<Vec<_>>().join(between))
+                .collect()
+        };
+        let mut padded = join(|cell| format!("{cell:>70}"), " ");
+        padded.insert(1, vec!["-".repeat(70); 8].join(" "));
+        let quoted = join(|cell| format!("\"{}\"", cell.replace("05T", "05 ")), ",");
+        for lines in [padded, quoted] {
+            let text = lines.join("\r\n");
+            assert!(is_sacct(&text));
+            assert_eq!(read(&text).unwrap().0, read(PARSABLE).unwrap().0);
+        }
+    }
+
+    #[test]
+    fn truncated_resources_are_an_error() {
+        let error = read(&PARSABLE.replace("mem=62.50G,node=2", "me+")).unwrap_err();
+        assert!(
+            error.to_string().starts_with("line 2: AllocTRES"),
+            "{error}"
+        );
+    }
+}
