@@ -94,7 +94,8 @@ fn history_is_replayed_with_changes_by_the_command_and_by_the_node_and_can_be_ex
 
     let trace = lab.path().join("history.csv");
     let trace = trace.to_str().unwrap();
-    node.muster(&["what-if", "--export", trace]).success();
+    node.muster(&["what-if", "--stale", "--export", trace])
+        .success();
     let exported: PlanView = node.ask(&["simulate", "--trace", trace, "--add", "8x8xH100"]);
     assert!((exported.recommended.makespan_seconds - changed.makespan_seconds).abs() < 1e-9);
 }

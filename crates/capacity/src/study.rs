@@ -101,10 +101,7 @@ impl Study {
     /// The history has no job.
     pub fn of_history(history: &WorkloadView) -> Result<Self, Error> {
         let workload = history::workload(history)?;
-        let title = format!(
-            "This cluster's last {}",
-            text::span(seconds(workload.period))
-        );
+        let title = "This cluster's history".to_owned();
         let mut study = Self::new(title, workload, history::fleet(history)?);
         let offered = study.base.cloud.offers.iter().cloned();
         study.catalog.offers.retain(|known| {

@@ -119,7 +119,7 @@ fn axes<'a, 'b>(
     builder
         .margin(14)
         .x_label_area_size(44)
-        .y_label_area_size(90);
+        .y_label_area_size(110);
     let mut chart = builder.build_cartesian_2d(0.0..x.0.max(1e-3), 0.0..y.0.max(1.0) * 1.3)?;
     let mut mesh = chart.configure_mesh();
     mesh.x_desc(x.1)

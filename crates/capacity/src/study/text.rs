@@ -182,16 +182,22 @@ pub fn details(view: &PlanView) -> Vec<String> {
             range(span(wait.0), span(wait.1)),
         );
         lines.push(format!(
-            "Across the seeds it costs {cost} a year, with a 95th percentile wait of {wait}."
+            "Across the seeds, the recommended option costs {cost} a year, with a 95th percentile wait of {wait}."
         ));
     }
     if option.lost_work_hours > 0.0 {
-        lines.push(format!(
-            "{} and {} cost {} of work.",
-            count(option.preemptions, "preemption"),
-            count(option.interruptions, "spot interruption"),
-            span(option.lost_work_hours * 3_600.0)
-        ));
+        let causes = [
+            (option.preemptions, "preemption"),
+            (option.interruptions, "spot interruption"),
+        ];
+        let causes = causes.iter().filter(|(number, _)| *number > 0);
+        let causes: Vec<_> = causes.map(|(number, noun)| count(*number, noun)).collect();
+        let causes = match causes.is_empty() {
+            true => "moves between instances".to_owned(),
+            false => causes.join(" and "),
+        };
+        let lost = span(option.lost_work_hours * 3_600.0);
+        lines.push(format!("Jobs repeat {lost} of work after {causes}."));
     }
     lines
 }

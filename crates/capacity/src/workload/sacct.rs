@@ -6,7 +6,7 @@ use super::{Job, Kind, Kinds};
 use crate::numbers::{MIB, whole};
 use crate::table::{Row, Table, TableError};
 
-const COLUMNS: [&str; 9] = [
+const COLUMNS: [&str; 17] = [
     "Submit",
     "Start",
     "AllocTRES",
@@ -16,8 +16,16 @@ const COLUMNS: [&str; 9] = [
     "User",
     "Partition",
     "Timelimit",
+    "ElapsedRaw",
+    "ReqTRES",
+    "AllocCPUS",
+    "NCPUS",
+    "NNodes",
+    "ReqMem",
+    "AllocGRES",
+    "ReqGRES",
 ];
-const REQUIRED: usize = 3;
+const REQUIRED: usize = 2;
 const MOST_NAMED: usize = 5;
 
 pub(super) fn is_sacct(text: &str) -> bool {
@@ -40,9 +48,24 @@ pub(super) fn read(text: &str) -> Result<(Vec<Job>, Vec<String>), TableError> {
         }
         None => formats::table::Table::parse(text),
     };
+    let table = table?;
+    let has_any = |columns: &[usize]| {
+        columns
+            .iter()
+            .any(|column| table.column(COLUMNS[*column]).is_some())
+    };
+    if !has_any(&[2, 10, 11, 12]) {
+        let wanted = "Submit,Start,Elapsed,AllocTRES".to_owned();
+        return Err(TableError::Column {
+            wanted,
+            missing: COLUMNS[2],
+        });
+    }
+    let no_gpus = "The records have no AllocTRES column, so no job asks for a GPU.";
+    let no_gpus = (!has_any(&[2, 10, 15, 16])).then(|| no_gpus.to_owned());
     let (required, optional) = COLUMNS.split_at(REQUIRED);
     let (mut kinds, mut unstarted) = (Kinds::default(), Vec::new());
-    let jobs = Table::of(table?, required, optional)?.rows(|row| {
+    let jobs = Table::of(table, required, optional)?.rows(|row| {
         // A step runs inside its job's allocation. Outputs that were concatenated repeat the header.
         if row.text(5).contains('.') || row.text(0) == COLUMNS[0] {
             return Ok(None);
@@ -61,7 +84,7 @@ pub(super) fn read(text: &str) -> Result<(Vec<Job>, Vec<String>), TableError> {
         let count = crate::study::text::count(unstarted.len() as u64, "job");
         format!("Left out {count} that never started, so that the run time is unknown: line {lines}{more}.")
     });
-    Ok((jobs, warning.into_iter().collect()))
+    Ok((jobs, warning.into_iter().chain(no_gpus).collect()))
 }
 
 /// Turns padded columns into `|`-separated ones. The second line has dashes under each column.
@@ -82,17 +105,27 @@ fn without_padding(text: &str) -> Option<String> {
 
 fn job(row: &Row<'_>, kinds: &mut Kinds) -> Result<Option<Job>, TableError> {
     let submitted = moment(row, 0)?.ok_or_else(|| row.unexpected(0, "a time"))?;
-    let Some(started) = moment(row, 1)?.filter(|_| !row.text(2).is_empty()) else {
+    let raw = row
+        .number(9, u32::MAX.into())
+        .ok()
+        .map(DurationMs::from_secs); // The column is optional.
+    let elapsed_time = elapsed(row.text(4)).or(raw);
+    // Older versions give a job that was cancelled in the queue a start, but no time and no allocation.
+    let was_cancelled = row.text(2).is_empty()
+        && (elapsed_time == Some(DurationMs(0)) || row.text(1) == row.text(3));
+    let Some(started) = moment(row, 1)?.filter(|_| !was_cancelled) else {
         return Ok(None);
     };
-    let duration = match (elapsed(row.text(4)), moment(row, 3)?) {
+    let duration = match (elapsed_time, moment(row, 3)?) {
         (Some(elapsed), _) => elapsed,
         (None, Some(ended)) if ended >= started => ended.since(started),
         (None, _) => return Err(row.unexpected(4, "a run time such as 1-02:30:00")),
     };
     let expected = "resources such as cpu=8,mem=32G,gres/gpu=1,node=1 (sacct --parsable2 does not truncate them)";
     let kind = Kind {
-        needs: resources(row.text(2)).ok_or_else(|| row.unexpected(2, expected))?,
+        needs: tres(row)
+            .and_then(|tres| resources(&tres))
+            .ok_or_else(|| row.unexpected(2, expected))?,
         user: row.text(6).to_owned(),
         queue: row.text(7).to_owned(),
         ..Kind::default()
@@ -136,6 +169,36 @@ fn elapsed(text: &str) -> Option<DurationMs> {
         _ => return None,
     };
     types::parse_duration(&padded).ok() // The caller reports it.
+}
+
+/// The job's resources in the form of `AllocTRES`, from older columns if need be.
+fn tres(row: &Row<'_>) -> Option<String> {
+    let first = |columns: [usize; 2]| {
+        columns
+            .map(|column| row.text(column))
+            .into_iter()
+            .find(|text| !text.is_empty())
+    };
+    if let Some(tres) = first([2, 10]) {
+        return Some(tres.to_owned());
+    }
+    let (cpus, nodes) = (first([11, 12])?, first([13, 13]).unwrap_or("1"));
+    let count = |text: &str| text.parse::<u32>().ok().map(u64::from); // The caller reports it.
+    // `4Gc` is per core, `16Gn` per node.
+    let memory = first([14, 14]).unwrap_or("0");
+    let memory = match (memory.strip_suffix('c'), memory.strip_suffix('n')) {
+        (Some(each), _) => mebibytes(each)?.checked_mul(count(cpus)?)?,
+        (_, Some(each)) => mebibytes(each)?.checked_mul(count(nodes)?)?,
+        _ => mebibytes(memory)?,
+    };
+    let gres = first([15, 16]).unwrap_or_default().split(',');
+    let gpus = gres
+        .filter(|one| one.starts_with("gpu"))
+        .map(|one| one.rsplit(':').next().and_then(count).unwrap_or(1));
+    Some(format!(
+        "cpu={cpus},node={nodes},mem={memory}M,gres/gpu={}",
+        gpus.sum::<u64>()
+    ))
 }
 
 /// Slurm counts resources over all nodes, and muster per node. GPU models are dropped, so that other machines can be tried.
@@ -214,6 +277,19 @@ mod tests {
             assert!(is_sacct(&text));
             assert_eq!(read(&text).unwrap().0, read(PARSABLE).unwrap().0);
         }
+    }
+
+    #[test]
+    fn older_columns_give_the_same_resources() {
+        let older = "JobIDRaw|Submit|Start|ElapsedRaw|NCPUS|NNodes|ReqMem|AllocGRES|
+7|2026-01-05T08:00:00|2026-01-05T08:01:00|86410|16|2|4000Mc|gpu:a100:4|";
+        let (job, known) = (&read(older).unwrap().0[0], &read(PARSABLE).unwrap().0[0]);
+        assert_eq!(
+            (&job.kind.needs, job.duration),
+            (&known.kind.needs, known.duration)
+        );
+        let (_, warnings) = read(&older.replace("AllocGRES", "Other")).unwrap();
+        assert!(warnings[0].contains("no job asks for a GPU"));
     }
 
     #[test]

@@ -40,8 +40,8 @@ impl Handle {
             TrackingRequest::Search(query) => {
                 self.read_entities(query).await.map(TrackingReply::Page)
             }
-            TrackingRequest::Workload(from, cursor) => {
-                let view = self.read_workload(from, cursor).await?;
+            TrackingRequest::Workload(from, cursor, read) => {
+                let view = self.read_workload(from, cursor, read).await?;
                 Ok(TrackingReply::Workload(Box::new(view)))
             }
             TrackingRequest::Get(id, parts) => {

@@ -26,9 +26,13 @@ impl Handle {
         caller: &Caller,
         from: u64,
         cursor: Option<String>,
+        read: ReadOptions,
     ) -> Result<WorkloadView, ServiceError> {
         match self
-            .ask_tracking(caller, TrackingRequest::Workload(Timestamp(from), cursor))
+            .ask_tracking(
+                caller,
+                TrackingRequest::Workload(Timestamp(from), cursor, read),
+            )
             .await?
         {
             TrackingReply::Workload(view) => Ok(*view),
@@ -40,8 +44,9 @@ impl Handle {
         &self,
         from: Timestamp,
         cursor: Option<String>,
+        read: ReadOptions,
     ) -> Result<WorkloadView, ServiceError> {
-        self.freshen(ReadOptions::default()).await?;
+        self.freshen(read).await?;
         let now = self.cluster_time();
         let filters = vec![
             Filter::Test(

@@ -37,7 +37,7 @@ pub(crate) enum TrackingRequest {
         reason: String,
     },
     /// A page of the experiments since a time, for capacity planning.
-    Workload(Timestamp, Option<String>),
+    Workload(Timestamp, Option<String>, ReadOptions),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

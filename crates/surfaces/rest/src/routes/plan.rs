@@ -12,14 +12,14 @@ use std::time::Duration;
 use api::{PlanRequest, PlanView, WorkloadView};
 use axum::extract::State;
 use serde::Deserialize;
-use service::{ErrorKind, ServiceError};
+use service::{ErrorKind, ReadOptions, ServiceError};
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::Semaphore;
 use utoipa::IntoParams;
 
 use super::Api;
 use super::program::ITSELF;
-use crate::answer::Parameters;
+use crate::answer::{Consistency, Parameters, SeenIndex};
 use crate::body::Json;
 use crate::error::Refusal;
 use crate::identity::Authenticated;
@@ -39,19 +39,29 @@ pub(super) struct WorkloadQuery {
     from: u64,
     /// The `cursor` of the previous page.
     cursor: Option<String>,
+    /// `linearizable` by default.
+    #[serde(default)]
+    #[param(inline)]
+    consistency: Consistency,
 }
 
 /// The experiments of a period with their run times and waits, and today's machines, offers and policies.
-#[utoipa::path(get, path = "/api/v1/workload", tag = "scale", params(WorkloadQuery),
+#[utoipa::path(get, path = "/api/v1/workload", tag = "scale", params(WorkloadQuery, SeenIndex),
     responses((status = 200, description = "One page", body = WorkloadView)))]
 pub(super) async fn workload(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
     Parameters(query): Parameters<WorkloadQuery>,
+    seen: SeenIndex,
 ) -> Result<axum::Json<WorkloadView>, Refusal> {
     Ok(axum::Json(
         api.service
-            .workload(&caller.0, query.from, query.cursor)
+            .workload(
+                &caller.0,
+                query.from,
+                query.cursor,
+                seen.read(query.consistency),
+            )
             .await?,
     ))
 }
@@ -69,14 +79,21 @@ pub(super) async fn what_if(
     let from = (api.service.cluster_time() - since).0;
     let work = async {
         let _turn = SIMULATING.acquire().await.map_err(failed)?;
-        let mut history = api.service.workload(&caller.0, from, None).await?;
+        let mut history = api
+            .service
+            .workload(&caller.0, from, None, ReadOptions::default())
+            .await?;
         while let Some(cursor) = history.cursor.take() {
             if history.jobs.len() >= MAX_JOBS {
                 return Err(too_large(
                     "more than 200,000 experiments ran in that period",
                 ));
             }
-            history.append(api.service.workload(&caller.0, from, Some(cursor)).await?);
+            history.append(
+                api.service
+                    .workload(&caller.0, from, Some(cursor), ReadOptions::default())
+                    .await?,
+            );
         }
         simulate(history, request).await
     };

@@ -203,7 +203,7 @@ test("every page is accessible, also when dark and narrow", async ({ page, node,
     ["queues", "/queues", "large"],
     ["cluster", "/cluster", "segmenter"],
     ["cloud", "/cloud", "Spend by user"],
-    ["plan", "/plan?run=search&growth=20&add=g5.xlarge", "what happened"],
+    ["plan", "/plan?run=replay&growth=5&add=g5.xlarge", "what happened"],
     ["data", "/data", "frames"],
     ["models", "/models", "curve.svg"],
     ["audit", "/audit", "experiment-submitted"],
@@ -229,7 +229,8 @@ test("the plan page replays the history with changes, and explains a bad one", a
   await expect(page.getByRole("alert")).toContainText("Unknown machine");
   await page.getByLabel("Add machines").fill("2x8xH100");
   await page.getByRole("button", { name: "Simulate" }).click();
-  await expect(page.getByRole("row", { name: "with the changes" })).toContainText("$167,");
+  // Three nodes at $4.10 an hour, and two servers at $72,000 a year and $1.36 an hour.
+  await expect(page.getByRole("row", { name: "with the changes" })).toContainText("$275,575");
   await page.reload();
   await expect(page.getByRole("row", { name: "what happened" })).toBeVisible();
 });

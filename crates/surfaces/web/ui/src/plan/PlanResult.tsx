@@ -2,7 +2,7 @@ import { useMemo, useState, type ReactNode } from "react";
 import type { Schemas } from "../api/client";
 import { Chart } from "../charts/Chart";
 import { color, type Range } from "../charts/series";
-import { Card } from "../components/layout";
+import { Card, Toggle } from "../components/layout";
 import { Note, Warnings } from "../components/states";
 import { Table, type Column } from "../components/Table";
 import { count, number } from "../format";
@@ -14,6 +14,7 @@ type Option = Schemas["PlanOption"];
 /** The record has only some of an option's figures. */
 type Row = Pick<Option, "name" | "wait_mean_seconds" | "wait_p95_seconds"> & Partial<Option>;
 
+const MOST_ROWS = 8;
 const WAITS: Column<Pick<Option, "wait_mean_seconds" | "wait_p95_seconds">>[] = [
   ["Mean wait", (row) => wait(row.wait_mean_seconds), "number"],
   ["95th percentile", (row) => wait(row.wait_p95_seconds), "number"],
@@ -26,6 +27,11 @@ function optional(value: number | null | undefined, format: (value: number) => s
 export function PlanResult({ plan }: { plan: Plan }): ReactNode {
   const [first = "", ...rest] = plan.recommendation;
   const rivals = plan.options.filter((option) => option.growth === plan.growth);
+  const [showsAll, setShowsAll] = useState(false);
+  const isLong = plan.options.length > MOST_ROWS;
+  const shown = plan.options.filter(
+    (option, index) => showsAll || !isLong || index === 0 || option.on_frontier || option.name === plan.name,
+  );
   const actual: Row[] = plan.actual
     ? [{ ...plan.actual, name: "what happened", cost_per_year_dollars: plan.actual.cost_per_year_dollars ?? undefined }]
     : [];
@@ -37,10 +43,15 @@ export function PlanResult({ plan }: { plan: Plan }): ReactNode {
         ))}
       </Note>
       <Warnings texts={plan.warnings} />
-      <Card title={`${plan.title}: ${count(plan.jobs, "job")}`}>
+      <Card
+        title={`${plan.title}: ${count(plan.jobs, "job")}`}
+        actions={
+          isLong && <Toggle label="Also options that are dearer and slower" checked={showsAll} onChange={setShowsAll} />
+        }
+      >
         <Table<Row>
           label="Options"
-          rows={[...actual, ...plan.options]}
+          rows={[...actual, ...shown]}
           empty="No options"
           columns={[
             ["Option", (row) => (row.name === plan.name ? <strong>{row.name}</strong> : row.name)],
