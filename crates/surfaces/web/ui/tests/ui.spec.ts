@@ -263,7 +263,7 @@ test("an open page outlives the leader, and says when the quorum is lost", async
   await Promise.all(cluster.nodes.filter((other) => other !== node).map((other) => other.kill()));
   await expect(page.getByText("The cluster has no quorum")).toBeVisible();
   await tab(page, "Experiments");
-  await expect(page.getByRole("link", { name: "train.py" })).toBeVisible();
+  await expect(page.getByRole("link", { name: "train.py" }).first()).toBeVisible();
   await check(page, "no-quorum");
   await node.kill();
   await expect(page.getByText("This node does not answer")).toBeVisible();
