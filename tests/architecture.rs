@@ -231,8 +231,20 @@ const OWNERS: &[(&str, &[&str])] = &[
     // the cloud's kit never gets into the node
     ("aws-config", &["provisioner-ec2"]),
     ("aws-sdk-ec2", &["provisioner-ec2"]),
+    ("aws-sdk-s3", &["provisioner-ec2"]),
+    ("aws-sdk-servicequotas", &["provisioner-ec2"]),
     ("aws-smithy-types", &["provisioner-ec2"]),
-    ("clap", &["muster", "cli", "simulations", "raft-simulation"]),
+    ("elf", &["provisioner"]),
+    (
+        "clap",
+        &[
+            "muster",
+            "cli",
+            "provisioner-ec2",
+            "simulations",
+            "raft-simulation",
+        ],
+    ),
 ];
 
 /// Non-test lines of one file.
