@@ -2,15 +2,15 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
 use service::view::{ExperimentList, NodeView, NodesView, TokenCreated};
 
 use crate::harness::{
-    FAR, Lab, Node, PATIENCE, cluster_of, counted, counting, leader_and_others, wait_lines,
-    wait_until,
+    FAR, Lab, Node, PATIENCE, cluster_of, counted, counting, leader_and_others, read_lossy, run,
+    wait_lines, wait_moment, wait_until,
 };
 
 fn process_exists(pid: i32) -> bool {
@@ -182,4 +182,80 @@ fn reports_of_a_node_that_was_killed_and_started_at_once_go_on() {
         (begun.elapsed() > Duration::from_secs(25)).then_some((node.health, node.report_age_ms))
     });
     assert_eq!(health.0, "live", "its last report is {:?} ms old", health.1);
+}
+
+/// Stops or kills `node`, leaves it down for twice the short lease, and checks that the job never noticed.
+fn assert_job_outlives(lab: &Lab, node: &Node, runs_on: &str, stop_node: impl FnOnce()) {
+    let stop = lab.path().join("stop");
+    let job = node.submit_to(runs_on, &counting(&stop));
+    let before = wait_lines(node, &job, 5);
+    let (pid, _) = counted(&node.logs(&job));
+    stop_node();
+    wait_moment(Instant::now() + Duration::from_secs(10));
+    node.up(&[]);
+    wait_lines(node, &job, before + 60);
+    fs::write(&stop, "").unwrap();
+    let detail = node.wait_end(&job);
+    assert_eq!(
+        (detail.summary.state.as_str(), detail.attempts.len()),
+        ("finished", 1),
+        "{detail:?}"
+    );
+    assert_eq!(counted(&node.logs(&job)).0, pid);
+}
+
+#[test]
+fn a_young_job_on_the_second_of_two_machines_outlives_a_restart_of_the_first() {
+    let lab = Lab::new();
+    let a = lab.one();
+    let b = lab.machine("b");
+    b.up(&["--join", &a.first_token()]);
+    assert_job_outlives(&lab, &a, "b", || assert!(a.terminate().success()));
+}
+
+#[test]
+fn a_young_job_outlives_a_crash_of_the_only_node() {
+    let lab = Lab::new();
+    let a = lab.one();
+    assert_job_outlives(&lab, &a, "a", || a.kill());
+}
+
+#[test]
+fn the_service_wrapper_restarts_its_node_after_a_crash_and_on_reload_and_stops_it() {
+    let lab = Lab::new();
+    let mut a = lab.machine("a");
+    a.wrapper = vec![
+        fs::canonicalize("deploy/muster-supervise")
+            .unwrap()
+            .display()
+            .to_string(),
+    ];
+    a.up(&["--new"]);
+    let wrapper = a.process_id();
+    let signal =
+        |name: &str, pid: &str| run(Command::new("kill").args([name, pid]), "kill").success();
+    let node_after = |old: &str| {
+        wait_until(PATIENCE, "a new node process answers", || {
+            let children = read_lossy(Path::new(&format!(
+                "/proc/{wrapper}/task/{wrapper}/children"
+            )));
+            let pid = children.trim().to_owned();
+            let is_node = read_lossy(Path::new(&format!("/proc/{pid}/comm"))) == "muster\n";
+            (is_node && pid != old && a.muster(&["ls"]).code == 0).then_some(pid)
+        })
+    };
+    let stop = lab.path().join("stop");
+    let job = a.submit_to("a", &counting(&stop));
+    wait_lines(&a, &job, 5);
+
+    let first = node_after("");
+    signal("-KILL", &first);
+    let second = node_after(&first);
+    signal("-HUP", &wrapper.to_string());
+    let third = node_after(&second);
+    fs::write(&stop, "").unwrap();
+    assert_eq!(a.wait_end(&job).attempts.len(), 1);
+    signal("-TERM", &wrapper.to_string());
+    assert!(a.wait_exit().success());
+    assert!(!process_exists(third.parse().unwrap()));
 }

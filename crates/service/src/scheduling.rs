@@ -4,6 +4,7 @@ pub(crate) mod histories;
 pub(crate) mod leases;
 pub(crate) mod placing;
 pub(crate) mod queues;
+mod restarts;
 pub(crate) mod succession;
 
 use std::sync::Mutex;
@@ -19,6 +20,8 @@ pub(crate) struct State {
     /// The term that the table belongs to, and the table.
     leases: Mutex<(u64, LeaseTable)>,
     leases_changed: Notify,
+    /// An orderly stop has begun.
+    is_stopping: std::sync::atomic::AtomicBool,
     wanted: tokio::sync::watch::Sender<Option<(WantedSet, bool)>>,
     experience: Mutex<Option<Learned>>,
 }
@@ -28,6 +31,7 @@ impl State {
         Self {
             leases: Mutex::new((0, LeaseTable::new())),
             leases_changed: Notify::new(),
+            is_stopping: false.into(),
             wanted: tokio::sync::watch::Sender::new(None),
             experience: Mutex::default(),
         }

@@ -66,6 +66,8 @@ pub struct LeaseTable {
     by_end: BTreeSet<(u64, Leased)>,
     /// Length that each is held for: a longer one in the state may have been granted by a leader before.
     lengths: BTreeMap<Leased, DurationMs>,
+    /// Length of the last grant.
+    granted: BTreeMap<Leased, DurationMs>,
 }
 
 impl LeaseTable {
@@ -101,6 +103,7 @@ impl LeaseTable {
             keep
         });
         self.lengths.retain(|leased, _| active.contains_key(leased));
+        self.granted.retain(|leased, _| active.contains_key(leased));
         for (leased, length) in active {
             if self
                 .lengths
@@ -123,6 +126,7 @@ impl LeaseTable {
             Some(end) if *end > now_ms => {
                 let end = (*end).max(end_of(length, now_ms));
                 self.set(leased, end);
+                self.granted.insert(leased, length);
                 true
             }
             Some(_) | None => false,
@@ -149,6 +153,12 @@ impl LeaseTable {
         if self.ends.contains_key(&leased) {
             self.set(leased, 0);
         }
+    }
+
+    /// The length that its node was last granted by this leader.
+    #[must_use]
+    pub fn granted(&self, leased: &Leased) -> Option<DurationMs> {
+        self.granted.get(leased).copied()
     }
 
     /// Until when it may be running.

@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use agent::leases::{LONG_LEASE, LeaseTable};
-use futures::future::join_all;
-use state_machine::{Command, ExtendLease};
+use agent::leases::LeaseTable;
 use types::{AttemptToken, Incarnation, LogIndex, NodeId, WantedSet};
 
 use crate::error::{ErrorKind, ServiceError};
@@ -221,64 +219,6 @@ impl Handle {
             answer.members = self.signed_members();
         }
         Ok(answer)
-    }
-
-    /// Before this node process ends in order: what runs here gets the long lease, so that a new version has minutes to
-    /// come up (invariant 11). Does what can be done in `patience`; attempts whose submitter chose a lease keep it.
-    pub async fn lengthen_own_leases(&self, patience: Duration) {
-        if tokio::time::timeout(patience, self.lengthen_all())
-            .await
-            .is_err()
-        {
-            tracing::warn!(
-                "leases could not be lengthened in time: experiments here end when theirs are over"
-            );
-        }
-    }
-
-    async fn lengthen_all(&self) {
-        let running = self.inner.executor.running();
-        let running = |token: &AttemptToken| {
-            let status = running.iter().find(|status| status.token == *token);
-            status.is_some_and(|status| status.phase == executor::Phase::Running)
-        };
-        let wanted = self.inner.scheduling.wanted.borrow().clone();
-        let tokens: Vec<_> = wanted
-            .into_iter()
-            .flat_map(|(set, _)| set.attempts)
-            .filter(|attempt| running(&attempt.token))
-            .filter(|attempt| attempt.spec.policy.lease_ms.0 == 0 && attempt.lease_ms < LONG_LEASE)
-            .map(|attempt| attempt.token)
-            .collect();
-        if tokens.is_empty() {
-            return;
-        }
-        let extensions = tokens.iter().map(|token| {
-            let extend = ExtendLease {
-                token: *token,
-                lease_ms: LONG_LEASE,
-                reason: "its node process ends in order".to_owned(),
-            };
-            self.propose_as_node(Command::ExtendLease(extend))
-        });
-        for (token, extended) in tokens.iter().zip(join_all(extensions).await) {
-            if let Err(error) = extended {
-                tracing::warn!(%token, %error, "lease not lengthened");
-            }
-        }
-        let sent_at = executor::boottime_ms();
-        let granted = match self.lease(&tokens).await {
-            Ok(answer) => answer.granted,
-            Err(error) => return tracing::warn!(%error, "the longer leases were not granted"),
-        };
-        let margin = agent::AgentConfig::default().lease_margin;
-        for (token, length) in granted {
-            let deadline = (sent_at + length.0).saturating_sub(margin.0);
-            if let Err(error) = self.inner.executor.extend_lease(&token, deadline).await {
-                tracing::warn!(%token, %error, "holder not told of its longer lease");
-            }
-            self.inner.executor.flush_requests(&token).await;
-        }
     }
 
     /// Tells a node what it should run; itself too.

@@ -116,7 +116,12 @@ impl Handle {
             let state = self.consensus().state();
             let refused = match planner.next_step(&state, &self.view(), view_now(), config) {
                 None => return 0,
-                Some(Step::Place(placements)) => propose(self, placements).await,
+                Some(Step::Place(mut placements)) => {
+                    for placement in &mut placements {
+                        self.choose_lease(&state, placement);
+                    }
+                    propose(self, placements).await
+                }
                 Some(Step::Preempt(decision)) => preempt(self, decision).await,
             };
             if refused > 0 || !self.is_leader() {
