@@ -366,3 +366,27 @@ fn a_label_of_each_node_is_its_name() {
     let detail = a.wait_end(&reply.id);
     assert_eq!(detail.attempts[0].nodes[0].name, "b");
 }
+
+#[test]
+fn the_members_of_a_sweep_start_in_their_order() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let file = lab.path().join("order");
+    let script = format!("echo {{a}} >> {}", file.display());
+    let sweep = [
+        "run",
+        "--no-source",
+        "--exclusive",
+        "--sweep",
+        "a=int:1..6",
+        "--",
+        "sh",
+        "-c",
+        &script,
+    ];
+    node.muster(&sweep).success();
+    let order = wait_until(PATIENCE, "all six have run", || {
+        Some(crate::harness::read_lossy(&file)).filter(|text| text.lines().count() == 6)
+    });
+    assert_eq!(order, "1\n2\n3\n4\n5\n6\n");
+}

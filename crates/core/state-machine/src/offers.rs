@@ -25,6 +25,8 @@ const LONGEST_PROVIDER_PAUSE: DurationMs = DurationMs::from_secs(24 * 3_600);
 const LAUNCH_TRIES: u32 = 3;
 /// Spot machines with the same GPUs that are tried one after the other, before one on demand is taken.
 const SPOT_TRIES: usize = 3;
+/// A spot pool that reclaims an instance is likely to reclaim its replacement.
+const RECLAIM_PAUSE: DurationMs = DurationMs::from_secs(15 * 60);
 /// Most requests that are remembered of those that a kind could not take.
 const MOST_UNFIT: usize = 256;
 
@@ -175,6 +177,19 @@ fn borrowed_key(offer: &MachineOffer) -> BorrowedKey<'_> {
 }
 
 impl ClusterState {
+    /// A spot instance's node drains itself only when its provider announces or recommends an interruption.
+    pub(crate) fn rest_spot_pool_of(&mut self, node: &types::NodeId, reason: &str, now: Timestamp) {
+        let key = self
+            .instances()
+            .find(|one| one.offer.spot && one.is_live() && one.node.as_ref() == Some(node))
+            .map(|instance| OfferKey::from(&instance.offer));
+        if let Some(key) = key {
+            let memory = self.offer_memories.entry(key).or_default();
+            memory.blocked_until = memory.blocked_until.max(now + RECLAIM_PAUSE);
+            reason.clone_into(&mut memory.message);
+        }
+    }
+
     fn memories_where(
         &self,
         test: impl Fn(&OfferMemory) -> bool,

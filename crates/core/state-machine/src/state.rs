@@ -118,6 +118,8 @@ pub(crate) struct WaitingKey {
     rank: i64,
     priority: std::cmp::Reverse<i32>,
     submitted: LogIndex,
+    /// Its number in its sweep, from data level 8.
+    number: Option<u32>,
     pub(crate) id: ExperimentId,
 }
 
@@ -284,6 +286,11 @@ impl ClusterState {
             rank: experiment.rank,
             priority: std::cmp::Reverse(experiment.priority),
             submitted: experiment.submitted_index,
+            number: experiment
+                .group
+                .as_ref()
+                .filter(|_| self.data_level() >= 8)
+                .map(|place| place.number),
             id: experiment.id,
         }
     }

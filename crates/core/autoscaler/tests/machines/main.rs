@@ -133,10 +133,14 @@ impl Lab {
     }
 
     fn apply(&mut self, command: Command) -> Outcome {
+        self.apply_as("nodea", command)
+    }
+
+    fn apply_as(&mut self, author: &str, command: Command) -> Outcome {
         let index = LogIndex(self.state.applied().0 + 1);
         let entry = LogEntry {
             time: self.now,
-            author: Author::node(node("nodea")),
+            author: Author::node(node(author)),
             request: None,
             command,
         };
@@ -540,4 +544,45 @@ fn the_pause_after_a_failed_call_outlasts_its_leader() {
         lab.step(&mut Reconciler::default(), true),
         Some(Step::Launch)
     );
+}
+
+#[test]
+fn a_spot_pool_is_avoided_for_a_while_after_a_warning_but_not_after_a_drain_by_others() {
+    for (drained_by, is_avoided) in [("nodec", true), ("nodea", false)] {
+        let mut lab = Lab::new();
+        lab.apply(Command::RaiseLevel(state_machine::RaiseLevel::LATEST));
+        let spot = MachineOffer {
+            spot: true,
+            ..offer()
+        };
+        let (provider, offers) = ("cloud".to_owned(), vec![offer(), spot.clone()]);
+        lab.apply(Command::NoteOffers(NoteOffers { provider, offers }));
+        let token = lab.ask("t-r2", spot, Vec::new());
+        lab.note(InstanceNews::Launched {
+            provider_id: "vm-2".to_owned(),
+        });
+        lab.apply(Command::AdmitNode(AdmitNode {
+            token,
+            node: node("nodec"),
+            facts: facts("spot"),
+        }));
+        let drain = state_machine::DrainNode {
+            node: node("nodec"),
+            evacuate: false,
+            reason: "rebalance".to_owned(),
+        };
+        lab.apply_as(drained_by, Command::DrainNode(drain));
+
+        let has_spot = |minutes| {
+            let open = lab
+                .state
+                .open_offers(lab.now + DurationMs(minutes * MINUTE));
+            open.iter().any(|offer| offer.spot)
+        };
+        assert_eq!(
+            (has_spot(14), has_spot(15)),
+            (!is_avoided, true),
+            "{drained_by}"
+        );
+    }
 }

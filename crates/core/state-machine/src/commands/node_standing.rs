@@ -32,6 +32,9 @@ impl DrainNode {
         if known.is_some_and(|drain| drain.evacuate || !self.evacuate) {
             return Outcome::Done; // As it is already; who asked first is kept.
         }
+        if state.data_level() >= 8 && *context.author == types::Author::node(self.node.clone()) {
+            state.rest_spot_pool_of(&self.node, &self.reason, context.now);
+        }
         standing.drain = Some(Drain {
             by: context.author.to_string(),
             at: context.now,

@@ -41,6 +41,7 @@ impl RaiseLevel {
             return refused;
         }
         state.level.raise(to);
+        state.reorder_waiting();
         // A new cluster sets its level before it is founded; that is not an upgrade.
         if state.cluster.is_some() {
             state.members_version = context.index.0;
