@@ -464,3 +464,26 @@ fn the_rule_of_one_rank_ends_its_gang_which_runs_once_more_as_it_was() {
         assert_eq!(metrics, [("loss", 0.5)]);
     }
 }
+
+#[test]
+fn ranks_are_told_the_interface_between_them_unless_their_machine_has_chosen_one() {
+    let lab = Lab::new();
+    let a = lab.one();
+    let mut b = lab.machine("b");
+    b.variables = vec![("NCCL_SOCKET_IFNAME".to_owned(), "ib0".to_owned())];
+    b.up(&["--join", &a.first_token()]);
+    let id = a.submit(&[
+        "--nodes",
+        "2",
+        "--",
+        "sh",
+        "-c",
+        "echo $NCCL_SOCKET_IFNAME $GLOO_SOCKET_IFNAME",
+    ]);
+    a.wait_end(&id);
+    let logs = a.logs(&id);
+    assert!(
+        logs.contains("] =lo lo\n") && logs.contains("] ib0 lo\n"),
+        "{logs}"
+    );
+}

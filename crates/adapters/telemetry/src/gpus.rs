@@ -9,7 +9,7 @@ use nvml_wrapper::error::NvmlError;
 use types::GpuReport;
 
 use crate::numbers::Numbers;
-use crate::nvml::{self, Driver, Memory, describe, lost};
+use crate::nvml::{self, Driver, Memory, describe, lost, uvm};
 use crate::offered::offered;
 use crate::{AttemptGpus, Config, Error, GpuDetail, GpuHealth, GpuLook, OwnTree};
 
@@ -251,6 +251,10 @@ impl Thread {
             Err(error) => return End::Failed(error),
         };
         *lock(&self.shared.versions) = nvml::versions(&nvml);
+        uvm::load(
+            uvm::DEVICES.as_ref(),
+            std::process::Command::new("nvidia-modprobe"),
+        );
         let mut driver = Driver::new(&nvml, std::mem::take(memory));
         let end = self.read_until_end(&mut driver);
         *memory = driver.into_memory();
@@ -273,6 +277,7 @@ impl Thread {
             if let Some(numbers) = &mut self.numbers {
                 numbers.keep(&sample.details);
             }
+            sample.warnings.extend(uvm::warning(uvm::DEVICES.as_ref()));
             let has_lost = sample.has_lost;
             let sample = GpuSample {
                 reports: offered(&sample.details),

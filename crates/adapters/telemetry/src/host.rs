@@ -138,6 +138,18 @@ fn disk(path: &Path) -> Result<(u64, u64), Error> {
     Ok((bytes(disk.f_bavail), bytes(disk.f_blocks)))
 }
 
+/// The name of the network interface that has this address.
+#[must_use]
+pub fn interface_with(address: std::net::IpAddr) -> Option<String> {
+    let networks = sysinfo::Networks::new_with_refreshed_list().ok()?; // The kernel lists none.
+    let (name, _) = networks.iter().find(|(_, data)| {
+        data.ip_networks()
+            .iter()
+            .any(|network| network.addr == address)
+    })?;
+    name.to_str().map(str::to_owned)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -16,11 +16,13 @@ mod publish;
 mod report;
 mod sample;
 mod sampler;
+mod unified;
 
 pub use boot::boot_id;
 pub use config::{Config, Declared, DeclaredGpu};
 pub use error::Error;
 pub use facts::MachineFacts;
+pub use host::interface_with;
 pub use sample::{
     AttemptGpus, DiskDetail, GpuDetail, GpuHealth, GpuLook, GpuProcess, HostDetail,
     InterfaceDetail, MachineSample, OwnTree, Pressure, Temperature,

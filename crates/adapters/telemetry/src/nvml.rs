@@ -8,6 +8,7 @@ mod mig;
 mod places;
 mod processes;
 mod topology;
+pub(crate) mod uvm;
 mod xid;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +21,7 @@ use nvml_wrapper::{cuda_driver_version_major, cuda_driver_version_minor};
 use crate::gpus::Versions;
 use crate::{AttemptGpus, GpuDetail, OwnTree};
 use card::Card;
+pub(crate) use health::DRAINING;
 use lineage::Lineage;
 pub(crate) use places::{Places, lost};
 use xid::{Heard, XidLog};
@@ -243,8 +245,10 @@ fn warnings(details: &[GpuDetail], worries: &BTreeMap<&str, Option<String>>) -> 
         if !told.insert(card) {
             continue;
         }
-        let has_no_size = detail.problem.is_none() && detail.vram_total_bytes == 0;
-        let size = "the driver does not tell how much memory it has: declare its `vram`, or nothing fits on it";
+        let has_no_size = detail.problem.is_none()
+            && detail.vram_total_bytes == 0
+            && !crate::unified::is_unified(detail);
+        let size = "the driver does not tell how much memory it has: declare its `vram`, and reduce `memory` by as much if the GPU shares it";
         let size = has_no_size.then_some(size);
         let said = [detail.problem.as_deref(), size, worry];
         let said = said.into_iter().flatten();

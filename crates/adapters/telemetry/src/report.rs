@@ -55,6 +55,10 @@ impl Reporter {
         if declared.gpus.is_none() || !gpus.details.is_empty() {
             warnings.extend(gpus.warnings.iter().cloned());
         }
+        let mut offered = offered_gpus(declared, gpus);
+        let (shared_bytes, shared_used_bytes) =
+            crate::unified::divide(&mut offered, &gpus.details, host.memory_bytes);
+        let memory_used_bytes = host.memory_used_bytes.saturating_sub(shared_used_bytes);
         self.sequence += 1;
         NodeReport {
             node: self.config.node.clone(),
@@ -64,15 +68,17 @@ impl Reporter {
             boot_id: self.boot_id,
             cpu_milli: declared.cpu_milli.unwrap_or(host.cpu_milli),
             cpu_busy_milli: host.cpu_busy_milli,
-            memory_bytes: declared.memory_bytes.unwrap_or(host.memory_bytes),
-            memory_used_bytes: host.memory_used_bytes,
+            memory_bytes: declared
+                .memory_bytes
+                .unwrap_or(host.memory_bytes.saturating_sub(shared_bytes)),
+            memory_used_bytes,
             memory_unbooked_bytes: match declared.memory_bytes {
                 Some(_) => 0, // Whoever declares it leaves the rest of the machine to others.
-                None => host.memory_used_bytes.saturating_sub(booked_bytes),
+                None => memory_used_bytes.saturating_sub(booked_bytes),
             },
             disk_free_bytes: host.disk_free_bytes,
             disk_bytes: host.disk_bytes,
-            gpus: offered_gpus(declared, gpus),
+            gpus: offered,
             declared: names(declared),
             warnings,
             refuses_work: self.refuses_work,

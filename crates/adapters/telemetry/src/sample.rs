@@ -53,3 +53,13 @@ pub struct GpuHealth {
     /// Why it cannot, in words.
     pub problem: Option<String>,
 }
+
+impl GpuHealth {
+    /// The problem, unless jobs that already run on the GPU may finish.
+    #[must_use]
+    pub fn fatal_problem(&self) -> Option<&str> {
+        self.problem
+            .as_deref()
+            .filter(|problem| *problem != crate::nvml::DRAINING)
+    }
+}

@@ -461,6 +461,57 @@ async fn memory_errors_are_told_in_words() {
 }
 
 #[tokio::test]
+async fn a_gpu_that_is_to_be_drained_takes_nothing_new_and_a_harmless_link_event_changes_nothing() {
+    let mut world = world("8xh100");
+    let machine = Machine::start(&world);
+    machine.until(|seen| !seen.gpus.is_empty()).await;
+    for (gpu, (xid, action)) in std::iter::zip(&mut world.gpus, [(94, 4), (149, 1), (147, 0)]) {
+        (gpu.xids, gpu.recovery_action) = (vec![xid], Some(action));
+    }
+    machine.set(&world);
+    machine
+        .until(|seen| seen.gpus[..3].iter().all(|gpu| !gpu.xids.is_empty()))
+        .await;
+    let offered = machine
+        .told(|gpus| gpus[..2].iter().all(|gpu| gpu.vram_total_bytes == 0))
+        .await;
+    assert!(offered[2].vram_total_bytes > 0);
+    let health = machine.handle.gpu_look().gpus;
+    let ends_jobs: Vec<_> = health[..3]
+        .iter()
+        .map(|gpu| gpu.fatal_problem().is_some())
+        .collect();
+    assert_eq!(ends_jobs, [false, true, false]);
+}
+
+#[tokio::test]
+async fn unified_memory_is_divided_between_the_gpu_and_the_processor() {
+    let mut world = world("4xa10g");
+    world.gpus.truncate(1);
+    let machine = Machine::start(&world);
+    machine.told(|gpus| !gpus.is_empty()).await;
+    let whole = machine.handle.latest().borrow().memory_bytes;
+
+    world.gpus[0].name = "NVIDIA GB10".to_owned();
+    world.gpus[0].vram_total_bytes = 0;
+    world.gpus[0].processes = vec![Process {
+        pid: 1,
+        vram_bytes: Some(GIB),
+        ..Process::default()
+    }];
+    let machine = Machine::start(&world);
+    let gpus = machine.told(|gpus| !gpus.is_empty()).await;
+    assert_eq!(
+        (gpus[0].vram_total_bytes, gpus[0].vram_used_bytes),
+        (whole / 2, GIB)
+    );
+    assert_eq!(
+        machine.handle.latest().borrow().memory_bytes + whole / 2,
+        whole
+    );
+}
+
+#[tokio::test]
 async fn hanging_driver_blocks_nobody_and_goes_on_afterwards() {
     let mut world = world("8xh100");
     let machine = Machine::start(&world);

@@ -42,10 +42,10 @@ pub struct XidMeaning {
     pub is_broken: bool,
 }
 
-/// Broken are those whose immediate action in the catalogue is `RESET_GPU`, `RESTART_BM` or `CHECK_MECHANICALS`, and those
-/// with a workflow that ends in a reset (48, 74, 144 to 150). Of the others these are the application's fault, contained,
-/// or a hint.
-const KNOWN: [(u32, &str, Remedy); 32] = [
+/// Broken are those whose immediate action in the catalogue is `RESET_GPU`, `RESTART_BM`, `RESTART_VM` or `CHECK_MECHANICALS`,
+/// and those with a workflow that ends in a reset (48, 74). Half of the events 144 to 150 are harmless, and NVML gives only
+/// their number; the driver's recovery action says which need a reset.
+const KNOWN: [(u32, &str, Remedy); 37] = [
     (
         13,
         "a kernel made an illegal access or did an illegal instruction",
@@ -71,6 +71,7 @@ const KNOWN: [(u32, &str, Remedy); 32] = [
         "its work was taken off it, as when a program is killed or another error came first",
         Remedy::Nothing,
     ),
+    (46, "it stopped processing", Remedy::Reset),
     (
         48,
         "its memory has an error that cannot be corrected",
@@ -110,18 +111,26 @@ const KNOWN: [(u32, &str, Remedy); 32] = [
         Remedy::Reset,
     ),
     (143, "it could not be initialised", Remedy::Reset),
-    (144, "its NVLink has failed", Remedy::Reset),
-    (145, "its NVLink has failed", Remedy::Reset),
-    (146, "its NVLink has failed", Remedy::Reset),
-    (147, "its NVLink has failed", Remedy::Reset),
-    (148, "its NVLink has failed", Remedy::Reset),
-    (149, "its NVLink has failed", Remedy::Reset),
-    (150, "its NVLink has failed", Remedy::Reset),
+    (144, "its NVLink reported an error", Remedy::Watch),
+    (145, "its NVLink reported an error", Remedy::Watch),
+    (146, "its NVLink reported an error", Remedy::Watch),
+    (147, "its NVLink reported an error", Remedy::Watch),
+    (148, "its NVLink reported an error", Remedy::Watch),
+    (149, "its NVLink reported an error", Remedy::Watch),
+    (150, "its NVLink reported an error", Remedy::Watch),
+    (
+        151,
+        "it could not rotate its encryption keys",
+        Remedy::Restart,
+    ),
     (
         154,
         "the driver says that something must be done about it",
         Remedy::Watch,
     ),
+    (155, "an NVLink went down", Remedy::Reset),
+    (156, "a faulty processing unit was retired", Remedy::Reset),
+    (158, "an internal operation timed out", Remedy::Reset),
 ];
 
 /// What is known of an event; none for the many that say nothing to a person.
@@ -142,10 +151,10 @@ mod tests {
     #[test]
     fn numbers_are_in_order_and_the_fault_of_a_program_breaks_no_card() {
         assert!(KNOWN.is_sorted_by(|(one, ..), (other, ..)| one < other));
-        for xid in [13, 31, 43, 45, 63, 69, 92, 94] {
+        for xid in [13, 31, 43, 45, 63, 69, 92, 94, 144, 150] {
             assert!(!xid_meaning(xid).unwrap().is_broken, "{xid}");
         }
-        for xid in [48, 54, 74, 79, 95, 119, 150] {
+        for xid in [46, 48, 54, 74, 79, 95, 119, 151, 155, 156, 158] {
             assert!(xid_meaning(xid).unwrap().is_broken, "{xid}");
         }
         assert_eq!(xid_meaning(7), None);

@@ -1,7 +1,7 @@
 //! What the ranks of a gang are told of each other: the variables that torchrun sets for its workers, and those that it
 //! reads itself.
 
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpListener, UdpSocket};
 
 use types::{AttemptToken, NodeId, WantedAttempt};
 
@@ -33,6 +33,10 @@ impl Handle {
         };
         let port = wanted.master_port();
         let mut variables = variables(wanted, &self.meeting_host(first), port);
+        let other = wanted.gang.iter().find(|node| *node != self.node_id());
+        variables.extend(other.map_or_else(Vec::new, |other| {
+            interface_variables(&self.meeting_host(other))
+        }));
         let own = &wanted.spec.variables;
         variables.retain(|(name, _)| own.iter().all(|(set, _)| set != name));
         if wanted.rank == 0 && variables.iter().any(|(name, _)| name == "MASTER_PORT") {
@@ -58,6 +62,43 @@ impl Handle {
         };
         choose_host(&theirs, &mine).unwrap_or_else(|| Ipv4Addr::LOCALHOST.to_string())
     }
+}
+
+/// Names the interface that leads to another rank. Left alone, Gloo takes the address of the host name, often 127.0.1.1, and NCCL
+/// takes the first interface. The machine's own choice wins: the node's variables are passed on to its jobs.
+fn interface_variables(other_rank: &str) -> Vec<(String, String)> {
+    let Some(interface) = source_address(other_rank).and_then(telemetry::interface_with) else {
+        return Vec::new();
+    };
+    let in_file = |name: &str| {
+        let settings = std::fs::read_to_string("/etc/nccl.conf").unwrap_or_default();
+        settings.lines().any(|line| line.starts_with(name))
+    };
+    // Without `=`, NCCL takes the name as a prefix.
+    [
+        ("NCCL_SOCKET_IFNAME", format!("={interface}")),
+        ("GLOO_SOCKET_IFNAME", interface),
+    ]
+    .into_iter()
+    .filter(|(name, _)| std::env::var_os(name).is_none() && !in_file(name))
+    .map(|(name, value)| (name.to_owned(), value))
+    .collect()
+}
+
+/// The local address of the kernel's route to a host. Connecting a UDP socket sends nothing.
+fn source_address(host: &str) -> Option<IpAddr> {
+    let host: IpAddr = host.parse().ok()?; // A name would need a blocking lookup.
+    let any: IpAddr = if host.is_ipv4() {
+        Ipv4Addr::UNSPECIFIED.into()
+    } else {
+        Ipv6Addr::UNSPECIFIED.into()
+    };
+    let route = || {
+        let socket = UdpSocket::bind((any, 0))?;
+        socket.connect((host, 1))?;
+        socket.local_addr()
+    };
+    route().ok().map(|address| address.ip()) // Without a route the libraries report the failure.
 }
 
 /// Nobody listens there now. Somebody may a moment later: then the first rank fails with that message.

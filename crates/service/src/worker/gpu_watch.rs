@@ -238,7 +238,7 @@ fn place_of(gpu: &BookedGpu, gpus: &[GpuHealth]) -> Option<u32> {
 fn problem_of(gpu: &BookedGpu, gpus: &[GpuHealth]) -> Option<String> {
     let uuid = gpu.uuid.as_ref()?;
     match gpus.iter().find(|one| one.uuid == *uuid) {
-        Some(known) => known.problem.clone(),
+        Some(known) => known.fatal_problem().map(str::to_owned),
         None => Some(VANISHED.to_owned()),
     }
 }

@@ -5,6 +5,7 @@
 //! process that it was told of, and at the end the container itself is removed by its name, whoever is left.
 
 mod apptainer;
+mod host;
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
@@ -17,7 +18,7 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 
 use nix::sys::signal::{SIGINT, SIGQUIT, SigSet};
 use rustix::event::poll;
-use rustix::process::{Pid, Resource, Signal, WaitOptions, getrlimit, kill_process, waitpid};
+use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 use rustix::time::Timespec;
 use types::GivenSecret;
 
@@ -41,8 +42,6 @@ const LOOK: Timespec = Timespec {
 };
 /// Tries to remove a container before its end goes out without that.
 const REMOVALS: u32 = 20;
-/// podman lowers its own limit of processes to this, and cannot raise that of a container above it.
-const MOST_PROCESSES: u64 = 32_768;
 /// Shared memory of a container that asked for no memory.
 const SHARED_MEMORY: u64 = 1 << 30;
 /// The key that would take a person away from a terminal, in place of ctrl-p ctrl-q: a byte that is in no text. Without any
@@ -358,14 +357,8 @@ impl Setting<'_> {
             bytes => bytes,
         };
         add("--shm-size", shared.to_string());
-        for (name, resource, most) in [
-            ("nofile", Resource::Nofile, u64::MAX),
-            ("nproc", Resource::Nproc, MOST_PROCESSES),
-        ] {
-            let limit = getrlimit(resource).maximum.unwrap_or(most).min(most);
-            if limit < u64::MAX {
-                add("--ulimit", format!("{name}={limit}:{limit}"));
-            }
+        for (name, value) in host::options(Path::new(host::RDMA_DEVICES)) {
+            add(name, value);
         }
         let is_root = rustix::process::geteuid().is_root();
         match &self.confinement.account {

@@ -74,7 +74,7 @@ fn is_proxy(name: &str) -> bool {
     PROXIES.contains(&name.to_ascii_lowercase().as_str())
 }
 
-/// The node's locale, proxy and model hub settings. Its tokens are never passed on.
+/// The node's locale, proxy, collective communication and model hub settings. Its tokens are never passed on.
 pub(super) fn applies_in_images(name: &str) -> bool {
     let is_hub = name.starts_with("HF_HUB_")
         && !name.ends_with("_TOKEN")
@@ -85,7 +85,10 @@ pub(super) fn applies_in_images(name: &str) -> bool {
         "HF_DATASETS_OFFLINE",
         "TRANSFORMERS_OFFLINE",
     ];
-    named.contains(&name) || name.starts_with("LC_") || is_proxy(name) || is_hub
+    let has_prefix = ["LC_", "NCCL_", "GLOO_"]
+        .iter()
+        .any(|prefix| name.starts_with(prefix));
+    named.contains(&name) || has_prefix || is_proxy(name) || is_hub
 }
 
 /// The whole environment of an attempt, later ones first to win: host, defaults, the experiment's, the

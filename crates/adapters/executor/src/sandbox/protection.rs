@@ -14,6 +14,16 @@ use crate::sandbox::probe::{self, Depth};
 /// The account that is taken first where the node runs as root and nobody has said another.
 pub const JOB_ACCOUNT: &str = "muster-job";
 
+/// 1 by default since Ubuntu 24.04.
+const APPARMOR_RESTRICTION: &str = "/proc/sys/kernel/apparmor_restrict_unprivileged_userns";
+
+fn namespace_remedy(is_restricted_by_apparmor: bool) -> String {
+    match is_restricted_by_apparmor {
+        true => "AppArmor restricts them: install the .deb package, or muster.apparmor as /etc/apparmor.d/muster (deploy/README.md)".to_owned(),
+        false => format!("run the node as root, with an account {JOB_ACCOUNT} for experiments"),
+    }
+}
+
 /// As whom jobs run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum JobUser {
@@ -222,8 +232,13 @@ impl Protection {
             // Another user cannot read them anyway.
             Err(_) if self.account.is_some() => {}
             Err(why) => {
+                let remedy = namespace_remedy(
+                    std::fs::read(APPARMOR_RESTRICTION)
+                        .unwrap_or_default()
+                        .starts_with(b"1"),
+                );
                 self.warning = Some(format!(
-                    "experiments run as this node's user and can read its keys: the kernel lets no user make a namespace here ({why}); run the node as root, with an account {JOB_ACCOUNT} for experiments"
+                    "experiments run as this node's user and can read its keys: user namespaces are not permitted ({why}); {remedy}"
                 ));
             }
         }
@@ -319,5 +334,16 @@ impl Protection {
             Some(account) => format!("experiments run as {} (uid {})", account.name, account.uid),
             None => "experiments run as this node's user".to_owned(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_apparmor_profile_is_named_where_it_is_the_remedy() {
+        assert!(namespace_remedy(true).contains("muster.apparmor"));
+        assert!(namespace_remedy(false).contains("as root"));
     }
 }

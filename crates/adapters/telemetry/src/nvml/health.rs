@@ -25,6 +25,9 @@ const FIELDS: [FieldId; 8] = [
     FieldId(NVML_FI_DEV_GET_GPU_RECOVERY_ACTION),
 ];
 
+/// The problem of a GPU whose recovery action is "drain and reset".
+pub(crate) const DRAINING: &str = "the driver asks for a reset when its jobs have finished: `nvidia-smi --gpu-reset`, with this node stopped";
+
 /// How a card is.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Health {
@@ -83,13 +86,12 @@ impl Health {
     /// Why the card must not be used, and what to do.
     pub(super) fn problem(&self) -> Option<String> {
         let text = match self.recovery_action {
-            1 | 4 => {
-                "the driver asks for a reset: `nvidia-smi --gpu-reset`, with this node stopped"
-            }
+            1 => "the driver asks for a reset: `nvidia-smi --gpu-reset`, with this node stopped",
             2 => "the driver asks for a restart of the machine",
             _ if self.remap_failed => {
                 "its memory has more bad rows than it can replace; have the card exchanged"
             }
+            4 => DRAINING,
             _ => return None,
         };
         Some(text.to_owned())
@@ -104,7 +106,10 @@ impl Health {
         let pending = self.pending.then(|| {
             "a bad part of its memory is set aside at the next reset: `nvidia-smi --gpu-reset`, with this node stopped, or a restart of the machine".to_owned()
         });
-        let worries: Vec<_> = errors.into_iter().chain(pending).collect();
+        let peers = (self.recovery_action == 3).then(|| {
+            "the driver asks to stop peer-to-peer traffic: let its multi-GPU jobs finish, and see whether it then asks for a reset".to_owned()
+        });
+        let worries: Vec<_> = errors.into_iter().chain(pending).chain(peers).collect();
         (!worries.is_empty()).then(|| worries.join("; "))
     }
 }
@@ -163,5 +168,10 @@ mod tests {
             ..Health::default()
         };
         assert_eq!(health.problem(), None, "peer to peer only");
+        assert!(
+            health
+                .worries()
+                .is_some_and(|text| text.contains("peer-to-peer"))
+        );
     }
 }

@@ -29,6 +29,9 @@ impl Setting<'_> {
             let how = if read_only { ":ro" } else { "" };
             command.args(["--bind", &format!("{source}:{path}{how}")]);
         }
+        if std::path::Path::new(super::host::RDMA_DEVICES).is_dir() {
+            command.args(["--bind", super::host::RDMA_DEVICES]);
+        }
         // A file or a name with its kind is taken as it is; a bare name is one of a registry.
         let image = match container.image.starts_with('/') || container.image.contains("://") {
             true => container.image.clone(),
