@@ -12,8 +12,9 @@ use types::{DurationMs, Timestamp};
 
 /// Time for one request.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Seconds before each try.
-const DELAYS: [u64; 3] = [0, 1, 5];
+/// The delay before a retry doubles from the first to the longest.
+const FIRST_DELAY: Duration = Duration::from_secs(1);
+const LONGEST_DELAY: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// A new leader repeats what ended this long before, in case its predecessor did not post it.
 const OVERLAP: DurationMs = DurationMs::from_secs(10);
@@ -50,7 +51,7 @@ async fn post_alerts(handle: &Handle, url: &str) {
     loop {
         match alerts.recv().await {
             Ok(alert) => post(&client, url, &json!(alert)).await,
-            Err(RecvError::Lagged(_)) => {}
+            Err(RecvError::Lagged(count)) => tracing::warn!(count, "undelivered alerts dropped"),
             Err(RecvError::Closed) => return,
         }
     }
@@ -105,20 +106,77 @@ fn message(experiment: &ExperimentSummary) -> Value {
     json!({"kind": format!("experiment-{state}"), "text": text, "experiment": experiment})
 }
 
+/// Retries until the message is delivered or rejected for good. Later messages wait.
 async fn post(client: &reqwest::Client, url: &str, body: &Value) {
-    for delay in DELAYS {
-        tokio::time::sleep(Duration::from_secs(delay)).await;
-        match client
-            .post(url)
-            .timeout(TIMEOUT)
-            .json(body)
-            .send()
-            .await
-            .and_then(reqwest::Response::error_for_status)
-        {
-            Ok(_) => return,
+    let mut delay = FIRST_DELAY;
+    loop {
+        let mut asked = None;
+        match client.post(url).timeout(TIMEOUT).json(body).send().await {
+            Ok(response) if response.status().is_success() => return,
+            Ok(response) => {
+                let status = response.status();
+                tracing::warn!(%status, "webhook not delivered");
+                if !status.is_server_error() && !matches!(status.as_u16(), 408 | 429) {
+                    return;
+                }
+                let seconds = response.headers().get(reqwest::header::RETRY_AFTER);
+                asked = seconds.and_then(|value| value.to_str().ok()?.parse().ok()); // A date gets the usual delay.
+            }
             // Without the address, which may hold a password.
             Err(error) => tracing::warn!(error = %error.without_url(), "webhook not delivered"),
         }
+        let asked = Duration::from_secs(asked.unwrap_or(0));
+        tokio::time::sleep(delay.max(asked).min(LONGEST_DELAY)).await;
+        delay = (delay * 2).min(LONGEST_DELAY);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::time::Instant;
+
+    use super::*;
+
+    /// Posts once to a server with these responses. Returns when each request arrived.
+    async fn arrivals(responses: &[&str]) -> Vec<Instant> {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let client = reqwest::Client::builder().no_proxy().build().unwrap();
+        let serve = async {
+            let mut times = Vec::new();
+            for response in responses {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                while stream.read_u8().await.unwrap() != b'}' {}
+                times.push(Instant::now());
+                let response = format!(
+                    "HTTP/1.1 {response}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"
+                );
+                stream.write_all(response.as_bytes()).await.unwrap();
+            }
+            times
+        };
+        let body = json!({});
+        let both = async { tokio::join!(serve, post(&client, &url, &body)).0 };
+        tokio::time::timeout(Duration::from_secs(120), both)
+            .await
+            .unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_message_is_retried_until_it_is_delivered_and_not_before_the_server_allows() {
+        let times = arrivals(&[
+            "429 Slow\r\nRetry-After: 2",
+            "503 Down",
+            "500 Oops",
+            "200 OK",
+        ])
+        .await;
+        assert!(times[1] - times[0] >= Duration::from_secs(2));
+    }
+
+    #[tokio::test]
+    async fn a_rejected_message_does_not_block_later_ones() {
+        assert_eq!(arrivals(&["400 Bad"]).await.len(), 1);
     }
 }

@@ -8,21 +8,23 @@ mod place;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use futures::TryStreamExt as _;
-use object_store::aws::AmazonS3Builder;
-use object_store::buffered::BufWriter;
+use bytes::Bytes;
+use futures::{StreamExt as _, TryStreamExt as _};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt as _};
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
+use object_store::{ClientConfigKey, MultipartUpload, ObjectStore, ObjectStoreExt as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio_util::io::StreamReader;
 use types::BlobHash;
 
 pub use place::{Place, PlaceError};
 
 /// Bytes of one part of a large object: a blob of 64 GiB has 4,096 of the 10,000 that S3 takes.
-const PART_BYTES: usize = 16 << 20;
-/// Bytes that are read from a file at once.
-const READ_BYTES: usize = 1 << 20;
+const PART_BYTES: u64 = 16 << 20;
+/// Time for one request, body included. A request carries one part at most, so eight transfers need 1.2 Mbit/s.
+const REQUEST_TIMEOUT: &str = "15m";
+/// Silence after which a download is retried. It cannot apply to uploads, whose response comes only after the body.
+const READ_TIMEOUT: &str = "60s";
 
 /// Where the bucket is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,6 +64,8 @@ pub enum Error {
 #[derive(Clone, Debug)]
 pub struct Handle {
     store: Arc<dyn ObjectStore>,
+    /// The same without a read timeout.
+    uploads: Arc<dyn ObjectStore>,
     root: Path,
 }
 
@@ -79,8 +83,17 @@ pub fn open(config: &Config) -> Result<Handle, Error> {
         let is_plain = endpoint.starts_with("http://");
         builder = builder.with_endpoint(endpoint).with_allow_http(is_plain);
     }
+    let builder = builder.with_config(
+        AmazonS3ConfigKey::Client(ClientConfigKey::Timeout),
+        REQUEST_TIMEOUT,
+    );
+    let reads = builder.clone().with_config(
+        AmazonS3ConfigKey::Client(ClientConfigKey::ReadTimeout),
+        READ_TIMEOUT,
+    );
     Ok(Handle {
-        store: Arc::new(builder.build()?),
+        store: Arc::new(reads.build()?),
+        uploads: Arc::new(builder.build()?),
         root: Path::from(config.place.prefix.as_str()).join("blobs"),
     })
 }
@@ -111,29 +124,24 @@ impl Handle {
     ///
     /// # Errors
     /// The bytes are not those of the name, or the service refuses or does not answer.
-    pub async fn put<R: AsyncRead + Unpin>(
-        &self,
-        hash: BlobHash,
-        mut reader: R,
-    ) -> Result<(), Error> {
-        let failed = |source| Error::Send { hash, source };
-        let store = Arc::clone(&self.store);
-        let mut writer = BufWriter::with_capacity(store, self.path(&hash), PART_BYTES);
-        let mut hasher = blake3::Hasher::new();
-        let mut buffer = vec![0; READ_BYTES];
-        loop {
-            let count = reader.read(&mut buffer).await.map_err(failed)?;
-            if count == 0 {
-                break;
-            }
-            hasher.update(&buffer[..count]);
-            writer.write_all(&buffer[..count]).await.map_err(failed)?;
+    pub async fn put<R: AsyncRead + Unpin>(&self, hash: BlobHash, reader: R) -> Result<(), Error> {
+        let mut parts = Parts {
+            hash,
+            reader,
+            hasher: Box::default(),
+        };
+        let first = parts.next().await?;
+        if (first.len() as u64) < PART_BYTES {
+            self.uploads.put(&self.path(&hash), first.into()).await?;
+            return Ok(());
         }
-        if hasher.finalize().as_bytes() != &hash.0 {
-            writer.abort().await?;
-            return Err(Error::Damaged { hash });
+        let mut upload = self.uploads.put_multipart(&self.path(&hash)).await?;
+        let sent = parts.send(first, upload.as_mut()).await;
+        if sent.is_err() {
+            // Abandoned parts are billed. If the abort fails too, the first error is the one to report.
+            drop(upload.abort().await);
         }
-        writer.shutdown().await.map_err(failed)
+        sent
     }
 
     /// Deletes a blob if it is there.
@@ -155,12 +163,104 @@ impl Handle {
         &self,
         hash: &BlobHash,
     ) -> Result<Option<impl AsyncRead + Unpin + Send + use<>>, Error> {
-        let found = match self.store.get(&self.path(hash)).await {
-            Ok(found) => found,
+        let (store, path) = (Arc::clone(&self.store), self.path(hash));
+        let size = match store.head(&path).await {
+            Ok(found) => found.size,
             Err(object_store::Error::NotFound { .. }) => return Ok(None),
             Err(error) => return Err(error.into()),
         };
-        let bytes = found.into_stream().map_err(std::io::Error::other);
-        Ok(Some(StreamReader::new(bytes)))
+        // Each range has its own timeout and retries.
+        let ranges = (0..size.div_ceil(PART_BYTES))
+            .map(move |part| part * PART_BYTES..size.min((part + 1) * PART_BYTES));
+        let parts = futures::stream::iter(ranges).then(move |range| {
+            let (store, path) = (Arc::clone(&store), path.clone());
+            async move { store.get_range(&path, range).await }
+        });
+        Ok(Some(StreamReader::new(
+            parts.map_err(std::io::Error::other).boxed(),
+        )))
+    }
+}
+
+/// Cuts a blob into parts, and checks its hash before it yields the last one.
+struct Parts<R> {
+    hash: BlobHash,
+    reader: R,
+    hasher: Box<blake3::Hasher>,
+}
+
+impl<R: AsyncRead + Unpin> Parts<R> {
+    /// The last part is short, or empty.
+    async fn next(&mut self) -> Result<Bytes, Error> {
+        let (hash, mut part) = (self.hash, Vec::new());
+        let read = (&mut self.reader)
+            .take(PART_BYTES)
+            .read_to_end(&mut part)
+            .await;
+        read.map_err(|source| Error::Send { hash, source })?;
+        self.hasher.update(&part);
+        if (part.len() as u64) < PART_BYTES && self.hasher.finalize().as_bytes() != &hash.0 {
+            return Err(Error::Damaged { hash });
+        }
+        Ok(part.into())
+    }
+
+    async fn send(
+        &mut self,
+        mut part: Bytes,
+        upload: &mut dyn MultipartUpload,
+    ) -> Result<(), Error> {
+        while !part.is_empty() {
+            let is_last = (part.len() as u64) < PART_BYTES;
+            upload.put_part(part.into()).await?;
+            part = if is_last {
+                Bytes::new()
+            } else {
+                self.next().await?
+            };
+        }
+        upload.complete().await?;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use object_store::memory::InMemory;
+
+    use super::*;
+
+    fn in_memory() -> Handle {
+        let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
+        Handle {
+            uploads: Arc::clone(&store),
+            store,
+            root: Path::from("blobs"),
+        }
+    }
+
+    #[tokio::test]
+    async fn blobs_around_the_part_size_come_back_whole_and_damaged_ones_are_not_stored() {
+        let handle = in_memory();
+        for size in [0, 1, PART_BYTES, 2 * PART_BYTES + 1] {
+            let bytes = vec![7; usize::try_from(size).unwrap()];
+            let (hash, other) = (BlobHash::of(&bytes), BlobHash::of(b"other"));
+            handle.put(hash, &bytes[..]).await.unwrap();
+            let mut read = Vec::new();
+            handle
+                .get(&hash)
+                .await
+                .unwrap()
+                .unwrap()
+                .read_to_end(&mut read)
+                .await
+                .unwrap();
+            assert!(read == bytes, "{size}");
+            assert!(matches!(
+                handle.put(other, &bytes[..]).await,
+                Err(Error::Damaged { .. })
+            ));
+            assert!(handle.get(&other).await.unwrap().is_none());
+        }
     }
 }

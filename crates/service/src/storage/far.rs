@@ -1,6 +1,7 @@
 //! Copies in the far store, for what must outlive the cluster: made in the background, and asked for what no member has.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -113,11 +114,18 @@ impl Handle {
             copies.there.get_or_insert_default().insert(hash);
             Ok::<_, ServiceError>(())
         };
+        // After an error no upload starts, but those under way finish: a dropped one would leave its parts in the bucket.
+        let has_failed = AtomicBool::new(false);
+        let lacking = lacking
+            .into_iter()
+            .take_while(|_| !has_failed.load(Ordering::Relaxed));
         let mut sending = futures::stream::iter(lacking).map(send).buffered(AT_ONCE);
+        let mut result = Ok(());
         while let Some(sent) = sending.next().await {
-            sent?;
+            has_failed.fetch_or(sent.is_err(), Ordering::Relaxed);
+            result = result.and(sent);
         }
-        Ok(())
+        result
     }
 
     /// Fetches from the far store what it has of these; what it has not, or sends damaged, stays missing.
