@@ -343,6 +343,47 @@ fn boot(
     off
 }
 
+#[test]
+fn a_machine_that_cannot_run_the_program_switches_itself_off_at_once() {
+    if !may_mount() {
+        return skip("it takes mounts of its own");
+    }
+    let lab = Lab::new();
+    let (script, off) = (lab.path().join("user-data"), lab.path().join("off"));
+    let sum = run(Command::new("sha256sum").arg("/bin/false"), "sha256sum").success();
+    let binary = BootBinary {
+        sha256: sum[..64].to_owned(),
+        sources: vec![BinarySource::Baked("/bin/false".into())],
+    };
+    let launch = Launch {
+        client_token: "one".to_owned(),
+        offer: String::new(),
+        zone: String::new(),
+        spot: false,
+        arguments: vec!["up".to_owned()],
+        variables: Vec::new(),
+        tags: Vec::new(),
+        end_after_ms: DurationMs::from_secs(3_600),
+    };
+    fs::write(&script, boot_script(&launch, &binary).unwrap()).unwrap();
+    let mut command = lab
+        .machine("rented")
+        .with_environment(Command::new("unshare"));
+    command
+        .args(PRIVATE)
+        .args(["sh", "-c", INSIDE, "sh"])
+        .args([&off, &script]);
+    assert!(
+        !command
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .status()
+            .unwrap()
+            .success()
+    );
+    assert_eq!(read_lossy(&off), "-h now\n");
+}
+
 fn wait_switched_off(off: &Path) {
     wait_until(PATIENCE, "it is switched off", || {
         read_lossy(off).starts_with("-h now").then_some(())

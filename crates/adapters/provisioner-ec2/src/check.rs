@@ -1,7 +1,10 @@
 //! Whether everything is there that a launch needs, asked without starting anything.
 
+mod program;
+mod quotas;
+
 use aws_sdk_ec2::error::ProvideErrorMetadata;
-use aws_sdk_ec2::types::Image;
+use aws_sdk_ec2::types::{Image, SecurityGroup};
 use provisioner::{Check, Failure, Launch};
 use types::DurationMs;
 
@@ -24,17 +27,24 @@ impl Cloud {
         };
         let region = &self.settings.region;
         let count = instances.len();
-        let text = format!("{region} answers; {count} instances of muster are known there");
+        let text = format!("valid; muster has {count} instances in {region}");
         let mut checks = vec![Check::new("credentials", Ok(text))];
         checks.push(Check::new("machines", self.check_machines().await));
         if Prices::is_estimated(&self.settings) {
-            let text = "guessed by those of us-east-1 and 70 % more: name a table of this region as `prices`";
+            let text = "estimated as those of us-east-1 plus 70%; set `prices` for exact ones";
             checks.push(Check::new("prices", Ok(text.to_owned())));
         }
         checks.push(Check::new("subnets", self.check_subnets().await));
         checks.push(Check::new("security groups", self.check_groups().await));
         checks.extend(self.check_image().await);
-        checks.extend(self.settings.binary().check().await);
+        checks.extend(match self.binary().await {
+            Ok(binary) => binary.check().await,
+            Err(failed) => vec![Check::new(
+                "program",
+                Err(format!("cannot be uploaded: {}", failed.message)),
+            )],
+        });
+        checks.extend(self.check_quotas().await);
         if self.settings.on_demand {
             checks.push(Check::new("may launch", self.check_launch(false).await));
         }
@@ -55,8 +65,7 @@ impl Cloud {
                 self.check_console(&one.id).await,
             ));
         } else {
-            let text =
-                "not tried: that takes a machine; ask again while one runs, or run provider-check";
+            let text = "not tried: it needs a running instance";
             checks.push(Check::new("may terminate", Ok(text.to_owned())));
         }
         checks
@@ -73,7 +82,7 @@ impl Cloud {
         let unpriced = missing.iter().filter(|name| self.prices.of(name).is_none());
         let unpriced: Vec<_> = unpriced.cloned().collect();
         Err(format!(
-            "not to be had: {}: no zone of the subnets has them, or the table of prices does not (missing there: {})",
+            "unavailable: {}: no zone of the subnets offers them, or they have no price (without a price: {})",
             missing.join(", "),
             if unpriced.is_empty() {
                 "none".to_owned()
@@ -122,13 +131,23 @@ impl Cloud {
         let groups = groups.send().await.map_err(|e| failure(&e).message)?;
         let names = groups.security_groups().iter();
         let names = names.map(|group| group.group_name().unwrap_or_default());
-        Ok(names.collect::<Vec<_>>().join(", "))
+        let names = names.collect::<Vec<_>>().join(", ");
+        Ok(match groups.security_groups().iter().any(admits_itself) {
+            true => names,
+            false => format!(
+                "{names}; multi-node jobs will hang until a group admits all TCP ports from itself"
+            ),
+        })
     }
 
     async fn check_image(&self) -> Vec<Check> {
         match self.blueprint().await {
             Ok(blueprint) => vec![
                 Check::new("image", self.usable(&blueprint.image).await),
+                Check::new(
+                    "program runs on image",
+                    self.check_program(&blueprint.image).await,
+                ),
                 Check::new("GPU driver", self.driver(&blueprint.image).await),
                 Check::new("root volume", root(&blueprint)),
                 Check::new("disks end with machines", disks_end(&blueprint)),
@@ -225,6 +244,20 @@ impl Cloud {
                 .map_err(|e| (code(&e), failure(&e))),
         )
     }
+}
+
+/// NCCL and Gloo connect ranks at ephemeral ports.
+fn admits_itself(group: &SecurityGroup) -> bool {
+    group.ip_permissions().iter().any(|rule| {
+        let all_tcp = rule.ip_protocol() == Some("tcp")
+            && rule.from_port() <= Some(1_024)
+            && rule.to_port() == Some(65_535);
+        let from_itself = rule
+            .user_id_group_pairs()
+            .iter()
+            .any(|pair| pair.group_id() == group.group_id());
+        from_itself && (all_tcp || rule.ip_protocol() == Some("-1"))
+    })
 }
 
 fn root(blueprint: &Blueprint<'_>) -> Result<String, String> {

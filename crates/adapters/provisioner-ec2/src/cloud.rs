@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use aws_sdk_ec2::Client;
-use provisioner::{Call, Failure, Instance, Reply};
+use provisioner::{BinarySource, BootBinary, Call, Failure, Instance, Reply};
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
-use crate::client::client;
+use crate::bucket::Bucket;
+use crate::client::{client, sdk_config};
 use crate::error::Error;
 use crate::failures::failure;
 use crate::offers::Kind;
@@ -21,6 +22,8 @@ pub(crate) struct Cloud {
     pub(crate) settings: Settings,
     pub(crate) prices: Prices,
     pub(crate) client: Client,
+    pub(crate) quotas: aws_sdk_servicequotas::Client,
+    pub(crate) bucket: Option<Bucket>,
     /// Subnet of each zone: the first that the settings name there.
     subnets: OnceCell<BTreeMap<String, String>>,
     /// What EC2 says of the types; it does not change while this runs.
@@ -31,9 +34,16 @@ pub(crate) struct Cloud {
 
 impl Cloud {
     pub(crate) async fn new(settings: Settings) -> Result<Self, Error> {
+        let config = sdk_config(Some(&settings.region), settings.endpoint.as_deref()).await;
+        let bucket = match settings.upload() {
+            Some((name, program)) => Some(Bucket::open(&config, name, program).await?),
+            None => None,
+        };
         Ok(Self {
             prices: Prices::read(&settings)?,
-            client: client(&settings).await,
+            client: client(&config),
+            quotas: aws_sdk_servicequotas::Client::new(&config),
+            bucket,
             settings,
             subnets: OnceCell::new(),
             kinds: OnceCell::new(),
@@ -53,6 +63,18 @@ impl Cloud {
             Call::Console { instance } => self.console(&instance).await.map(Reply::Console),
             Call::Check => Ok(Reply::Checks(Box::pin(self.check()).await)),
         }
+    }
+
+    /// The program that instances run, and where they get it.
+    pub(crate) async fn binary(&self) -> Result<BootBinary, Failure> {
+        let mut binary = self.settings.binary();
+        if let Some(bucket) = &self.bucket {
+            binary.sha256.clone_from(&bucket.sha256);
+            binary
+                .sources
+                .push(BinarySource::Url(Box::pin(bucket.url()).await?));
+        }
+        Ok(binary)
     }
 
     /// Zone → subnet.

@@ -13,13 +13,13 @@ pub(crate) enum Error {
         #[source]
         source: io::Error,
     },
-    #[error("the settings in {} make no sense", path.display())]
+    #[error("invalid settings in {}", path.display())]
     Settings {
         path: PathBuf,
         #[source]
         source: Box<toml::de::Error>,
     },
-    #[error("the settings in {} make no sense: {what}", path.display())]
+    #[error("invalid settings in {}: {what}", path.display())]
     Wrong { path: PathBuf, what: String },
     #[error("line {line} of the table of prices {table} is wrong: {what}")]
     Prices {
@@ -27,6 +27,16 @@ pub(crate) enum Error {
         line: usize,
         what: String,
     },
+    #[error("cannot write {}", path.display())]
+    Write {
+        path: PathBuf,
+        #[source]
+        source: io::Error,
+    },
+    #[error("{0}")]
+    Setup(String),
+    #[error("cannot ask for confirmation")]
+    Terminal(#[source] io::Error),
     #[error("the provider protocol failed")]
     Serve(#[source] provisioner::Error),
 }

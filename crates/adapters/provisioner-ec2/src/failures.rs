@@ -1,24 +1,25 @@
 //! What EC2 refuses, as what is to be done about it.
 
 use std::error::Error as StdError;
-use std::fmt::Debug;
 
+use aws_sdk_ec2::config::http::HttpResponse;
 use aws_sdk_ec2::error::{DisplayErrorContext, ProvideErrorMetadata, SdkError};
 use provisioner::{Failure, FailureKind};
 
 /// The failure of a call.
-pub(crate) fn failure<E, R>(error: &SdkError<E, R>) -> Failure
+pub(crate) fn failure<E>(error: &SdkError<E, HttpResponse>) -> Failure
 where
     E: ProvideErrorMetadata + StdError + Send + Sync + 'static,
-    R: Debug + Send + Sync + 'static,
 {
     match (error.code(), error.message()) {
         (Some(code), message) => Failure {
-            kind: kind(code),
-            message: format!(
-                "EC2 says {code}: {}",
-                message.unwrap_or("no more than that")
+            kind: kind(
+                code,
+                error
+                    .raw_response()
+                    .is_some_and(|response| response.status().is_client_error()),
             ),
+            message: format!("AWS returned {code}: {}", message.unwrap_or("no message")),
         },
         (None, _) => {
             // The kit says it twice, the second time for programmers.
@@ -51,10 +52,10 @@ fn unanswered(text: &str, for_people: &str) -> Failure {
     }
 }
 
-/// By the codes of the API reference (errors-overview); what is not known may pass.
-fn kind(code: &str) -> FailureKind {
+/// By the codes of the API reference (errors-overview). An unknown client error is a refusal, and any other may pass.
+fn kind(code: &str, is_client_error: bool) -> FailureKind {
     match code {
-        "RequestLimitExceeded" | "Throttling" | "ThrottlingException" | "RequestThrottled"
+        "RequestLimitExceeded" | "Throttling" | "ThrottlingException" | "RequestThrottled" | "TooManyRequestsException"
         | "InternalError" | "InternalFailure" | "ServiceUnavailable" | "Unavailable" => {
             FailureKind::Temporary
         }
@@ -62,6 +63,8 @@ fn kind(code: &str) -> FailureKind {
         | "InsufficientHostCapacity"
         | "InsufficientReservedInstanceCapacity"
         | "InsufficientCapacity"
+        | "UnfulfillableCapacity"
+        | "ReservationCapacityExceeded"
         | "InsufficientFreeAddressesInSubnet"
         | "SpotMaxPriceTooLow"
         // This type in this zone: another may do.
@@ -69,6 +72,7 @@ fn kind(code: &str) -> FailureKind {
         "MaxSpotInstanceCountExceeded" | "PendingVerification" => FailureKind::OverQuota,
         "UnauthorizedOperation"
         | "AccessDenied"
+        | "AccessDeniedException"
         | "Blocked"
         | "OptInRequired"
         | "InvalidClientTokenId"
@@ -82,7 +86,8 @@ fn kind(code: &str) -> FailureKind {
         // Also for the first spot machine of an account that may not make their role.
         _ if code.starts_with("AuthFailure") => FailureKind::Unauthorized,
         _ if code.ends_with("LimitExceeded") => FailureKind::OverQuota,
-        _ if code.starts_with("Invalid") => FailureKind::Invalid,
+        _ if code.contains("Throttl") => FailureKind::Temporary,
+        _ if is_client_error || code.starts_with("Invalid") => FailureKind::Invalid,
         _ => FailureKind::Temporary,
     }
 }
@@ -95,6 +100,8 @@ mod tests {
     fn each_code_asks_for_what_helps() {
         let cases = [
             ("InsufficientInstanceCapacity", FailureKind::NoCapacity),
+            ("UnfulfillableCapacity", FailureKind::NoCapacity),
+            ("ReservationCapacityExceeded", FailureKind::NoCapacity),
             ("VcpuLimitExceeded", FailureKind::OverQuota),
             ("RequestLimitExceeded", FailureKind::Temporary),
             ("UnauthorizedOperation", FailureKind::Unauthorized),
@@ -108,7 +115,9 @@ mod tests {
             ("SomethingNew", FailureKind::Temporary),
         ];
         for (code, expected) in cases {
-            assert_eq!(kind(code), expected, "{code}");
+            assert_eq!(kind(code, false), expected, "{code}");
         }
+        assert_eq!(kind("SomethingNew", true), FailureKind::Invalid);
+        assert_eq!(kind("EC2ThrottledException", true), FailureKind::Temporary);
     }
 }

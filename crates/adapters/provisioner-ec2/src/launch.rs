@@ -62,7 +62,8 @@ impl Cloud {
         subnet: &str,
     ) -> Result<RunInstancesFluentBuilder, Failure> {
         let (settings, blueprint) = (&self.settings, self.blueprint().await?);
-        let script = boot_script(launch, &settings.binary()).map_err(|e| invalid(e.to_string()))?;
+        let script =
+            boot_script(launch, &self.binary().await?).map_err(|e| invalid(e.to_string()))?;
         let metadata = InstanceMetadataOptionsRequest::builder()
             .http_tokens(HttpTokensState::Required)
             .http_put_response_hop_limit(1);

@@ -2,12 +2,14 @@
 //! Credentials are found as by every tool of Amazon's: variables, `~/.aws`, the role of the machine.
 
 mod blueprint;
+mod bucket;
 mod check;
 mod client;
 mod cloud;
 mod error;
 mod failures;
 mod gpu_models;
+mod init;
 mod instances;
 mod launch;
 mod offers;
@@ -26,7 +28,7 @@ use settings::Settings;
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     tracing_subscriber::fmt()
-        .with_env_filter(EnvFilter::new("info"))
+        .with_env_filter(EnvFilter::new("warn"))
         .with_writer(std::io::stderr)
         .with_ansi(false)
         .init();
@@ -45,7 +47,10 @@ async fn main() -> ExitCode {
 }
 
 async fn run() -> Result<(), Error> {
-    let mut arguments = std::env::args_os().skip(1);
+    let mut arguments = std::env::args_os().skip(1).peekable();
+    if arguments.len() > 1 && arguments.peek().is_some_and(|first| first == "init") {
+        return init::run(&clap::Parser::parse_from(arguments)).await;
+    }
     let (Some(file), None) = (arguments.next(), arguments.next()) else {
         return Err(Error::Usage);
     };

@@ -24,7 +24,7 @@ const PRODUCT: &str = "Linux/UNIX";
 #[derive(Clone, Debug)]
 pub(crate) struct Kind {
     pub(crate) name: String,
-    cpu_milli: u64,
+    pub(crate) cpu_milli: u64,
     memory_bytes: u64,
     pub(crate) gpus: Vec<OfferedGpu>,
     /// `x86_64`, `arm64`.
@@ -180,7 +180,12 @@ fn kind(info: &InstanceTypeInfo, zones: &mut BTreeMap<String, BTreeSet<String>>)
         let memory = u64::try_from(memory.unwrap_or_default()).unwrap_or_default();
         let manufacturer = gpu.manufacturer().unwrap_or("GPU");
         let one = offered(manufacturer, gpu.name().unwrap_or_default(), memory);
-        let count = usize::try_from(gpu.count().unwrap_or_default()).unwrap_or_default();
+        // Types with a part of a GPU, such as g6f, have a count of 0.
+        let count = gpu
+            .count()
+            .filter(|count| *count > 0)
+            .or(gpu.logical_gpu_count());
+        let count = usize::try_from(count.unwrap_or_default()).unwrap_or_default();
         std::iter::repeat_n(one, count)
     });
     let architectures = info
@@ -195,4 +200,31 @@ fn kind(info: &InstanceTypeInfo, zones: &mut BTreeMap<String, BTreeSet<String>>)
         zones: zones.remove(&name).unwrap_or_default(),
         name,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use aws_sdk_ec2::types::{GpuDeviceInfo, GpuDeviceMemoryInfo, GpuInfo, MemoryInfo, VCpuInfo};
+
+    use super::*;
+
+    #[test]
+    fn a_part_of_a_gpu_is_offered_as_a_small_gpu() {
+        let memory = GpuDeviceMemoryInfo::builder().size_in_mib(2_861).build();
+        let gpu = GpuDeviceInfo::builder()
+            .name("L4")
+            .count(0)
+            .logical_gpu_count(1)
+            .memory_info(memory);
+        let info = InstanceTypeInfo::builder()
+            .instance_type("g6f.large".into())
+            .v_cpu_info(VCpuInfo::builder().default_v_cpus(2).build())
+            .memory_info(MemoryInfo::builder().size_in_mib(8_192).build())
+            .gpu_info(GpuInfo::builder().gpus(gpu.build()).build());
+        let gpus = kind(&info.build(), &mut BTreeMap::new()).unwrap().gpus;
+        assert!(
+            matches!(&gpus[..], [gpu] if gpu.vram_bytes < 3 << 30),
+            "{gpus:?}"
+        );
+    }
 }

@@ -45,7 +45,11 @@ pub(crate) struct Settings {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Binary {
+    #[serde(default)]
     sha256: String,
+    /// A local file, which is uploaded to the bucket.
+    program: Option<PathBuf>,
+    bucket: Option<String>,
     baked: Option<PathBuf>,
     #[serde(default)]
     urls: Vec<String>,
@@ -94,8 +98,12 @@ impl Settings {
             Some("image or launch_template says what machines boot from")
         } else if !self.spot && !self.on_demand {
             Some("spot and on_demand are both off: nothing is left to offer")
-        } else if self.binary().sources.is_empty() {
-            Some("[binary] names no place that has the program: baked, urls or pinned")
+        } else if self.binary.program.is_some() != self.binary.bucket.is_some() {
+            Some("[binary] needs both program and bucket, or neither")
+        } else if self.upload().is_none()
+            && (self.binary().sources.is_empty() || self.binary.sha256.is_empty())
+        {
+            Some("[binary] needs program and bucket, or sha256 with baked, urls or pinned")
         } else {
             None
         }
@@ -104,6 +112,14 @@ impl Settings {
     /// The security groups, if some are named.
     pub(crate) fn groups(&self) -> Option<Vec<String>> {
         Some(self.security_groups.clone()).filter(|groups| !groups.is_empty())
+    }
+
+    /// The bucket, and the program to upload to it.
+    pub(crate) fn upload(&self) -> Option<(&str, &Path)> {
+        self.binary
+            .bucket
+            .as_deref()
+            .zip(self.binary.program.as_deref())
     }
 
     /// The program that machines run.

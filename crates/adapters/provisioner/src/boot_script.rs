@@ -7,8 +7,8 @@ use futures::future::join_all;
 use tokio::process::Command;
 use types::JoinTokenText;
 
-use crate::Error;
 use crate::protocol::{Check, Launch};
+use crate::{Error, Requirements};
 
 /// Clouds take so much user data: 16 KiB on EC2.
 const MAX_SCRIPT_BYTES: usize = 16 << 10;
@@ -54,6 +54,34 @@ impl BootBinary {
             .collect()
     }
 
+    /// The requirements of the program, read from a local file with its hash or from one of its URLs. None if neither has it.
+    pub async fn requirements(&self, local: &[PathBuf]) -> Option<Result<Requirements, String>> {
+        let download = tempfile::NamedTempFile::new().ok()?; // Reported as not checked, like the failures below.
+        let mut candidates: Vec<_> = local.iter().map(|file| (file.as_path(), None)).collect();
+        for source in &self.sources {
+            if let BinarySource::Url(url) = source {
+                candidates.push((download.path(), Some(url)));
+            }
+        }
+        for (file, url) in candidates {
+            if let Some(url) = url {
+                let words = format!(
+                    "-fL -o {} {}",
+                    quoted(&file.display().to_string()),
+                    quoted(url)
+                );
+                drop(fetch(&words, url).await); // The hash tells.
+            }
+            if sha256_of(file)
+                .await
+                .is_ok_and(|sum| sum.eq_ignore_ascii_case(&self.sha256))
+            {
+                return Some(Requirements::of(&tokio::fs::read(file).await.ok()?));
+            }
+        }
+        None
+    }
+
     async fn try_source(&self, source: &BinarySource) -> Result<String, String> {
         match source {
             BinarySource::Baked(file) => {
@@ -86,6 +114,23 @@ impl BootBinary {
             }
         }
     }
+}
+
+/// The SHA-256 of a file, by the program that the boot script uses.
+///
+/// # Errors
+/// The file cannot be read.
+pub async fn sha256_of(file: &Path) -> std::io::Result<String> {
+    let done = Command::new("sha256sum")
+        .stdin(std::fs::File::open(file)?)
+        .stdout(std::process::Stdio::piped())
+        .spawn()?
+        .wait_with_output()
+        .await?;
+    let text = String::from_utf8_lossy(&done.stdout);
+    text.get(..64)
+        .map(str::to_owned)
+        .ok_or_else(|| std::io::Error::other("sha256sum failed"))
 }
 
 /// What `curl` with these words of a shell prints.

@@ -68,5 +68,7 @@ until ok $b; do
   [ $n = 1 ] || sleep $n
 @SOURCES@
 done
+# Built for another architecture or a newer glibc: the console says which.
+$b --version || { shutdown -h now; exit 1; }
 echo "muster: starting the node"
 start up on-failure

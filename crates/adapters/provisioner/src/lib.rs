@@ -16,13 +16,14 @@ mod local_process;
 mod machine_end;
 mod metadata;
 mod orders;
+mod program;
 mod protocol;
 mod provider;
 mod serve;
 mod sleepers;
 mod state_file;
 
-pub use boot_script::{BinarySource, BootBinary, boot_script};
+pub use boot_script::{BinarySource, BootBinary, boot_script, sha256_of};
 pub use conformance::conformance;
 pub use error::Error;
 pub use keeper::keep;
@@ -30,6 +31,7 @@ pub use local_cloud::{LocalCloud, LocalOffers, provide_local};
 pub use local_process::{INSTANCE_VARIABLE, LaunchRequest, LocalInstance, LocalProcess};
 pub use machine_end::push_end;
 pub use metadata::{Metadata, Notice};
+pub use program::Requirements;
 pub use protocol::{
     Call, Check, Failure, FailureKind, Instance, InstanceState, Launch, Offer, OfferedGpu, Order,
     Outcome, PROTOCOL_VERSION, Reply, Request, Response,

@@ -72,6 +72,11 @@ impl Proxy {
 
 fn serve(mut caller: TcpStream, server: u16, memory: &Mutex<Memory>) -> std::io::Result<()> {
     let (head, body) = read(&mut caller)?;
+    if head.contains("GetServiceQuota") {
+        // moto lacks EC2's quotas. This account was granted eight vCPUs on demand, and none for spot instances.
+        let vcpus = if body.contains("L-DB2E81BA") { 8 } else { 0 };
+        return caller.write_all(&answer(200, &format!(r#"{{"Quota":{{"Value":{vcpus}}}}}"#)));
+    }
     let action = parameter(&body, "Action");
     let (fault, known) = {
         let mut memory = memory.lock().expect("no thread panics with it");

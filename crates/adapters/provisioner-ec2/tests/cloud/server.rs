@@ -54,6 +54,7 @@ impl Moto {
         drop(free);
         let process = Command::new(program)
             .args(["-H", "127.0.0.1", "-p", &port.to_string()])
+            .env("MOTO_AMIS_PATH", "tests/cloud/images.json")
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn();
@@ -70,7 +71,7 @@ impl Moto {
     }
 
     /// Asks as a person would by hand; moto does not check the signature.
-    fn ask(&self, action: &str) -> String {
+    pub(crate) fn ask(&self, action: &str) -> String {
         let body = format!("Version=2016-11-15&Action={action}");
         let request = format!(
             "POST / HTTP/1.1\r\nHost: ec2.us-east-1.amazonaws.com\r\nAuthorization: AWS4-HMAC-SHA256 Credential=x/20260101/us-east-1/ec2/aws4_request, SignedHeaders=host, Signature=x\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",

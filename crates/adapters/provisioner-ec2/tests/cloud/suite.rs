@@ -258,6 +258,9 @@ async fn each_refusal_says_what_helps() {
         &[Fault::Refuse(403, "UnauthorizedOperation")],
     );
     assert_eq!(lab.refused("i-1").await, FailureKind::Unauthorized);
+    lab.proxy
+        .plan("RunInstances", &[Fault::Refuse(400, "SomethingNew")]);
+    assert_eq!(lab.refused("i-1").await, FailureKind::Invalid);
     // Throttled for a moment: waited for. For long: told.
     let throttled = Fault::Refuse(503, "RequestLimitExceeded");
     lab.proxy.plan("RunInstances", &[throttled, throttled]);
@@ -296,6 +299,14 @@ async fn the_check_names_what_is_missing() {
     assert!(
         !found(&checks, "GPU driver").ok,
         "the image has a plain name"
+    );
+    assert!(found(&checks, "G quota, on demand").ok);
+    assert_missing(&checks, "G quota, spot", "quotas/L-3819A6DF");
+    assert_missing(&checks, "program runs on image", "not a Linux executable");
+    assert!(
+        found(&checks, "security groups")
+            .message
+            .contains("multi-node jobs will hang")
     );
     lab.proxy.plan(
         "RunInstances",
@@ -421,4 +432,76 @@ async fn it_is_a_provider_by_the_check_of_all_providers() {
         checks.len() >= 15 && checks.iter().all(|one| one.ok),
         "{checks:#?}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn init_creates_nothing_without_consent_and_then_everything_that_a_launch_needs() {
+    let (moto, directory) = (Moto::start(), tempfile::tempdir().unwrap());
+    let (file, endpoint) = (
+        directory.path().join("ec2.toml"),
+        format!("http://127.0.0.1:{}", moto.port),
+    );
+    let init = |more: &[&str]| {
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_provisioner-ec2"));
+        command
+            .args([
+                "init",
+                "--program",
+                "/bin/true",
+                "--region",
+                "us-east-1",
+                "--settings",
+            ])
+            .arg(&file)
+            .args(more);
+        command
+            .env_clear()
+            .envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
+        command.envs([
+            ("AWS_ENDPOINT_URL", &*endpoint),
+            ("AWS_ACCESS_KEY_ID", "test"),
+            ("AWS_SECRET_ACCESS_KEY", "test"),
+            ("AWS_EC2_METADATA_DISABLED", "true"),
+        ]);
+        let output = command.output().unwrap();
+        (
+            output.status.success(),
+            String::from_utf8(output.stderr).unwrap(),
+        )
+    };
+    for (more, reason) in [
+        (&[][..], "nothing was changed"),
+        (&["--yes", "--vpc", "vpc-1"], "no such VPC"),
+        (
+            &["--yes", "--types", "g0.none"],
+            "none of the instance types",
+        ),
+    ] {
+        let (succeeded, said) = init(more);
+        assert!(!succeeded && said.contains(reason), "{said}");
+    }
+    assert!(!file.exists() && !moto.ask("DescribeSecurityGroups").contains(">muster<"));
+
+    for verb in ["create the security group", "use the security group"] {
+        let (succeeded, said) = init(&["--yes"]);
+        assert!(
+            succeeded && said.contains(verb) && said.contains("24.04) 20261106"),
+            "{said}"
+        );
+    }
+    fs::write(
+        &file,
+        format!(
+            "endpoint = {endpoint:?}\n{}",
+            fs::read_to_string(&file).unwrap()
+        ),
+    )
+    .unwrap();
+    let provider = provider(&file, "test");
+    let checks = provider.check().await.unwrap();
+    assert!(checks.iter().all(|check| check.ok), "{checks:#?}");
+    assert!(found(&checks, "program").message.ends_with("has it"));
+    assert_eq!(found(&checks, "security groups").message, "muster");
+    let launched = provider.launch(ORDER, launch("i-1", false)).await.unwrap();
+    assert!(moto.user_data(&launched.id).contains("X-Amz-Signature="));
 }
