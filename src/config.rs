@@ -211,6 +211,7 @@ impl Default for RawConfig {
 )]
 pub(crate) struct Config {
     pub(crate) data_directory: PathBuf,
+    pub(crate) settings_file: PathBuf,
     pub(crate) name: String,
     pub(crate) control_listen: Vec<String>,
     pub(crate) bulk_listen: Vec<String>,
@@ -296,27 +297,14 @@ impl Config {
         if flags.config.is_some() && !file.is_file() {
             bail!("there is no settings file {}", file.display());
         }
-        let raw = unknown::extract(|unrelated| {
-            let unrelated = unrelated.to_vec();
-            let variables = Env::prefixed("MUSTER_")
-                .ignore(&OTHER_VARIABLES)
-                .split("__");
-            let variables = variables.filter(move |key| {
-                let first = key.as_str().split('.').next().unwrap_or_default();
-                !unrelated
-                    .iter()
-                    .any(|name| name.eq_ignore_ascii_case(first))
-            });
-            Figment::from(Serialized::defaults(RawConfig::default()))
-                .merge(Toml::file(&file))
-                .merge(variables)
-                .merge(Serialized::defaults(flags))
-        });
-        let raw: RawConfig = raw.context("invalid settings")?;
-        Self::check(raw, data_directory, flags)
+        Self::check(read(&file, flags)?, (data_directory, file), flags)
     }
 
-    fn check(raw: RawConfig, data_directory: PathBuf, flags: &UpFlags) -> anyhow::Result<Self> {
+    fn check(
+        raw: RawConfig,
+        (data_directory, settings_file): (PathBuf, PathBuf),
+        flags: &UpFlags,
+    ) -> anyhow::Result<Self> {
         let name = raw.name.clone().unwrap_or_else(host_name);
         check_name(&name)?;
         if !matches!(raw.timing.as_str(), "lan" | "wan") {
@@ -366,6 +354,7 @@ impl Config {
             new: flags.new,
             rejoin: flags.rejoin.is_some(),
             data_directory,
+            settings_file,
             name,
             control_listen,
             bulk_listen,
@@ -389,6 +378,31 @@ impl Config {
             join,
         })
     }
+}
+
+fn read(file: &Path, flags: &UpFlags) -> anyhow::Result<RawConfig> {
+    let raw = unknown::extract(|unrelated| {
+        let unrelated = unrelated.to_vec();
+        let variables = Env::prefixed("MUSTER_")
+            .ignore(&OTHER_VARIABLES)
+            .split("__");
+        let variables = variables.filter(move |key| {
+            let first = key.as_str().split('.').next().unwrap_or_default();
+            !unrelated
+                .iter()
+                .any(|name| name.eq_ignore_ascii_case(first))
+        });
+        Figment::from(Serialized::defaults(RawConfig::default()))
+            .merge(Toml::file(file))
+            .merge(variables)
+            .merge(Serialized::defaults(flags))
+    });
+    raw.context("invalid settings")
+}
+
+/// The only settings that a running node reads again.
+pub(crate) fn read_providers(file: &Path) -> anyhow::Result<BTreeMap<String, RawProvider>> {
+    renting::providers(read(file, &UpFlags::default())?.providers)
 }
 
 fn check_name(name: &str) -> anyhow::Result<()> {
@@ -436,14 +450,7 @@ fn read_token(given: &str) -> anyhow::Result<JoinTokenText> {
 
 /// `/var/lib/muster` for root, else below the user's data directory.
 pub(crate) fn default_data_directory() -> anyhow::Result<PathBuf> {
-    if rustix::process::geteuid().is_root() {
-        return Ok(PathBuf::from("/var/lib/muster"));
-    }
-    if let Some(data) = std::env::var_os("XDG_DATA_HOME") {
-        return Ok(Path::new(&data).join("muster"));
-    }
-    let home = std::env::var_os("HOME").context("HOME is not set: give --data-dir")?;
-    Ok(Path::new(&home).join(".local/share/muster"))
+    cli::default_data_directory().context("HOME is not set: give --data-dir")
 }
 
 fn default_socket(name: &str) -> PathBuf {

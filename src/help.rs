@@ -1,4 +1,4 @@
-//! The top-level help, with the commands grouped by task. clap itself lists them under one heading.
+//! Help: the top-level page with its commands grouped by task, shell completions and manual pages.
 
 use std::fmt::Write as _;
 
@@ -32,12 +32,20 @@ pub(crate) const GROUPS: [(&str, &[&str]); 7] = [
     ),
     (
         "Administration",
-        &["user", "audit", "delete", "backup", "restore", "recover"],
+        &[
+            "user",
+            "audit",
+            "delete",
+            "backup",
+            "restore",
+            "recover",
+            "completions",
+        ],
     ),
 ];
 
 /// Commands that talk to no running node, and so have no use for the global options.
-const OFFLINE: [&str; 4] = ["up", "demo", "restore", "recover"];
+const OFFLINE: [&str; 5] = ["up", "demo", "restore", "recover", "completions"];
 
 /// Replaces the flat list of subcommands in the help of `command`, and hides the global options where they do nothing.
 pub(crate) fn grouped(mut command: clap::Command) -> clap::Command {
@@ -57,11 +65,29 @@ pub(crate) fn grouped(mut command: clap::Command) -> clap::Command {
             .filter_map(|name| command.find_subcommand(name))
         {
             let about = subcommand.get_about().cloned().unwrap_or_default();
-            writeln!(list, "  {:<9} {about}", subcommand.get_name())
+            writeln!(list, "  {:<11} {about}", subcommand.get_name())
                 .expect("a string takes any text");
         }
     }
     command.help_template(format!("{{about}}\n\n{{usage-heading}} {{usage}}\n{list}\n{heading}Options:{heading:#}\n{{options}}"))
+}
+
+pub(crate) fn print_completions(
+    shell: clap_complete::Shell,
+    mut command: clap::Command,
+) -> anyhow::Result<()> {
+    // The generator panics if it cannot write.
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut command, "muster", &mut script);
+    Ok(std::io::Write::write_all(&mut std::io::stdout(), &script)?)
+}
+
+pub(crate) fn write_man_pages(
+    command: clap::Command,
+    directory: &std::path::Path,
+) -> anyhow::Result<()> {
+    std::fs::create_dir_all(directory)?;
+    Ok(clap_mangen::generate_to(command, directory)?)
 }
 
 #[cfg(test)]

@@ -50,6 +50,17 @@ enum Command {
     Recover(offline::RecoverFlags),
     /// Start a three-node demo cluster on this machine
     Demo(demo::DemoFlags),
+    /// Print a shell completion script
+    Completions {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
+    /// Write the manual pages, for packagers
+    #[command(hide = true)]
+    ManPages {
+        /// The directory for them
+        directory: PathBuf,
+    },
     /// Print the description of the HTTP API, for code generators
     #[command(hide = true)]
     Openapi,
@@ -108,6 +119,12 @@ fn main() -> ExitCode {
             .unwrap_or_else(|error| fail(&error)),
         Command::Openapi => {
             report(serde_json::to_writer(std::io::stdout(), &rest::openapi()).map_err(Into::into))
+        }
+        Command::Completions { shell } => {
+            report(help::print_completions(shell, Arguments::command()))
+        }
+        Command::ManPages { directory } => {
+            report(help::write_man_pages(Arguments::command(), &directory))
         }
         Command::HoldAttempt { directory } => executor::hold(&directory),
         Command::ProvideLocal { arguments } => {

@@ -17,7 +17,7 @@ use crate::announcing::announce;
 use crate::config::{Config, MIN_STORAGE_BYTES};
 use crate::data_directory::{DataDirectory, write_durably};
 use crate::executing::{self, Executing};
-use crate::providing::{ProviderProcess, RunningProviders};
+use crate::providing::RunningProviders;
 use crate::raft_transport::RaftTransport;
 use crate::signals::Signals;
 use crate::{joining, loops, removal};
@@ -200,7 +200,7 @@ struct Started {
     packages: rest::PackagePort,
     members: Option<MemberList>,
     preempt_after: DurationMs,
-    providers: Vec<ProviderProcess>,
+    providers: RunningProviders,
     webhooks: loops::webhooks::Webhooks,
 }
 
@@ -250,7 +250,7 @@ impl Started {
             Some(key) => Some(network::ClusterKey::from_bytes(&key.to_bytes())?),
             None => network::ClusterKey::load(&key_path)?,
         };
-        let providers = RunningProviders::start(config, directory);
+        let (providers, provider_handles) = RunningProviders::start(config);
         let adapters = Adapters {
             network: network.clone(),
             consensus,
@@ -261,7 +261,7 @@ impl Started {
             cluster_key,
             members: signed,
             keep_cluster_key: Box::new(move |bytes| write_durably(&key_path, bytes)),
-            providers: providers.handles,
+            providers: provider_handles,
         };
         let handle = Handle::new(service_config(config, directory), adapters);
         Ok(Self {
@@ -273,7 +273,7 @@ impl Started {
             packages,
             members,
             preempt_after: config.preempt_after,
-            providers: providers.processes,
+            providers,
             webhooks: config.webhooks.clone(),
         })
     }
@@ -315,16 +315,7 @@ impl Started {
         loops.spawn(loops::scheduling::run(h(), preempt_after, c()));
         loops.spawn(loops::renting::run(h(), c()));
         loops.spawn(loops::webhooks::run(h(), webhooks, c()));
-        for process in providers {
-            loops.spawn(until_cancelled(
-                "provider",
-                async move {
-                    process.await;
-                    Ok::<(), std::io::Error>(())
-                },
-                c(),
-            ));
-        }
+        loops.spawn(providers.follow_settings(h(), c()));
         loops.spawn(loops::leases::run(h(), c()));
         loops.spawn(h().release_placements(c()));
         loops.spawn(h().complete_upgrade(c()));

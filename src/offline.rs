@@ -18,7 +18,7 @@ pub(crate) struct RestoreFlags {
     /// An empty directory for the node.
     #[arg(long, value_name = "DIR", env = "MUSTER_DATA_DIR")]
     data_dir: Option<PathBuf>,
-    /// Also restore code, logs and outputs, from a backup made with --with-blobs
+    /// Fail unless the backup holds code, logs and outputs; it is always restored whole
     #[arg(long)]
     with_blobs: bool,
     /// Keep the cluster's identity; use it only if the old cluster is permanently gone

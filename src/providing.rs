@@ -1,39 +1,80 @@
-//! The providers of machines that this node has programs for.
+//! Runs this node's providers, and restarts them when the settings file changes.
 
-use std::future::Future;
-use std::pin::Pin;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
 
-use provisioner::{Provider, ProviderConfig, keep};
+use provisioner::{ProviderConfig, keep};
+use service::Handle;
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
 
-use crate::config::Config;
-use crate::data_directory::DataDirectory;
+use crate::config::{Config, RawProvider, read_providers};
 
-/// Talks to a provider's process, and starts it again when it ends.
-pub(crate) type ProviderProcess = Pin<Box<dyn Future<Output = ()> + Send>>;
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The providers of this node.
+/// The provider processes, which end when this is dropped.
 pub(crate) struct RunningProviders {
-    pub(crate) handles: service::Providers,
-    pub(crate) processes: Vec<ProviderProcess>,
+    settings_file: PathBuf,
+    modified: Option<SystemTime>,
+    data_directory: PathBuf,
+    processes: JoinSet<()>,
 }
 
 impl RunningProviders {
-    /// One process each; what they cost when nobody asks is their memory.
-    pub(crate) fn start(config: &Config, directory: &DataDirectory) -> Self {
-        let one = |(name, raw): (&String, &crate::config::RawProvider)| -> (_, ProviderProcess) {
-            let (provider, process): (Provider, _) = keep(ProviderConfig {
-                program: raw.program.clone(),
-                arguments: raw.arguments.clone(),
-                variables: raw.variables.clone().into_iter().collect(),
-                orders_file: directory.path(&format!("orders-{name}")),
+    pub(crate) fn start(config: &Config) -> (Self, service::Providers) {
+        let mut running = Self {
+            settings_file: config.settings_file.clone(),
+            modified: None,
+            data_directory: config.data_directory.clone(),
+            processes: JoinSet::new(),
+        };
+        running.has_changed();
+        let handles = running.replace(config.providers.clone());
+        (running, handles)
+    }
+
+    pub(crate) async fn follow_settings(mut self, handle: Handle, cancel: CancellationToken) {
+        while cancel
+            .run_until_cancelled(tokio::time::sleep(POLL_INTERVAL))
+            .await
+            .is_some()
+        {
+            if !self.has_changed() {
+                continue;
+            }
+            match read_providers(&self.settings_file) {
+                Ok(providers) => handle.set_own_providers(self.replace(providers)),
+                Err(error) => {
+                    tracing::warn!(error = format!("{error:#}"), "providers not reloaded")
+                }
+            }
+        }
+    }
+
+    fn has_changed(&mut self) -> bool {
+        let modified = self
+            .settings_file
+            .metadata()
+            .and_then(|file| file.modified())
+            .ok(); // The file is optional.
+        std::mem::replace(&mut self.modified, modified) != modified
+    }
+
+    /// A call that is cut off is repeated by the leader, as after a crash of the provider.
+    fn replace(&mut self, providers: BTreeMap<String, RawProvider>) -> service::Providers {
+        self.processes = JoinSet::new();
+        let start = |(name, raw): (String, RawProvider)| {
+            let (provider, process) = keep(ProviderConfig {
+                program: raw.program,
+                arguments: raw.arguments,
+                variables: raw.variables.into_iter().collect(),
+                orders_file: self.data_directory.join(format!("orders-{name}")),
                 deadline: ProviderConfig::DEFAULT_DEADLINE,
             });
-            ((name.clone(), provider), Box::pin(process))
+            self.processes.spawn(process);
+            (name, provider)
         };
-        let (handles, processes): (Vec<_>, Vec<_>) = config.providers.iter().map(one).unzip();
-        Self {
-            handles: handles.into_iter().collect(),
-            processes,
-        }
+        providers.into_iter().map(start).collect()
     }
 }

@@ -27,6 +27,8 @@ pub(super) struct RawRenting {
     list_every: String,
     offers_every: String,
     boot_patience: String,
+    /// Replaces `boot_patience`, which stays valid.
+    boot_timeout: Option<String>,
     empty_within: String,
     orphan_after: String,
     end_after: String,
@@ -38,6 +40,7 @@ impl Default for RawRenting {
             list_every: "10s".to_owned(),
             offers_every: "10m".to_owned(),
             boot_patience: "10m".to_owned(),
+            boot_timeout: None,
             empty_within: "2m".to_owned(),
             orphan_after: "10m".to_owned(),
             end_after: "30m".to_owned(),
@@ -65,7 +68,10 @@ impl RawRenting {
             empty_within,
             list_every: pause("list_every", &self.list_every)?,
             offers_every: pause("offers_every", &self.offers_every)?,
-            boot_patience: time("boot_patience", &self.boot_patience)?,
+            boot_patience: match &self.boot_timeout {
+                Some(text) => time("boot_timeout", text)?,
+                None => time("boot_patience", &self.boot_patience)?,
+            },
             orphan_after: time("orphan_after", &self.orphan_after)?,
             end_after: time("end_after", &self.end_after)?,
         })

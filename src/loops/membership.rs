@@ -102,6 +102,7 @@ impl Membership {
         {
             tracing::warn!(%error, "the mark of an unused cluster could not be removed");
         }
+        self.facts.providers = self.handle.own_providers().into_keys().collect();
         let listed = list
             .members
             .iter()

@@ -57,7 +57,7 @@ fn a_backup_through_a_worker_becomes_a_new_cluster_with_everything_in_it() {
     assert!(ledger.contains("backup-taken"), "{ledger}");
 
     let copy = lab.machine("r");
-    let said = restore(&copy, &file, &["--with-blobs"]).success();
+    let said = restore(&copy, &file, &[]).success();
     assert!(
         said.contains("new cluster") && said.contains("1 attempts ran"),
         "{said}"
@@ -127,7 +127,11 @@ fn what_cannot_be_restored_is_refused_with_its_reason_and_nothing_is_changed() {
         fs::write(&bad, bytes).unwrap();
         for said in [restore(&fresh, &bad, &[]), verify(&a, &bad)] {
             let said = said.failure(1);
-            assert!(said.contains(says), "{said} does not say {says}");
+            assert_eq!(
+                said.matches(says).count(),
+                1,
+                "{said} should say {says} once"
+            );
         }
         assert!(!fresh.data().join("node.key").exists());
     };

@@ -341,3 +341,50 @@ fn one_that_reads_a_data_set_goes_where_that_is() {
         assert_eq!(detail.attempts[0].nodes[0].name, "c");
     }
 }
+
+#[test]
+fn an_interrupted_upload_continues_where_it_stopped_and_starts_again_if_that_part_is_damaged() {
+    use std::io::Write as _;
+
+    let lab = Lab::new();
+    let node = lab.one();
+    for (fill, sent_before) in [(1, 1), (2, 9)] {
+        let root = lab.path().join(format!("shards{fill}"));
+        fs::create_dir(&root).unwrap();
+        let (content, part) = (vec![fill; 33 << 20], vec![sent_before; 20 << 20]);
+        fs::write(root.join("shard.tar"), &content).unwrap();
+        let path = format!("/api/v1/blobs/{}", types::BlobHash::of(&content));
+        let mut stream = std::os::unix::net::UnixStream::connect(&node.socket).unwrap();
+        let head = format!(
+            "PUT {path}?offset=0 HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n",
+            content.len()
+        );
+        stream
+            .write_all(&[head.as_bytes(), &part].concat())
+            .unwrap();
+        let received = || node.get(&format!("{path}/upload")).1;
+        wait_until(PATIENCE, "the first part is stored", || {
+            received().contains(&part.len().to_string()).then_some(())
+        });
+        drop(stream);
+        let partial = crate::harness::entries(&node.data().join("blobs/partial")).remove(0);
+        let kept = fs::File::open(partial).unwrap();
+
+        put(&node, &root);
+        assert_eq!(
+            kept.metadata().unwrap().len(),
+            content.len() as u64,
+            "the kept part was continued"
+        );
+        let copy = lab.path().join(format!("copy{fill}"));
+        node.muster(&["data", "get", "cells", copy.to_str().unwrap()])
+            .success();
+        assert!(fs::read(copy.join("shard.tar")).unwrap() == content);
+    }
+    let (_, page) = node.get("/api/v1/data/cells/files?offset=1&limit=1");
+    assert!(page.contains(r#""entries":[]"#), "{page}");
+    assert_eq!(
+        node.get(&format!("/api/v1/blobs/{}", "0".repeat(64))).0,
+        404
+    );
+}

@@ -32,6 +32,8 @@ mod data;
 #[cfg(test)]
 mod demo;
 #[cfg(test)]
+mod doctor;
+#[cfg(test)]
 mod environments;
 #[cfg(test)]
 mod experiments;
@@ -97,6 +99,8 @@ mod secrets;
 mod settings;
 #[cfg(test)]
 mod sharing;
+#[cfg(test)]
+mod soak;
 #[cfg(test)]
 mod steering;
 #[cfg(test)]

@@ -43,3 +43,57 @@ fn an_unrelated_variable_is_ignored_and_a_misspelt_setting_gets_the_nearest_name
         "{said}"
     );
 }
+
+/// The EC2 provider has its own tests. Here the local provider takes its place, so that the rented job really runs.
+#[test]
+fn scale_init_adds_a_provider_to_a_running_node_and_the_next_job_is_rented() {
+    use crate::harness::cloud::{cloud_of, offers, script};
+
+    let lab = Lab::new();
+    let (muster, cloud) = (env!("CARGO_BIN_EXE_muster"), cloud_of(&lab));
+    let offers = offers(&[("small", 10, false, 0)]);
+    let provider = format!(
+        r#"if [ "$1" = init ]; then case "$*" in *"--region eu-west-1 --yes") exit 0;; *) exit 1;; esac; fi
+[ "$AWS_PROFILE" = lab ] && exec {muster} provide-local {muster} {} '{offers}'"#,
+        cloud.display()
+    );
+    script(&lab, "stubs/provisioner-ec2", &provider);
+    let node = lab.one();
+    let (data, file) = (
+        node.data().display().to_string(),
+        node.data().join("muster.toml"),
+    );
+    let before = format!("# mine\n{}", std::fs::read_to_string(&file).unwrap());
+    std::fs::write(&file, &before).unwrap();
+    let init = |more: &[&str]| {
+        let mut command =
+            node.client(&[&["scale", "init", "ec2", "--region", "eu-west-1"], more].concat());
+        run(command.env("AWS_PROFILE", "lab"), "scale init")
+    };
+    let max_instances = || {
+        node.ask::<service::view::ScaleView>(&["scale"])
+            .policy
+            .max_instances
+    };
+
+    assert!(
+        init(&["--data-dir", "/nonexistent"])
+            .failure(1)
+            .contains("cannot find a node")
+    );
+    assert!(
+        init(&["--data-dir", &data])
+            .failure(1)
+            .contains("at most $10")
+    );
+    assert_eq!(
+        (std::fs::read_to_string(&file).unwrap(), max_instances()),
+        (before.clone(), Some(0))
+    );
+
+    init(&["--data-dir", &data, "--yes"]).success();
+    assert!(std::fs::read_to_string(&file).unwrap().starts_with(&before));
+    assert_eq!(max_instances(), Some(1));
+    let id = node.submit(&["--constraint", "provider=ec2", "--", "true"]);
+    assert_eq!(node.wait_end(&id).summary.state, "finished");
+}

@@ -62,7 +62,7 @@ pub use plan::{
 };
 pub use request::{
     BlobHashes, CreateJoinTokenRequest, CreateQueueRequest, CreateUserTokenRequest, DataRequest,
-    EnvironmentView, MoveRequest, ResourcesView, SourceView, SubmitReply, TokenCreated,
+    EnvironmentView, MoveRequest, ResourcesView, SourceView, SubmitReply, TokenCreated, UploadView,
 };
 pub use samples::{RequestedView, SamplesView, UsagePoint, UsageSummary};
 pub use scale::{

@@ -75,6 +75,46 @@ impl Handle {
         blocking(move || draft.finish(expected)).await
     }
 
+    /// Bytes that an interrupted transfer has left of a blob.
+    #[must_use]
+    pub fn received_bytes(&self, hash: &BlobHash) -> u64 {
+        self.store
+            .partial_path(hash)
+            .metadata()
+            .map_or(0, |found| found.len())
+    }
+
+    /// Stores a blob whose bytes from `offset` on come from `reader`. If the reader fails, what has arrived is kept for a day.
+    /// False: fewer than `offset` bytes were kept, or another transfer of the blob is under way.
+    ///
+    /// # Errors
+    /// As [`Handle::put_stream`]. A wrong hash discards the kept bytes too.
+    pub async fn put_from<R: AsyncRead + Unpin + Send>(
+        &self,
+        hash: BlobHash,
+        offset: u64,
+        mut reader: R,
+    ) -> Result<bool, Error> {
+        let store = Arc::clone(&self.store);
+        let draft = blocking(move || {
+            store
+                .check_room(0)
+                .and_then(|()| Draft::resume(&store, hash))
+        })
+        .await?;
+        let Some(draft) = draft.filter(|draft| draft.written() >= offset) else {
+            return Ok(false);
+        };
+        let mut repeated = (&mut reader).take(draft.written() - offset);
+        tokio::io::copy(&mut repeated, &mut tokio::io::sink())
+            .await
+            .map_err(Error::Stream)?;
+        let draft = fill(draft, &mut reader, u64::MAX, None).await?;
+        blocking(move || draft.finish(Some(hash)))
+            .await
+            .map(|_| true)
+    }
+
     /// Stores a copy of the file at `path` as it is while being read; blocks are shared where the file
     /// system can (reflink).
     ///

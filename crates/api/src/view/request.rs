@@ -140,6 +140,13 @@ pub struct TokenCreated {
     pub expires_at: Option<u64>,
 }
 
+/// How far an interrupted upload of a blob got.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct UploadView {
+    /// The `offset` at which to continue.
+    pub received_bytes: u64,
+}
+
 /// Hashes to ask about.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct BlobHashes {

@@ -50,9 +50,8 @@ pub struct TreeEntry {
 /// Most entries of a tree: more is a data set or a package directory, not code.
 pub const MAX_TREE_ENTRIES: usize = 100_000;
 
-/// Most entries of the tree of a data set. Its list is one blob of at most 64 MiB, which leaves 170 bytes for a path, and
-/// whoever reads the data set, or asks for its files, holds all of it in memory: 200 MB with what is made of it.
-pub const MAX_DATA_ENTRIES: usize = 300_000;
+/// Most entries of a data set. This bounds the memory of whoever uploads, stores or reads one, since each holds its file list.
+pub const MAX_DATA_ENTRIES: usize = 2_000_000;
 
 /// A repository inside the checkout: a submodule, or one that merely lies there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

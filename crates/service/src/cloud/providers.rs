@@ -8,7 +8,7 @@ use membership::Health;
 use provisioner::{Call, Order, Provider, Reply};
 use types::NodeId;
 
-use crate::handle::{Handle, view_now};
+use crate::handle::{Handle, lock, view_now};
 use crate::rpc::peer_message::{PeerMessage, PeerReply};
 
 /// Time for a provider that another member asks: its own deadline and the way there.
@@ -18,13 +18,25 @@ const CALL_DEADLINE: Duration = Duration::from_secs(100);
 pub type Providers = BTreeMap<String, Provider>;
 
 impl Handle {
+    /// The providers of this node.
+    #[must_use]
+    pub fn own_providers(&self) -> Providers {
+        lock(&self.inner.cloud.providers).clone()
+    }
+
+    /// Replaces them.
+    pub fn set_own_providers(&self, providers: Providers) {
+        *lock(&self.inner.cloud.providers) = providers;
+        self.inner.cloud.provider_answered.notify_one();
+    }
+
     /// Names of all providers that some member has, each with a member that is there, this node first.
     #[must_use]
     pub fn provider_hosts(&self) -> BTreeMap<String, Option<NodeId>> {
         let (view, now) = (self.view(), view_now());
-        let own = self.inner.cloud.providers.keys();
+        let own = self.own_providers().into_keys();
         let mut hosts: BTreeMap<_, _> = own
-            .map(|name| (name.clone(), Some(self.node_id().clone())))
+            .map(|name| (name, Some(self.node_id().clone())))
             .collect();
         for (node, facts) in self.member_facts() {
             let is_there = view.health(&node, now) == Health::Live;
@@ -60,7 +72,7 @@ impl Handle {
         order: Option<Order>,
         call: Call,
     ) -> Result<Reply, ProviderError> {
-        if let Some(own) = self.inner.cloud.providers.get(provider) {
+        if let Some(own) = self.own_providers().remove(provider) {
             return own.ask(order, call).await.map_err(ProviderError::from);
         }
         let hosts = self.provider_hosts();
@@ -111,7 +123,7 @@ impl Handle {
             let message = format!("{from} never leads: it has no word with providers");
             return Err(ProviderError::Unreachable(message));
         }
-        let Some(own) = self.inner.cloud.providers.get(provider) else {
+        let Some(own) = self.own_providers().remove(provider) else {
             let message = format!("this node has no provider {provider} any more");
             return Err(ProviderError::Unreachable(message));
         };

@@ -288,7 +288,11 @@ impl Handle {
             let waited = consensus
                 .wait_applied(LogIndex(read.min_index), patience)
                 .await;
-            waited.map_err(|error| self.no_leader(&error.to_string()))?;
+            waited.map_err(|_timeout| {
+                let message = format!("this node has not reached log index {}", read.min_index);
+                let error = ServiceError::new(ErrorKind::Unavailable, "index-not-reached", message);
+                error.hint("try again, ask another node, or leave X-Muster-Index out")
+            })?;
         }
         Ok(age_ms)
     }

@@ -14,8 +14,8 @@ use types::{BlobHash, MAX_DATA_ENTRIES, NodeFacts, NodeId, SourceTree, TreeEntry
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, lock, now};
 
-/// Largest encoded tree: the most entries of a data set, with paths of 170 bytes.
-pub(crate) const MAX_TREE_BYTES: u64 = 64 << 20;
+/// Largest encoded tree: the most entries of a data set, with paths of 140 bytes.
+pub(crate) const MAX_TREE_BYTES: u64 = 384 << 20;
 /// Time for a peer to accept a stream; a live one takes milliseconds.
 const STREAM_PATIENCE: Duration = Duration::from_secs(5);
 /// Members without a connection that are dialled at the same time for a blob.
@@ -27,7 +27,7 @@ const LARGE_BYTES: u64 = 1 << 20;
 const CHECKED_AT_ONCE: usize = 4;
 const DAY_MS: u64 = 86_400_000;
 
-/// Runs what waits for the disk, for each of perhaps 300,000 files, beside the runtime.
+/// Runs what waits for the disk, for each of perhaps a million files, beside the runtime.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, ServiceError> {
@@ -59,6 +59,34 @@ impl Handle {
             .map_err(|error| blob_error(&error))
     }
 
+    /// Bytes that an interrupted [`Self::resume_blob`] has left of a blob.
+    #[must_use]
+    pub fn received_bytes(&self, hash: &BlobHash) -> u64 {
+        self.inner.blobs.received_bytes(hash)
+    }
+
+    /// Stores a blob from `offset` on, and keeps what has arrived if the upload breaks off.
+    ///
+    /// # Errors
+    /// As [`Self::put_blob`], or fewer bytes than `offset` were received, or another transfer of it is under way.
+    pub async fn resume_blob<R: AsyncRead + Unpin + Send>(
+        &self,
+        hash: BlobHash,
+        offset: u64,
+        reader: R,
+    ) -> Result<(), ServiceError> {
+        match self.inner.blobs.put_from(hash, offset, reader).await {
+            Ok(true) => Ok(()),
+            Ok(false) => {
+                let message = format!("the upload of {hash} cannot continue at byte {offset} now");
+                let error = ServiceError::new(ErrorKind::Unavailable, "upload-conflict", message);
+                Err(error
+                    .hint("get the offset from GET /api/v1/blobs/{hash}/upload, and try again"))
+            }
+            Err(error) => Err(blob_error(&error)),
+        }
+    }
+
     /// Stores many small blobs at once.
     ///
     /// # Errors
@@ -76,7 +104,11 @@ impl Handle {
     /// # Errors
     /// No reachable node has it.
     pub async fn read_blob(&self, hash: BlobHash) -> Result<(u64, tokio::fs::File), ServiceError> {
-        self.fetch_blobs(&[hash], &[]).await?;
+        if let Err(error) = self.fetch_blobs(&[hash], &[]).await
+            && (error.code != "blobs-missing" || !self.all_members_are_live())
+        {
+            return Err(error);
+        }
         let size = self.inner.blobs.size(&hash);
         let file = self
             .inner
@@ -92,6 +124,14 @@ impl Handle {
                 format!("no node has blob {hash}"),
             )),
         }
+    }
+
+    fn all_members_are_live(&self) -> bool {
+        let (view, now) = (self.view(), crate::handle::view_now());
+        let is_live = |node: &NodeId| {
+            node == self.node_id() || view.health(node, now) == membership::Health::Live
+        };
+        self.member_facts().keys().all(is_live)
     }
 
     /// Those that are not on this node.
@@ -185,6 +225,27 @@ impl Handle {
             true => Ok(()),
             false => self.fetch_blobs(hashes, &[]).await,
         }
+    }
+
+    /// [`Self::fetch_sound_blobs`] for the files of a tree. A tree of very many files is read again once a day, like a large blob.
+    pub(super) async fn fetch_sound_files(
+        &self,
+        tree: BlobHash,
+        hashes: &[BlobHash],
+    ) -> Result<(), ServiceError> {
+        if hashes.len() <= types::MAX_TREE_ENTRIES {
+            return self.fetch_sound_blobs(hashes).await;
+        }
+        // Not the tree's own hash, which stands for the list alone.
+        let (key, today) = (BlobHash::of(&tree.0), now().0 / DAY_MS);
+        if lock(&self.inner.storage.sound_blobs).get(&key) == Some(&today) {
+            return self.fetch_blobs(hashes, &[]).await;
+        }
+        for chunk in hashes.chunks(types::MAX_TREE_ENTRIES) {
+            self.fetch_sound_blobs(chunk).await?;
+        }
+        lock(&self.inner.storage.sound_blobs).insert(key, today);
+        Ok(())
     }
 
     /// Reads a blob again. A damaged one is set aside, and missing from now on.
@@ -322,7 +383,7 @@ fn lend_storage(members: &mut BTreeMap<NodeId, NodeFacts>, own: &NodeId) {
 
 /// Whoever sends a tree may have made it himself: what the command line captures is within the limit.
 fn decode_tree(tree: BlobHash, bytes: &[u8]) -> Result<SourceTree, ServiceError> {
-    let decoded = codec::decode(bytes, codec::MAX_MESSAGE_BYTES).map_err(|error| {
+    let decoded = codec::decode(bytes, bytes.len()).map_err(|error| {
         ServiceError::new(
             ErrorKind::Invalid,
             "bad-tree",
@@ -389,14 +450,14 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_data_set_is_read_and_one_more_file_is_refused_by_the_server_too() {
+    fn a_data_set_of_imagenets_size_is_read_and_one_over_the_limit_is_refused_by_the_server_too() {
         let name = BlobHash::of(b"a tree");
-        let bytes = tree_of(MAX_DATA_ENTRIES);
-        assert!((bytes.len() as u64) < MAX_TREE_BYTES / 2);
-        let most = decode_tree(name, &bytes);
-        assert_eq!(tree_blobs(&most.unwrap()).len(), 1);
+        let imagenet = decode_tree(name, &tree_of(1_300_000));
+        assert_eq!(tree_blobs(&imagenet.unwrap()).len(), 1);
         let count = MAX_DATA_ENTRIES + 1;
-        let error = decode_tree(name, &tree_of(count)).unwrap_err();
+        let bytes = tree_of(count);
+        assert!((bytes.len() as u64) < MAX_TREE_BYTES / 2);
+        let error = decode_tree(name, &bytes).unwrap_err();
         assert_eq!(error.kind, ErrorKind::TooLarge);
         assert!(error.message.contains(&count.to_string()), "{error:?}");
     }

@@ -270,7 +270,7 @@ fn failed_to(step: &str, error: &impl std::fmt::Display) -> ServiceError {
 /// The files of a blob that the filter of trees matched. The filter has false positives, which must not block
 /// collection; only a blob that is provably something else counts as one.
 fn files_of(bytes: &[u8]) -> Result<Vec<BlobHash>, codec::Error> {
-    let limit = codec::MAX_MESSAGE_BYTES;
+    let limit = bytes.len();
     match codec::decode::<SourceTree>(bytes, limit) {
         Ok(tree) => Ok(tree_blobs(&tree)),
         Err(_)

@@ -19,6 +19,9 @@ use crate::storage::safe_trees::REPLICATION_PATIENCE;
 use crate::views::experiment::with_names;
 use crate::views::outputs::output_view;
 
+const LEVEL_7_MAX_ENTRIES: usize = 300_000;
+const LEVEL_7_MAX_TREE_BYTES: u64 = 64 << 20;
+
 impl Handle {
     /// All versions of all data sets.
     ///
@@ -45,6 +48,7 @@ impl Handle {
         Request::Data(DataAsk::Put(request.clone())).check_role(caller.role)?;
         let tree = request.tree.parse();
         let tree = tree.map_err(|error: types::IdError| invalid(&error.to_string()))?;
+        self.check_data_level_for(tree).await?;
         let secured = self.secure_tree(tree, REPLICATION_PATIENCE).await;
         secured.map_err(|error| match error.code.as_str() {
             // Whatever other members may have: who puts it sends it here.
@@ -71,6 +75,26 @@ impl Handle {
         self.ask_data(caller, DataAsk::Put(request)).await
     }
 
+    /// A node at data level 7 takes a larger file list for no list, and would collect its files.
+    async fn check_data_level_for(&self, tree: BlobHash) -> Result<(), ServiceError> {
+        if self.data_level() >= 8 {
+            return Ok(());
+        }
+        let Ok(SourceTree::V1 { entries, .. }) = self.source_tree(tree, &[]).await else {
+            return Ok(()); // Reported by the next step.
+        };
+        if entries.len() <= LEVEL_7_MAX_ENTRIES
+            && self.inner.blobs.size(&tree) <= Some(LEVEL_7_MAX_TREE_BYTES)
+        {
+            return Ok(());
+        }
+        let message = format!("a data set of {} files needs data level 8", entries.len());
+        Err(
+            ServiceError::new(ErrorKind::Conflict, "upgrade-required", message)
+                .hint("finish the upgrade of the cluster (docs/upgrading.md)"),
+        )
+    }
+
     /// Pins, unpins or removes a version.
     ///
     /// # Errors
@@ -92,7 +116,22 @@ impl Handle {
     pub async fn data_files(
         &self,
         caller: &Caller,
+        which: (&str, Option<u32>),
+        read: ReadOptions,
+    ) -> Result<OutputsView, ServiceError> {
+        self.data_files_page(caller, which, (0, usize::MAX), read)
+            .await
+    }
+
+    /// At most `limit` of them, from `offset` on, in the order of their paths.
+    ///
+    /// # Errors
+    /// As [`Self::data_files`].
+    pub async fn data_files_page(
+        &self,
+        caller: &Caller,
         (name, version): (&str, Option<u32>),
+        (offset, limit): (usize, usize),
         read: ReadOptions,
     ) -> Result<OutputsView, ServiceError> {
         let all = self.data(caller, read).await?.body.versions;
@@ -104,6 +143,8 @@ impl Handle {
         let SourceTree::V1 { entries, .. } = self.source_tree(tree, &[]).await?;
         let entries: Vec<OutputView> = entries
             .into_iter()
+            .skip(offset)
+            .take(limit)
             .map(|entry| output_view(0, entry))
             .collect();
         Ok(OutputsView {

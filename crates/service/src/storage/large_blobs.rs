@@ -23,7 +23,7 @@ impl Handle {
         &self,
         tree: BlobHash,
     ) -> Result<(SourceTree, BTreeMap<BlobHash, PathBuf>), ServiceError> {
-        let tree = self.source_tree(tree, &[]).await?;
+        let (name, tree) = (tree, self.source_tree(tree, &[]).await?);
         self.fetch_large(&tree).await;
         let SourceTree::V1 { entries, .. } = &tree;
         let hashes = entries.iter().filter_map(|entry| match entry.kind {
@@ -31,7 +31,7 @@ impl Handle {
             TreeEntryKind::Symlink { .. } | TreeEntryKind::Directory => None,
         });
         let hashes: Vec<_> = hashes.collect();
-        self.fetch_sound_blobs(&hashes).await?;
+        self.fetch_sound_files(name, &hashes).await?;
         let files = hashes.into_iter();
         let files = files.map(|hash| (hash, self.inner.blobs.path(&hash)));
         let files = files.collect();

@@ -134,6 +134,8 @@ fn capture_of(
         checkout.add_ignored_scripts(directory, &options.command, &mut listing)?;
     }
     let (mut found, mut warnings) = entries::look_at(root, &listing, &rules, is_data)?;
+    listing.paths.retain(|path| path.untracked && !is_data);
+    listing.paths.shrink_to_fit();
     let lfs_missing = match &checkout {
         Some(_) => lfs::replace_pointers(root, &mut found)?,
         None => Vec::new(),
@@ -167,8 +169,8 @@ fn capture_of(
 
     let working_directory = relative(root, directory)?;
     let mut assembly = Assembly::default();
-    for (found, hash) in found.iter().zip(&hashes) {
-        assembly.add(found, *hash);
+    for (found, hash) in found.into_iter().zip(hashes) {
+        assembly.add(found, hash);
     }
     assembly.keep_directory(&working_directory);
     let untracked = untracked(&listing, &assembly.entries);
@@ -198,15 +200,15 @@ struct Assembly {
 }
 
 impl Assembly {
-    fn add(&mut self, found: &FoundFile, hash: Option<BlobHash>) {
-        let kind = match (&found.kind, hash) {
+    fn add(&mut self, found: FoundFile, hash: Option<BlobHash>) {
+        let kind = match (found.kind, hash) {
             (FoundKind::File(stat), Some(hash)) => {
                 self.files += 1;
                 self.bytes += stat.size;
                 self.blobs.push(Blob {
                     hash,
                     bytes: stat.size,
-                    content: Content::File(found.location.clone()),
+                    content: Content::File(found.location),
                 });
                 TreeEntryKind::File {
                     hash,
@@ -214,13 +216,11 @@ impl Assembly {
                     executable: stat.executable,
                 }
             }
-            (FoundKind::Symlink(target), _) => TreeEntryKind::Symlink {
-                target: target.clone(),
-            },
+            (FoundKind::Symlink(target), _) => TreeEntryKind::Symlink { target },
             (FoundKind::Directory, _) => TreeEntryKind::Directory,
             (FoundKind::File(_), None) => unreachable!("every file was hashed"),
         };
-        let path = found.path.clone();
+        let path = found.path;
         self.entries.push(TreeEntry { path, kind });
     }
 
@@ -284,9 +284,10 @@ impl Assembly {
         }
         self.entries.sort_by(|a, b| a.path.cmp(&b.path));
         let entries = std::mem::take(&mut self.entries);
-        let paths = entries.iter().map(|entry| entry.path.clone()).collect();
-        let encoded = types::codec::encode(&SourceTree::V1 { entries, git });
-        let tree = self.hold(encoded.into());
+        let list = SourceTree::V1 { entries, git };
+        let tree = self.hold(types::codec::encode(&list).into());
+        let SourceTree::V1 { entries, .. } = list;
+        let paths = entries.into_iter().map(|entry| entry.path).collect();
         Capture {
             blobs: self.blobs,
             tree,

@@ -24,6 +24,14 @@ pub enum Error {
     /// A scenario, trace or change cannot be simulated.
     #[error(transparent)]
     Simulation(capacity::Error),
+    /// `muster scale init` cannot go on.
+    #[error("{problem}")]
+    Setup {
+        /// What is wrong.
+        problem: String,
+        /// What to do.
+        hint: String,
+    },
     /// A report or trace cannot be saved.
     #[error("cannot write {}", path.display())]
     WriteFile {
@@ -222,7 +230,7 @@ pub enum Error {
         path: PathBuf,
     },
     /// A file is no whole backup.
-    #[error("{}: {source}", path.display())]
+    #[error("{}", path.display())]
     BadBackup {
         /// Which.
         path: PathBuf,

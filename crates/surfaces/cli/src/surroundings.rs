@@ -70,6 +70,24 @@ impl Surroundings {
     }
 }
 
+/// A node's default data directory: `/var/lib/muster` for root, else below the user's data directory. None without `HOME`.
+#[must_use]
+pub fn default_data_directory() -> Option<PathBuf> {
+    if rustix::process::geteuid().is_root() {
+        return Some("/var/lib/muster".into());
+    }
+    let in_home = || Some(PathBuf::from(set("HOME")?).join(".local/share"));
+    let data = set("XDG_DATA_HOME").map(PathBuf::from).or_else(in_home)?;
+    Some(data.join("muster"))
+}
+
+/// The variables of the AWS SDK that are set: credentials, profile and endpoint.
+pub(crate) fn aws_variables() -> Vec<(String, String)> {
+    let texts = std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?))); // The SDK reads only text.
+    texts.filter(|(name, _)| name.starts_with("AWS_")).collect()
+}
+
 /// A variable's value, if it is set and not empty.
 fn set(name: &str) -> Option<OsString> {
     std::env::var_os(name).filter(|value| !value.is_empty())

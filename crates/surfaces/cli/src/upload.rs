@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::BlobHashes;
+use api::{BlobHashes, UploadView};
 use bytes::Bytes;
 use hyper::Method;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
@@ -23,6 +23,8 @@ use crate::terminal::{Progress, Terminal};
 const HASHES_PER_QUESTION: usize = 7_000;
 /// Largest blob that travels in a batch.
 const SMALL_BYTES: u64 = 1 << 20;
+/// From this size on, an interrupted upload continues where it stopped.
+const RESUMABLE_BYTES: u64 = 32 << 20;
 /// Largest body of a batch, frames included.
 const BATCH_BYTES: u64 = 8 << 20;
 /// Hash and length before the bytes of a frame.
@@ -50,7 +52,7 @@ pub(crate) async fn upload(
     for hash in missing_hashes(&blobs, client, terminal).await? {
         missing.extend(blobs.get(&hash).copied());
     }
-    let progress = Arc::new(terminal.progress("storing the code"));
+    let progress = Arc::new(terminal.progress("uploading"));
     progress.expect(missing.iter().map(|blob| blob.bytes).sum());
     let (small, large): (Vec<&Blob>, Vec<&Blob>) = missing
         .into_iter()
@@ -150,9 +152,38 @@ fn read(blob: &Blob) -> Result<Bytes, Error> {
     }
 }
 
-/// Sends a large blob as it is read.
+/// Sends a large blob, or what the node lacks of it.
 async fn put(blob: &Blob, client: &Client, progress: &Arc<Progress>) -> Result<(), Error> {
-    let path = format!("/blobs/{}", blob.hash);
+    if blob.bytes < RESUMABLE_BYTES || matches!(blob.content, Content::Memory(_)) {
+        return send(blob, None, client, progress).await;
+    }
+    let offset = match client.get(&format!("/blobs/{}/upload", blob.hash)).await {
+        Ok(bytes) => parse::<UploadView>(&bytes, "an upload")?
+            .received_bytes
+            .min(blob.bytes),
+        Err(error) if error.is_unknown() => 0, // An older node, which ignores the offset.
+        Err(error) => return Err(error),
+    };
+    match send(blob, Some(offset), client, progress).await {
+        // The kept part was damaged, and the node has discarded it.
+        Err(Error::Refused { status: 400, .. }) if offset > 0 => {
+            send(blob, Some(0), client, progress).await
+        }
+        sent => sent,
+    }
+}
+
+/// Sends a blob as it is read.
+async fn send(
+    blob: &Blob,
+    offset: Option<u64>,
+    client: &Client,
+    progress: &Arc<Progress>,
+) -> Result<(), Error> {
+    let query = offset
+        .map(|offset| format!("?offset={offset}"))
+        .unwrap_or_default();
+    let (path, offset) = (format!("/blobs/{}{query}", blob.hash), offset.unwrap_or(0));
     let request =
         |payload| Request::new(Method::PUT, path.clone(), payload).header(CONTENT_TYPE, OCTETS);
     let file = match &blob.content {
@@ -167,11 +198,11 @@ async fn put(blob: &Blob, client: &Client, progress: &Arc<Progress>) -> Result<(
     let (expected, progress) = (blob.bytes, Arc::clone(progress));
     let reading = tokio::task::spawn_blocking({
         let file = file.clone();
-        move || send_pieces(&file, expected, &sender, &progress)
+        move || send_pieces(&file, offset..expected, &sender, &progress)
     });
     let payload = Payload::Pieces {
         receiver,
-        left: blob.bytes,
+        left: blob.bytes - offset,
     };
     let sent = client.ask(request(payload)).await;
     let hash = reading.await.map_err(Error::Worker)?;
@@ -191,17 +222,19 @@ async fn put(blob: &Blob, client: &Client, progress: &Arc<Progress>) -> Result<(
     }
 }
 
-/// Reads `expected` bytes piece by piece; their hash, or none if nobody wants them any more.
+/// Sends a range piece by piece. Returns the hash of the file up to its end, or none if nobody wants them any more.
 fn send_pieces(
     path: &PathBuf,
-    expected: u64,
+    range: std::ops::Range<u64>,
     sender: &mpsc::Sender<io::Result<Bytes>>,
     progress: &Progress,
 ) -> io::Result<Option<BlobHash>> {
     let mut hasher = blake3::Hasher::new();
     let mut read_all = || -> io::Result<bool> {
         let mut file = std::fs::File::open(path)?;
-        let mut left = expected;
+        hasher.update_reader((&mut file).take(range.start))?;
+        progress.add(range.start);
+        let mut left = range.end - range.start;
         while left > 0 {
             let size = usize::try_from(left)
                 .unwrap_or(PIECE_BYTES)

@@ -218,6 +218,7 @@ fn documented() -> OpenApiRouter<Arc<Api>> {
         .routes(routes!(blobs::missing))
         .routes(routes!(blobs::put, blobs::get))
         .routes(routes!(blobs::put_batch))
+        .routes(routes!(blobs::upload))
 }
 
 /// All routes, answering from `service`.
@@ -248,7 +249,7 @@ mod tests {
 
     use super::*;
 
-    const ROUTES: [&str; 105] = [
+    const ROUTES: [&str; 106] = [
         "POST /login-links",
         "POST /login",
         "POST /experiments/{id}/outputs/link",
@@ -350,6 +351,7 @@ mod tests {
         "PUT /blobs/{hash}",
         "GET /blobs/{hash}",
         "POST /blobs/batch",
+        "GET /blobs/{hash}/upload",
         "GET /doctor",
         "GET /machines",
         "POST /experiments/{id}/sessions",

@@ -31,7 +31,7 @@ pub struct RestoreOptions {
     pub facts: NodeFacts,
     /// The private key of the backup's cluster, to go on as that cluster; none: a new cluster.
     pub cluster_key: Option<PathBuf>,
-    /// Put blobs back too.
+    /// Refuse a backup without blobs. Those that a backup holds are always restored.
     pub with_blobs: bool,
     /// Number of the new history; none: one more than the backup's.
     pub incarnation: Option<u64>,
@@ -96,14 +96,7 @@ impl std::fmt::Display for Restored {
                 self.lost_secrets.join(", ")
             )?;
         }
-        write!(f, "{} blobs put back", self.blobs)?;
-        if self.summary.blobs > self.blobs {
-            write!(
-                f,
-                "; {} more are in the backup (--with-blobs)",
-                self.summary.blobs - self.blobs
-            )?;
-        }
+        write!(f, "{} blobs restored", self.blobs)?;
         if self.summary.missing_blobs > 0 {
             let names: Vec<_> = self.missing.iter().map(ToString::to_string).collect();
             let count = self.summary.missing_blobs;

@@ -10,7 +10,7 @@ use types::BlobHash;
 use super::entries::FileStat;
 
 /// Largest cache that is read: the file limit at generous path lengths.
-const CACHE_LIMIT_BYTES: usize = 64 << 20;
+const CACHE_LIMIT_BYTES: usize = 512 << 20;
 
 /// Hashes of one tree's files by their size, times and inode. It may be lost or damaged at any time: then files are
 /// hashed again.
@@ -20,6 +20,7 @@ pub(super) struct StatCache {
     root: String,
     known: BTreeMap<String, (FileStat, BlobHash)>,
     used: BTreeMap<String, (FileStat, BlobHash)>,
+    has_news: bool,
 }
 
 /// What is written.
@@ -54,29 +55,31 @@ impl StatCache {
             root,
             known,
             used: BTreeMap::new(),
+            has_news: false,
         }
     }
 
     /// The hash of a file that has not changed.
     pub(super) fn recall(&mut self, path: &str, stat: &FileStat) -> Option<BlobHash> {
-        let (known, hash) = self.known.get(path)?;
-        if known != stat {
+        let (path, (known, hash)) = self.known.remove_entry(path)?;
+        if known != *stat {
+            self.has_news = true;
             return None;
         }
-        let hash = *hash;
-        self.used.insert(path.to_owned(), (*stat, hash));
+        self.used.insert(path, (known, hash));
         Some(hash)
     }
 
     /// Keeps the hash of a file.
     pub(super) fn remember(&mut self, path: &str, stat: FileStat, hash: BlobHash) {
+        self.has_news = true;
         self.used.insert(path.to_owned(), (stat, hash));
     }
 
     /// Writes what this capture used, if that is news. Says what went wrong, if something did.
     pub(super) fn save(self) -> Option<String> {
         let path = self.path?;
-        if self.used == self.known {
+        if !self.has_news && self.known.is_empty() {
             return None;
         }
         let files = self

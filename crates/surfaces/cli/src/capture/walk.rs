@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn a_data_set_may_have_more_files_than_code() {
-        for (is_data, limit) in [(false, 100_000), (true, 300_000)] {
+        for (is_data, limit) in [(false, 100_000), (true, 2_000_000)] {
             let mut listing = Listing {
                 is_data,
                 ..Listing::default()

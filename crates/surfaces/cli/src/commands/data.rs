@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use api::{DataRequest, DataView, OutputsView, PutDataRequest};
+use api::{DataRequest, DataVersionView, DataView, OutputsView, PutDataRequest};
 use hyper::Method;
 use types::{check_data_name, parse_bytes};
 
@@ -15,8 +15,10 @@ use crate::output::amounts::{bytes, plain};
 use crate::retry::while_unavailable;
 use crate::upload::upload;
 
-/// A file of a data set may be large: a shard of a few hundred GiB is still one.
-const MAX_FILE: &str = "512GiB";
+/// The largest blob that a node stores.
+const MAX_FILE: &str = "64GiB";
+/// Entries of one response. Smaller versions are read without paging, which older nodes lack.
+const PAGE_ENTRIES: usize = 300_000;
 /// Most of a data set.
 const MAX_ALL: &str = "16TiB";
 
@@ -163,19 +165,20 @@ pub(super) async fn run(command: &Command, session: &Session) -> Result<(), Erro
                 .await
         }
         Command::Ls { data: Some(which) } => {
-            let bytes = files(which, session).await?;
-            session.print(&bytes, "a list of files", output::data_files)
+            let (view, terminal) = (files(which, session).await?, &session.terminal);
+            terminal.print(&match terminal.json {
+                true => serde_json::to_string(&view).expect("a view has only text keys"),
+                false => output::data_files(&view, &terminal.look()),
+            })
         }
         Command::Get { data, directory } => {
-            let bytes = files(data, session).await?;
-            let view: OutputsView = parse(&bytes, "a list of files")?;
+            let view = files(data, session).await?;
             let wanted: Vec<_> = view.entries.iter().collect();
             let label = format!("{}@{}", view.experiment, view.attempt);
             get::fetch(&view, &wanted, (directory, &label), session).await
         }
         Command::Diff { old, new } => {
-            let old: OutputsView = parse(&files(old, session).await?, "a list of files")?;
-            let new: OutputsView = parse(&files(new, session).await?, "a list of files")?;
+            let (old, new) = (files(old, session).await?, files(new, session).await?);
             session.terminal.print(&output::data_difference(&old, &new))
         }
         Command::Rm { data } => change(data, Method::DELETE, "", session).await,
@@ -184,13 +187,44 @@ pub(super) async fn run(command: &Command, session: &Session) -> Result<(), Erro
     }
 }
 
-async fn files(which: &Reference, session: &Session) -> Result<bytes::Bytes, Error> {
-    let mut path = format!("/data/{}/files", encode(&which.name));
-    if let Some(version) = which.version {
-        path.push_str(&format!("?version={version}"));
+async fn files(which: &Reference, session: &Session) -> Result<OutputsView, Error> {
+    let read = async |query: String| -> Result<OutputsView, Error> {
+        let path = format!("/data/{}/files{query}", encode(&which.name));
+        let get = async || session.client.get(&path).await;
+        parse(
+            &while_unavailable(READ_WINDOW, &session.terminal, get).await?,
+            "a list of files",
+        )
+    };
+    let all: DataView = parse(&session.read("/data").await?, "a list of data sets")?;
+    let is_wanted = |one: &&DataVersionView| {
+        one.name == which.name && which.version.is_none_or(|number| number == one.version)
+    };
+    let found = all.versions.iter().rfind(is_wanted);
+    let Some(DataVersionView { version, .. }) = found.filter(|one| one.files > PAGE_ENTRIES as u64)
+    else {
+        return read(
+            which
+                .version
+                .map(|number| format!("?version={number}"))
+                .unwrap_or_default(),
+        )
+        .await;
+    };
+    let page = async |offset: usize| {
+        read(format!(
+            "?version={version}&offset={offset}&limit={PAGE_ENTRIES}"
+        ))
+        .await
+    };
+    let mut view = page(0).await?;
+    loop {
+        let more = page(view.entries.len()).await?.entries;
+        if more.is_empty() {
+            return Ok(view);
+        }
+        view.entries.extend(more);
     }
-    let get = async || session.client.get(&path).await;
-    while_unavailable(READ_WINDOW, &session.terminal, get).await
 }
 
 async fn change(

@@ -1,5 +1,7 @@
 //! `muster doctor`.
 
+mod jobs;
+
 use std::process::ExitCode;
 
 use api::DoctorView;
@@ -15,6 +17,12 @@ pub struct Arguments {
     /// Only these nodes: names, ids or prefixes
     #[arg(value_name = "NODE")]
     machines: Vec<String>,
+    /// Also run a tiny job on each node and on its free GPUs, and one across two nodes
+    #[arg(long)]
+    run: bool,
+    /// How long those jobs may take
+    #[arg(long, value_name = "TIME", value_parser = types::parse_duration, default_value = "2m", requires = "run")]
+    timeout: types::DurationMs,
 }
 
 /// Fails when something is missing that a machine's settings ask for.
@@ -24,8 +32,14 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<Exit
         true => "/doctor".to_owned(),
         false => format!("/doctor?node={}", names.join(",")),
     };
-    let bytes = session.read(&path).await?;
-    let view: DoctorView = parse(&bytes, "a list of checks")?;
+    let mut bytes = session.read(&path).await?;
+    let mut view: DoctorView = parse(&bytes, "a list of checks")?;
+    if arguments.run {
+        jobs::add_checks(&mut view, arguments.timeout.into(), session).await?;
+        bytes = serde_json::to_vec(&view)
+            .expect("a view has only text keys")
+            .into();
+    }
     session.print(&bytes, "a list of checks", output::doctor)?;
     let mut checks = view.machines.iter().flat_map(|machine| &machine.checks);
     Ok(match checks.any(|check| check.state == "missing") {

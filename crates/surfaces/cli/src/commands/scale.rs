@@ -1,5 +1,6 @@
 //! `muster scale`.
 
+mod init;
 mod prices;
 
 use std::path::PathBuf;
@@ -22,6 +23,8 @@ use crate::output;
 pub enum Command {
     /// Show the policy, instances and spend (the default)
     Show,
+    /// Set up a cloud provider on this machine's node, with a small budget
+    Init(Box<init::Arguments>),
     /// Show what would be launched or terminated now, and why
     Plan,
     /// List current and past instances, with the reasons for their start and end
@@ -171,6 +174,7 @@ pub(super) async fn run(command: Option<&Command>, session: &Session) -> Result<
             let reason = reason.clone();
             change(session, &path, &EndInstanceRequest { reason }).await
         }
+        Some(Command::Init(arguments)) => return init::run(arguments, session).await,
         Some(Command::Doctor) => return doctor(session).await,
         Some(Command::Prices(Prices::Import { file })) => {
             let bad = |why: String| Error::Prices {

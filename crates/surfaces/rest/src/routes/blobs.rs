@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use api::BlobHashes;
+use api::{BlobHashes, UploadView};
 use axum::body::Body;
 use axum::extract::{Path, Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
@@ -12,6 +12,7 @@ use tokio_util::io::{ReaderStream, StreamReader};
 use types::BlobHash;
 
 use super::Api;
+use crate::answer::Parameters;
 use crate::blob_batch::{self, MAX_BATCH_BYTES};
 use crate::body::{self, Json, Patience};
 use crate::error::Refusal;
@@ -36,24 +37,46 @@ pub(super) async fn missing(
     Ok(axum::Json(BlobHashes { hashes }).into_response())
 }
 
+/// How many bytes of an interrupted upload this node has kept.
+#[utoipa::path(get, path = "/api/v1/blobs/{hash}/upload", tag = "blobs",
+    params(("hash" = String, Path, description = "BLAKE3 of the bytes, 64 hexadecimal digits")),
+    responses((status = 200, description = "Where to continue; 0 if nothing was kept", body = UploadView)))]
+pub(super) async fn upload(
+    State(api): State<Arc<Api>>,
+    _caller: Authenticated,
+    Path(hash): Path<String>,
+) -> Result<axum::Json<UploadView>, Refusal> {
+    let received_bytes = api.service.received_bytes(&parse_hash(&hash)?);
+    Ok(axum::Json(UploadView { received_bytes }))
+}
+
+#[derive(Debug, serde::Deserialize, utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct PutQuery {
+    /// The body starts at this byte of the blob. With this parameter, an interrupted upload is kept for a day.
+    offset: Option<u64>,
+}
+
 /// Stores the body as the blob of this hash.
 #[utoipa::path(put, path = "/api/v1/blobs/{hash}", tag = "blobs",
-    params(("hash" = String, Path, description = "BLAKE3 of the bytes, 64 hexadecimal digits")),
+    params(("hash" = String, Path, description = "BLAKE3 of the bytes, 64 hexadecimal digits"), PutQuery),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
     responses((status = 204, description = "Stored")))]
 pub(super) async fn put(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
     Path(hash): Path<String>,
+    Parameters(query): Parameters<PutQuery>,
     request: Request,
 ) -> Result<StatusCode, Refusal> {
     caller.may_write()?;
     let hash = parse_hash(&hash)?;
     let (frames, too_slow) = body::paced(request.into_body(), Patience::default());
-    let stored = api
-        .service
-        .put_blob(hash, StreamReader::new(Box::pin(frames)));
-    let stored = stored.await;
+    let reader = StreamReader::new(Box::pin(frames));
+    let stored = match query.offset {
+        Some(offset) => api.service.resume_blob(hash, offset, reader).await,
+        None => api.service.put_blob(hash, reader).await,
+    };
     if too_slow.load(Ordering::Relaxed) {
         return Err(Refusal::body_too_slow());
     }

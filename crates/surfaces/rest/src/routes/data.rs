@@ -68,6 +68,10 @@ pub(super) async fn put(
 pub(super) struct FilesQuery {
     /// Number; default: the newest.
     version: Option<u32>,
+    /// Entries to skip; default: none.
+    offset: Option<u32>,
+    /// Most entries to return; default: all.
+    limit: Option<u32>,
 }
 
 /// The files of a version; each is a blob by its hash.
@@ -82,7 +86,14 @@ pub(super) async fn files(
 ) -> Result<Response, Refusal> {
     let which = (name.as_str(), query.version);
     let read = ReadOptions::default();
-    let files = api.service.data_files(&caller.0, which, read).await?;
+    let page = (
+        query.offset.unwrap_or(0) as usize,
+        query.limit.unwrap_or(u32::MAX) as usize,
+    );
+    let files = api
+        .service
+        .data_files_page(&caller.0, which, page, read)
+        .await?;
     Ok(axum::Json(files).into_response())
 }
 

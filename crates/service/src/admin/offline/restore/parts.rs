@@ -74,7 +74,7 @@ impl<'a> Restoring<'a> {
                 header.index, header.made_by
             ),
         };
-        let store = if options.with_blobs {
+        let store = if header.with_blobs {
             let directory = options.directory.join("blobs");
             Some(blobs::open(blobs::Config::new(directory))?)
         } else {

@@ -1,0 +1,294 @@
+//! `muster doctor --run`: real jobs as checks. A script's last line is its result, with any remedy after ` => `.
+
+use std::time::Duration;
+
+use api::{
+    CheckView, DoctorView, ExperimentDetail, GpuView, LogItem, NodeView, NodesView, OutputsView,
+    ResourcesView, SourceView, SubmitReply, SubmitRequest, WhyView,
+};
+use hyper::Method;
+use tokio::time::Instant;
+
+use super::Session;
+use crate::capture::{CaptureOptions, capture_plain};
+use crate::client::{Payload, Request, parse};
+use crate::error::Error;
+use crate::logs::{LogQuery, LogReader};
+use crate::upload::upload;
+
+const SCRIPTS: [(&str, &str); 3] = [
+    ("job.sh", include_str!("job.sh")),
+    ("gpu.py", include_str!("gpu.py")),
+    ("gang.py", include_str!("gang.py")),
+];
+const CPU_MILLI: u64 = 100;
+const MEMORY_BYTES: u64 = 128 << 20;
+/// A CUDA context maps hundreds of megabytes.
+const GPU_JOB_MEMORY_BYTES: u64 = 1 << 30;
+const OUTPUTS_KEPT_MS: u64 = 3_600_000;
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    Plain,
+    Gpus(usize),
+    Gang,
+}
+
+/// A job, and the node under which its result is listed.
+struct Probe {
+    kind: Kind,
+    node: String,
+}
+
+/// Runs the jobs, and adds their results to the checks of their nodes.
+pub(super) async fn add_checks(
+    view: &mut DoctorView,
+    timeout: Duration,
+    session: &Session,
+) -> Result<(), Error> {
+    let nodes: NodesView = parse(&session.read("/nodes").await?, "a list of nodes")?;
+    let chosen = |node: &&NodeView| {
+        node.takes_work && view.machines.iter().any(|machine| machine.id == node.id)
+    };
+    let (probes, mut checks) = plan(&nodes.nodes.iter().filter(chosen).collect::<Vec<_>>());
+    let source = upload_scripts(session).await?;
+    let mut submitted = Vec::new();
+    for probe in probes {
+        let request = probe.request(&source, timeout);
+        let reply = session
+            .change(|| Request::json("/experiments", &request).making_copies())
+            .await?;
+        submitted.push((probe, parse::<SubmitReply>(&reply, "a submission")?.id));
+    }
+    session
+        .terminal
+        .note(&format!("running {} test jobs", submitted.len()));
+    let deadline = Instant::now() + timeout;
+    for (probe, id) in submitted {
+        let check = probe.result(&id, deadline, session).await?;
+        checks.push((probe.node, check));
+    }
+    for (node, check) in checks {
+        if let Some(machine) = view
+            .machines
+            .iter_mut()
+            .find(|machine| machine.name == node)
+        {
+            machine.checks.push(check);
+        }
+    }
+    Ok(())
+}
+
+/// The jobs, and what cannot be tested now. Nothing is submitted that would wait, because the autoscaler might rent for it.
+fn plan(nodes: &[&NodeView]) -> (Vec<Probe>, Vec<(String, CheckView)>) {
+    let (mut probes, mut skipped, mut free) = (Vec::new(), Vec::new(), Vec::new());
+    for node in nodes {
+        let mut skip = |kind: Kind, state, why: String| {
+            skipped.push((
+                node.name.clone(),
+                kind.check(state, why, "run this again later"),
+            ))
+        };
+        let has_room = node.cpu_milli.saturating_sub(node.cpu_booked_milli) >= CPU_MILLI
+            && node.memory_bytes.saturating_sub(node.memory_booked_bytes) >= GPU_JOB_MEMORY_BYTES;
+        if node.health != "live" {
+            skip(
+                Kind::Plain,
+                "missing",
+                format!("not run: the node is {}", node.health),
+            );
+            continue;
+        }
+        if node.draining.is_some() || node.reserved.is_some() || !has_room {
+            skip(
+                Kind::Plain,
+                "weak",
+                "not run: the node is full, draining or reserved".to_owned(),
+            );
+            continue;
+        }
+        let is_free = |gpu: &&GpuView| {
+            gpu.booked_milli == 0 && gpu.vram_foreign_bytes * 20 < gpu.vram_total_bytes
+        };
+        let gpus = node.gpus.iter().filter(is_free).count();
+        if gpus < node.gpus.len() {
+            skip(
+                Kind::Gpus(node.gpus.len() - gpus),
+                "weak",
+                "not run: in use or not offered".to_owned(),
+            );
+        }
+        let kinds = [Some(Kind::Plain), (gpus > 0).then_some(Kind::Gpus(gpus))];
+        probes.extend(kinds.into_iter().flatten().map(|kind| Probe {
+            kind,
+            node: node.name.clone(),
+        }));
+        free.push(&node.name);
+    }
+    if let [first, _, ..] = free[..] {
+        probes.push(Probe {
+            kind: Kind::Gang,
+            node: first.clone(),
+        });
+    }
+    (probes, skipped)
+}
+
+async fn upload_scripts(session: &Session) -> Result<SourceView, Error> {
+    let write = || {
+        let directory = tempfile::tempdir()?;
+        SCRIPTS
+            .iter()
+            .try_for_each(|(name, text)| std::fs::write(directory.path().join(name), text))?;
+        Ok(directory)
+    };
+    let directory = write().map_err(|source| Error::WriteFile {
+        path: std::env::temp_dir(),
+        source,
+    })?;
+    let options = CaptureOptions {
+        directory: directory.path().to_owned(),
+        max_file_bytes: u64::MAX,
+        max_tree_bytes: u64::MAX,
+        cache_directory: None,
+        command: Vec::new(),
+    };
+    let captured = capture_plain(&options, &session.terminal.progress("reading the scripts"))?;
+    upload(&captured.blobs, &session.client, &session.terminal).await?;
+    Ok(SourceView {
+        tree: captured.tree.to_string(),
+        files: captured.files,
+        bytes: captured.bytes,
+        ..SourceView::default()
+    })
+}
+
+impl Kind {
+    fn check(self, state: &str, found: String, advice: &str) -> CheckView {
+        let name = match self {
+            Self::Plain => "test job".to_owned(),
+            Self::Gpus(1) => "test on 1 GPU".to_owned(),
+            Self::Gpus(count) => format!("test on {count} GPUs"),
+            Self::Gang => "test on 2 nodes".to_owned(),
+        };
+        CheckView {
+            name,
+            state: state.to_owned(),
+            found,
+            advice: advice.to_owned(),
+        }
+    }
+}
+
+impl Probe {
+    fn request(&self, source: &SourceView, timeout: Duration) -> SubmitRequest {
+        let mut resources = ResourcesView {
+            cpu_milli: Some(CPU_MILLI),
+            memory_bytes: Some(MEMORY_BYTES),
+            constraints: vec![format!("node={}", self.node)],
+            ..ResourcesView::default()
+        };
+        let (name, command) = match self.kind {
+            Kind::Plain => ("job", "sh job.sh".to_owned()),
+            Kind::Gpus(count) => {
+                (resources.gpu_milli, resources.memory_bytes) =
+                    (Some(count as u64 * 1_000), Some(GPU_JOB_MEMORY_BYTES));
+                ("gpu", format!("python3 gpu.py {count}"))
+            }
+            Kind::Gang => {
+                (resources.nodes, resources.constraints) = (Some(2), Vec::new());
+                ("gang", "python3 gang.py".to_owned())
+            }
+        };
+        SubmitRequest {
+            name: format!("doctor-{name}"),
+            command: command.split(' ').map(str::to_owned).collect(),
+            source: Some(source.clone()),
+            resources,
+            prefer_nodes: vec![self.node.clone()],
+            retries_node_lost: Some(0),
+            time_limit_ms: u64::try_from(timeout.as_millis()).ok(), // Otherwise unlimited.
+            outputs_kept_ms: Some(OUTPUTS_KEPT_MS),
+            ..SubmitRequest::default()
+        }
+    }
+
+    async fn result(
+        &self,
+        id: &str,
+        deadline: Instant,
+        session: &Session,
+    ) -> Result<CheckView, Error> {
+        let read = async |below: &str| session.read(&format!("/experiments/{id}{below}")).await;
+        let failed = |found: String, advice: &str| Ok(self.kind.check("missing", found, advice));
+        let detail = loop {
+            let detail: ExperimentDetail = parse(&read("").await?, "an experiment")?;
+            if detail.summary.ended_at.is_some() {
+                break detail;
+            }
+            if Instant::now() > deadline {
+                let why: WhyView = parse(&read("/why").await?, "a reason")?;
+                let stop = || {
+                    Request::new(
+                        Method::POST,
+                        format!("/experiments/{id}/stop"),
+                        Payload::empty(),
+                    )
+                };
+                session.change(stop).await?;
+                return failed(
+                    format!("{id} did not finish in time: {}", why.summary),
+                    "allow more time with --timeout, or see `muster nodes`",
+                );
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        };
+        let lines = match console(id, session).await {
+            Ok(text) => text,
+            Err(error) => return failed(format!("cannot read the log of {id}: {error}"), PORTS),
+        };
+        let last = lines.lines().last().unwrap_or_default();
+        if detail.summary.state != "finished" {
+            if let Some((found, advice)) = lines.lines().find_map(|line| line.split_once(" => ")) {
+                return failed(format!("{id}: {found}"), advice);
+            }
+            let advice = detail
+                .cause
+                .and_then(|cause| cause.advice.into_iter().next());
+            return failed(
+                format!("{id}: {} {last}", detail.summary.reason),
+                &advice.unwrap_or_else(|| format!("see `muster why {id}`")),
+            );
+        }
+        if self.kind == Kind::Plain {
+            let outputs: OutputsView = parse(&read("/outputs").await?, "a list of outputs")?;
+            if !outputs
+                .entries
+                .iter()
+                .any(|entry| entry.path == "doctor.txt")
+            {
+                return failed(format!("{id} ran, but its output file was not kept"), PORTS);
+            }
+        }
+        let ranks = detail.attempts.iter().flat_map(|attempt| &attempt.nodes);
+        let nodes: Vec<_> = ranks.map(|node| node.name.as_str()).collect();
+        Ok(self
+            .kind
+            .check("ok", format!("{last} on {}", nodes.join(" and ")), ""))
+    }
+}
+
+const PORTS: &str = "open ports 7718 and 7719, TCP and UDP, between the nodes";
+
+async fn console(id: &str, session: &Session) -> Result<String, Error> {
+    let mut reader = LogReader::open(&session.client, &LogQuery::all_of(id)).await?;
+    let mut all = String::new();
+    while let Some(read) = reader.next().await? {
+        if let LogItem::Console { text, .. } = read.item {
+            all.push_str(&text);
+        }
+    }
+    Ok(all)
+}
