@@ -8,6 +8,7 @@ mod answer;
 mod bind;
 mod blob_batch;
 mod body;
+mod bounds;
 mod clients;
 mod config;
 mod connection;
@@ -31,6 +32,7 @@ mod tls;
 
 pub use api as wire;
 pub use bind::{Bound, PortHolder, bind};
+pub use bounds::openapi_with_bounds;
 pub use config::{Config, DEFAULT_PORT};
 pub use error::Error;
 pub use packages::{PackagePort, serve_packages};

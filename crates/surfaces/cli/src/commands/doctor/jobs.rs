@@ -51,7 +51,9 @@ pub(super) async fn add_checks(
     let chosen = |node: &&NodeView| {
         node.takes_work && view.machines.iter().any(|machine| machine.id == node.id)
     };
-    let (probes, mut checks) = plan(&nodes.nodes.iter().filter(chosen).collect::<Vec<_>>());
+    let mut nodes: Vec<_> = nodes.nodes.iter().filter(chosen).collect();
+    nodes.sort_by_key(|node| &node.name);
+    let (probes, mut checks) = plan(&nodes);
     let source = upload_scripts(session).await?;
     let mut submitted = Vec::new();
     for probe in probes {
@@ -276,7 +278,7 @@ impl Probe {
         let nodes: Vec<_> = ranks.map(|node| node.name.as_str()).collect();
         Ok(self
             .kind
-            .check("ok", format!("{last} on {}", nodes.join(" and ")), ""))
+            .check("ok", format!("{last} ({})", nodes.join(", ")), ""))
     }
 }
 
