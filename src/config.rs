@@ -308,7 +308,7 @@ impl Config {
         let name = raw.name.clone().unwrap_or_else(host_name);
         check_name(&name)?;
         if !matches!(raw.timing.as_str(), "lan" | "wan") {
-            bail!("timing is lan or wan, not {:?}", raw.timing);
+            bail!("timing must be lan or wan, not {:?}", raw.timing);
         }
         let (control_listen, bulk_listen) = listen_addresses(&raw.listen)?;
         let labels = labels(&raw.labels)?;
@@ -321,8 +321,8 @@ impl Config {
             .api_address
             .parse()
             .map(|ip| SocketAddr::new(ip, raw.port));
-        let http =
-            http.with_context(|| format!("api_address {:?} is no IP address", raw.api_address))?;
+        let http = http
+            .with_context(|| format!("api_address {:?} is not an IP address", raw.api_address))?;
         let tls = tls_files(&raw, http, &data_directory, &name)?;
         let own_machine = own_machine::own_machine(&raw)?;
         Ok(Self {
@@ -413,7 +413,7 @@ fn check_name(name: &str) -> anyhow::Result<()> {
         || name.starts_with(['.', '-'])
     {
         bail!(
-            "{name:?} cannot name a node: 1 to 64 letters, digits, -, _ or ., starting with a letter or digit"
+            "{name:?} is not a valid name for a node: 1 to 64 letters, digits, -, _ or ., starting with a letter or digit"
         );
     }
     Ok(())

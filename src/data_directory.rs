@@ -68,7 +68,7 @@ impl DataDirectory {
         }
         if root.join(service::offline::RESTORING_MARK).exists() {
             bail!(
-                "a restore into {} was cut short: remove that directory and restore again",
+                "a restore into {} was interrupted: remove that directory and restore again",
                 root.display()
             );
         }

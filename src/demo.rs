@@ -58,7 +58,7 @@ pub(crate) async fn run(flags: &DemoFlags) -> anyhow::Result<ExitCode> {
     };
     let shown = tokio::select! {
         shown = tokio::time::timeout(PATIENCE, steps) => {
-            shown.unwrap_or_else(|_late| Err(anyhow::anyhow!("the demonstration took over {} s", PATIENCE.as_secs())))
+            shown.unwrap_or_else(|_late| Err(anyhow::anyhow!("the demo took over {} s", PATIENCE.as_secs())))
         }
         _ = interrupt.recv() => Err(anyhow::anyhow!("interrupted")),
         _ = terminate.recv() => Err(anyhow::anyhow!("told to end")),

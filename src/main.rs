@@ -117,9 +117,10 @@ fn main() -> ExitCode {
         Command::Demo(flags) => runtime
             .block_on(demo::run(&flags))
             .unwrap_or_else(|error| fail(&error)),
-        Command::Openapi => {
-            report(serde_json::to_writer(std::io::stdout(), &rest::openapi_with_bounds()).map_err(Into::into))
-        }
+        Command::Openapi => report(
+            serde_json::to_writer(std::io::stdout(), &rest::openapi_with_bounds())
+                .map_err(Into::into),
+        ),
         Command::Completions { shell } => {
             report(help::print_completions(shell, Arguments::command()))
         }

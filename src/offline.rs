@@ -92,7 +92,7 @@ pub(crate) async fn recover(flags: RecoverFlags) -> anyhow::Result<()> {
     let root = flags.data_dir.map_or_else(default_data_directory, Ok)?;
     if !root.join("lock").exists() {
         bail!(
-            "{} is no data directory of a node: name it with --data-dir",
+            "{} is not a node's data directory: name it with --data-dir",
             root.display()
         );
     }

@@ -59,5 +59,5 @@ pub(crate) async fn watch(
     if tokio::time::timeout(STOP_PATIENCE, stopped).await.is_err() {
         tracing::warn!("something still runs; its holder ends it with its lease");
     }
-    bail!("{text}; what ran here was stopped\nhint: {REMEDY}")
+    bail!("{text}; its jobs were stopped\nhint: {REMEDY}")
 }

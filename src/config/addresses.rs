@@ -48,7 +48,7 @@ pub(super) fn listen_addresses(listen: &str) -> anyhow::Result<(Vec<String>, Vec
         Err(_no_port) => SocketAddr::new(
             listen
                 .parse()
-                .with_context(|| format!("{listen:?} is no IP address or IP:PORT"))?,
+                .with_context(|| format!("{listen:?} is not an IP address or IP:PORT"))?,
             7718,
         ),
     };

@@ -27,7 +27,7 @@ pub(super) fn copy_times(raw: &RawConfig) -> anyhow::Result<service::CopyTimes> 
         );
     }
     if !(1..=MOST_COPIES).contains(&raw.copies) {
-        bail!("copies is 1 to {MOST_COPIES}, not {}", raw.copies);
+        bail!("copies must be 1 to {MOST_COPIES}, not {}", raw.copies);
     }
     let times = service::CopyTimes::default();
     // A look costs little when nothing has changed.
@@ -38,6 +38,6 @@ pub(super) fn copy_times(raw: &RawConfig) -> anyhow::Result<service::CopyTimes> 
         copies: raw.copies,
         collect,
         check,
-        check_bytes_per_second: rate.context("blobs_checked_per_second is more than 0")?,
+        check_bytes_per_second: rate.context("blobs_checked_per_second must be more than 0")?,
     })
 }

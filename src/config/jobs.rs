@@ -47,7 +47,7 @@ pub(super) fn jobs(raw: &RawConfig) -> anyhow::Result<Jobs> {
         apart: match raw.sandbox.as_str() {
             "full" => true,
             "keys" => false,
-            other => bail!("sandbox is full or keys, not {other:?}"),
+            other => bail!("sandbox must be full or keys, not {other:?}"),
         },
         allowed_mounts: mounts.collect::<anyhow::Result<_>>()?,
         containers: raw.containers.clone(),

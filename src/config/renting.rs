@@ -54,7 +54,7 @@ impl RawRenting {
             let time = types::parse_duration(text);
             let time = time.with_context(|| format!("renting.{name}"))?;
             if time == DurationMs(0) {
-                bail!("renting.{name} is more than 0");
+                bail!("renting.{name} must be more than 0");
             }
             Ok(time)
         };
@@ -62,7 +62,7 @@ impl RawRenting {
             |name: &str, text: &str| time(name, text).map(|time| Duration::from_millis(time.0));
         let empty_within = time("empty_within", &self.empty_within)?;
         if empty_within > state_machine::EMPTYING {
-            bail!("renting.empty_within is at most 2m: budgets keep no more money for that");
+            bail!("renting.empty_within must be at most 2m: budgets reserve no more");
         }
         Ok(service::RentTimes {
             empty_within,
@@ -85,7 +85,7 @@ pub(super) fn providers(
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
     for name in raw.keys() {
         if name.is_empty() || name.len() > 32 || !name.chars().all(plain) {
-            bail!("{name:?} cannot name a provider: 1 to 32 letters, digits, - or _");
+            bail!("{name:?} is not a valid name for a provider: 1 to 32 letters, digits, - or _");
         }
     }
     Ok(raw)

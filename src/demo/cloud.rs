@@ -110,7 +110,7 @@ pub(super) async fn show(cluster: &mut Cluster) -> anyhow::Result<()> {
     let reclaim = of_it.context("it has papers")?.path().join("reclaim");
     std::fs::write(&reclaim, NOTICE_MS.to_string()).context("take a machine back")?;
     say(&format!(
-        "the cloud takes the spot machine {id} back in {} s: what runs there goes on elsewhere from its last checkpoint",
+        "the cloud reclaims the spot instance {id} in {} s: its jobs resume elsewhere from their last checkpoints",
         NOTICE_MS / 1_000
     ))?;
     wait_for_all(&client, &directory, &ids).await?;
@@ -129,7 +129,7 @@ async fn fill_queue(client: &Client, directory: &Path) -> anyhow::Result<Vec<Str
         ids.push(submit(client, directory, &format!("--name count{number}")).await?);
     }
     say(&format!(
-        "{EXPERIMENTS} experiments are submitted; the three nodes have room for 3 at a time"
+        "{EXPERIMENTS} experiments are submitted; the three nodes can run 3 at a time"
     ))?;
     Ok(ids)
 }
@@ -171,7 +171,7 @@ async fn wait_for_all(client: &Client, directory: &Path, ids: &[String]) -> anyh
         anew += usize::from(printed.matches("count=1 ").count() > 1);
     }
     say(&format!(
-        "all have finished: {moved} went on elsewhere, and {anew} began anew"
+        "all have finished: {moved} resumed elsewhere, and {anew} restarted"
     ))
 }
 

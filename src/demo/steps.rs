@@ -65,7 +65,7 @@ impl Cluster {
         let began = Instant::now();
         self.launch(NAMES[0], &["--new"]).await?;
         say(&format!(
-            "{} is up (process {}) and makes a cluster",
+            "{} is up (process {}) and creates a cluster",
             NAMES[0], self.nodes[0].instance.pid
         ))?;
         let token = self.nodes[0]
@@ -300,7 +300,7 @@ impl Cluster {
         ))?;
         if runner == leader {
             say(&format!(
-                "the experiment was on {leader}: its process lives on there without its node; we start the node again, and it adopts it"
+                "the experiment was on {leader}: its process keeps running; the node is restarted and adopts it"
             ))?;
             self.restart(&leader).await?;
         }

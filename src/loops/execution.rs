@@ -195,7 +195,7 @@ impl Execution {
     }
 
     fn stop(&self, token: AttemptToken, reason: &agent::StopReason, grace: DurationMs) {
-        let evidence = vec!["its source tree was still on its way to the node".to_owned()];
+        let evidence = vec!["its code was still being transferred to the node".to_owned()];
         if self
             .preparing
             .cancel(&token, Cause::new(reason.cause(), evidence))

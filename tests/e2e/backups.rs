@@ -150,7 +150,7 @@ fn what_cannot_be_restored_is_refused_with_its_reason_and_nothing_is_changed() {
     fs::write(fresh.data().join("restoring"), "").unwrap();
     for said in [restore(&fresh, &file, &[]), fresh.up_in_vain(&[])] {
         let said = said.failure(1);
-        assert!(said.contains("cut short"), "{said}");
+        assert!(said.contains("interrupted"), "{said}");
     }
 }
 

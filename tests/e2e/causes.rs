@@ -71,7 +71,7 @@ fn commands_that_cannot_run_or_end_by_themselves_say_why() {
         cause
             .evidence
             .iter()
-            .any(|line| line.contains("the disk of the experiment has")),
+            .any(|line| line.contains("the experiment's disk has")),
         "{cause:?}"
     );
 }
@@ -243,12 +243,7 @@ def rest():
 rest()";
     let line = ["--idle-limit", "8s", "--", "python3", "-c", wait];
     let cause = cause_of(&a, &line);
-    expect(
-        &cause,
-        "no-progress",
-        143,
-        "neither a processor nor a GPU nor a disk for 8 s",
-    );
+    expect(&cause, "no-progress", 143, "no CPU, GPU or disk for 8 s");
     let evidence = cause.evidence.join("; ");
     assert!(evidence.contains("rest"), "{evidence}");
 }

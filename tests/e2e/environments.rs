@@ -439,7 +439,7 @@ fn code_without_a_list_has_the_packages_that_it_imports_here() {
     // What imports nothing needs no packages.
     fs::write(code.join("show.py"), "import sys; print(sys.prefix)\n").unwrap();
     let plain = submit("show.py");
-    assert!(plain.err.contains("the machine's own: "), "{plain:?}");
+    assert!(plain.err.contains("the node's own: "), "{plain:?}");
 }
 
 /// Does what `conda env update` does, with packages that it invents.

@@ -383,7 +383,7 @@ fn over_its_memory_an_experiment_ends_with_limit_and_peak() {
     let lab = Lab::new();
     let a = lab.one();
     let nodes: NodesView = a.ask(&["nodes"]);
-    let unlimited = |warning: &String| warning.contains("not held to their memory");
+    let unlimited = |warning: &String| warning.contains("not limited in their memory");
     if nodes.nodes[0].warnings.iter().any(unlimited) {
         return skip("no cgroup with a memory controller is writable");
     }

@@ -296,7 +296,7 @@ fn a_gang_larger_than_the_cluster_waits_or_is_refused_with_the_reason() {
     let job = node.submit(&["--nodes", "2", "--", "true"]);
     let why: WhyView = node.ask(&["why", &job]);
     assert!(!why.possible_ever, "{why:?}");
-    let never = "this cluster could never run it: it asks for 1 cpus, 1 GiB memory, on each of 2 nodes, all at once, and 1 of its 1 nodes could run a part of it";
+    let never = "this cluster could never run it: it asks for 1 cpus, 1 GiB memory, on each of 2 nodes, all at once, and 1 of its 1 nodes could run a rank";
     assert!(why.summary.starts_with(never), "{why:?}");
     let refused = node.muster(&[
         "run",
@@ -309,9 +309,7 @@ fn a_gang_larger_than_the_cluster_waits_or_is_refused_with_the_reason() {
     ]);
     assert!(refused.code != 0, "{}", refused.out);
     assert!(
-        refused
-            .err
-            .contains("1 of 1 machines could run a part of it"),
+        refused.err.contains("1 of 1 machines could run a rank"),
         "{}",
         refused.err
     );

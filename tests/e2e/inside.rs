@@ -148,19 +148,19 @@ fn only_the_owner_and_administrators_go_inside_and_only_where_it_runs() {
     assert_eq!(run(&mut ann.client(&words), "exec").success(), "inside\n");
     assert_eq!(a.muster(&words).success(), "inside\n");
     let refused = run(&mut eve.client(&words), "exec").failure(1);
-    assert!(refused.contains("another user's"), "{refused}");
+    assert!(refused.contains("another user"), "{refused}");
     let refused = run(&mut eve.client(&["forward", &id, "0:80"]), "forward").failure(1);
-    assert!(refused.contains("another user's"), "{refused}");
+    assert!(refused.contains("another user"), "{refused}");
 
     let rank = a
         .muster(&["exec", "--rank", "1", &id, "--", "true"])
         .failure(1);
     assert!(rank.contains("has no rank 1"), "{rank}");
     let terminal = a.muster(&["exec", "-t", &id, "--", "true"]).failure(1);
-    assert!(terminal.contains("no terminal"), "{terminal}");
+    assert!(terminal.contains("terminal"), "{terminal}");
     let waiting = a.submit(&["--cpus", "1000", "--", "true"]);
     let early = a.muster(&["exec", &waiting, "--", "true"]).failure(1);
-    assert!(early.contains("waits for a place"), "{early}");
+    assert!(early.contains("waits for resources"), "{early}");
     // A ticket of nobody.
     let (status, body) = a.post("/api/v1/sessions", r#"{"ticket":"00"}"#);
     assert_eq!(status, 400, "{body}");

@@ -140,7 +140,7 @@ fn roles_are_given_and_left_to_the_rule_again() {
     let demoted = wait_role(&a, "b", "worker");
     assert!(demoted.pinned.unwrap().starts_with("worker"));
     assert!(
-        demoted.role_reason.contains("wants it so"),
+        demoted.role_reason.contains("set by"),
         "{}",
         demoted.role_reason
     );
@@ -167,7 +167,7 @@ fn roles_are_given_and_left_to_the_rule_again() {
     let laptop = lab.machine("laptop");
     laptop.up(&["--no-work", "--join", &a.first_token()]);
     let refused = a.muster(&["node", "promote", "laptop"]).failure(1);
-    assert!(refused.contains("may not vote"), "{refused}");
+    assert!(refused.contains("may_vote is off"), "{refused}");
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn a_removed_leader_hands_over_goes_and_comes_back_only_under_a_new_key() {
     let said = first
         .muster(&["node", "remove", &leader.name, "--reason", "sold"])
         .success();
-    assert!(said.contains("is no member any more"), "{said}");
+    assert!(said.contains("is no longer a member"), "{said}");
     let status = leader.wait_exit();
     assert!(!status.success());
     let log = leader.log();
@@ -276,14 +276,14 @@ fn a_node_that_is_removed_at_once_stops_its_work_as_soon_as_it_hears() {
     // Whose answer was lost asks again, and anybody.
     let (status, body) = remove(second, "once");
     assert!(
-        status == 200 && body.contains("is no member any more"),
+        status == 200 && body.contains("is no longer a member"),
         "{status} {body}"
     );
     assert_eq!(remove(second, "twice").0, 404);
     let status = first.wait_exit();
     assert!(!status.success());
     assert!(
-        first.log().contains("what ran here was stopped"),
+        first.log().contains("its jobs were stopped"),
         "{}",
         first.log()
     );

@@ -184,7 +184,7 @@ fn a_gang_is_moved_as_far_as_there_are_other_machines_and_goes_on_from_its_check
     assert!(said.contains("runs there already"), "{said}");
     nodes[0].muster(&["node", "drain", &free.name]).success();
     let said = nodes[0].muster(&["migrate", &id]).failure(1);
-    assert!(said.contains("no other node has room"), "{said}");
+    assert!(said.contains("no other node can fit"), "{said}");
     nodes[0].muster(&["node", "undrain", &free.name]).success();
     println!("{}", nodes[0].muster(&["migrate", &id]).success());
     let detail = wait_detail(&nodes[0], &id, "it runs elsewhere", |detail| {
@@ -255,10 +255,10 @@ fn who_cannot_be_moved_is_told_why_and_goes_on() {
     node.wait_state(&saves, &["running"]);
     let waits = submit(node, &["--constraint", "node=nowhere"], "sleep 1000");
     for (arguments, expected) in [
-        (vec!["migrate", &plain], "leaves no checkpoints"),
+        (vec!["migrate", &plain], "has no checkpoints"),
         (vec!["migrate", &saves, "--to", "b"], "runs there already"),
         (vec!["migrate", &saves, "--to", "nobody"], "nobody"),
-        (vec!["migrate", &waits], "waits for a place"),
+        (vec!["migrate", &waits], "waits for resources"),
         (
             vec!["run", "--no-source", "--checkpoint", "../x", "--", "true"],
             "cannot be a directory of checkpoints",
@@ -292,7 +292,7 @@ fn who_cannot_be_moved_is_told_why_and_goes_on() {
     let said = node.muster(&["migrate", &saves]).failure(1);
     println!("{said}");
     assert!(
-        said.contains("no other node has room") && said.contains("it goes on where it is"),
+        said.contains("no other node can fit") && said.contains("it keeps running where it is"),
         "{said}"
     );
     assert_eq!(node.show(&saves).attempts.len(), 1);
@@ -386,7 +386,7 @@ fn one_whose_time_is_over_saves_and_another_goes_on_from_there() {
     a.wait_end(&none);
     let refused = a.muster(&["rerun", &none, "--from-checkpoint"]);
     assert!(
-        refused.code != 0 && refused.err.contains("no checkpoint to go on from"),
+        refused.code != 0 && refused.err.contains("no checkpoint to resume from"),
         "{refused:?}"
     );
 }

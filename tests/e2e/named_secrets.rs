@@ -131,7 +131,7 @@ fn a_job_on_another_node_has_its_secret_and_no_disk_and_no_answer_does() {
     assert!(refused.contains("muster secret set TOKEN"), "{refused}");
     let refused = a.muster(&["secret", "set", "TOKEN", VALUE]).failure(1);
     assert!(
-        refused.contains("not taken from the command line"),
+        refused.contains("not accepted on the command line"),
         "{refused}"
     );
     assert_eq!(

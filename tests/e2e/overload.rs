@@ -54,7 +54,7 @@ fn be_nice(node: &Node) {
 
 /// Why a leader is suspect that was replaced and is slow to answer its successor: the load may cost an election, and it
 /// clears itself.
-const LOST_LEAD: &str = "it lost the lead";
+const LOST_LEAD: &str = "it lost leadership";
 
 fn suspicions(node: &Node) -> Vec<String> {
     let log = node.log();

@@ -139,5 +139,5 @@ fn recovery_is_only_for_those_who_held_the_state_and_lack_others() {
     assert!(alone.contains("only voter"), "{alone}");
     let nobody = lab.machine("n");
     let nothing = recover(&nobody, &[]).failure(1);
-    assert!(nothing.contains("no data directory of a node"), "{nothing}");
+    assert!(nothing.contains("not a node's data directory"), "{nothing}");
 }

@@ -100,8 +100,9 @@ fn a_machine_that_boots_after_it_was_given_up_finds_the_door_closed_and_ends() {
     allow(&a, "1");
     let id = submit(&a, &[], &["true"]);
     wait_history(&a, "it is given up and runs on", |all| {
-        let runs_on =
-            |one: &InstanceView| one.phase == "terminating" && one.why.contains("did not end it");
+        let runs_on = |one: &InstanceView| {
+            one.phase == "terminating" && one.why.contains("did not terminate it")
+        };
         all.iter().any(runs_on)
     });
     assert_eq!(running(&lab), 1);
@@ -118,10 +119,7 @@ fn a_machine_that_boots_after_it_was_given_up_finds_the_door_closed_and_ends() {
     let nodes: NodesView = a.ask(&["nodes"]);
     assert_eq!(nodes.nodes.len(), 1, "{nodes:?}");
     let ended: Vec<LedgerEntryView> = a.ask(&["audit", "--action", "instance-terminated"]);
-    assert!(
-        ended[0].detail.contains("has not become a member within"),
-        "{ended:?}"
-    );
+    assert!(ended[0].detail.contains("did not join within"), "{ended:?}");
 }
 
 #[test]

@@ -206,7 +206,7 @@ fn what_runs_on_a_spot_machine_goes_on_elsewhere_before_it_is_taken_back() {
     let nodes = a.muster(&["nodes"]).success();
     println!("{nodes}");
     assert!(
-        nodes.contains("its provider takes the machine back at"),
+        nodes.contains("its provider reclaims the instance at"),
         "{nodes}"
     );
     let ended = cloud.wait_ended();
@@ -232,7 +232,7 @@ fn a_machine_that_may_soon_be_taken_back_gets_nothing_new_and_is_left_when_no_wo
         view.nodes.into_iter().find_map(|node| node.draining)
     });
     assert!(
-        drained.contains("it may soon take the machine back"),
+        drained.contains("it may soon reclaim the instance"),
         "{drained}"
     );
     let new = a.submit(&["--prefer-node", "rented", "--", "true"]);

@@ -162,7 +162,7 @@ fn a_machine_that_never_joins_is_ended_with_what_it_printed() {
     let id = submit(&a, &[], &["true"]);
     let all = wait_history(&a, "it is given up", |all| !all.is_empty() && all_gone(all));
     assert!(all[0].console.contains("no root file system"), "{all:?}");
-    assert!(all[0].why.contains("not become a member"), "{all:?}");
+    assert!(all[0].why.contains("did not join"), "{all:?}");
     assert_eq!(running(&lab), 0);
     // Its kind is left alone for a while, and people read why.
     let view: ScaleView = a.ask(&["scale"]);
@@ -244,7 +244,7 @@ fn what_nobody_asked_for_is_ended_after_a_while_and_only_that() {
         (running(&lab) == 1).then_some(())
     });
     let said = a.muster(&["audit"]).success();
-    assert!(said.contains("did not ask for it"), "{said}");
+    assert!(said.contains("was not requested"), "{said}");
     assert!(!cloud_of(&lab).join("i-beef/ended").exists());
 }
 
@@ -494,7 +494,7 @@ fn who_does_not_leave_a_machine_that_is_given_back_ends_with_it() {
         all.iter().any(|one| one.id == first && one.phase == "gone")
     });
     let why = &all.iter().find(|one| one.id == first).unwrap().why;
-    assert!(why.contains("did not end"), "{why}");
+    assert!(why.contains("did not exit"), "{why}");
     let done = a.wait_end(&id);
     assert_eq!(done.summary.state, "finished", "{:?}", done.cause);
     assert_eq!(done.attempts.len(), 2, "{:?}", done.attempts);
@@ -515,7 +515,7 @@ fn who_waits_for_a_rented_machine_is_told_so() {
     let id = submit(&a, &[], &["true"]);
     let why: WhyView = a.ask(&["why", &id]);
     assert!(
-        why.renting.contains("the policy allows no machines"),
+        why.renting.contains("the policy allows no instances"),
         "{why:?}"
     );
     assert!(!why.possible_ever, "{why:?}");

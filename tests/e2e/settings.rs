@@ -26,7 +26,7 @@ fn an_unrelated_variable_is_ignored_and_a_misspelt_setting_gets_the_nearest_name
         "",
         &[("MUSTER_BIN", "/usr/bin/muster"), ("MUSTER_CI__URL", "x")],
     );
-    assert!(said.contains("timing is lan or wan"), "{said}");
+    assert!(said.contains("timing must be lan or wan"), "{said}");
     let said = refusal("", &[("MUSTER_TAKE_WORK", "false")]);
     assert!(
         said.contains("MUSTER_TAKE_WORK; did you mean takes_work?"),

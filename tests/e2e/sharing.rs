@@ -103,7 +103,7 @@ fn a_held_experiment_lets_others_pass_until_it_is_released() {
         view.state == "queued" && view.summary.contains("(data is not there)"),
         "{view:?}"
     );
-    assert_eq!(view.estimate, "not before it may go on");
+    assert_eq!(view.estimate, "when it is no longer blocked");
     a.muster(&["release", &held]).success();
     assert_eq!(a.wait_end(&held).summary.state, "finished");
     // What does not wait is not held.
@@ -128,7 +128,7 @@ fn priority_and_a_person_s_word_decide_who_is_next() {
     a.muster(&["queue", "reorder", &first, "--first"]).success();
     let view = why(&a, &first);
     assert!(
-        view.position == 1 && view.rule.contains("a person put it in front"),
+        view.position == 1 && view.rule.contains("moved to the front manually"),
         "{view:?}"
     );
     a.muster(&["queue", "reorder", &first, "--ordinary"])
@@ -252,7 +252,7 @@ fn limits_of_a_queue_hold_and_say_so() {
             .contains("lets all of it hold 1 experiment at once"),
         "{view:?}"
     );
-    assert_eq!(view.estimate, "not before others of the queue end");
+    assert_eq!(view.estimate, "when other experiments of its queue end");
     fs::write(&go, "").unwrap();
     a.wait_end(&second);
 }
@@ -381,12 +381,12 @@ fn what_waits_says_its_place_the_rule_what_is_short_and_when_it_may_start() {
     let waits = a.submit(&["--cpus", "2", "--", "true"]);
     let text = a.muster(&["why", &waits]).success();
     for part in [
-        "waits for room for 2 cpus",
-        "1 is before it",
-        "place 2 in the waiting order",
+        "waits for free 2 cpus",
+        "1 is ahead of it",
+        "position 2 in the queue",
         "class 0; queue default has 100.0 % of the cluster now",
         "then by priority (0) and age",
-        "ends by then, by its --time",
+        "end by then, based on their --time",
         &format!("needs 2 cpus, has 0 of 4 free (booked by {runs} of "),
     ] {
         assert!(text.contains(part), "no {part:?} in\n{text}");

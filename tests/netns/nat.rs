@@ -188,7 +188,7 @@ fn a_gang_stays_off_a_machine_that_the_others_do_not_reach() {
             let reasons = hidden.expect("it is a member").reasons;
             reasons
                 .into_iter()
-                .find(|one| one.contains("direct way to"))
+                .find(|one| one.contains("direct connection to"))
         });
         say(&reason);
     }

@@ -420,7 +420,7 @@ async fn follow(
         if progress.changed().await.is_err() {
             return Err(Failure::Machine {
                 full: false,
-                line: "the build ended without a word".to_owned(),
+                line: "the build ended without a result".to_owned(),
             });
         }
     }

@@ -54,7 +54,7 @@ pub enum Error {
         token: AttemptToken,
     },
     /// The way into the attempt is closed.
-    #[error("nobody can be let into attempt {token}")]
+    #[error("cannot open a session in attempt {token}")]
     Door {
         /// Which.
         token: AttemptToken,

@@ -279,7 +279,7 @@ fn told<T>(answer: Result<T, NvmlError>) -> Result<Option<T>, NvmlError> {
 fn silence(error: &NvmlError) -> String {
     match error {
         NvmlError::GpuLost => {
-            "the GPU has fallen off the bus; restart the machine, and have the card looked at if it happens again".to_owned()
+            "the GPU has fallen off the bus; restart the machine, and have the GPU inspected if it happens again".to_owned()
         }
         NvmlError::ResetRequired => {
             "the GPU must be reset: `nvidia-smi --gpu-reset` once nothing uses it, or a restart of the machine".to_owned()

@@ -454,7 +454,7 @@ async fn memory_errors_are_told_in_words() {
         warning.starts_with("GPU 2 (NVIDIA H100 80GB HBM3): 2 memory errors"),
         "{warning}"
     );
-    assert!(warning.contains("set aside at the next reset"), "{warning}");
+    assert!(warning.contains("retired at the next reset"), "{warning}");
     world.gpus[2].remap_failed = Some(true);
     machine.set(&world);
     machine.told(|gpus| gpus[2].vram_total_bytes == 0).await;

@@ -108,7 +108,7 @@ impl fmt::Display for StopReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Requested { by } => write!(f, "stopped by {by}"),
-            Self::Stale { why } => write!(f, "not current any more: {why}"),
+            Self::Stale { why } => write!(f, "no longer current: {why}"),
             Self::LeaseExpired => f.write_str("the lease could not be renewed in time"),
         }
     }

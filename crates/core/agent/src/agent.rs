@@ -124,7 +124,7 @@ impl Agent {
             }
             local.wanted = None;
             if confirmed {
-                local.stale = Some("the leader does not want it here any more".to_owned());
+                local.stale = Some("the leader no longer assigns it to this node".to_owned());
             } else if local.phase.is_some() && !local.done && local.deadline.is_some() {
                 // Absence proves nothing; the leader's answer to a request for the lease does.
                 local.ask_at = None;

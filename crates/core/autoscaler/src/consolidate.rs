@@ -95,7 +95,7 @@ impl<'a> Plan<'a> {
         decision.actions.push(Action::Evacuate {
             instance: machine.instance,
             reason: format!(
-                "what runs on {} would do on {}: that saves {} until it ends, and moving costs {}",
+                "the jobs on {} fit on {}: migrating saves {} and costs {}",
                 priced(&machine.offer),
                 self.names(&goals),
                 Dollars(saved),
@@ -280,7 +280,7 @@ impl<'a> Plan<'a> {
         let mut names: Vec<String> = Vec::new();
         for goal in goals {
             let name = match *goal {
-                Goal::Own(node) => format!("{node}, which is not rented"),
+                Goal::Own(node) => format!("{node}, which is on-premises"),
                 Goal::Room(at) => {
                     let machine = self.places[at].machine;
                     let (instance, kind) = (machine.instance, &machine.offer.name);

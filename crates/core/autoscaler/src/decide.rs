@@ -74,7 +74,7 @@ fn close_beyond_limits(situation: &Situation, policy: &ScalePolicy) -> Vec<Actio
             Ok(()) => kept.add(&machine.offer),
             Err(why) => actions.push(Action::Close {
                 instance: machine.instance,
-                reason: format!("it is one too many: {why}"),
+                reason: format!("over the limit: {why}"),
             }),
         }
     }

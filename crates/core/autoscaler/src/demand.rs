@@ -59,7 +59,7 @@ pub(crate) fn demand_and_placements(
 #[must_use]
 pub fn summary(unmet: &[Unmet], now: Timestamp) -> String {
     let Some(oldest) = unmet.iter().map(|unmet| unmet.since).min() else {
-        return "nothing waits for room".to_owned();
+        return "no experiment waits for resources".to_owned();
     };
     let total = |of: fn(&ResourceRequest) -> u64| {
         let amounts = unmet.iter().map(|unmet| {

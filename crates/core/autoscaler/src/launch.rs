@@ -53,12 +53,12 @@ impl Launch<'_> {
         let mut reason = format!("{} for {}", priced(self.offer), names.join(", "));
         if serves.len() > 1 {
             reason.push_str(&format!(
-                ": {} until the last ends, {} on machines of their own",
+                ": {} until the last ends, against {} on separate instances",
                 Dollars(self.costs),
                 Dollars(self.apart)
             ));
         } else {
-            reason.push_str(": the cheapest that has room for it");
+            reason.push_str(": the cheapest that fits");
         }
         if let Some(next) = next {
             reason.push_str(&format!("; next best {}", priced(next.offer)));
@@ -169,7 +169,7 @@ impl<'a> Plan<'a> {
         if let Some(until) = self.quiet_until() {
             let left = until.since(self.now);
             return Err(format!(
-                "no machine is started in the quiet hours, for another {left}"
+                "no instance is launched during quiet hours, for another {left}"
             ));
         }
         let own = first.own.ok_or_else(|| self.too_large(first))?;

@@ -119,7 +119,7 @@ impl<'a> Purse<'a> {
         let all = vec![offer; count as usize];
         self.allows_all(&all).map_err(|why| match count {
             1 => why,
-            _ => format!("it needs {count} machines at once, and {why}"),
+            _ => format!("it needs {count} instances at once, and {why}"),
         })
     }
 
@@ -141,8 +141,8 @@ impl<'a> Purse<'a> {
         let over = |limit: u64, sum: u64| limit > 0 && sum > limit;
         if self.instances >= u64::from(policy.max_instances) {
             return Err(match policy.max_instances {
-                0 => "the policy allows no machines".to_owned(),
-                most => format!("{} of at most {most} machines run", self.instances),
+                0 => "the policy allows no instances".to_owned(),
+                most => format!("{} of at most {most} instances run", self.instances),
             });
         }
         let gpus = self.gpus + offer.gpus.len() as u64;
@@ -184,7 +184,7 @@ impl<'a> Purse<'a> {
             let left = budget.limit.saturating_sub(budget.spent);
             let Some(free) = left.checked_sub(to_end).filter(|free| *free > 0) else {
                 return Err(format!(
-                    "{} of the {}'s {} are spent, and the rest is what ending all machines costs ({} at {} an hour for {RESERVE})",
+                    "{} of the {}'s {} are spent, and the rest is reserved for terminating all instances ({} at {} an hour for {RESERVE})",
                     Dollars(budget.spent),
                     budget.name,
                     Dollars(budget.limit),
@@ -238,7 +238,7 @@ impl<'a> Purse<'a> {
             return None;
         }
         Some(format!(
-            "{spender} has caused {} on rented machines today and may cause {}, and {} comes to {} before it has done 10 min of work",
+            "{spender} has spent {} on instances today, of a budget of {}, and {} costs {} for its first 10 min of work",
             Dollars(spent),
             Dollars(part),
             offer.name,
@@ -259,7 +259,7 @@ impl<'a> Purse<'a> {
         let left = part.saturating_sub(spent.today_microdollars);
         if left == 0 {
             return Err(format!(
-                "{spender} has caused {} on rented machines today, and may cause {}",
+                "{spender} has spent {} on instances today, of a budget of {}",
                 Dollars(spent.today_microdollars),
                 Dollars(part),
             ));
@@ -275,7 +275,7 @@ impl<'a> Purse<'a> {
         let least = least_cost(offer);
         match left {
             Some(left) if left < least => Err(format!(
-                "{} are left of what it may cost (--max-cost), and {} comes to {} before it has done 10 min of work",
+                "{} are left of its --max-cost, and {} costs {} for its first 10 min of work",
                 Dollars(left),
                 offer.name,
                 Dollars(least)
@@ -315,7 +315,7 @@ impl Budget {
             .saturating_sub(self.unsure);
         (needed > left).then(|| {
             format!(
-                "{} of the {}'s {} are left, and {first} of all machines with {} cost {}",
+                "{} of the {}'s {} are left, and {first} of all instances with {} cost {}",
                 Dollars(left),
                 self.name,
                 Dollars(self.limit),

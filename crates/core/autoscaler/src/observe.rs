@@ -121,7 +121,7 @@ fn needs_no_machine(
                 return None;
             }
             let left = at.since(now);
-            let reason = format!("what runs now is expected to leave room for it in {left}");
+            let reason = format!("running jobs should free enough resources in {left}");
             (reason, Some(*at))
         }
     };
@@ -153,7 +153,7 @@ fn waits_for_an_answer(
     let is_served = live.any(|one| one.serves.contains(&experiment.id));
     (request.nodes > 1 && !is_served && asked.next().is_some()).then(|| Patient {
         experiment: experiment.id,
-        reason: "machines are just being asked which of them reach each other".to_owned(),
+        reason: "nodes are still being probed for direct connections".to_owned(),
         until: Some(now + ANSWER),
     })
 }
@@ -198,7 +198,7 @@ fn unfit(state: &ClusterState) -> Vec<Unfit> {
             provider: key.provider.clone(),
             name: key.name.clone(),
             needs: needs.clone(),
-            why: "was started for such a one and could not take it (`muster scale resume` forgets that)"
+            why: "was launched for a similar request and could not run it (`muster scale resume` resets this)"
                 .to_owned(),
         })
     });
@@ -230,7 +230,7 @@ fn beyond_limits(state: &ClusterState, offers: &[MachineOffer]) -> Vec<Unfit> {
                     provider: offer.provider.clone(),
                     name: offer.name.clone(),
                     needs: needs.clone(),
-                    why: format!("has GPUs of which it would hold more than it may: {over}"),
+                    why: format!("has GPUs on which it would exceed its limit: {over}"),
                 });
             }
         }

@@ -149,7 +149,7 @@ impl Reconciler {
         }
         let waited = clocks.cluster.since(instance.requested_at);
         if instance.is_starting() && waited > patience.boot_of(&instance.offer) {
-            let reason = format!("it has not become a member within {waited}");
+            let reason = format!("it did not join within {waited}");
             return Some(Step::GiveUp { reason });
         }
         let may_ask = clocks.cluster >= instance.retry_at;
@@ -201,7 +201,7 @@ impl Reconciler {
                 return None;
             }
             let why = match entry.ended_because.as_str() {
-                "" => "it ended, and the cluster had not asked for that",
+                "" => "it terminated unexpectedly",
                 why => why,
             };
             return Some(why.to_owned());
@@ -218,7 +218,7 @@ impl Reconciler {
         self.unlisted.remove(&instance.id);
         let first = self.missing.entry(instance.id);
         let first = *first.or_insert(listing.asked_at);
-        (first != listing.asked_at).then(|| "its provider does not list it any more".to_owned())
+        (first != listing.asked_at).then(|| "its provider no longer lists it".to_owned())
     }
 
     /// Members that answer though their provider does not list their machines.
@@ -255,9 +255,9 @@ impl Reconciler {
                         id: one.id.clone(),
                         client_token: one.client_token.clone(),
                         reason: if is_known {
-                            "it runs though it was given up"
+                            "it still runs after it was abandoned"
                         } else {
-                            "it carries the mark of this cluster, which did not ask for it"
+                            "it has this cluster's tag, but was not requested"
                         },
                     });
                 }
@@ -312,7 +312,7 @@ fn end_by_itself(
     let overdue = clocks.cluster.since(instance.ends_by);
     (overdue >= LIST_PATIENCE && !works(state, instance, sight)).then(|| {
         let time = instance.end_after_ms;
-        format!("its provider cannot be asked, and a machine that hears of no cluster for {time} ends itself")
+        format!("its provider is unreachable, and an instance shuts down after {time} without the cluster")
     })
 }
 
@@ -342,7 +342,7 @@ fn expel(state: &ClusterState, instance: &Instance) -> Option<Step> {
     let is_stuck = instance.failures >= END_TRIES || instance.provider_id.is_none();
     is_stuck.then(|| Step::Expel {
         node: member.node.clone(),
-        reason: format!("{} is given back: {}", instance.id, instance.why),
+        reason: format!("{} is released: {}", instance.id, instance.why),
     })
 }
 
@@ -370,7 +370,7 @@ fn bury(state: &ClusterState, instance: &Instance, told: &str) -> Step {
     match state.rented_member(instance) {
         Some(member) => Step::Evict {
             node: member.node.clone(),
-            reason: format!("its rented machine {} is gone: {told}", instance.id),
+            reason: format!("its instance {} is gone: {told}", instance.id),
             then,
         },
         None => Step::Note(then),
@@ -399,7 +399,7 @@ fn let_go(
         let is_over = now.since(told.at) >= patience.emptying;
         return is_over.then(|| {
             Step::Note(then(format!(
-                "{}; what runs there did not end in {}",
+                "{}; its jobs did not exit within {}",
                 instance.why, patience.emptying
             )))
         });
@@ -409,7 +409,7 @@ fn let_go(
     }
     Some(Step::Remove {
         node: member.node.clone(),
-        reason: format!("{} is given back: {}", instance.id, instance.why),
+        reason: format!("{} is released: {}", instance.id, instance.why),
         then: then(instance.why.clone()),
     })
 }

@@ -40,7 +40,7 @@ impl Plan<'_> {
         });
         match later.min() {
             Some((cheaper, wait, offer)) if cheaper < now => Err(format!(
-                "{} was not to be had and is tried again in {wait}: {} with the wait, and {} on {} now",
+                "{} was unavailable and is retried in {wait}: {} with the wait, and {} on {} now",
                 priced(offer),
                 Dollars(cheaper),
                 Dollars(now),
@@ -54,14 +54,14 @@ impl Plan<'_> {
     pub(crate) fn too_large(&self, wish: &Wish<'_>) -> String {
         let needs = &wish.waiting.needs;
         let text = match self.catalogue.offers.len() {
-            0 => "no provider offers a machine now".to_owned(),
-            all => format!("none of {all} kinds of machine that could be started has {needs}"),
+            0 => "no provider offers an instance now".to_owned(),
+            all => format!("none of {all} available instance types has {needs}"),
         };
         let mut resting = self.situation.resting.iter();
         if let Some(one) = resting.find(|one| self.catalogue.takes(&one.offer, needs)) {
             let left = one.until.since(self.now);
             return format!(
-                "{text}; {} is not tried for another {left}: {}",
+                "{text}; {} is not retried for another {left}: {}",
                 one.offer.name, one.why
             );
         }
@@ -78,7 +78,7 @@ impl Plan<'_> {
         let fitting = offers.filter(|offer| MachineRoom::of(offer).fits(offer, &small));
         match fitting.max_by_key(|offer| offer.memory_bytes) {
             Some(largest) => format!(
-                "{text}; the most memory has {}, {}",
+                "{text}; the largest memory is that of {}, {}",
                 largest.name,
                 Bytes(largest.memory_bytes)
             ),

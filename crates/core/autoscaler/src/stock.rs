@@ -160,8 +160,8 @@ impl<'a> Plan<'a> {
                 comer.saves.remove(&at);
             }
             let idle = machine.idle_since.map_or_else(
-                || "nobody needs it any more".to_owned(),
-                |since| format!("nothing has run on it for {}", self.now.since(since)),
+                || "it is no longer needed".to_owned(),
+                |since| format!("it has been idle for {}", self.now.since(since)),
             );
             let besides = if self.is_at_limit {
                 "; others wait because of a limit"
@@ -171,7 +171,7 @@ impl<'a> Plan<'a> {
             decision.actions.push(Action::Retire {
                 instance: machine.instance,
                 reason: format!(
-                    "{idle}: it costs {} an hour, and would save {} for what usually comes{besides}",
+                    "{idle}: it costs {} an hour, and would save {} on the expected jobs{besides}",
                     Dollars(price),
                     Dollars(saved)
                 ),
@@ -203,7 +203,7 @@ impl<'a> Plan<'a> {
             decision.actions.push(Action::Launch {
                 offer: offer.clone(),
                 serves: Vec::new(),
-                reason: format!("{}: {keep} machines are kept always", priced(offer)),
+                reason: format!("{}: the policy keeps {keep} instances", priced(offer)),
             });
         }
     }
@@ -263,7 +263,7 @@ impl<'a> Plan<'a> {
                 offer: offer.clone(),
                 serves: Vec::new(),
                 reason: format!(
-                    "{} for who comes next: {count} came in the last {LATELY} that it would have served at once, which saves {} an hour",
+                    "{} as warm capacity: it would have served {count} submissions of the last {LATELY} at once, which saves {} an hour",
                     priced(offer),
                     Dollars(saved)
                 ),

@@ -199,6 +199,6 @@ fn an_empty_queue_asks_for_nothing() {
             &demand(&state, &view, NOW, &SchedulerConfig::default()),
             NOW
         ),
-        "nothing waits for room"
+        "no experiment waits for resources"
     );
 }

@@ -48,18 +48,18 @@ pub(crate) fn claim_of(
 }
 
 fn disk_line(disk: Disk) -> String {
-    let elsewhere = "it wrote to another file system, such as /dev/shm or /tmp, or met a quota";
+    let elsewhere = "it wrote to another file system, such as /dev/shm or /tmp, or reached a quota";
     match disk {
         Disk {
             free_files: Some(0),
             ..
-        } => "the disk of the experiment has no room for more files".to_owned(),
+        } => "the experiment's disk has no free inodes".to_owned(),
         Disk { free_bytes, .. } if free_bytes > 1 << 30 => format!(
-            "the disk of the experiment has {} free: {elsewhere}",
+            "the experiment's disk has {} free: {elsewhere}",
             types::Bytes(free_bytes)
         ),
         Disk { free_bytes, .. } => format!(
-            "the disk of the experiment has {} free",
+            "the experiment's disk has {} free",
             types::Bytes(free_bytes)
         ),
     }

@@ -167,14 +167,14 @@ fn memory(facts: &Facts<'_>) -> Vec<Claim> {
     let by_limit = memory.limit_bytes > 0 && memory.peak_bytes >= nearly;
     let line = match (memory.kills, memory.machine_kills) {
         (Some(kills @ 1..), _) if by_limit => format!(
-            "the kernel's memory limit killed {kills} of its processes: limit {}, most held {held}",
+            "the kernel's memory limit killed {kills} of its processes: limit {}, peak {held}",
             Bytes(memory.limit_bytes)
         ),
         (Some(kills @ 1..), _) => format!(
-            "the machine ran out of memory, and the kernel killed {kills} of its processes: most held {held}"
+            "the machine ran out of memory, and the kernel killed {kills} of its processes: peak {held}"
         ),
         (None, Some(kills @ 1..)) if was_killed(facts.exit) => format!(
-            "the machine ran out of memory while it ran, and the kernel killed {kills} processes there: most held by this one {held}"
+            "the machine ran out of memory while it ran, and the kernel killed {kills} processes there: this job's peak {held}"
         ),
         (Some(_) | None, _) => return Vec::new(),
     };
@@ -228,7 +228,7 @@ fn as_finding(claim: Claim) -> Finding {
 fn forks_line(facts: &Facts<'_>) -> Vec<String> {
     let line = |times| {
         format!(
-            "{times} times it was not let make another process: limit {} processes and threads",
+            "{times} attempts to create a process were refused: limit {} processes and threads",
             facts.max_processes
         )
     };

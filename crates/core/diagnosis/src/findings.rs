@@ -210,7 +210,7 @@ fn underused(course: &Course, request: &Request) -> Option<Finding> {
     let idle = lost(&used, request);
     let evidence = match used.touched {
         false => format!(
-            "in {} none of its processes did anything on the GPU that it holds: {idle} of GPU time are lost",
+            "for {} none of its processes used its GPU: {idle} of GPU time are lost",
             DurationMs(used.span_ms)
         ),
         true => format!(
@@ -269,8 +269,7 @@ fn no_progress(course: &Course) -> Option<Finding> {
     if idle.0 < STILL_MS {
         return None;
     }
-    let evidence =
-        format!("for {idle} it wrote nothing and used neither a processor nor a GPU nor a disk");
+    let evidence = format!("for {idle} it printed nothing and used no CPU, GPU or disk");
     Some(finding(CauseKind::NoProgress, evidence))
 }
 

@@ -29,11 +29,11 @@ const KNOWN: [(&[&str], &str); 9] = [
             "Cannot allocate memory",
             "Unable to allocate",
         ],
-        "ask for more memory (`--memory`), or read data as it is needed",
+        "ask for more memory (`--memory`), or stream the data",
     ),
     (
         &["insufficient shared memory", "killed by signal: Bus error"],
-        "shared memory ran out: ask for more memory (`--memory`), or use fewer workers of the data loader",
+        "shared memory ran out: ask for more memory (`--memory`), or use fewer data loader workers",
     ),
     (
         &["device-side assert triggered"],
@@ -45,7 +45,7 @@ const KNOWN: [(&[&str], &str); 9] = [
     ),
     (
         &["Address already in use", "EADDRINUSE"],
-        "another program of that machine has the port: let the system choose one (port 0), or use $MASTER_PORT",
+        "another program on that node uses the port: let the system choose one (port 0), or use $MASTER_PORT",
     ),
     (
         &["Read-only file system"],
@@ -57,14 +57,14 @@ const KNOWN: [(&[&str], &str); 9] = [
             "Name or service not known",
             "Network is unreachable",
         ],
-        "the machine did not reach the network: bring what is needed along (`muster data put`), or look at its connection",
+        "the node could not reach the network: upload the inputs (`muster data put`), or check its connection",
     ),
     (
         &[
             "unrecognized arguments:",
             "the following arguments are required",
         ],
-        "what stands after `--` goes to the program as it is: compare it with its `--help`",
+        "the arguments after `--` are passed unchanged: compare them with the program's `--help`",
     ),
 ];
 
@@ -74,8 +74,8 @@ pub(crate) fn hints(said: &[String], request: &Request) -> Vec<String> {
     let mut found = Vec::new();
     if NO_GPU.iter().any(&says) {
         found.push(match request.gpu_milli | request.vram_bytes {
-            0 => "it asked for no GPU, and was shown none: `--gpus 1`",
-            _ => "the GPU is there for muster and not for CUDA: look at the driver on that machine (`nvidia-smi`)",
+            0 => "it requested no GPU: add `--gpus 1`",
+            _ => "NVML lists the GPU but CUDA cannot use it: check the driver on that node (`muster doctor --run`)",
         });
     }
     let known = KNOWN.iter().filter(|(words, _)| words.iter().any(&says));

@@ -18,15 +18,15 @@ impl Remedy {
             Self::Program => {
                 "look for a bug in the program: run it with CUDA_LAUNCH_BLOCKING=1, or under compute-sanitizer"
             }
-            Self::Nothing => "run it again: the card goes on",
+            Self::Nothing => "run it again: the GPU is still usable",
             Self::Watch => {
-                "run it again; the card goes on, but set a date to reset it, and have it looked at if it happens often"
+                "run it again; the GPU is still usable, but schedule a reset, and have it inspected if this recurs"
             }
             Self::Reset => {
                 "reset it (`nvidia-smi --gpu-reset`, with this node stopped) or restart the machine"
             }
-            Self::Restart => "restart the machine, and have the card looked at if it happens again",
-            Self::Cables => "stop the machine and look at its power cables",
+            Self::Restart => "restart the machine, and have the GPU inspected if it happens again",
+            Self::Cables => "power the machine off and check the GPU's power cables",
         }
     }
 }
@@ -51,11 +51,7 @@ const KNOWN: [(u32, &str, Remedy); 37] = [
         "a kernel made an illegal access or did an illegal instruction",
         Remedy::Program,
     ),
-    (
-        31,
-        "a kernel used an address that is not its own",
-        Remedy::Program,
-    ),
+    (31, "a kernel accessed an invalid address", Remedy::Program),
     (
         32,
         "the driver sent it a damaged list of commands",
@@ -63,12 +59,12 @@ const KNOWN: [(u32, &str, Remedy); 37] = [
     ),
     (
         43,
-        "a kernel went wrong and was ended; the card is well",
+        "a kernel failed and was stopped; the GPU is healthy",
         Remedy::Program,
     ),
     (
         45,
-        "its work was taken off it, as when a program is killed or another error came first",
+        "its work was aborted, as when a program is killed or another error came first",
         Remedy::Nothing,
     ),
     (46, "it stopped processing", Remedy::Reset),
@@ -123,11 +119,7 @@ const KNOWN: [(u32, &str, Remedy); 37] = [
         "it could not rotate its encryption keys",
         Remedy::Restart,
     ),
-    (
-        154,
-        "the driver says that something must be done about it",
-        Remedy::Watch,
-    ),
+    (154, "the driver requests a recovery action", Remedy::Watch),
     (155, "an NVLink went down", Remedy::Reset),
     (156, "a faulty processing unit was retired", Remedy::Reset),
     (158, "an internal operation timed out", Remedy::Reset),

@@ -82,14 +82,14 @@ fn pin(state: &ClusterState, record: &NodeRecord) -> Option<PinnedRole> {
 fn barred(state: &ClusterState, record: &NodeRecord) -> Option<String> {
     let standing = state.standing(&record.node);
     if !record.facts.may_vote {
-        Some("its settings say that it may not vote".to_owned())
+        Some("may_vote is off in its settings".to_owned())
     } else if let Some(drain) = standing.drain {
         Some(format!("{} drains it", drain.by))
     } else if record.draining {
         Some("it is drained".to_owned())
     } else {
         let pin = standing.pin.filter(|pin| pin.role == PinnedRole::Worker)?;
-        Some(format!("{} wants it so", pin.by))
+        Some(format!("set by {}", pin.by))
     }
 }
 
@@ -107,7 +107,7 @@ fn bar_the_fleeting(state: &ClusterState, members: &mut [Candidate]) {
         let record = state.node(&member.node);
         let label = record.and_then(|record| fleeting_label(&record.labels));
         let label = label.unwrap_or_default();
-        member.barred = Some(format!("it may go at any time (label {label})"));
+        member.barred = Some(format!("it is ephemeral (label {label})"));
     }
 }
 

@@ -27,18 +27,18 @@ pub fn role_of(member: &Candidate, now: &Replicas, plan: &VoterPlan) -> Role {
         (true, _, _) if now.voters.len() < 2 => ("leader", "the only voter".to_owned()),
         (true, _, _) => ("leader", format!("elected by {} voters", now.voters.len())),
         (_, true, _) => ("voter", why_it_votes(member, now.voters.len())),
-        (_, _, true) => ("learner", "stands by for a voter that goes".to_owned()),
+        (_, _, true) => ("learner", "standby for a lost voter".to_owned()),
         _ => ("worker", why_it_does_not(member, plan)),
     };
     let next = match (votes, plan.voters.contains(node)) {
         (true, false) => Some(match &member.barred {
-            Some(barred) => format!("gives its vote back: {barred}"),
+            Some(barred) => format!("is being demoted: {barred}"),
             None if member.presence == Presence::Gone => {
-                "gone for too long: its vote goes to another".to_owned()
+                "down for too long: another node replaces it as voter".to_owned()
             }
-            None => "its vote goes to a member that is better placed".to_owned(),
+            None => "a better placed node replaces it as voter".to_owned(),
         }),
-        (false, true) => Some("gets a vote when it has the whole log".to_owned()),
+        (false, true) => Some("is promoted when it has the whole log".to_owned()),
         (false, false) if stands_by && member.barred.is_some() => member.barred.clone(),
         _ => None,
     };
@@ -54,8 +54,8 @@ fn why_it_votes(member: &Candidate, voters: usize) -> String {
     } else {
         match member.steadiness {
             Steadiness::OnPrem => "here to stay",
-            Steadiness::Cloud => "no machine of the house is free for it",
-            Steadiness::Fleeting => "only machines that come and go are left",
+            Steadiness::Cloud => "no on-premises node is available",
+            Steadiness::Fleeting => "only ephemeral nodes are left",
         }
     };
     format!("one of {voters}: {reason}")
@@ -95,13 +95,13 @@ pub fn stop_risk(
     }
     if voters.len() == 1 {
         return Some(format!(
-            "only {} votes: without it nothing can be decided; a third machine that may vote removes this",
+            "only {} votes: scheduling stops without it; add a third machine that may vote",
             names(&there)
         ));
     }
     if there.len() == majority {
         let gone = if missing.is_empty() {
-            "a third machine that may vote removes this".to_owned()
+            "add a third machine that may vote".to_owned()
         } else {
             format!(
                 "{} is missing: start it, or add another machine",
@@ -109,7 +109,7 @@ pub fn stop_risk(
             )
         };
         return Some(format!(
-            "one more machine down ({}) stops the cluster: {} of {} voters are there and {majority} are needed; {gone}",
+            "one more machine down ({}) stops the cluster: {} of {} voters are up and {majority} are needed; {gone}",
             names(&there).replace(", ", " or "),
             there.len(),
             voters.len(),
@@ -123,7 +123,7 @@ pub fn stop_risk(
         .into_iter()
         .find(|(_, count)| *count > 1 && there.len() - count < majority)?;
     Some(format!(
-        "the failure domain {} holds {} of {} voters: its loss stops the cluster; machines in other domains remove this",
+        "the failure domain {} holds {} of {} voters: its loss stops the cluster; add machines in other domains",
         fatal.0,
         fatal.1,
         voters.len()

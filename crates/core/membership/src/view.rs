@@ -48,12 +48,10 @@ pub enum Suspicion {
 impl fmt::Display for Suspicion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Silent => write!(f, "nothing has come from it for {SUSPECT_AFTER}"),
-            Self::NoAnswer => {
-                f.write_str("it does not answer, neither directly nor through others")
-            }
-            Self::LeaseOver => f.write_str("it did not renew the lease of what it ran"),
-            Self::LostLead => f.write_str("it lost the lead and did not answer the next leader"),
+            Self::Silent => write!(f, "it has been silent for {SUSPECT_AFTER}"),
+            Self::NoAnswer => f.write_str("it answers neither direct nor indirect probes"),
+            Self::LeaseOver => f.write_str("it did not renew its jobs' leases"),
+            Self::LostLead => f.write_str("it lost leadership and did not answer the new leader"),
         }
     }
 }

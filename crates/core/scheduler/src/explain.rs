@@ -111,8 +111,8 @@ pub fn explain(
     let possible_ever = large >= experiment.spec.resources.nodes as usize;
     let estimate = match (&over, state.held(experiment)) {
         _ if !waits => String::new(),
-        (_, Some(_)) => "not before it may go on".to_owned(),
-        (Some(_), None) => "not before others of the queue end".to_owned(),
+        (_, Some(_)) => "when it is no longer blocked".to_owned(),
+        (Some(_), None) => "when other experiments of its queue end".to_owned(),
         (None, None) => estimate(&round, state, experiment),
     };
     let over = over.map(|over| over.to_string());
@@ -177,7 +177,7 @@ fn who<'a>(round: &Round<'_>, experiment: &'a Experiment) -> Who<'a> {
 fn rule(state: &ClusterState, shares: &Shares, aging: Aging, experiment: &Experiment) -> String {
     if aging.is_aged(experiment) {
         return format!(
-            "class {}; it has waited for over {}: before all shares of its class, the oldest first",
+            "class {}; it has waited over {}, so age outranks fair share",
             class(experiment),
             aging.serve_after
         );
@@ -190,7 +190,7 @@ fn rule(state: &ClusterState, shares: &Shares, aging: Aging, experiment: &Experi
     let user_weight = state.user_weight(&consumer.user);
     let [of_queue, of_user] = shares.now_and_lately(&consumer);
     let mut text = format!(
-        "class {}; queue {} has {} % of the cluster now and had {} % lately (weight {queue_weight}), {} {} % and {} % (weight {user_weight}): less is served first",
+        "class {}; queue {} uses {} % of the cluster now and {} % recently (weight {queue_weight}), {} {} % and {} % (weight {user_weight}): the lowest share goes first",
         class(experiment),
         experiment.queue,
         percent(of_queue.0),
@@ -201,8 +201,8 @@ fn rule(state: &ClusterState, shares: &Shares, aging: Aging, experiment: &Experi
     );
     match experiment.rank {
         0 => {}
-        rank if rank < 0 => text.push_str("; a person put it in front"),
-        _ => text.push_str("; a person put it behind"),
+        rank if rank < 0 => text.push_str("; moved to the front manually"),
+        _ => text.push_str("; moved to the back manually"),
     }
     text + &format!("; then by priority ({}) and age", experiment.priority)
 }
@@ -222,17 +222,17 @@ fn estimate(round: &Round<'_>, state: &ClusterState, experiment: &Experiment) ->
     let mut shadows = circle(shadows, ranks, |(_, offer)| *offer).unwrap_or_default();
     shadows.truncate(ranks);
     let Some((at, last)) = shadows.last() else {
-        return "not before a node changes".to_owned();
+        return "unknown until the nodes change".to_owned();
     };
     let names: Vec<_> = shadows.iter().map(|(_, one)| one.name.as_str()).collect();
     let names = names.join(", ");
     if *at == NEVER {
-        "not known: what it waits for has no --time and no earlier run".to_owned()
+        "unknown: the running jobs have no --time and no earlier runs".to_owned()
     } else if *at <= round.now {
-        format!("as soon as those before it are served, on {names}")
+        format!("after the experiments ahead of it, on {names}")
     } else {
         format!(
-            "in {} on {names}, if those before it do not take that room: what runs there ends by then, by {}",
+            "in {} on {names}, unless experiments ahead of it take that capacity; the jobs there should end by then, based on {}",
             at.since(round.now),
             basis(state, &last.node)
         )
@@ -250,8 +250,8 @@ fn basis(state: &ClusterState, node: &NodeId) -> &'static str {
         .collect();
     match (limited.contains(&true), limited.contains(&false)) {
         (_, false) => "its --time",
-        (false, true) => "how long earlier runs of it took",
-        (true, true) => "its --time or how long earlier runs of it took",
+        (false, true) => "their earlier run times",
+        (true, true) => "their --time or earlier run times",
     }
 }
 
@@ -336,7 +336,7 @@ fn summary(
     (before, over): (usize, Option<String>),
 ) -> String {
     match &experiment.phase {
-        ExperimentPhase::Ended { cause, .. } => return format!("it does not wait: {cause}"),
+        ExperimentPhase::Ended { cause, .. } => return format!("not waiting: {cause}"),
         ExperimentPhase::Active => {
             let attempt = experiment.current_attempt();
             let ranks = attempt.into_iter().flat_map(|attempt| &attempt.ranks);
@@ -346,7 +346,7 @@ fn summary(
             });
             let names = names.collect::<Vec<_>>().join(", ");
             let why = attempt.map_or("", |attempt| &attempt.reason);
-            return format!("it does not wait: placed on {names} ({why})");
+            return format!("not waiting: placed on {names} ({why})");
         }
         ExperimentPhase::Queued { .. } => {}
     }
@@ -358,9 +358,9 @@ fn summary(
     }
     let request = &experiment.spec.resources;
     let ahead = match before {
-        0 => "nobody is before it".to_owned(),
-        1 => "1 is before it".to_owned(),
-        several => format!("{several} are before it"),
+        0 => "it is first in line".to_owned(),
+        1 => "1 is ahead of it".to_owned(),
+        several => format!("{several} are ahead of it"),
     };
     let fitting = nodes
         .iter()
@@ -375,13 +375,13 @@ fn summary(
         format!("fits {together} of {all} nodes now, and needs {needed}; {ahead}")
     } else if fitting >= needed {
         format!(
-            "waits for {needed} nodes with room that reach each other: {fitting} have room, in parts of the network that have no direct way to each other; {ahead}"
+            "waits for {needed} free nodes that reach each other: {fitting} are free, but have no direct connection; {ahead}"
         )
     } else if large >= needed && needed == 1 {
-        format!("waits for room for {request}; {ahead}")
+        format!("waits for free {request}; {ahead}")
     } else if large >= needed {
         format!(
-            "waits for room for {request} at once: {fitting} of the {needed} have room now; {ahead}"
+            "waits for {request} at once: {fitting} of the {needed} nodes are free now; {ahead}"
         )
     } else if nodes.iter().any(silent) {
         format!(
@@ -393,7 +393,7 @@ fn summary(
         )
     } else {
         format!(
-            "this cluster could never run it: it asks for {request}, all at once, and {large} of its {all} nodes could run a part of it; add such nodes, or stop it and ask for fewer"
+            "this cluster could never run it: it asks for {request}, all at once, and {large} of its {all} nodes could run a rank; add such nodes, or stop it and ask for fewer"
         )
     }
 }

@@ -144,7 +144,7 @@ impl fmt::Display for TooDear {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "is rented at {} an hour and would be in use for longer because of it: {}, when a machine of its own costs {} with the wait",
+            "is a cloud instance at {} an hour; keeping it longer would cost {}, and a new instance {} including the wait",
             Dollars(self.microdollars_per_hour),
             Dollars(self.here),
             Dollars(self.own)

@@ -365,8 +365,8 @@ impl<'a> Round<'a> {
         let domains: BTreeSet<_> = offers.map(NodeOffer::labelled_domain).collect();
         let fitting = choices.first().map_or(0, |choice| choice.fitting);
         let mut text = match fitting == names.len() {
-            true => format!("the only {fitting} nodes with room"),
-            false => format!("the best {} of {fitting} nodes with room", names.len()),
+            true => format!("the only {fitting} nodes that fit"),
+            false => format!("the best {} of {fitting} nodes that fit", names.len()),
         };
         text.push_str(&format!(": {}", names.join(", ")));
         if let Some(next) = choices.first().and_then(|choice| choice.next) {
@@ -469,7 +469,7 @@ fn reason(offer: &NodeOffer, choice: &Choice, next: Option<&NodeOffer>) -> Strin
     let taken = &choice.resources;
     let several = choice.fitting;
     let first = match choice.merit {
-        None => "the only node with room".to_owned(),
+        None => "the only node that fits".to_owned(),
         Some(Merit::Tightest) => format!("best fit of {several} nodes"),
         Some(merit) => format!("best of {several} nodes, since {merit}"),
     };

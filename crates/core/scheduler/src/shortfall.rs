@@ -148,15 +148,15 @@ impl fmt::Display for Shortfall {
             Self::Reserved { user, left } => {
                 write!(f, "is reserved for {user} for another {left}")
             }
-            Self::TakenAlone => f.write_str("runs an experiment that asked to be alone there"),
+            Self::TakenAlone => f.write_str("runs an exclusive experiment"),
             Self::NotEmpty { attempts } => {
                 write!(
                     f,
-                    "is not empty, and it asks to be alone: {attempts} run there"
+                    "is not empty, as --exclusive requires: {attempts} run there"
                 )
             }
             Self::ReachUnknown => {
-                f.write_str("is just being asked which machines it has a direct way to")
+                f.write_str("is still being probed for direct connections")
             }
             Self::CutOff { left } => {
                 let others = match left {
@@ -166,10 +166,10 @@ impl fmt::Display for Shortfall {
                 };
                 write!(
                     f,
-                    "has a direct way to {others}, and ranks need one to each other (is a router or a firewall in between?)"
+                    "has a direct connection to {others}, but all ranks need one (check routers and firewalls)"
                 )
             }
-            Self::KeptFor(id) => write!(f, "is kept for {id}, which is before it in line"),
+            Self::KeptFor(id) => write!(f, "is reserved for {id}, which is ahead of it"),
             Self::Label { name, value } => {
                 f.write_str(&describe_missing_label(&(name.clone(), value.clone())))
             }
@@ -184,10 +184,10 @@ impl fmt::Display for Shortfall {
             Self::Limit(over) => write!(f, "would take too much of its GPU: {over}"),
             Self::TooDear(why) => why.fmt(f),
             Self::Spot => f.write_str(
-                "is a spot machine, which the provider may take back: for experiments with --checkpoint",
+                "is a spot instance, which takes only experiments with --checkpoint",
             ),
             Self::PartSpent => f.write_str(
-                "is rented, and its user or queue has caused today what it may (`muster scale`)",
+                "is a cloud instance, and the user's or queue's daily budget is spent (`muster scale`)",
             ),
         }
     }

@@ -102,7 +102,7 @@ impl Handle {
         read: ReadOptions,
     ) -> Result<BackupOpened, ServiceError> {
         if author.role < Role::Admin {
-            let message = "a backup holds everything of everybody: only an admin may take one";
+            let message = "a backup holds all users' data: only an admin may take one";
             return Err(ServiceError::new(
                 ErrorKind::Forbidden,
                 "not-allowed",

@@ -25,7 +25,7 @@ pub enum OfflineError {
     #[error("{0}")]
     Refused(String),
     /// The backup cannot be used.
-    #[error("{}: {source}", path.display())]
+    #[error("{}", path.display())]
     Backup {
         /// Which.
         path: PathBuf,
@@ -42,7 +42,7 @@ pub enum OfflineError {
     #[error(transparent)]
     Blob(#[from] blobs::Error),
     /// A file operation failed.
-    #[error("cannot {step} {}: {source}", path.display())]
+    #[error("cannot {step} {}", path.display())]
     File {
         /// What was tried.
         step: &'static str,

@@ -73,8 +73,7 @@ impl Handle {
             Reply::JoinTokenHolds(true) => Ok(()),
             Reply::JoinTokenHolds(false) => {
                 self.note_bad_token(Entrance::Http, source);
-                let message =
-                    "this join token is unknown, used up or over: `muster token new` makes another";
+                let message = "this join token is unknown, used up or expired: `muster token new` makes another";
                 Err(refused("unauthenticated", message))
             }
             other => Err(unexpected(&other)),
@@ -101,7 +100,7 @@ impl Handle {
         let given = Bearer::read(bearer).ok_or_else(|| {
             refused(
                 "unauthenticated",
-                "the bearer token has not the form mt1.<id>.<secret>",
+                "the bearer token does not have the form mt1.<id>.<secret>",
             )
         })?;
         let unknown = || refused("unauthenticated", "this token is unknown or was revoked");

@@ -256,7 +256,7 @@ fn missing(why: &str) -> ServiceError {
 }
 
 fn no_key() -> ServiceError {
-    let message = "the leader has not got the cluster's key yet, which opens and seals secrets";
+    let message = "the leader does not have the cluster key yet, which encrypts secrets";
     ServiceError::new(ErrorKind::Unavailable, "no-cluster-key", message)
         .hint("try again in a moment")
 }

@@ -219,7 +219,7 @@ fn read_role(text: &str) -> Result<Role, ServiceError> {
         other => {
             let other: String = other.chars().take(MAX_USER_BYTES).collect();
             Err(invalid(&format!(
-                "{other:?} is no role: viewer, member or admin"
+                "{other:?} is not a role: viewer, member or admin"
             )))
         }
     }

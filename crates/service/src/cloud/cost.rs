@@ -60,7 +60,7 @@ fn lines(
     };
     if !["user", "queue", "node", "day", "experiment"].contains(&by) {
         return Err(invalid(&format!(
-            "a bill is by user, queue, node, day or experiment, not by {by:?}"
+            "costs are grouped by user, queue, node, day or experiment, not by {by:?}"
         )));
     }
     if by != "experiment" {
@@ -142,7 +142,7 @@ fn always_on(bill: &MachineBill, now: Timestamp) -> (u64, String) {
     let time = now.since(first);
     let cost = price_of(price, time);
     let reckoning = format!(
-        "{machines} machines at the dearest moment, {} an hour together, for the {time} since the first",
+        "{machines} instances at the most expensive moment, {} an hour together, for the {time} since the first",
         Dollars(price)
     );
     (cost, reckoning)

@@ -107,10 +107,10 @@ impl Handle {
     async fn leave(&self, notice: &Notice, evacuate: bool) -> bool {
         let reason = match notice {
             Notice::Reclaim { action, time } => {
-                format!("its provider takes the machine back at {time} ({action})")
+                format!("its provider reclaims the instance at {time} ({action})")
             }
             Notice::Rebalance { time } => {
-                format!("its provider says since {time} that it may soon take the machine back")
+                format!("its provider says since {time} that it may soon reclaim the instance")
             }
         };
         tracing::warn!(reason, "leaving this machine");

@@ -78,7 +78,7 @@ impl Handle {
         let hosts = self.provider_hosts();
         let Some(host) = hosts.get(provider).cloned().flatten() else {
             return Err(ProviderError::Unreachable(format!(
-                "no member that is there has the provider {provider}"
+                "no live node has the provider {provider}"
             )));
         };
         let question = serde_json::to_vec(&(order, &call))
@@ -139,7 +139,7 @@ fn lost(provider: &str, missing: &[String]) -> String {
         return format!("no member has the provider {provider}: name it in the settings of one");
     }
     format!(
-        "no member that is there can speak with the provider {provider} (missing: {}): start muster there, or name the provider in the settings of another member",
+        "no live node can call the provider {provider} (missing: {}): start muster there, or name the provider in the settings of another member",
         missing.join(", ")
     )
 }

@@ -64,7 +64,7 @@ impl Handle {
         let node: NodeId = id.parse().map_err(|_not_an_id| format!("{id} is no id"))?;
         if node == *self.node_id() {
             let mut checks = self.own_checks().await;
-            let found = "the clock to which those of the others are compared here";
+            let found = "the reference for the other nodes' clocks";
             checks.push(check("clock", CheckState::Ok, found, ""));
             return Ok(checks);
         }
@@ -134,7 +134,7 @@ impl Handle {
 
 fn clock(told: Timestamp, here: Timestamp) -> CheckView {
     let off = told.0.abs_diff(here.0);
-    let found = format!("{off} ms off that of the machine that was asked, the way included");
+    let found = format!("{off} ms from the reference clock, including network delay");
     match off > CLOCK_TOLERANCE_MS {
         true => check(
             "clock",

@@ -211,7 +211,7 @@ impl Handle {
         let member = members.iter().find(|member| member.node == *node);
         let role = member.map(|member| membership::role_of(member, &now, &plan));
         role.map_or_else(
-            || format!("{name} is no member"),
+            || format!("{name} is not a member"),
             |role| with_names(state, &format!("{name} is a {}: {}", role.word, role.why)),
         )
     }
@@ -219,7 +219,7 @@ impl Handle {
 
 fn need_admin(author: &Author) -> Result<(), ServiceError> {
     if author.role < Role::Admin {
-        let message = format!("{author} is no admin: ask one to do it");
+        let message = format!("{author} is not an administrator");
         return Err(ServiceError::new(
             ErrorKind::Forbidden,
             "not-allowed",
@@ -233,11 +233,11 @@ fn drained(state: &ClusterState, node: &NodeId, name: &str) -> String {
     let running = state.booking(node).attempts.len();
     let drain = state.standing(node).drain;
     match (running, drain.is_some_and(|drain| drain.evacuate)) {
-        (0, _) => format!("{name} takes nothing new; nothing runs there"),
-        (_, true) => format!("{name} takes nothing new; its {running} attempts are moved"),
-        (_, false) => format!(
-            "{name} takes nothing new; its {running} attempts finish there (--now moves them)"
-        ),
+        (0, _) => format!("{name} is draining; nothing runs there"),
+        (_, true) => format!("{name} is draining; its {running} attempts are moved"),
+        (_, false) => {
+            format!("{name} is draining; its {running} attempts finish there (--now moves them)")
+        }
     }
 }
 

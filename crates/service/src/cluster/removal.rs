@@ -75,7 +75,7 @@ impl Handle {
             (0, _) => String::new(),
             (_, true) => format!("; its {running} attempts are placed again now"),
             (_, false) => {
-                format!("; its {running} attempts are placed again when their leases are over")
+                format!("; its {running} attempts are placed again when their leases expire")
             }
         };
         Ok(removed(index, (node, &name), &more))
@@ -129,13 +129,13 @@ impl Handle {
         if running > 0 && !now && !is_dead {
             let message = format!("{name} still runs {running} attempts");
             let hint = format!(
-                "`muster node drain {name} --wait` lets them finish; --now gives them up when their leases are over; --is-dead at once, if the machine will never run again"
+                "`muster node drain {name} --wait` lets them finish; --now gives them up when their leases expire; --is-dead at once, if the machine will never run again"
             );
             return conflict("node-in-use", message, hint);
         }
         if is_dead && self.is_there(node) {
             let message = format!("{name} is not dead: it answers");
-            let hint = "what it runs would run twice: remove it without --is-dead".to_owned();
+            let hint = "its jobs would run twice: remove it without --is-dead".to_owned();
             return conflict("node-alive", message, hint);
         }
         let (mut members, replicas, _) = self.voter_plan(state);
@@ -192,7 +192,7 @@ impl Handle {
                 return Err(self.not_leader());
             }
             if Instant::now() >= deadline {
-                let message = format!("{name} has not given its vote back yet");
+                let message = format!("{name} is still a voter");
                 return Err(ServiceError::new(ErrorKind::Unavailable, "still-voting", message)
                     .hint("it is drained, and another machine takes its place: try again in a moment; `muster nodes` shows it"));
             }
@@ -212,7 +212,7 @@ fn removed(index: LogIndex, (node, name): (&NodeId, &str), more: &str) -> Answer
                 id: node.to_string(),
                 name: name.to_owned(),
             },
-            text: format!("{name} is no member any more{more}"),
+            text: format!("{name} is no longer a member{more}"),
         },
     }
 }

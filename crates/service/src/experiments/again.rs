@@ -215,7 +215,7 @@ impl Handle {
         let last = original.checkpoints.last().filter(|_| gone.is_none());
         let last = last.ok_or_else(|| {
             let why = gone.unwrap_or_else(|| "none is kept of it".to_owned());
-            let message = format!("{id} has no checkpoint to go on from: {why}");
+            let message = format!("{id} has no checkpoint to resume from: {why}");
             let error = ServiceError::new(ErrorKind::Conflict, "no-checkpoint", message);
             error.hint("those of an experiment that did not finish are kept, if it was submitted with --checkpoint DIR")
         })?;
@@ -358,13 +358,16 @@ fn listed(names: &[String]) -> String {
 fn gone(original: &Experiment, what: &str) -> ServiceError {
     let id = original.id;
     let message =
-        format!("{what} cannot be had: no machine that answers has it, so {id} cannot run again");
+        format!("{what} is unavailable: no machine that answers has it, so {id} cannot run again");
     let source = original.spec.source.as_ref();
     let revision = source.map_or("", |source| source.revision.as_str());
     let hint = match revision {
-        "" => "start the machines that are away (`muster nodes`), or submit it again from its directory".to_owned(),
+        "" => {
+            "start the nodes that are down (`muster nodes`), or submit it again from its directory"
+                .to_owned()
+        }
         commit => format!(
-            "start the machines that are away (`muster nodes`), or submit it again from a checkout of commit {commit}"
+            "start the nodes that are down (`muster nodes`), or submit it again from a checkout of commit {commit}"
         ),
     };
     ServiceError::new(ErrorKind::Unavailable, "code-gone", message).hint(hint)

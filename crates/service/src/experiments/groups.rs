@@ -201,7 +201,10 @@ impl Handle {
         self.freshen(ReadOptions::default()).await?;
         let group = self.find_sweep(text).await?;
         if author.role != Role::Admin && author.user != group.user {
-            let message = format!("{} is another user's: a member stops own ones", group.id);
+            let message = format!(
+                "{} belongs to another user: members can stop only their own",
+                group.id
+            );
             let error = ServiceError::new(ErrorKind::Forbidden, "not-allowed", message);
             return Err(error.hint("ask its owner or an administrator"));
         }

@@ -49,12 +49,10 @@ impl Handle {
             return Ok(command); // Refused with its reason where it is applied.
         };
         if experiment.spec.policy.checkpoint_directory.is_empty() && !request.restart {
-            let message = format!(
-                "{id} leaves no checkpoints: moved, it would begin anew and lose what it has done"
-            );
+            let message =
+                format!("{id} has no checkpoints: it would restart and lose its progress");
             let error = ServiceError::new(ErrorKind::Conflict, "no-checkpoints", message);
-            return Err(error
-                .hint("submit it with --checkpoint DIR, or say --restart if it may begin anew"));
+            return Err(error.hint("submit it with --checkpoint DIR, or pass --restart"));
         }
         self.check_room(experiment, attempt, to.as_ref())?;
         Ok(command)
@@ -109,14 +107,14 @@ impl Handle {
         let id = experiment.id;
         let message = match to {
             _ if can_move => format!(
-                "{id} needs {ranks} nodes that reach each other, and with its own only {room} have room for it now: {why}"
+                "{id} needs {ranks} nodes that reach each other, and with its own only {room} can fit it now: {why}"
             ),
             _ if why.is_empty() => format!("there is no other node that {id} could go to"),
             Some(_) => format!("{id} cannot go there now: {why}"),
-            None => format!("no other node has room for {id} now: {why}"),
+            None => format!("no other node can fit {id} now: {why}"),
         };
         let error = ServiceError::new(ErrorKind::Conflict, "no-room", message);
-        Err(error.hint("nothing was changed; it goes on where it is"))
+        Err(error.hint("nothing was changed; it keeps running where it is"))
     }
 }
 

@@ -29,7 +29,7 @@ pub(crate) fn unknown_places(spec: &ExperimentSpec) -> Vec<String> {
     }
     let known = names.join(", ");
     let warning = |place: &&str| {
-        format!("{{{place}}} names no parameter ({known}): it goes to the command as it is written")
+        format!("{{{place}}} names no parameter ({known}): it is passed to the command unchanged")
     };
     unknown.iter().take(MAX_WARNINGS).map(warning).collect()
 }

@@ -227,7 +227,7 @@ pub(crate) fn resources_of(view: ResourcesView) -> Result<ResourceRequest, Servi
         pair.map(|(name, value)| (name.to_owned(), value.to_owned()))
             .ok_or_else(|| {
                 invalid(&format!(
-                    "{constraint:?} is no constraint: write name=value, a label of the node"
+                    "{constraint:?} is not a constraint: write name=value, a label of the node"
                 ))
             })
     });

@@ -62,7 +62,7 @@ pub(crate) enum SweepError {
         limit: usize,
     },
     /// A number of samples that cannot be.
-    #[error("{samples} samples cannot be had: a group has 1 to {limit} experiments")]
+    #[error("invalid number of samples, {samples}: a group has 1 to {limit} experiments")]
     Samples {
         /// What was asked for.
         samples: u64,

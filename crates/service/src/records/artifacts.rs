@@ -66,7 +66,7 @@ impl Handle {
         let ArtifactName { name, rank, about } = artifact;
         check_name(name)?;
         if caller.role < Role::Member {
-            let message = "a viewer may read but not change anything";
+            let message = "permission denied: a viewer may only read";
             return Err(ServiceError::new(
                 ErrorKind::Forbidden,
                 "read-only",
@@ -229,7 +229,7 @@ impl Handle {
 
 fn check_name(name: &str) -> Result<(), ServiceError> {
     validate_tree_path(name).map_err(|_error| {
-        let message = format!("{name:?} cannot name an artifact");
+        let message = format!("{name:?} is not a valid name for an artifact");
         let error = ServiceError::new(ErrorKind::Invalid, "bad-name", message);
         error.hint("write a path such as plots/loss.png, without `.` and `..`")
     })

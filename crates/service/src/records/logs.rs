@@ -404,7 +404,7 @@ fn check_lines(lines: u64) -> Result<(), ServiceError> {
     if (1..=MAX_LAST_LINES).contains(&lines) {
         return Ok(());
     }
-    let message = format!("the last {lines} lines cannot be had");
+    let message = format!("invalid number of lines: {lines}");
     let error = ServiceError::new(ErrorKind::Invalid, "bad-tail", message);
     Err(error.hint(format!(
         "ask for 1 to {MAX_LAST_LINES}, or leave it out for all"

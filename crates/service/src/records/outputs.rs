@@ -285,7 +285,7 @@ impl Handle {
         let attempt = attempt_with_outputs(experiment, number)?;
         let state = self.inner.consensus.state();
         if let Some(why) = state.outputs_gone(experiment, self.cluster_time()) {
-            let message = format!("what {} left is gone: {why}", experiment.id);
+            let message = format!("the outputs of {} are deleted: {why}", experiment.id);
             let error = ServiceError::new(ErrorKind::NotFound, "outputs-gone", message);
             let hint = format!(
                 "its code, log and metrics are there: muster rerun {}",
@@ -334,9 +334,9 @@ impl Handle {
         let found = entries.find(|entry| entry.path == path && entry.rank == rank);
         let (id, number) = (&view.experiment, view.attempt);
         let Some(entry) = found.filter(|entry| entry.kind == "file") else {
-            let message = format!("attempt {number} of {id} left no file {path:?}");
+            let message = format!("attempt {number} of {id} has no output {path:?}");
             let error = ServiceError::new(ErrorKind::NotFound, "no-output", message);
-            return Err(error.hint(format!("muster get {id} --list says what it left")));
+            return Err(error.hint(format!("muster get {id} --list lists its outputs")));
         };
         let hash = entry.hash.parse();
         let hash = hash.map_err(|error: types::IdError| internal(&error))?;

@@ -269,7 +269,8 @@ pub(crate) fn place_of<'a>(
 ) -> Result<(&'a Attempt, &'a NodeId), ServiceError> {
     let (id, owner) = (experiment.id, &experiment.author.user);
     if caller.role < Role::Member || (caller.role < Role::Admin && *owner != caller.user) {
-        let message = format!("{id} is of {owner}: only they and administrators report for it");
+        let message =
+            format!("permission denied: only {owner} or an administrator can report data for {id}");
         let error = ServiceError::new(ErrorKind::Forbidden, "not-allowed", message);
         return Err(error.hint("ask its owner or an administrator"));
     }
@@ -278,7 +279,7 @@ pub(crate) fn place_of<'a>(
     place.ok_or_else(|| {
         let message = format!("rank {rank} of {id} does not run now");
         let error = ServiceError::new(ErrorKind::Conflict, "not-running", message);
-        error.hint(format!("`muster why {id}` says where it stands"))
+        error.hint(format!("`muster why {id}` shows its state"))
     })
 }
 
@@ -305,7 +306,7 @@ fn checked(points: Vec<PointInput>) -> Result<Vec<MetricPoint>, ServiceError> {
     let point = |point: PointInput| {
         if !MetricPoint::is_name(&point.name) {
             let most = MetricPoint::MAX_NAME_BYTES;
-            let message = format!("{:?} cannot name a metric", point.name);
+            let message = format!("{:?} is not a valid metric name", point.name);
             return Err(ServiceError::new(ErrorKind::Invalid, "bad-name", message)
                 .hint(format!("1 to {most} bytes without control characters")));
         }

@@ -89,7 +89,7 @@ impl Handle {
     ) -> Result<SamplesView, ServiceError> {
         let wanted = options.points.unwrap_or(DEFAULT_POINTS);
         if !(1..=MAX_POINTS).contains(&wanted) {
-            let message = format!("{wanted} points cannot be had");
+            let message = format!("invalid number of points: {wanted}");
             return Err(ServiceError::new(ErrorKind::Invalid, "bad-points", message)
                 .hint(format!("ask for 1 to {MAX_POINTS}")));
         }

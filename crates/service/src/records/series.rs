@@ -109,7 +109,7 @@ impl Handle {
     ) -> Result<SeriesView, ServiceError> {
         let wanted = options.points.unwrap_or(DEFAULT_POINTS);
         if !(2..=MAX_POINTS).contains(&wanted) {
-            let message = format!("{wanted} points cannot be had");
+            let message = format!("invalid number of points: {wanted}");
             return Err(ServiceError::new(ErrorKind::Invalid, "bad-points", message)
                 .hint(format!("ask for 2 to {MAX_POINTS}")));
         }

@@ -108,7 +108,7 @@ impl Handle {
         let mut last = ServiceError::new(
             ErrorKind::Unavailable,
             "no-tail",
-            "nobody has the output now",
+            "no reachable node has the log",
         );
         for node in owner.into_iter().chain(attempt.mirror_of(rank)) {
             let message = BulkMessage::Tail {

@@ -137,7 +137,8 @@ impl Handle {
         if author.role == Role::Admin || owner.is_none_or(|owner| *owner == author.user) {
             return Ok(());
         }
-        let message = format!("{id} is another user's: a member changes own experiments only");
+        let message =
+            format!("{id} belongs to another user: members can change only their own experiments");
         let error = ServiceError::new(ErrorKind::Forbidden, "not-allowed", message);
         Err(error.hint("ask its owner or an administrator"))
     }

@@ -211,7 +211,7 @@ impl Request {
         let message = match self.needed_role() {
             needed if role >= needed => return Ok(()),
             Role::Admin => "only an administrator may do this",
-            Role::Viewer | Role::Member => "a viewer may read but not change anything",
+            Role::Viewer | Role::Member => "permission denied: a viewer may only read",
         };
         let error = ServiceError::new(ErrorKind::Forbidden, "not-allowed", message);
         Err(error.hint("`muster user` shows who you are; an administrator makes tokens with `muster user add NAME --role …`"))

@@ -205,13 +205,13 @@ impl Handle {
         }
         let missing: Vec<_> = missing.into_iter().map(&name).collect();
         let message = format!(
-            "no majority: this node reaches {} of {} voters (not: {}), and {majority} are needed to decide anything",
+            "no majority: this node reaches {} of {} voters (not: {}), and {majority} are needed for any change",
             up.len(),
             voters.len(),
             missing.join(", ")
         );
         let hint = format!(
-            "start muster on {} or mend the network; running experiments go on until their lease ends, and reads work with --stale",
+            "start muster on {} or repair the network; running experiments continue until their leases expire, and reads work with --stale",
             missing.join(" or ")
         );
         Some((message, hint))

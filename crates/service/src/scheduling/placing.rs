@@ -102,10 +102,7 @@ impl Handle {
         let large = offers.iter().filter(large).count();
         let has = match request.nodes {
             1 => format!("none of {} machines has that", offers.len()),
-            _ => format!(
-                "{large} of {} machines could run a part of it",
-                offers.len()
-            ),
+            _ => format!("{large} of {} machines could run a rank", offers.len()),
         };
         Err(format!("asked for {request}; {has}"))
     }

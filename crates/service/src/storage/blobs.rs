@@ -387,7 +387,7 @@ fn decode_tree(tree: BlobHash, bytes: &[u8]) -> Result<SourceTree, ServiceError>
         ServiceError::new(
             ErrorKind::Invalid,
             "bad-tree",
-            format!("blob {tree} is no source tree: {error}"),
+            format!("blob {tree} is not a source tree: {error}"),
         )
     })?;
     let SourceTree::V1 { entries, .. } = &decoded;

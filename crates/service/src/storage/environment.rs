@@ -136,7 +136,7 @@ pub(crate) fn parse_spec(hash: &str) -> Result<BlobHash, ServiceError> {
 /// Whoever sends a description may have made it himself: what the command line makes is within the limits.
 fn decode(hash: BlobHash, bytes: &[u8]) -> Result<EnvironmentSpec, ServiceError> {
     let bad = |why: String| {
-        let message = format!("blob {hash} is no description of an environment: {why}");
+        let message = format!("blob {hash} is not an environment description: {why}");
         ServiceError::new(ErrorKind::Invalid, "bad-environment", message)
     };
     let spec: EnvironmentSpec =
@@ -170,7 +170,10 @@ mod tests {
         };
         let name = BlobHash::of(b"an environment");
         assert!(decode(name, &spec("requirements.txt")).is_ok());
-        for bytes in [spec("../../node.key"), b"no description".to_vec()] {
+        for bytes in [
+            spec("../../node.key"),
+            b"not an environment description".to_vec(),
+        ] {
             let error = decode(name, &bytes).unwrap_err();
             assert_eq!(
                 (error.kind, error.code.as_str()),

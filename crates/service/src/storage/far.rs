@@ -178,11 +178,11 @@ impl Handle {
             return format!("{} was not asked yet", far.name);
         }
         match (copies.problem.as_str(), copies.waiting) {
-            ("", 0) => format!(
-                "{} has all that was named when it was looked at last",
+            ("", 0) => format!("{} was complete at the last check", far.name),
+            ("", waiting) => format!(
+                "{} lacks {waiting} blobs, which are being uploaded",
                 far.name
             ),
-            ("", waiting) => format!("{} lacks {waiting} blobs, which are on their way", far.name),
             (problem, _) => format!("{}: {problem}", far.name),
         }
     }

@@ -329,7 +329,7 @@ fn checked(project: &str) -> Result<String, ServiceError> {
         false => Err(ServiceError::new(
             ErrorKind::Invalid,
             "bad-package",
-            format!("{project:?} is no name of a package"),
+            format!("{project:?} is not a valid package name"),
         )),
     }
 }
@@ -342,7 +342,7 @@ fn check_filename(name: &str) -> Result<(), ServiceError> {
         false => Err(ServiceError::new(
             ErrorKind::Invalid,
             "bad-package",
-            format!("{name:?} is no name of a package's file"),
+            format!("{name:?} is not a valid package file name"),
         )),
     }
 }
@@ -363,7 +363,7 @@ fn hash_file(path: &Path) -> std::io::Result<String> {
 }
 
 fn no_file(filename: &str, why: &str) -> ServiceError {
-    let message = format!("{filename} cannot be had: {why}");
+    let message = format!("{filename} is unavailable: {why}");
     ServiceError::new(ErrorKind::Unavailable, "no-package", message)
 }
 

@@ -41,7 +41,7 @@ impl CopiesUnderWay {
         match ended {
             Ok(Ok(ended)) => ended.clone().unwrap_or(Ok(())),
             Ok(Err(_panicked)) => {
-                let message = "copying the files ended without a word";
+                let message = "the task that copies the files ended unexpectedly";
                 Err(ServiceError::new(ErrorKind::Internal, "copies", message))
             }
             Err(_elapsed) => {

@@ -115,7 +115,7 @@ pub(super) fn may_edit(
         return Ok(());
     }
     let message = match role {
-        Role::Viewer => "a viewer may read but not change anything".to_owned(),
+        Role::Viewer => "permission denied: a viewer may only read".to_owned(),
         Role::Member | Role::Admin => format!(
             "{} {} belongs to {}",
             entity.kind.noun(),

@@ -54,7 +54,7 @@ pub(crate) fn not_before(state: &ClusterState, experiment: &Experiment) -> Optio
 pub(crate) fn reason(state: &ClusterState, experiment: &Experiment) -> String {
     match &experiment.phase {
         ExperimentPhase::Queued { .. } => {
-            not_before(state, experiment).unwrap_or_else(|| "waits for a place".to_owned())
+            not_before(state, experiment).unwrap_or_else(|| "waits for resources".to_owned())
         }
         ExperimentPhase::Active => {
             let Some(attempt) = experiment.current_attempt() else {
@@ -65,7 +65,7 @@ pub(crate) fn reason(state: &ClusterState, experiment: &Experiment) -> String {
                 .iter()
                 .map(|rank| node_ref(state, &rank.placement.node).name);
             let goes = experiment.yields.as_ref();
-            let goes = goes.map(|other| format!("makes room for {}", other.to));
+            let goes = goes.map(|other| format!("is preempted for {}", other.to));
             let goes = goes.or_else(|| {
                 let moving = experiment.moving.as_ref()?;
                 let to = moving.to.as_ref().map(|to| node_ref(state, to).name);

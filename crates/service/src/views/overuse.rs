@@ -53,7 +53,7 @@ fn own_words(
         Some(until) => {
             let figures = figures(state, node, overuse, until);
             let then = match overuse.until {
-                Some(_) => "it keeps to that again",
+                Some(_) => "it is within its share again",
                 None => "it ended so",
             };
             format!("held up to {figures}; {then}")
@@ -61,7 +61,7 @@ fn own_words(
         None => {
             let figures = figures(state, node, overuse, now);
             let then = match overuse.is_stopped {
-                true => "it is being ended for that",
+                true => "it is being stopped for that",
                 false => {
                     "others there may run out of GPU memory; ask for more with --vram or --gpus"
                 }

@@ -482,9 +482,9 @@ fn missing_checkpoint(checkpoint: &Checkpoint, why: &str) -> ServiceError {
         0 => "another experiment".to_owned(),
         number => format!("attempt {number}"),
     };
-    let message = format!("the checkpoint that {whose} left cannot be had: {why}");
+    let message = format!("the checkpoint that {whose} left is unavailable: {why}");
     let error = ServiceError::new(ErrorKind::Unavailable, CHECKPOINT_MISSING, message);
-    error.hint("the one before it is tried next; start the machines that are away (`muster nodes`)")
+    error.hint("the one before it is tried next; start the nodes that are down (`muster nodes`)")
 }
 
 fn internal(error: &executor::Error) -> ServiceError {

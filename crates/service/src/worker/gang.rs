@@ -107,7 +107,7 @@ fn check_free(port: u16) -> Result<(), ServiceError> {
         Ok(_closed_at_once) => Ok(()),
         Err(error) => {
             let message = format!(
-                "port {port}, where its ranks were to meet, cannot be used on this machine: {error}"
+                "port {port}, the rendezvous port of its ranks, is unavailable on this node: {error}"
             );
             let error = ServiceError::new(ErrorKind::Unavailable, "port-taken", message);
             Err(error.hint(

@@ -92,7 +92,7 @@ impl Handle {
             .as_ref()
             .map(|key| key.sign_ticket(&ticket));
         let signature = signature.ok_or_else(|| {
-            let message = "the leader has not got the cluster's key yet";
+            let message = "the leader does not have the cluster key yet";
             ServiceError::new(ErrorKind::Unavailable, "no-cluster-key", message)
         })?;
         let state = self.inner.consensus.state();
@@ -118,7 +118,7 @@ fn running(
         (ExperimentPhase::Ended { cause, .. }, _) => return Err(over(id, &cause.to_string())),
         (ExperimentPhase::Active, Some(attempt)) => attempt,
         (ExperimentPhase::Queued { .. } | ExperimentPhase::Active, _) => {
-            let error = refused(format!("{id} does not run yet: it waits for a place"));
+            let error = refused(format!("{id} does not run yet: it is queued"));
             return Err(error.hint(format!("`muster why {id}` says what for")));
         }
     };
@@ -147,7 +147,7 @@ fn over(id: ExperimentId, why: &str) -> ServiceError {
     let message = format!("{id} is over: {why}");
     let error = ServiceError::new(ErrorKind::Conflict, "already-ended", message);
     error.hint(format!(
-        "`muster logs {id}` shows its output, `muster get {id}` fetches what it left"
+        "`muster logs {id}` shows its output, `muster get {id}` downloads its outputs"
     ))
 }
 

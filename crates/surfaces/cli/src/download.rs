@@ -80,7 +80,7 @@ impl Download {
         if self.hasher.finalize().to_hex().as_str() != self.hash {
             return Err(Error::Download {
                 path: self.path.display().to_string(),
-                problem: "the bytes that came are not those that were kept".to_owned(),
+                problem: "the downloaded bytes do not match their hash".to_owned(),
             });
         }
         fs::rename(&self.draft, &self.path).map_err(failed("rename", &self.draft))?;

@@ -151,13 +151,13 @@ impl Found {
 /// What is asked for is not there or cannot be used.
 pub(crate) fn find(options: &EnvironmentOptions) -> Result<Found, Error> {
     match (options.mode, &options.root) {
-        (Mode::None, _) => Ok(Found::machine("the machine's own, as asked")),
+        (Mode::None, _) => Ok(Found::machine("the node's own, as requested")),
         (Mode::Live, root) => live::capture(root.as_deref()),
         (Mode::Auto, None) if options.file.is_none() => {
-            Ok(Found::machine("the machine's own, as no code goes along"))
+            Ok(Found::machine("the node's own, as no code is submitted"))
         }
         (Mode::Auto | Mode::Lock, None) => Err(problem(
-            "a lock or requirements file goes along with the code, and there is none",
+            "a lock or requirements file is submitted with the code, and no code is submitted",
             "leave out --no-source, or take the active Python's packages with --env-mode live",
         )),
         (Mode::Auto | Mode::Lock, Some(root)) => detect::detect(options, root),

@@ -71,10 +71,10 @@ pub enum Error {
         owner: u32,
     },
     /// A certificate is shown, and nothing says which one is right.
-    #[error("nothing says by which certificate the node is known")]
+    #[error("cannot verify the node's TLS certificate: no fingerprint or CA is configured")]
     NoTrust,
     /// The fingerprint is none.
-    #[error("{text:?} is no fingerprint of a certificate")]
+    #[error("{text:?} is not a certificate fingerprint")]
     Pin {
         /// What was given.
         text: String,
@@ -200,7 +200,7 @@ pub enum Error {
         why: String,
     },
     /// An attempt left nothing of that name.
-    #[error("attempt {attempt} of {experiment} left no {path:?}")]
+    #[error("attempt {attempt} of {experiment} has no output {path:?}")]
     NoSuchOutput {
         /// What was asked for.
         path: String,
@@ -349,7 +349,7 @@ pub enum Error {
         problem: String,
     },
     /// The history was tampered with.
-    #[error("{what} is not what the cluster wrote")]
+    #[error("{what} differs from what the cluster wrote")]
     LedgerBroken {
         /// Which history.
         what: String,
@@ -359,7 +359,7 @@ pub enum Error {
     },
     /// The value of a secret was on the command line.
     #[error(
-        "the value of {name} is not taken from the command line, where the history of the shell and other users of the machine see it"
+        "the value of {name} is not accepted on the command line, where the shell history and other users can see it"
     )]
     SecretArgument {
         /// Of which.
@@ -375,7 +375,7 @@ pub enum Error {
     #[error("the value cannot be read")]
     Prompt(#[source] io::Error),
     /// A terminal is asked for where there is none.
-    #[error("standard input is no terminal")]
+    #[error("standard input is not a terminal")]
     NoTerminal,
     /// The terminal cannot be used as one.
     #[error("the terminal cannot be used")]
@@ -390,7 +390,7 @@ pub enum Error {
         source: io::Error,
     },
     /// The node speaks another language inside an experiment.
-    #[error("what came from inside the experiment is not understood")]
+    #[error("the experiment's session sent an invalid message")]
     Session(#[source] types::SessionFrameError),
     /// The connection to the inside of an experiment broke.
     #[error("the connection to the experiment broke")]
@@ -466,7 +466,7 @@ mod tests {
         );
         assert_eq!(
             error.hint(),
-            "allow it with --max-file-size 2GiB, or leave it out by a line /data/big.bin in .musterignore"
+            "allow it with --max-file-size 2GiB, or exclude it with the line /data/big.bin in .musterignore"
         );
     }
 

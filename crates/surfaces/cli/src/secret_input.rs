@@ -40,7 +40,7 @@ pub(crate) fn read(
         None => read_all(io::stdin().lock()).map_err(Error::Prompt)?,
     };
     let text = decoded(bytes).ok_or_else(|| Error::Secret {
-        problem: "it is no text, which alone a variable can carry: keep it as base64".to_owned(),
+        problem: "it is not text, which a variable requires: store it as base64".to_owned(),
     })?;
     let text = without_end(text);
     if text.trim_matches([' ', '\t']) != text {

@@ -50,16 +50,11 @@ pub(crate) async fn read_json<T: DeserializeOwned>(request: Request) -> Result<T
     let bytes = read_whole(request, MAX_JSON_BYTES).await?;
     // A list would be taken for the fields in their order, which is in no contract.
     if bytes.trim_ascii_start().first() == Some(&b'[') {
-        let message = "the body is not what this route takes: a list instead of an object";
+        let message = "invalid request body: a list instead of an object";
         return Err(Refusal::invalid("bad-json", message, ""));
     }
-    serde_json::from_slice(&bytes).map_err(|error| {
-        Refusal::invalid(
-            "bad-json",
-            format!("the body is not what this route takes: {error}"),
-            "",
-        )
-    })
+    serde_json::from_slice(&bytes)
+        .map_err(|error| Refusal::invalid("bad-json", format!("invalid request body: {error}"), ""))
 }
 
 fn is_json(headers: &HeaderMap) -> bool {

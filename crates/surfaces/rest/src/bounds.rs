@@ -25,12 +25,24 @@ const PARAMETERS: &[(&str, &str, Bound)] = &[
     ("*", "hash", HASH),
     ("*", "Idempotency-Key", Pattern("^[!-~]{1,255}$")),
     ("experiments_add", "name", NOT_EMPTY),
-    ("experiments_compare", "ids", Pattern("^[^,]+(,[^,]+){1,7}$")),
+    (
+        "experiments_compare",
+        "ids",
+        Pattern("^[^,]+(,[^,]+){1,7}$"),
+    ),
     ("experiments_metric_series", "points", Range(2, 2_000)),
-    ("experiments_read", "Last-Event-ID", Pattern("^[0-9]+-[0-9]+(,[0-9]+)*$")),
+    (
+        "experiments_read",
+        "Last-Event-ID",
+        Pattern("^[0-9]+-[0-9]+(,[0-9]+)*$"),
+    ),
     ("experiments_read", "tail", Range(1, 1_000_000)),
     ("experiments_samples", "points", Range(1, 2_000)),
-    ("scale_costs", "by", OneOf(&["user", "queue", "node", "day", "experiment"])),
+    (
+        "scale_costs",
+        "by",
+        OneOf(&["user", "queue", "node", "day", "experiment"]),
+    ),
     ("secrets_remove", "name", SECRET),
     ("secrets_set", "name", SECRET),
 ];
@@ -39,10 +51,18 @@ const PARAMETERS: &[(&str, &str, Bound)] = &[
 const FIELDS: &[(&str, &str, Bound)] = &[
     ("BlobHashes", "hashes", HASH),
     ("CloneRequest", "queue", QUEUE),
-    ("CreateJoinTokenRequest", "expires_in_ms", Range(1, 30 * 86_400_000)),
+    (
+        "CreateJoinTokenRequest",
+        "expires_in_ms",
+        Range(1, 30 * 86_400_000),
+    ),
     ("CreateJoinTokenRequest", "uses", Range(1, 1_000)),
     ("CreateQueueRequest", "name", QUEUE),
-    ("CreateUserTokenRequest", "role", OneOf(&["viewer", "member", "admin"])),
+    (
+        "CreateUserTokenRequest",
+        "role",
+        OneOf(&["viewer", "member", "admin"]),
+    ),
     ("CreateUserTokenRequest", "user", NOT_EMPTY),
     ("DataRequest", "name", DATA_SET),
     ("EnvironmentView", "spec", HASH),
@@ -55,7 +75,11 @@ const FIELDS: &[(&str, &str, Bound)] = &[
     ("PutDataRequest", "tree", HASH),
     ("ReserveRequest", "user", Pattern(r"^\S{1,64}$")),
     ("ResourcesView", "constraints", Pattern("^[^=]+=")),
-    ("ScalePolicyView", "spot", OneOf(&["never", "resumable", "always"])),
+    (
+        "ScalePolicyView",
+        "spot",
+        OneOf(&["never", "resumable", "always"]),
+    ),
     ("ScalePolicyView", "user_percent", Range(0, 100)),
     ("SecretRequest", "name", SECRET),
     ("SessionRequest", "port", SIXTEEN_BITS),
@@ -77,12 +101,20 @@ pub fn openapi_with_bounds() -> Value {
     bound_types(&mut document);
     for operation in members(&mut document["paths"]).flat_map(members) {
         let id = operation["operationId"].clone();
-        for parameter in operation.get_mut("parameters").and_then(Value::as_array_mut).into_iter().flatten() {
+        for parameter in operation
+            .get_mut("parameters")
+            .and_then(Value::as_array_mut)
+            .into_iter()
+            .flatten()
+        {
             // An absent parameter is left out, not null.
             if let Some(plain) = parameter["schema"]["type"].get(0).cloned() {
                 parameter["schema"]["type"] = plain;
             }
-            if let Some((.., bound)) = PARAMETERS.iter().find(|(of, name, _)| (*of == "*" || id == *of) && parameter["name"] == *name) {
+            if let Some((.., bound)) = PARAMETERS
+                .iter()
+                .find(|(of, name, _)| (*of == "*" || id == *of) && parameter["name"] == *name)
+            {
                 bound.add_to(&mut parameter["schema"]);
             }
         }
@@ -94,13 +126,20 @@ pub fn openapi_with_bounds() -> Value {
 }
 
 fn members(object: &mut Value) -> impl Iterator<Item = &mut Value> {
-    object.as_object_mut().into_iter().flat_map(|object| object.values_mut())
+    object
+        .as_object_mut()
+        .into_iter()
+        .flat_map(|object| object.values_mut())
 }
 
 /// Unsigned integers are derived as signed ones with a minimum, and tuples without a length.
 fn bound_types(value: &mut Value) {
     if value["minimum"] == 0 {
-        let (format, maximum) = if value["format"] == "int32" { ("uint32", u32::MAX.into()) } else { ("uint64", u64::MAX) };
+        let (format, maximum) = if value["format"] == "int32" {
+            ("uint32", u32::MAX.into())
+        } else {
+            ("uint64", u64::MAX)
+        };
         (value["format"], value["maximum"]) = (json!(format), json!(maximum));
     }
     if let Some(length) = value["prefixItems"].as_array().map(Vec::len) {
@@ -115,9 +154,13 @@ fn bound_types(value: &mut Value) {
 impl Bound {
     fn add_to(self, schema: &mut Value) {
         match self {
-            Items(least, most) => (schema["minItems"], schema["maxItems"]) = (json!(least), json!(most)),
+            Items(least, most) => {
+                (schema["minItems"], schema["maxItems"]) = (json!(least), json!(most))
+            }
             _ if schema["items"].is_object() => self.add_to(&mut schema["items"]),
-            Range(least, most) => (schema["minimum"], schema["maximum"]) = (json!(least), json!(most)),
+            Range(least, most) => {
+                (schema["minimum"], schema["maximum"]) = (json!(least), json!(most))
+            }
             Pattern(pattern) => schema["pattern"] = json!(pattern),
             OneOf(words) => {
                 let null = schema["type"].is_array().then_some(Value::Null);
@@ -135,17 +178,33 @@ mod tests {
     fn every_bound_names_something_that_exists_and_reaches_the_document() {
         let mut plain = json!(crate::openapi());
         for (schema, field, _) in FIELDS {
-            assert!(plain["components"]["schemas"][schema]["properties"][field].is_object(), "{schema}.{field}");
+            assert!(
+                plain["components"]["schemas"][schema]["properties"][field].is_object(),
+                "{schema}.{field}"
+            );
         }
         let operations: Vec<_> = members(&mut plain["paths"]).flat_map(members).collect();
         for (id, name, _) in PARAMETERS {
-            let of = operations.iter().filter(|operation| *id == "*" || operation["operationId"] == *id);
-            let mut parameters = of.filter_map(|operation| operation["parameters"].as_array()).flatten();
-            assert!(parameters.any(|parameter| parameter["name"] == *name), "{id} {name}");
+            let of = operations
+                .iter()
+                .filter(|operation| *id == "*" || operation["operationId"] == *id);
+            let mut parameters = of
+                .filter_map(|operation| operation["parameters"].as_array())
+                .flatten();
+            assert!(
+                parameters.any(|parameter| parameter["name"] == *name),
+                "{id} {name}"
+            );
         }
         let schemas = &openapi_with_bounds()["components"]["schemas"];
-        assert_eq!(schemas["WeightRequest"]["properties"]["weight"]["maximum"], 1_000_000);
-        assert_eq!(schemas["DataRequest"]["properties"]["version"]["maximum"], u32::MAX);
+        assert_eq!(
+            schemas["WeightRequest"]["properties"]["weight"]["maximum"],
+            1_000_000
+        );
+        assert_eq!(
+            schemas["DataRequest"]["properties"]["version"]["maximum"],
+            u32::MAX
+        );
         assert!(schemas["BlobHashes"]["properties"]["hashes"]["items"]["pattern"].is_string());
     }
 }

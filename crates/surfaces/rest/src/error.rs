@@ -130,7 +130,7 @@ impl Refusal {
         Self::new(
             StatusCode::FORBIDDEN,
             "read-only",
-            "a viewer may read but not change anything",
+            "permission denied: a viewer may only read",
             "ask an administrator for a token with the role member",
         )
     }

@@ -84,7 +84,7 @@ fn submits(caller: &Arc<Caller>, runs_as_themselves: bool) -> Arc<Caller> {
 pub(crate) fn reason(caller: &Caller) -> String {
     let node_is_root = rustix::process::geteuid().is_root();
     match (&caller.proof, caller.role) {
-        (CallerProof::Token { .. }, _) => "an administrator made the token so".to_owned(),
+        (CallerProof::Token { .. }, _) => "the token has this role".to_owned(),
         (CallerProof::Socket, Role::Admin) => {
             "on this machine root and the user that runs the node administrate".to_owned()
         }

@@ -60,7 +60,7 @@ pub(super) async fn find(
             Some(false) => others.push(format!("{} is {}", program.display(), python.version)),
             None => {
                 return Err(vec![format!(
-                    "{wanted:?} is no version of Python that muster can read: write 3.11 or >=3.10,<3.13"
+                    "{wanted:?} is not a Python version that muster can parse: write 3.11 or >=3.10,<3.13"
                 )]);
             }
         }
@@ -113,6 +113,6 @@ mod tests {
             "{missing:?}"
         );
         let nonsense = find("latest", &variables()).await.unwrap_err();
-        assert!(nonsense[0].contains("no version of Python"), "{nonsense:?}");
+        assert!(nonsense[0].contains("not a Python version"), "{nonsense:?}");
     }
 }

@@ -211,7 +211,7 @@ async fn install(
     if !output.status.success() {
         let said = String::from_utf8_lossy(&output.stderr);
         let line = said.lines().rfind(|line| !line.trim().is_empty());
-        return Err(line.unwrap_or("pip failed without a word").to_owned());
+        return Err(line.unwrap_or("pip failed without a message").to_owned());
     }
     std::fs::rename(&new, own).map_err(text)
 }

@@ -146,7 +146,7 @@ fn succeeded(output: Output) -> Result<Vec<u8>, IndexError> {
     }
     let said = String::from_utf8_lossy(&output.stderr);
     let line = said.lines().rfind(|line| !line.trim().is_empty());
-    let line = line.unwrap_or("the program that reads it failed without a word");
+    let line = line.unwrap_or("the program that reads it failed without a message");
     Err(match output.status.code() {
         Some(TRANSIENT) => IndexError::Transient(line.to_owned()),
         _ => IndexError::Unreachable(line.to_owned()),

@@ -64,7 +64,7 @@ pub(super) fn disk(directory: &AttemptDirectory) -> Option<Disk> {
 /// The end of an attempt whose lease was over when its holder came.
 pub(super) fn lease_over_before_start(order: &OrderV1) -> Ended {
     let now = wall_clock();
-    let line = "the lease was over before the command could be started".to_owned();
+    let line = "the lease expired before the command could be started".to_owned();
     Ended {
         cause: Cause::new(CauseKind::LeaseExpired, vec![line]),
         started_at: now,

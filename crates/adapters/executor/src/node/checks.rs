@@ -50,7 +50,7 @@ pub(crate) fn of_protection(protection: &Protection, config: &Config) -> Vec<Che
         (Err(why), false) => Check::weak(
             "writes",
             format!("experiments write wherever their user may, also where they --mount read-only: {why}"),
-            "a kernel from 5.13 on with landlock in its list of security modules (lsm=)",
+            "use Linux 5.13 or later, with landlock among its security modules (lsm=)",
         ),
     });
     checks
@@ -115,7 +115,7 @@ fn of_people(protection: &Protection) -> Vec<Check> {
 
 /// How jobs that are kept apart end.
 pub(crate) fn of_namespace() -> Check {
-    let found = "the kernel ends it with the first process of its namespace";
+    let found = "the kernel kills it with its PID namespace";
     Check::ok("end of a process tree", found)
 }
 
@@ -205,7 +205,7 @@ pub(crate) fn of_sync(config: &Config) -> Check {
         Ok(()) => Check::weak(
             "disk sync",
             took_text,
-            "put the data directory on a local disk that does less besides",
+            "put the data directory on a less busy local disk",
         ),
         Err(error) => Check::missing("disk sync", error.to_string(), "look at the disk (dmesg)"),
     }

@@ -54,7 +54,7 @@ impl Handle {
         let keys = self.shared.protection.warning.clone();
         let limits = match self.shared.config.use_cgroups {
             true => self.shared.cgroups.warning(),
-            false => Some("experiments are not held to their memory and cores here: `cgroups = false` in its settings".to_owned()),
+            false => Some("experiments are not limited in their memory and cores here: `cgroups = false` in its settings".to_owned()),
         };
         keys.into_iter().chain(limits).collect()
     }

@@ -49,11 +49,11 @@ pub(super) enum PrepareError {
     Directory(#[source] io::Error),
     #[error("the order cannot be written")]
     Order(#[source] io::Error),
-    #[error("the source tree cannot be laid out")]
+    #[error("the source tree cannot be materialized")]
     Layout(#[source] LayoutError),
     #[error("the experiment has no command")]
     NoCommand,
-    #[error("the lease was over before everything was prepared")]
+    #[error("the lease expired before everything was prepared")]
     LeaseOver,
     #[error("it was stopped before its command was started")]
     Stopped(StopReason),

@@ -46,7 +46,7 @@ pub(crate) fn person(name: &str) -> Option<Account> {
 pub(crate) fn look_up(name: &str) -> Result<Account, String> {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     if name.is_empty() || name.starts_with('-') || name.len() > 64 || !name.chars().all(plain) {
-        return Err(format!("{name:?} cannot name an account"));
+        return Err(format!("{name:?} is not a valid name for an account"));
     }
     let unknown = || {
         format!(

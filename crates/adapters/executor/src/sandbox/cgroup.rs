@@ -201,7 +201,7 @@ impl CgroupPlan {
         let missing: Vec<_> = missing.map(|(what, _)| *what).collect();
         (!missing.is_empty()).then(|| {
             let what = missing.join(", ");
-            format!("experiments are not held to their {what} here: no cgroup with that controller is writable for muster (deploy/README.md)")
+            format!("experiments are not limited in their {what} here: no cgroup with that controller is writable for muster (deploy/README.md)")
         })
     }
 }
@@ -313,13 +313,13 @@ mod tests {
         };
         let warning = plan.warning().unwrap();
         assert!(
-            warning.contains("not held to their cores here"),
+            warning.contains("not limited in their cores here"),
             "{warning}"
         );
         plan.cpu = some();
         assert_eq!(plan.warning(), None);
         let none = CgroupPlan::default().warning().unwrap();
-        let all = "not held to their memory, cores, number of processes here";
+        let all = "not limited in their memory, cores, number of processes here";
         assert!(none.contains(all), "{none}");
     }
 }

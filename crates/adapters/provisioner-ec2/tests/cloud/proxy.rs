@@ -5,6 +5,9 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+/// moto lacks the quotas of EC2.
+pub(crate) const QUOTA: &str = "GetServiceQuota";
+
 /// What happens to the next request of a kind.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Fault {
@@ -72,12 +75,10 @@ impl Proxy {
 
 fn serve(mut caller: TcpStream, server: u16, memory: &Mutex<Memory>) -> std::io::Result<()> {
     let (head, body) = read(&mut caller)?;
-    if head.contains("GetServiceQuota") {
-        // moto lacks EC2's quotas. This account was granted eight vCPUs on demand, and none for spot instances.
-        let vcpus = if body.contains("L-DB2E81BA") { 8 } else { 0 };
-        return caller.write_all(&answer(200, &format!(r#"{{"Quota":{{"Value":{vcpus}}}}}"#)));
-    }
-    let action = parameter(&body, "Action");
+    let action = match head.contains(QUOTA) {
+        true => QUOTA.to_owned(),
+        false => parameter(&body, "Action"),
+    };
     let (fault, known) = {
         let mut memory = memory.lock().expect("no thread panics with it");
         let seen = memory.seen.entry(action.clone()).or_default();
@@ -88,6 +89,10 @@ fn serve(mut caller: TcpStream, server: u16, memory: &Mutex<Memory>) -> std::io:
     };
     if let Some(Fault::Refuse(status, code)) = fault {
         return caller.write_all(&refusal(status, code));
+    }
+    if action == QUOTA {
+        let vcpus = if fault.is_some() { 0 } else { 8 };
+        return caller.write_all(&answer(200, &format!(r#"{{"Quota":{{"Value":{vcpus}}}}}"#)));
     }
     let beside = ["&SubnetId=", "&SecurityGroupId."]
         .iter()

@@ -11,15 +11,13 @@ use provisioner::{
 use tempfile::TempDir;
 use types::{DurationMs, Incarnation, LogIndex};
 
-use crate::proxy::{Fault, Proxy};
+use crate::proxy::{Fault, Proxy, QUOTA};
 use crate::server::Moto;
 
 const ORDER: Order = Order {
     incarnation: Incarnation(1),
     log_index: LogIndex(1),
 };
-
-const SHA256_OF_ABC: &str = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
 
 struct Lab {
     moto: Moto,
@@ -35,7 +33,13 @@ impl Lab {
         let directory = tempfile::tempdir().unwrap();
         let (subnet, image) = (moto.subnet("us-east-1a"), moto.image("plain"));
         let program = directory.path().join("muster");
-        fs::write(&program, "abc").unwrap();
+        fs::copy("/bin/true", &program).unwrap();
+        let sum = std::process::Command::new("sha256sum")
+            .arg(&program)
+            .output()
+            .unwrap()
+            .stdout;
+        let sha256 = String::from_utf8_lossy(&sum[..64]);
         let group = moto.security_group();
         let settings = format!(
             r#"region = "us-east-1"
@@ -46,7 +50,7 @@ security_groups = ["{group}"]
 image = "{image}"
 root_gib = 100
 [binary]
-sha256 = "{SHA256_OF_ABC}"
+sha256 = "{sha256}"
 urls = ["file://{}"]
 "#,
             proxy.port,
@@ -284,6 +288,7 @@ fn found<'a>(checks: &'a [Check], name: &str) -> &'a Check {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_check_names_what_is_missing() {
     let lab = Lab::new();
+    lab.proxy.plan(QUOTA, &[Fault::SeeNothing]);
     let checks = lab.provider.check().await.unwrap();
     println!("{checks:#?}");
     for name in [
@@ -300,9 +305,13 @@ async fn the_check_names_what_is_missing() {
         !found(&checks, "GPU driver").ok,
         "the image has a plain name"
     );
-    assert!(found(&checks, "G quota, on demand").ok);
-    assert_missing(&checks, "G quota, spot", "quotas/L-3819A6DF");
-    assert_missing(&checks, "program runs on image", "not a Linux executable");
+    assert_missing(&checks, "G quota, on demand", "quotas/L-DB2E81BA");
+    assert!(found(&checks, "G quota, spot").ok);
+    assert!(
+        found(&checks, "program runs on image")
+            .message
+            .contains("glibc 2.")
+    );
     assert!(
         found(&checks, "security groups")
             .message

@@ -89,7 +89,7 @@ impl Health {
             1 => "the driver asks for a reset: `nvidia-smi --gpu-reset`, with this node stopped",
             2 => "the driver asks for a restart of the machine",
             _ if self.remap_failed => {
-                "its memory has more bad rows than it can replace; have the card exchanged"
+                "its memory has more bad rows than it can replace; have the GPU replaced"
             }
             4 => DRAINING,
             _ => return None,
@@ -104,7 +104,7 @@ impl Health {
             format!("{count} memory errors since the driver was loaded could not be corrected: what ran on it then may have failed or computed wrongly")
         });
         let pending = self.pending.then(|| {
-            "a bad part of its memory is set aside at the next reset: `nvidia-smi --gpu-reset`, with this node stopped, or a restart of the machine".to_owned()
+            "faulty memory is retired at the next reset: `nvidia-smi --gpu-reset`, with this node stopped, or a restart of the machine".to_owned()
         });
         let peers = (self.recovery_action == 3).then(|| {
             "the driver asks to stop peer-to-peer traffic: let its multi-GPU jobs finish, and see whether it then asks for a reset".to_owned()

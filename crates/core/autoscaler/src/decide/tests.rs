@@ -143,8 +143,8 @@ fn a_limit_is_told_with_its_figures() {
     assert_eq!(
         told,
         [
-            "$0.1000 of the day's $0.1000 are left, and 20 min 0 s of all machines with small cost $0.1753",
-            "none of 3 kinds of machine that could be started has 1 cpus, 1 GiB memory, 16 gpus",
+            "$0.1000 of the day's $0.1000 are left, and 20 min 0 s of all instances with small cost $0.1753",
+            "none of 3 available instance types has 1 cpus, 1 GiB memory, 16 gpus",
         ]
     );
     let midnight = Timestamp(20_001 * 86_400_000);
@@ -187,7 +187,7 @@ fn a_gang_gets_all_its_machines_or_none() {
     let decision = decide(&situation, &two, NOW);
     assert_eq!(decision.actions, []);
     let why = &decision.unserved[0].1;
-    assert!(why.starts_with("it needs 3 machines at once"), "{why}");
+    assert!(why.starts_with("it needs 3 instances at once"), "{why}");
 }
 
 #[test]
@@ -344,7 +344,7 @@ fn a_user_causes_their_part_of_a_day_and_no_more() {
     assert_eq!(decision.actions, []);
     assert_eq!(
         decision.unserved[0].1,
-        "its user ada has caused $0.9000 on rented machines today and may cause $1.00, and small comes to $0.1140 before it has done 10 min of work"
+        "its user ada has spent $0.9000 on instances today, of a budget of $1.00, and small costs $0.1140 for its first 10 min of work"
     );
     // Ten cents are gone after ten minutes.
     assert_eq!(decision.look_again_at, Some(Timestamp(NOW.0 + 600_000)));
@@ -688,7 +688,7 @@ fn a_short_scarcity_is_waited_out_when_the_next_machine_is_far_dearer() {
     assert_eq!(decision.actions, []);
     let why = &decision.unserved[0].1;
     assert!(
-        why.contains("small at $0.5260/h was not to be had and is tried again in 30 s"),
+        why.contains("small at $0.5260/h was unavailable and is retried in 30 s"),
         "{why}"
     );
     assert_eq!(decision.look_again_at, Some(NOW + left));

@@ -271,7 +271,7 @@ fn what_a_machine_has_in_fact_is_learned_and_no_other_is_rented_for_who_needs_mo
     lab.report((16 << 30) - (500 << 20), false);
     let why = lab.why_no_machine();
     assert!(
-        why.contains("the most memory has m5.xlarge, 15.5 GiB"),
+        why.contains("the largest memory is that of m5.xlarge, 15.5 GiB"),
         "{why}"
     );
 }
@@ -291,7 +291,7 @@ fn a_kind_that_did_not_take_what_it_was_started_for_is_not_started_for_that_agai
     assert_eq!(lab.lessons(), []);
     let why = lab.why_no_machine();
     assert!(
-        why.contains("m5.xlarge was started for such a one"),
+        why.contains("m5.xlarge was launched for a similar request"),
         "{why}"
     );
 }
@@ -331,7 +331,7 @@ fn a_silent_machine_whose_provider_left_is_closed_when_it_has_ended_itself() {
     let Some(Step::Evict { reason, .. }) = lab.step(&mut reconciler, true) else {
         panic!("its bill is closed")
     };
-    assert!(reason.contains("its provider cannot be asked"), "{reason}");
+    assert!(reason.contains("its provider is unreachable"), "{reason}");
 }
 
 #[test]
@@ -433,7 +433,7 @@ fn a_machine_that_was_never_promised_is_forgotten_when_it_would_have_ended_itsel
     let Some(Step::GiveUp { reason }) = look(&mut lab, 11) else {
         panic!("it has had its time")
     };
-    let console = "its provider never promised it".to_owned();
+    let console = "its provider never confirmed the launch".to_owned();
     lab.note(InstanceNews::Terminate { reason, console });
     assert_eq!(look(&mut lab, 0), None);
     assert_eq!(look(&mut lab, 30), None, "it may exist");
@@ -495,7 +495,7 @@ fn what_goes_on_from_checkpoints_leaves_a_rented_machine_for_room_in_the_house()
         panic!("{actions:?}")
     };
     assert!(
-        reason.contains("would do on house, which is not rented"),
+        reason.contains("fit on house, which is on-premises"),
         "{reason}"
     );
     // Somebody who comes to the house goes first.

@@ -206,11 +206,11 @@ fn each_role_says_why_it_is_so_and_what_comes_next() {
     assert_eq!(role(0), "leader: elected by 3 voters");
     assert_eq!(
         role(1),
-        "voter: one of 3: here to stay; gives its vote back: ann@a drains it"
+        "voter: one of 3: here to stay; is being demoted: ann@a drains it"
     );
     assert_eq!(
         role(5),
-        "learner: stands by for a voter that goes; gets a vote when it has the whole log"
+        "learner: standby for a lost voter; is promoted when it has the whole log"
     );
     assert_eq!(role(4), "worker: 3 others vote, which is enough");
 }

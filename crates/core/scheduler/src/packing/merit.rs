@@ -28,13 +28,13 @@ pub enum Merit {
 impl fmt::Display for Merit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::NotAvoided => "it failed on the others or leaves them",
-            Self::Preferred => "it is wanted there",
+            Self::NotAvoided => "it failed on the others or is migrating from them",
+            Self::Preferred => "that node is preferred",
             Self::SparesGpus => "the others have GPUs, which it does not need",
             Self::LargeEnough => "earlier runs took more GPU memory than the others have",
-            Self::HasData => "most of what it needs is there already",
-            Self::LosesLeast => "others lose least room by it",
-            Self::Tightest => "least stays unused there",
+            Self::HasData => "most of its inputs are cached there",
+            Self::LosesLeast => "it causes the least fragmentation",
+            Self::Tightest => "it leaves the least unused",
             Self::SmallestGpus => "the others have larger GPUs than it needs",
         })
     }

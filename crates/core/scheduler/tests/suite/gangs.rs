@@ -119,7 +119,7 @@ fn a_gang_that_fits_only_parts_of_the_network_waits_and_keeps_one_of_them_free()
     assert_eq!(leader.place().len(), 0);
     let why = leader.explain(gang);
     assert!(
-        why.summary.contains("parts of the network"),
+        why.summary.contains("no direct connection"),
         "{}",
         why.summary
     );
@@ -134,8 +134,7 @@ fn why_says_how_many_nodes_are_large_enough() {
     let why = leader.explain(large);
     assert!(!why.possible_ever);
     assert!(
-        why.summary
-            .contains("1 of its 2 nodes could run a part of it"),
+        why.summary.contains("1 of its 2 nodes could run a rank"),
         "{}",
         why.summary
     );

@@ -166,7 +166,7 @@ fn labels_silence_and_full_disks() {
 fn a_suspect_node_is_refused_with_what_made_it_suspect() {
     let mut mute = one();
     mute.view.suspect(&id("a"), mute.now, Suspicion::NoAnswer);
-    refused(mute, ask(1, 1), "is suspect: it does not answer", false);
+    refused(mute, ask(1, 1), "is suspect: it answers neither", false);
 }
 
 #[test]

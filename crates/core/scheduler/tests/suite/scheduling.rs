@@ -47,7 +47,7 @@ fn the_reason_names_what_decided_between_the_best_node_and_the_next() {
     wished.submit(ask(1, 1));
     assert_eq!(
         reason(&wished),
-        "best of 2 nodes, since it is wanted there: b keeps 7 cpus and 15.0 GiB free; next best is a"
+        "best of 2 nodes, since that node is preferred: b keeps 7 cpus and 15.0 GiB free; next best is a"
     );
     let mut failed = two();
     failed.submit(ask(1, 1));
@@ -255,7 +255,7 @@ fn silent_refusing_and_workless_nodes_get_nothing() {
     assert_eq!(
         lines,
         [
-            "a: is suspect: nothing has come from it for 15 s",
+            "a: is suspect: it has been silent for 15 s",
             "b: refuses work: disk nearly full",
             "c never: takes no work (started with --no-work)",
         ]
@@ -288,13 +288,13 @@ fn why_says_what_is_short_and_who_has_it() {
     );
     assert_eq!(
         explanation.summary,
-        "waits for room for 4 cpus, 2 GiB memory; nobody is before it"
+        "waits for free 4 cpus, 2 GiB memory; it is first in line"
     );
     assert!(
         leader
             .explain(first)
             .summary
-            .starts_with("it does not wait: placed on")
+            .starts_with("not waiting: placed on")
     );
 }
 

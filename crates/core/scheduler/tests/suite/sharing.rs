@@ -202,7 +202,7 @@ fn who_fits_beside_the_first_in_line_may_pass_it() {
     let more = leader.of_user("dan", ask(1, 1));
     assert_eq!(leader.placed(), [beside]);
     let text = format!("{:?}", leader.explain(more).nodes[0].verdict);
-    assert!(text.contains("is before it in line"), "{text}");
+    assert!(text.contains("is ahead of it"), "{text}");
 }
 
 #[test]
@@ -540,8 +540,8 @@ fn an_experiment_that_wants_to_be_alone_is() {
     assert_eq!(leader.home(small).as_deref(), Some("b"));
     let text = format!("{:?}", leader.explain(second).nodes);
     assert!(
-        text.contains("asked to be alone there")
-            && text.contains("it asks to be alone: 2 run there"),
+        text.contains("runs an exclusive experiment")
+            && text.contains("--exclusive requires: 2 run there"),
         "{text}"
     );
 }

@@ -60,7 +60,7 @@ impl Survivor {
         if let Some(aside) = cut_short(&directory) {
             let raft = directory.join("raft");
             return refused(format!(
-                "a recovery was cut short while it changed the store: {aside} is the whole old one and nothing has begun; put it back with `mv {aside} {raft}`, then recover again",
+                "a recovery was interrupted while it changed the store: {aside} is the whole old one and nothing has begun; put it back with `mv {aside} {raft}`, then recover again",
                 aside = aside.display(),
                 raft = raft.display()
             ));
@@ -311,12 +311,12 @@ mod tests {
         let (old, raft) = (root.join("raft.incarnation-10"), root.join("raft"));
         let remedy = format!("mv {} {}", old.display(), raft.display());
         assert!(
-            said.contains("cut short") && said.contains(&remedy),
+            said.contains("interrupted") && said.contains(&remedy),
             "{said}"
         );
         // As it says.
         fs::rename(old, &raft).unwrap();
         let after = look().await;
-        assert!(!after.contains("cut short"), "{after}");
+        assert!(!after.contains("interrupted"), "{after}");
     }
 }

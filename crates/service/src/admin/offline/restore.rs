@@ -75,24 +75,24 @@ impl std::fmt::Display for Restored {
         )?;
         writeln!(
             f,
-            "{} experiments are not over; {} attempts ran when the backup was made: they are lost to this history",
+            "{} experiments have not ended; {} attempts ran when the backup was made, and count as lost",
             self.live, self.lost_attempts
         )?;
         if self.same_cluster {
             writeln!(
                 f,
-                "the machines of the old history are no members: `muster up --rejoin TOKEN` on each; nothing of theirs is ended"
+                "the old cluster's machines are not members: run `muster up --rejoin TOKEN` on each; their jobs are not stopped"
             )?;
         } else {
             writeln!(
                 f,
-                "it ends no machine and no experiment of the original. Is that one still alive? Then what waits here runs in both.\nall tokens have ended: `muster user` and `muster token` make new ones"
+                "the original cluster is not affected; if it still runs, queued experiments run in both.\nall tokens are revoked: `muster user` and `muster token` create new ones"
             )?;
         }
         if !self.lost_secrets.is_empty() {
             writeln!(
                 f,
-                "these secrets were sealed with the key of the old cluster and must be set again: {}",
+                "these secrets were encrypted with the old cluster's key and must be set again: {}",
                 self.lost_secrets.join(", ")
             )?;
         }
@@ -102,7 +102,7 @@ impl std::fmt::Display for Restored {
             let count = self.summary.missing_blobs;
             write!(
                 f,
-                "; {count} were not to be had when it was made:\n  {}",
+                "; {count} were unavailable when it was made:\n  {}",
                 names.join("\n  ")
             )?;
         }
@@ -183,7 +183,7 @@ fn check_empty(directory: &Path) -> Result<(), OfflineError> {
         let name = entry.file_name().to_string_lossy().into_owned();
         if name == RESTORING_MARK {
             return refused(format!(
-                "a restore into {} was cut short: remove that directory and restore again",
+                "a restore into {} was interrupted: remove that directory and restore again",
                 directory.display()
             ));
         }

@@ -132,7 +132,7 @@ impl Handle {
     /// it booted.
     async fn console_of(&self, instance: &Instance) -> String {
         let Some(id) = &instance.provider_id else {
-            return "its provider never promised it".to_owned();
+            return "its provider never confirmed the launch".to_owned();
         };
         let call = Call::Console {
             instance: id.clone(),
@@ -178,7 +178,10 @@ impl Handle {
         self.ask_aside(renting, instance, async move {
             let call = Call::Terminate { instance: id };
             let error = handle.ask_provider(&provider, order, call).await.err()?;
-            Some(handle.call_failed(format!("{provider} did not end it: {error}"), failures))
+            Some(handle.call_failed(
+                format!("{provider} did not terminate it: {error}"),
+                failures,
+            ))
         });
     }
 

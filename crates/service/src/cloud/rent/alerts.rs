@@ -56,13 +56,13 @@ impl Handle {
         ];
         if policy.max_instances > 0 && limits == [0; 3] {
             let text = format!(
-                "{} machines may be rented without any limit in dollars: `muster scale policy --max-per-day DOLLARS` sets one",
+                "{} instances are allowed without a budget: `muster scale policy --max-per-day DOLLARS` sets one",
                 policy.max_instances
             );
             alerts.insert("no limit".to_owned(), text);
         }
         if state.budget_left(self.cluster_time()) == Some(0) {
-            let mut text = "nothing is left of a budget for machines: none is started".to_owned();
+            let mut text = "an instance budget is spent: none is launched".to_owned();
             let (today, month) = state.surely_spent(self.cluster_time());
             let budgets = [
                 (today, policy.max_microdollars_per_day, "today"),
@@ -95,8 +95,10 @@ impl Handle {
                 continue;
             };
             let then = match machines.get(provider) {
-                Some(machines) => format!("{machines} rented machines end only by themselves"),
-                None => "none of its machines are started".to_owned(),
+                Some(machines) => format!(
+                    "{machines} instances cannot be terminated, and run until they shut themselves down"
+                ),
+                None => "none of its instances are launched".to_owned(),
             };
             let text = format!("{lost}; until then {then}");
             alerts.insert(format!("provider {provider}"), text);
@@ -152,7 +154,7 @@ fn find_refusals(
         .filter(|one| one.phase == InstancePhase::Terminating && one.failures >= END_TRIES);
     for one in ending {
         let text = format!(
-            "{} ({}) runs on and costs money, unless it has ended itself: {}; end it by hand if this lasts",
+            "{} ({}) may still run and cost money: {}; terminate it manually if this persists",
             one.id,
             one.provider_id.as_deref().unwrap_or("never promised"),
             one.failure
@@ -170,7 +172,7 @@ fn find_refusals(
             format!("; {} printed last: {}", one.id, tail(&one.console))
         });
         let text = format!(
-            "the last {} machines of the provider {provider} never became members ({}), and hardly any is started there until one does or `muster scale resume` is said{printed}",
+            "the last {} instances of the provider {provider} never joined ({}); launches are suspended until a trial instance joins or you run `muster scale resume`{printed}",
             memory.failures, memory.message
         );
         alerts.insert(format!("joins {provider}"), text);
@@ -181,7 +183,7 @@ fn find_refusals(
     for (kind, memory) in refused {
         // One for each provider: an account that lacks a right lacks it for all kinds.
         let text = format!(
-            "the provider {} refuses to start {}, and only a person can change that: {}",
+            "the provider {} refuses to launch {}, which needs an administrator's action: {}",
             kind.provider, kind.name, memory.message
         );
         alerts.insert(format!("account {}", kind.provider), text);

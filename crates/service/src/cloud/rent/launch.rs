@@ -23,7 +23,7 @@ impl Handle {
         addresses: Vec<String>,
     ) -> Result<JoinTokenText, ServiceError> {
         let missing = || {
-            let message = "this node has not got the cluster's key yet";
+            let message = "this node does not have the cluster key yet";
             ServiceError::new(ErrorKind::Unavailable, "no-key", message)
         };
         let state = self.consensus().state();

@@ -132,7 +132,7 @@ impl Handle {
                     let left = memory.blocked_until.since(now);
                     if key.is_any() {
                         return format!(
-                            "all machines: the last {} never became members ({}), none is started for {left}; `muster scale resume` tries again",
+                            "all instance types: the last {} never joined ({}), none is launched for {left}; `muster scale resume` tries again",
                             memory.failures, memory.message
                         );
                     }
@@ -239,11 +239,11 @@ fn ending(
     let mut live = state.instances().filter(|one| one.is_live());
     let found = live.find(|one| one.id.to_string() == id || one.node_name == id);
     let instance = found.ok_or_else(|| {
-        let message = format!("no rented machine {id} runs: `muster scale` lists them");
+        let message = format!("no instance {id} runs: `muster scale` lists them");
         ServiceError::new(ErrorKind::NotFound, "unknown-instance", message)
     })?;
     let reason = match request.reason.as_str() {
-        "" => "a person wants its end".to_owned(),
+        "" => "terminated on request".to_owned(),
         reason => reason.to_owned(),
     };
     let news = if instance.phase < InstancePhase::Joined {
@@ -280,7 +280,7 @@ fn changed(known: &ScalePolicy, change: &ScalePolicyView) -> Result<ScalePolicy,
         Some("always") => SpotUse::Always,
         Some(other) => {
             return Err(invalid(&format!(
-                "{other:?} says nothing about spot machines: never, resumable or always"
+                "{other:?} is not a spot policy: never, resumable or always"
             )));
         }
     };
@@ -314,7 +314,7 @@ fn changed(known: &ScalePolicy, change: &ScalePolicyView) -> Result<ScalePolicy,
     let is_new = change.user_percent.is_some() || change.max_microdollars_per_day.is_some();
     if is_new && policy.user_percent > 0 && policy.max_microdollars_per_day == 0 {
         return Err(invalid(
-            "a user's part is one of the daily limit, and there is none: set one as well (--max-per-day DOLLARS), or no part (--user-percent 0)",
+            "--user-percent needs a daily budget: set one (--max-per-day DOLLARS), or remove the share (--user-percent 0)",
         ));
     }
     Ok(policy)

@@ -68,7 +68,7 @@ impl Handle {
         let request = &experiment.spec.resources;
         if self.possible_here(state, request).is_err() {
             return match request.nodes {
-                _ if is_rentable(state, request) => "waits for a machine to be rented",
+                _ if is_rentable(state, request) => "waits for an instance to be launched",
                 1 => "no machine could ever run it",
                 _ => "too few machines could ever run it",
             }
@@ -97,7 +97,7 @@ impl Handle {
         if !why.possible_ever && is_rentable(state, &experiment.spec.resources) {
             why.possible_ever = true;
             why.summary = format!(
-                "waits for a rented machine: none that is there could run it ({})",
+                "waits for an instance: no existing node could run it ({})",
                 experiment.spec.resources
             );
             why.estimate = "when a machine was started for it".to_owned();
@@ -115,7 +115,7 @@ impl Handle {
         if let Some(machine) = starting_for(state, experiment) {
             let (id, offer) = (machine.id, &machine.offer);
             let starts = format!(
-                "starts for it: asked for {} ago, and such a machine usually takes {}",
+                "starts for it: asked for {} ago, and this type usually takes {}",
                 now.since(machine.requested_at),
                 offer.boot_ms
             );
@@ -129,7 +129,7 @@ impl Handle {
         let decision = autoscaler::decide(&situation, state.scale_policy(), now);
         let mut unserved = decision.unserved.into_iter();
         if let Some((_, why)) = unserved.find(|(id, _)| *id == experiment) {
-            return format!("no machine is started for it: {why}");
+            return format!("no instance is launched for it: {why}");
         }
         let is_for_it = |action: &Action| match action {
             Action::Launch { serves, .. } => serves.contains(&experiment),
@@ -137,15 +137,15 @@ impl Handle {
         };
         match decision.actions.iter().find(|action| is_for_it(action)) {
             Some(action) => match state.scale_paused() {
-                Some(paused) => format!("no machine is started for it: paused by {paused}"),
-                None => format!("a machine is asked for: {}", action.reason()),
+                Some(paused) => format!("no instance is launched for it: paused by {paused}"),
+                None => format!("an instance is requested: {}", action.reason()),
             },
             None => {
                 // It is planned on a machine that is on its way for another.
                 let mut starting = state.instances().filter(|one| one.is_starting());
                 let coming = starting.next_back();
                 coming.map_or_else(String::new, |machine| {
-                    let starts = "starts for others, and has room for it";
+                    let starts = "starts for other experiments, and can also fit it";
                     format!("{} {}", machine.id, self.told_of(machine, starts))
                 })
             }

@@ -146,7 +146,7 @@ async fn side(handle: &Handle, kind: Option<&TreeEntryKind>) -> Result<String, S
     };
     let bytes = match read.await {
         Ok(bytes) => bytes.unwrap_or_default(),
-        Err(error) => return Err(format!("its content cannot be had: {}", error.message)),
+        Err(error) => return Err(format!("its content is unavailable: {}", error.message)),
     };
     match std::str::from_utf8(&bytes) {
         Ok(text) if !text.contains('\0') => Ok(text.to_owned()),

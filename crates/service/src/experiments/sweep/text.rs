@@ -145,7 +145,7 @@ fn range_of(scale: Scale, word: &str, rest: &str) -> Result<Values, String> {
     };
     let number = |text: &str| {
         let number = text.parse::<f64>().ok().filter(|number| number.is_finite());
-        number.ok_or_else(|| format!("{text:?} is no number"))
+        number.ok_or_else(|| format!("{text:?} is not a number"))
     };
     let (from, to) = (number(from)?, number(to)?);
     if from >= to {
@@ -165,7 +165,8 @@ fn range_of(scale: Scale, word: &str, rest: &str) -> Result<Values, String> {
     }
     let points = points.map(|text| {
         let points = text.parse::<u32>().ok().filter(|points| *points >= 2);
-        points.ok_or_else(|| format!("{text:?} is no number of points: a whole number from 2 on"))
+        points
+            .ok_or_else(|| format!("{text:?} is not a number of points: a whole number from 2 on"))
     });
     Ok(Values::Range {
         scale,
@@ -228,12 +229,12 @@ mod tests {
             (
                 "lr=lin:0..1:1",
                 "lr=lin:0..1:1",
-                "\"1\" is no number of points",
+                "\"1\" is not a number of points",
             ),
             (
                 "lr=lin:0..1:many",
                 "lr=lin:0..1:many",
-                "\"many\" is no number of points",
+                "\"many\" is not a number of points",
             ),
         ] {
             let error = parse(text).unwrap_err().to_string();

@@ -290,7 +290,7 @@ fn refusal(ticket: &SessionTicket, error: &executor::Error) -> ServiceError {
         executor::Error::UnknownAttempt { .. } | executor::Error::NotRunning { .. } => {
             let message = format!("attempt {} of {id} is over", ticket.token.attempt);
             let error = ServiceError::new(ErrorKind::Conflict, "not-running", message);
-            error.hint(format!("`muster why {id}` says where it stands"))
+            error.hint(format!("`muster why {id}` shows its state"))
         }
         executor::Error::Port { .. } => {
             let error = ServiceError::new(ErrorKind::Conflict, "nothing-listens", message);

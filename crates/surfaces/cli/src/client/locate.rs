@@ -147,7 +147,7 @@ fn tcp_address(url: &str, surroundings: &Surroundings) -> Result<Address, Error>
     let (rest, is_tls) = match (url.strip_prefix("http://"), url.strip_prefix("https://")) {
         (Some(rest), _) => (rest, false),
         (None, Some(rest)) => (rest, true),
-        (None, None) => return Err(wrong("only http:// and https:// are spoken")),
+        (None, None) => return Err(wrong("only http:// and https:// are supported")),
     };
     let authority = rest.strip_suffix('/').unwrap_or(rest);
     if authority.contains(['/', '?', '#', '@']) {
@@ -160,7 +160,7 @@ fn tcp_address(url: &str, surroundings: &Surroundings) -> Result<Address, Error>
         .map_err(|_invalid| wrong("the host is missing or malformed"))?;
     if !is_tls && !is_this_machine(parsed.host()) {
         return Err(wrong(
-            "over http:// anybody on the way reads the token: other machines are https://",
+            "http:// would expose the token: use https:// for other machines",
         ));
     }
     let port = match parsed.port() {

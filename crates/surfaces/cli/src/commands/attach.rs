@@ -67,7 +67,7 @@ pub(super) async fn sit(id: &str, own: bool, session: &Session) -> Result<ExitCo
         match talk_once(id, &mut typed, session).await {
             Ok(Talked::Ended(ended)) => code = Some(ended),
             Ok(Talked::Lost) => {
-                terminal.note("the connection broke; coming back");
+                terminal.note("connection lost; reconnecting");
                 patience = Patience::new(RECONNECT_WINDOW);
                 code = None;
             }
@@ -75,7 +75,7 @@ pub(super) async fn sit(id: &str, own: bool, session: &Session) -> Result<ExitCo
             Ok(Talked::Left) => {
                 let id = plain(id);
                 terminal.note(&format!(
-                    "left; {id} goes on for 5 min without anybody: `muster attach {id}` comes back, `muster stop {id}` ends it"
+                    "detached; {id} keeps running for 5 min: `muster attach {id}` reattaches, `muster stop {id}` stops it"
                 ));
                 return Ok(ExitCode::SUCCESS);
             }
@@ -164,7 +164,7 @@ async fn give_up(id: &str, own: bool, session: &Session) -> Result<ExitCode, Err
         .change(|| Request::new(Method::POST, path.clone(), Payload::empty()))
         .await?;
     session.terminal.note(&format!(
-        "{id_text} is stopped: nobody would be at its terminal"
+        "{id_text} is stopped: its terminal would be unattended"
     ));
     Ok(ExitCode::from(INTERRUPTED))
 }

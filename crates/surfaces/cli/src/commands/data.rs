@@ -105,7 +105,7 @@ fn reference(text: &str) -> Result<Reference, String> {
         Some((own, version)) => {
             let version = version
                 .parse()
-                .map_err(|_wrong| format!("{version:?} is no number of a version: write NAME@3"))?;
+                .map_err(|_wrong| format!("{version:?} is not a version number: write NAME@3"))?;
             (own, Some(version))
         }
         None => (text, None),

@@ -48,7 +48,7 @@ struct Ports {
 fn ports(text: &str) -> Result<Ports, String> {
     let port = |text: &str| {
         let port = text.parse::<u16>();
-        port.map_err(|_other| format!("{text:?} is no port: write 8888, or 8080:8888"))
+        port.map_err(|_other| format!("{text:?} is not a port: write 8888, or 8080:8888"))
     };
     let (local, remote) = text.split_once(':').unwrap_or((text, text));
     let ports = Ports {

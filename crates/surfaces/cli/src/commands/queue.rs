@@ -266,7 +266,7 @@ fn text(queue: &QueueView, _look: &output::Look) -> String {
     match &queue.paused {
         Some(word) => format!("queue {name} is paused by {}", plain(word)),
         None => format!(
-            "queue {name} goes on: priority {}, weight {}, at once {}",
+            "queue {name} is active: priority {}, weight {}, at once {}",
             queue.priority,
             queue.weight,
             output::queue_limits(queue)

@@ -106,7 +106,7 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
             session.change(|| Request::json(&path, &body)).await?;
             session
                 .terminal
-                .note(&format!("{} has part {weight}", plain(user)));
+                .note(&format!("{} has weight {weight}", plain(user)));
             Ok(())
         }
         Some(Command::Remove { user }) => {
@@ -115,7 +115,7 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
             session.change(remove).await?;
             session
                 .terminal
-                .note(&format!("no token of {} works any more", plain(user)));
+                .note(&format!("all tokens of {} are revoked", plain(user)));
             Ok(())
         }
     }

@@ -157,7 +157,7 @@ async fn run_again(
     }
     let (id, repeat) = (plain(&summary.id), plain(&reply.id));
     session.terminal.note(&format!(
-        "{id} is run again as {repeat}; `muster verify {id} --against {repeat}` goes on from here"
+        "{id} is run again as {repeat}; `muster verify {id} --against {repeat}` resumes this check"
     ));
     Ok(reply.id)
 }

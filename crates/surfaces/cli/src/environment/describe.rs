@@ -316,7 +316,7 @@ fn wanted_python(
     };
     if python_fits(&wanted, "3.11.0").is_none() {
         warnings.push(format!(
-            "{wanted:?} is no version of Python that muster can read: the machine's own is used"
+            "{wanted:?} is not a Python version that muster can parse: the machine's own is used"
         ));
         return String::new();
     }

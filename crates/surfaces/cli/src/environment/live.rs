@@ -148,23 +148,21 @@ pub(super) fn capture_needed(root: &Path, code: &Code) -> Result<Found, Error> {
     let needs = code.needs(root);
     if needs.is_empty() {
         return Ok(Found::machine(
-            "the machine's own: the code has no list of packages, and imports none",
+            "the node's own: the code has no list of packages, and imports none",
         ));
     }
     let Ok(mut live) = ask(&needs.all) else {
-        return Ok(Found::machine(
-            "the machine's own: no Python is active here",
-        ));
+        return Ok(Found::machine("the node's own: no Python is active here"));
     };
     let mut missing = live.missing.iter();
     if let Some(name) = missing.find(|name| needs.is_vital(name)) {
         return Ok(Found::machine(format!(
-            "the machine's own: the code imports {name}, which your Python does not have"
+            "the node's own: the code imports {name}, which your Python does not have"
         )));
     }
     if !live.packages.iter().any(|package| package.used) {
         return Ok(Found::machine(
-            "the machine's own: the code imports only what Python brings",
+            "the node's own: the code imports only the standard library",
         ));
     }
     if !live.apart {

@@ -185,7 +185,7 @@ pub(super) fn option_value(line: &str, option: &str) -> Option<String> {
 pub(super) fn joined(directory: &str, path: &str) -> Result<String, Error> {
     let outside = || {
         problem(
-            format!("{path} is not in the code, so that it cannot go along"),
+            format!("{path} is not part of the submitted code"),
             "put it into the code, or install it here and take the active Python's packages with --env-mode live",
         )
     };
@@ -328,7 +328,10 @@ mod tests {
             write("bad.txt", bad);
             let mut files = Files::default();
             let error = files.add_requirements(root.path(), "bad.txt").unwrap_err();
-            assert!(error.to_string().contains("not in the code"), "{error}");
+            assert!(
+                error.to_string().contains("not part of the submitted code"),
+                "{error}"
+            );
         }
     }
 }

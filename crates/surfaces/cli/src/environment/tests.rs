@@ -30,7 +30,7 @@ fn the_nearest_file_above_the_command_counts_and_locks_come_first() {
     let summary = |directory: &str| find(&options(root, directory)).unwrap().summary;
     assert_eq!(
         summary("a/b"),
-        "the machine's own: the code has no list of packages, and imports none"
+        "the node's own: the code has no list of packages, and imports none"
     );
     write(root, "requirements.txt", "numpy\ntorch==2.0\n");
     assert_eq!(summary("a/b"), "requirements.txt, 2 requirements");

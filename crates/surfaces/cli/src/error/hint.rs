@@ -34,7 +34,7 @@ pub(super) fn hint(error: &Error) -> String {
             Error::Refused { view, .. } | Error::StreamFailed { view } => view.hint.clone(),
             Error::Environment { hint, .. } | Error::Setup { hint, .. } => hint.clone(),
             Error::NoSamples { view } => no_samples_hint(view),
-            Error::Unreadable { .. } => "are the node and this muster of the same version?".to_owned(),
+            Error::Unreadable { .. } => "check that the node and this muster have the same version".to_owned(),
             Error::FileTooLarge { .. }
             | Error::TreeTooLarge { .. }
             | Error::TooManyFiles { .. }
@@ -58,7 +58,7 @@ pub(super) fn hint(error: &Error) -> String {
             | Error::BadReport { .. }
             | Error::NothingToRepeat { .. } => record_hint(error),
             Error::SecretArgument { name } => format!(
-                "`muster secret set {name}` asks for it; if this was the true one, have it replaced where it is from"
+                "`muster secret set {name}` asks for it; if that was the real value, rotate it at its issuer"
             ),
             Error::NoSuchOutput { .. } | Error::NotOneFile { .. } | Error::Download { .. } => get_hint(error),
             Error::HeaderValue { .. }
@@ -78,30 +78,30 @@ pub(super) fn hint(error: &Error) -> String {
 fn source_hint(error: &Error) -> String {
     match error {
             Error::FileTooLarge { path, size, .. } => format!(
-                "allow it with --max-file-size {}, or leave it out by a line /{path} in .musterignore",
+                "allow it with --max-file-size {}, or exclude it with the line /{path} in .musterignore",
                 raised(*size)
             ),
             Error::TreeTooLarge { size, largest, .. } => format!(
-                "allow it with --max-tree-size {}, or leave things out by lines such as /{largest} in .musterignore",
+                "allow it with --max-tree-size {}, or exclude files with lines such as /{largest} in .musterignore",
                 raised(*size)
             ),
             Error::TooManyFiles { limit } if *limit > MAX_TREE_ENTRIES => {
-                "whoever reads a data set holds the list of its files in memory: pack small files into archives or shards (tar, WebDataset, Parquet), which load faster, too, or put parts of it as data sets of their own".to_owned()
+                "pack small files into shards (tar, WebDataset, Parquet), which also load faster, or split the data set".to_owned()
             }
             Error::TooManyFiles { .. } => {
-                "name a directory below, or leave things out by lines in .musterignore; many small files of a data set load faster from a few archives, too".to_owned()
+                "name a directory below, or exclude files with lines in .musterignore; many small files of a data set load faster from a few archives, too".to_owned()
             }
             Error::LinkLeavesData { path, .. } => format!(
-                "put a copy that has the files themselves (`cp -rL DIR COPY`), or leave it out by a line /{path} in .musterignore"
+                "put a copy that has the files themselves (`cp -rL DIR COPY`), or exclude it with the line /{path} in .musterignore"
             ),
             Error::BadPath { path, .. } => {
-                format!("leave it out by a line /{path} in .musterignore")
+                format!("exclude it with the line /{path} in .musterignore")
             }
             Error::Changed { .. } => "try again when nothing writes to it".to_owned(),
             Error::IgnoreFile { .. } => {
                 "patterns are paths with *, ** and ?, with / at the front (from the root) or at the end (a directory), or ! in front (not ignored)".to_owned()
             }
-            Error::GitStart { .. } => "install git, or submit without the code by --no-source".to_owned(),
+            Error::GitStart { .. } => "install git, or submit without the code, with --no-source".to_owned(),
             Error::Git { .. } => "--no-source submits without the code".to_owned(),
             Error::GitOutput { .. } => {
                 "commit the large changes, or allow more with --max-file-size".to_owned()
@@ -132,7 +132,7 @@ fn inside_hint(error: &Error) -> String {
         Error::Listen { .. } => {
             "give another port of this machine in front: LOCAL:REMOTE, or 0 for a free one"
         }
-        Error::Session(_) => "are the node and this muster of the same version?",
+        Error::Session(_) => "check that the node and this muster have the same version",
         Error::SessionLost => "`muster why` says whether the experiment still runs",
         _ => "",
     };
@@ -143,7 +143,7 @@ fn inside_hint(error: &Error) -> String {
 fn get_hint(error: &Error) -> String {
     match error {
         Error::NoSuchOutput { experiment, .. } => {
-            format!("`muster get {experiment} --list` says what it left")
+            format!("`muster get {experiment} --list` lists its outputs")
         }
         Error::NotOneFile { .. } => {
             "name the file after the experiment, or fetch them into --to DIR".to_owned()
@@ -161,7 +161,7 @@ fn trust_hint(error: &Error) -> String {
             "run `chmod 600 {}`, and revoke the token if somebody may have read it",
             path.display()
         ),
-        _ => "does the node speak TLS there, and is the certificate the one that `muster up` told of on that machine? If it is not, somebody may stand between".to_owned(),
+        _ => "check that the node uses TLS there, with the certificate that its `muster up` printed; another certificate may mean that the connection is intercepted".to_owned(),
     }
 }
 

@@ -50,10 +50,10 @@ pub(crate) fn storage(view: &StorageView, look: &Look) -> String {
         ]);
     }
     let mut text = sheet.text();
-    text.push_str("needed: named by experiments, data sets or kept packages; new: sent within the last 24 h\n");
+    text.push_str("needed: referenced by experiments, data sets or cached packages; new: uploaded within the last 24 h\n");
     for node in view.nodes.iter().filter(|node| !node.far.is_empty()) {
         text.push_str(&format!(
-            "far store of {}: {}\n",
+            "object storage of {}: {}\n",
             plain(&node.node),
             plain(&node.far)
         ));

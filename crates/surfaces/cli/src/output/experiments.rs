@@ -18,7 +18,7 @@ const WIDE_ONLY: [usize; 2] = [4, 7];
 /// The table of experiments.
 pub(crate) fn experiments(list: &ExperimentList, look: &Look) -> String {
     if list.experiments.is_empty() {
-        return "no experiments (those that ended are shown by --all)\n".to_owned();
+        return "no live experiments (--all includes ended ones)\n".to_owned();
     }
     let heads = [
         "ID",

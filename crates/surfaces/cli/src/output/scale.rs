@@ -17,7 +17,7 @@ pub(crate) fn scale(view: &ScaleView, look: &Look) -> String {
         text += &format!("attention: {}\n", plain(alert));
     }
     if let Some(paused) = &view.paused {
-        text += &format!("paused by {}: no machine is started\n", plain(paused));
+        text += &format!("paused by {}: no instance is launched\n", plain(paused));
     }
     text += &format!(
         "{}\nspent {} today, {} this month (UTC)\n{}\n",
@@ -29,24 +29,24 @@ pub(crate) fn scale(view: &ScaleView, look: &Look) -> String {
     if view.voters_microdollars_per_hour > 0 {
         let voters: Vec<_> = view.voters.iter().map(|name| plain(name)).collect();
         text += &format!(
-            "standing cost {} an hour for those who vote: {}\n",
+            "fixed cost {} an hour for the voters: {}\n",
             Dollars(view.voters_microdollars_per_hour),
             voters.join(", ")
         );
     }
     if view.providers.is_empty() {
-        text += "no member has a provider of machines: see [providers] in the settings\n";
+        text += "no node has a provider: run `muster scale init ec2`, or add [providers] to its settings\n";
     }
     for provider in &view.providers {
-        let host = provider.host.as_deref().unwrap_or("nobody who is there");
+        let host = provider.host.as_deref().unwrap_or("no live node");
         text += &format!(
-            "provider {} at {}: {} kinds of machines\n",
+            "provider {} at {}: {} offers\n",
             plain(&provider.name),
             plain(host),
             provider.offers
         );
         if provider.offers == 0 {
-            text += "  `muster scale doctor` says what it lacks\n";
+            text += "  `muster scale doctor` shows what is missing\n";
         }
         for blocked in &provider.blocked {
             text += &format!("  {}\n", plain(blocked));
@@ -61,10 +61,10 @@ pub(crate) fn scale(view: &ScaleView, look: &Look) -> String {
 fn policy(policy: &ScalePolicyView) -> String {
     let machines = policy.max_instances.unwrap_or(0);
     if machines == 0 {
-        return "no machines may be rented: `muster scale policy --max-instances N` allows it"
+        return "no instances are allowed: `muster scale policy --max-instances N` allows it"
             .to_owned();
     }
-    let mut words = vec![format!("at most {machines} machines")];
+    let mut words = vec![format!("at most {machines} instances")];
     if let Some(gpus) = policy.max_gpus.filter(|gpus| *gpus > 0) {
         words.push(format!("{gpus} GPUs"));
     }
@@ -89,13 +89,13 @@ fn policy(policy: &ScalePolicyView) -> String {
         }),
     );
     if let Some((from, to)) = policy.quiet_hours.filter(|(from, to)| from != to) {
-        words.push(format!("none started from {from} to {to} h UTC"));
+        words.push(format!("no launches from {from} to {to} h UTC"));
     }
     if let Some(keep) = policy.keep_instances.filter(|keep| *keep > 0) {
         words.push(format!("{keep} kept always"));
     }
     if let Some(limit) = policy.idle_limit_ms.filter(|limit| *limit > 0) {
-        words.push(format!("what does nothing for {} is ended", span(limit)));
+        words.push(format!("jobs idle for {} are stopped", span(limit)));
     }
     if let Some(spot) = &policy.spot {
         words.push(format!("spot: {}", plain(spot)));
@@ -142,7 +142,7 @@ pub(crate) fn scale_plan(plan: &ScalePlanView, _look: &Look) -> String {
     let mut lines = Vec::new();
     if let Some(paused) = &plan.paused {
         lines.push(format!(
-            "paused by {}: nothing of this is done",
+            "paused by {}: this plan is not carried out",
             plain(paused)
         ));
     }
@@ -155,11 +155,11 @@ pub(crate) fn scale_plan(plan: &ScalePlanView, _look: &Look) -> String {
         ));
     }
     if plan.actions.is_empty() && plan.unserved.is_empty() {
-        lines.push("nothing to start and nothing to give back".to_owned());
+        lines.push("nothing to launch or terminate".to_owned());
     }
     if let Some(time) = plan.look_again_in_ms {
         lines.push(format!(
-            "looked at again in {}, or when something changes",
+            "reviewed again in {}, or when something changes",
             span(time)
         ));
     }
@@ -169,7 +169,7 @@ pub(crate) fn scale_plan(plan: &ScalePlanView, _look: &Look) -> String {
 /// Machines with the reasons of their lives.
 pub(crate) fn scale_history(history: &ScaleHistoryView, _look: &Look) -> String {
     if history.instances.is_empty() {
-        return "no machine has been rented yet".to_owned();
+        return "no instance has been launched yet".to_owned();
     }
     let one = |one: &InstanceView| {
         let mut text = format!(
@@ -197,7 +197,7 @@ pub(crate) fn scale_history(history: &ScaleHistoryView, _look: &Look) -> String 
 /// What providers say of themselves.
 pub(crate) fn scale_checks(checks: &[ProviderCheckView], look: &Look) -> String {
     if checks.is_empty() {
-        return "no member has a provider of machines: see [providers] in the settings".to_owned();
+        return "no node has a provider: run `muster scale init ec2`, or add [providers] to its settings".to_owned();
     }
     let mut sheet = Sheet::new(&["PROVIDER", "CHECK", "STATE", "WHAT WAS FOUND"], look);
     for check in checks {
@@ -234,7 +234,7 @@ pub(crate) fn cost(cost: &CostView, look: &Look) -> String {
         ]);
     }
     let mut text = format!(
-        "since {}\n\n{}\n\nexperiments {}, of it {} for attempts that came to nothing and {} for GPUs that did nothing\nmachines {}: rented {}, own {}; {} of it used by no experiment",
+        "since {}\n\n{}\n\nexperiments {}, of it {} for lost work and {} for idle GPUs\nmachines {}: rented {}, own {}; {} of it used by no experiment",
         moment(cost.since),
         sheet.text().trim_end(),
         Dollars(cost.used_microdollars),

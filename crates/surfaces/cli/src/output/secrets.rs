@@ -31,7 +31,7 @@ pub(crate) fn secrets(secrets: &[SecretView], look: &Look) -> String {
     let mut text = sheet.text();
     if secrets.iter().any(|secret| secret.is_lost) {
         text.push_str(
-            "\nthe cluster was restored as a new one, which cannot open what the old one sealed\n",
+            "\nthe cluster was restored as a new one, which cannot decrypt the old one's secrets\n",
         );
     }
     text
@@ -63,7 +63,7 @@ SECRET    FOR          SET                BY     LAST USED
 HF_TOKEN  you          2 h ago            ada@a  1 h ago by eve@b, 4h1s9kq2
 INDEX     all members  must be set again  ada@a  never
 
-the cluster was restored as a new one, which cannot open what the old one sealed
+the cluster was restored as a new one, which cannot decrypt the old one's secrets
 ";
         assert_eq!(text, expected, "\n{text}");
     }

@@ -88,7 +88,7 @@ pub(crate) fn usage_lines(view: &SamplesView) -> Vec<(&'static str, String)> {
             ),
         ));
     } else if asked.gpu_milli > 0 {
-        lines.push(("gpu", "no driver told what was used".to_owned()));
+        lines.push(("gpu", "no driver reported its usage".to_owned()));
     }
     if let Some(vram) = summary.peak_vram_bytes.filter(|_| !is_apart) {
         let vram = of_asked(vram, asked.vram_bytes, bytes, "");

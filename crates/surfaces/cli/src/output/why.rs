@@ -11,7 +11,7 @@ pub(crate) fn why(view: &WhyView, look: &Look) -> String {
     let state = look.paint(Mood::of(&view.state), &plain(&view.state));
     let mut text = format!("{} is {state}: {}\n", plain(&view.id), plain(&view.summary));
     if view.position > 0 {
-        text.push_str(&format!("place {} in the waiting order\n", view.position));
+        text.push_str(&format!("position {} in the queue\n", view.position));
         let told = [
             ("rule", &view.rule),
             ("start", &view.estimate),
@@ -101,7 +101,7 @@ mod tests {
         let text = why(&view, &Look::plain_at(0));
         let expected = "\
 0a1b2c3d is queued: no node has 8 free cpus
-place 2 in the waiting order
+position 2 in the queue
 rule: class 0
 start: in 1 h
 rented: i-1a starts for it

@@ -16,7 +16,8 @@ use crate::identity::Authenticated;
 const JSON: [(header::HeaderName, &str); 1] = [(header::CONTENT_TYPE, "application/json")];
 
 /// The document, made once: it can't change while the program runs.
-static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| crate::openapi_with_bounds().to_string().into());
+static DOCUMENT: LazyLock<Bytes> =
+    LazyLock::new(|| crate::openapi_with_bounds().to_string().into());
 
 /// Says that the process answers; nothing about the cluster.
 #[utoipa::path(get, path = "/api/v1/health", tag = "cluster", security(()),

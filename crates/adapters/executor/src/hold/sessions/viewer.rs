@@ -38,7 +38,7 @@ pub(super) fn show(pump: &mut Pump, screen: &Screen, size: TerminalSize) -> io::
     }
     let code = seat.code();
     if code.is_none() {
-        let line = "somebody else came to this terminal".to_owned();
+        let line = "another client attached to this terminal".to_owned();
         pump.tell(&SessionFrame::Said(line));
     }
     pump.finish(code.unwrap_or(TAKEN_OVER))

@@ -266,12 +266,12 @@ impl Supervisor {
     /// In words.
     fn why(&self, reason: &StopReason) -> String {
         match reason {
-            StopReason::Requested { by } => format!("stop asked for by {by}"),
+            StopReason::Requested { by } => format!("stop requested by {by}"),
             StopReason::TimeLimit => {
                 format!("time limit of {}", DurationMs(self.order.time_limit_ms))
             }
             StopReason::Idle => format!(
-                "it wrote nothing and used neither a processor nor a GPU nor a disk for {}",
+                "it printed nothing and used no CPU, GPU or disk for {}",
                 DurationMs(self.order.idle_limit_ms)
             ),
             StopReason::LeaseLost => "the node's lease ended without being renewed".to_owned(),
@@ -301,7 +301,7 @@ impl Supervisor {
             None => Some("by its file".to_owned()), // Which the node has made.
         };
         let Some(asked) = asked else {
-            let line = format!("nothing of it takes {request} for a request to save its work");
+            let line = format!("none of its processes handles {request} as a checkpoint request");
             say(&mut self.recorder, &line);
             return self.stop(reason, grace_ms, now_ms);
         };

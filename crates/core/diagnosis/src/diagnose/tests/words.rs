@@ -345,7 +345,7 @@ fn shells_and_loaders_name_what_is_missing() {
     let full = of_stderr(1, "cp: error writing '/out/a': No space left on device\n");
     assert!(
         full.evidence
-            .contains(&"the disk of the experiment has 4 KiB free".to_owned()),
+            .contains(&"the experiment's disk has 4 KiB free".to_owned()),
         "{full:?}"
     );
 }
