@@ -51,6 +51,9 @@ pub(crate) struct Arguments {
     /// Size of the file that is brought to other nodes, in MiB.
     #[arg(long, default_value_t = 1_024)]
     pub(crate) spread_mib: usize,
+    /// Files of 4 KiB that are brought to another node.
+    #[arg(long, default_value_t = 100_000)]
+    pub(crate) spread_files: usize,
     /// Keep the directories of the run.
     #[arg(long)]
     pub(crate) keep: bool,
@@ -82,6 +85,8 @@ pub(crate) enum What {
     Spread,
     /// The first line of a program with its code and packages.
     FirstLine,
+    /// The run time of a training loop under muster and without it.
+    Overhead,
     /// Kueue's generator of workloads: wall time on three nodes.
     Kueue,
     /// All of them but the last.

@@ -7,24 +7,21 @@ use anyhow::Context as _;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
-use crate::stamp;
-
-/// Prints its version, then for each line of input submits a task and prints when it began to.
+/// Prints its version, then for each line of input runs a task and prints the milliseconds until it started.
 const SCRIPT: &str = r#"
 import importlib.metadata, sys, time
 from hyperqueue import Job, LocalCluster
 from hyperqueue.cluster import WorkerConfig
 
-program, flag, file = sys.argv[1:4]
 with LocalCluster(worker_config=WorkerConfig(cores=2)) as cluster:
     client = cluster.client()
     print("report", importlib.metadata.version("hyperqueue"), flush=True)
     for _ in sys.stdin:
         job = Job()
-        job.program([program, flag, file], stdout=None, stderr=None)
+        job.program(["date", "+%s%N"], stdout="started", stderr=None)
         began = time.time_ns()
-        client.submit(job)
-        print("report", began, flush=True)
+        client.wait_for_jobs([client.submit(job)])
+        print("report", (int(open("started").read()) - began) / 1e6, flush=True)
 "#;
 /// What begins the lines of the script, among those that `HyperQueue` prints by itself.
 const PREFIX: &str = "report ";
@@ -39,19 +36,10 @@ pub(crate) struct HyperQueue {
 }
 
 impl HyperQueue {
-    /// Starts it; its tasks stamp `stamps`.
-    pub(crate) async fn start(
-        python: &Path,
-        directory: &Path,
-        stamps: &Path,
-    ) -> anyhow::Result<Self> {
-        let program = std::env::current_exe().context("find the path of this program")?;
+    pub(crate) async fn start(python: &Path, directory: &Path) -> anyhow::Result<Self> {
         let log = std::fs::File::create(directory.join("hyperqueue.log"))?;
         let mut child = Command::new(python)
             .args(["-c", SCRIPT])
-            .arg(program)
-            .arg(stamp::FLAG)
-            .arg(stamps)
             .current_dir(directory)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -71,8 +59,8 @@ impl HyperQueue {
         })
     }
 
-    /// Submits one task; returns when the submission began, in nanoseconds since the epoch.
-    pub(crate) async fn submit(&mut self) -> anyhow::Result<u64> {
+    /// Runs one task; returns the milliseconds from its submission to its start.
+    pub(crate) async fn time_to_start(&mut self) -> anyhow::Result<f64> {
         self.input.write_all(b"go\n").await?;
         self.input.flush().await?;
         next(&mut self.output)

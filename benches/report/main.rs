@@ -1,6 +1,6 @@
 //! The figures of this program beside those of what a user would pick instead, measured in the same minutes.
 //!
-//! `cargo bench --bench report -- [submits|start|failover|death|idle|records|rented|first-line|spread|tasks|kueue|all]` starts real nodes on 127.0.0.1 in directories
+//! `cargo bench --bench report -- [submits|start|failover|death|idle|records|rented|first-line|overhead|spread|tasks|kueue|all]` starts real nodes on 127.0.0.1 in directories
 //! of their own, and the peers likewise: etcd for submits, failover and idling, `HyperQueue` for starts. Nothing here is
 //! a test: a noisy machine moves every figure, which is why each has its peer's of the same minutes and a ratio.
 
@@ -16,12 +16,12 @@ mod idle;
 mod kueue;
 mod load;
 mod muster;
+mod overhead;
 mod process;
 mod protobuf;
 mod records;
 mod rented;
 mod spread;
-mod stamp;
 mod start;
 mod submits;
 mod table;
@@ -35,12 +35,6 @@ use arguments::{Arguments, What};
 use table::{Table, say};
 
 fn main() -> ExitCode {
-    let mut words = std::env::args_os().skip(1);
-    if words.next().is_some_and(|first| first == stamp::FLAG)
-        && let Some(file) = words.next()
-    {
-        return stamp::append(file.as_ref());
-    }
     if std::env::args_os().len() == 1 {
         // `cargo test --all-targets` runs benches too, without the `--bench` that `cargo bench` adds.
         say("nothing is measured without being asked for: cargo bench --bench report");
@@ -87,6 +81,9 @@ async fn measure(arguments: &Arguments, table: &mut Table) -> anyhow::Result<()>
     }
     if wanted(What::FirstLine) {
         first_line::measure(arguments, table).await?;
+    }
+    if wanted(What::Overhead) {
+        overhead::measure(arguments, table).await?;
     }
     if wanted(What::Spread) {
         spread::measure(arguments, table).await?;

@@ -18,10 +18,14 @@ use crate::exchange::{Piece, connect_http1, read_whole};
 use crate::load::Writer;
 use crate::process::{Server, disk_bytes, end_all_below};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_muster");
 const NAMES: [&str; 5] = ["anna", "berta", "carl", "dora", "emil"];
 /// Longest wait for a step of the cluster's making: far beyond what a loaded machine takes.
 const PATIENCE: Duration = Duration::from_secs(120);
+
+/// The program under test: `BENCH_MUSTER`, or the one that cargo built.
+pub(crate) fn executable() -> String {
+    std::env::var("BENCH_MUSTER").unwrap_or_else(|_| env!("CARGO_BIN_EXE_muster").to_owned())
+}
 
 /// Three nodes or five; killed when dropped.
 #[derive(Debug)]
@@ -233,7 +237,7 @@ impl Cluster {
 
     /// The same, not started yet, with what it prints for people.
     pub(crate) fn program(&self, words: &[&str]) -> Command {
-        let mut command = Command::new(PROGRAM);
+        let mut command = Command::new(executable());
         let socket = socket(self.directory.path(), NAMES[0]);
         command
             .arg("--node")
@@ -270,7 +274,7 @@ impl Node {
         let out = directory.join(format!("{name}.out"));
         let log = directory.join(format!("{name}.log"));
         std::fs::write(&out, b"")?;
-        let mut command = Command::new(PROGRAM);
+        let mut command = Command::new(executable());
         command
             .args(["up", "--name", name, "--listen", "127.0.0.1:0"])
             .args(["--port", "0", "--no-mdns", "--data-dir"])
@@ -315,7 +319,7 @@ fn address_in(said: &str) -> Option<SocketAddr> {
 
 /// The command line at the first node, as a person uses it.
 async fn command_line(directory: &Path, words: &[&str]) -> anyhow::Result<Value> {
-    let mut command = Command::new(PROGRAM);
+    let mut command = Command::new(executable());
     command
         .arg("--node")
         .arg(socket(directory, NAMES[0]))
@@ -412,6 +416,20 @@ impl Client {
             bail!("{status}: {}", String::from_utf8_lossy(&answer));
         }
         Ok(())
+    }
+
+    /// Waits for the end of an experiment, and returns what it printed.
+    pub(crate) async fn output(&mut self, id: &str) -> anyhow::Result<String> {
+        let request = Request::builder().uri(format!("/api/v1/experiments/{id}/logs?follow=true"));
+        let (_, events) = self.send(request, Bytes::new()).await?;
+        let events = String::from_utf8_lossy(&events);
+        let items = events
+            .lines()
+            .filter_map(|line| serde_json::from_str::<Value>(line.strip_prefix("data:")?).ok()); // Other lines are no items.
+        Ok(items
+            .filter(|item| item["stream"] == "stdout")
+            .filter_map(|item| item["text"].as_str().map(str::to_owned))
+            .collect())
     }
 
     pub(crate) async fn get(&mut self, path: &str) -> anyhow::Result<Value> {

@@ -30,10 +30,10 @@ pub(crate) async fn measure(arguments: &Arguments, table: &mut Table) -> anyhow:
         "price_microdollars_per_hour": 50_000,
     });
     std::fs::write(&offers, json!({ "offers": [offer] }).to_string())?;
-    let program = env!("CARGO_BIN_EXE_muster");
+    let program = crate::muster::executable();
     let words = json!(["provide-local", program, cloud, offers]).to_string();
     let settings = [
-        ("MUSTER_PROVIDERS__CLOUD__PROGRAM", program),
+        ("MUSTER_PROVIDERS__CLOUD__PROGRAM", program.as_str()),
         ("MUSTER_PROVIDERS__CLOUD__ARGUMENTS", &words),
     ];
     let cluster = Cluster::start_with(1, &settings).await?;

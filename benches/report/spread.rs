@@ -1,4 +1,4 @@
-//! One large file from one node to others, beside `rsync` and a plain copy with its BLAKE3 hash.
+//! One large file, and many small ones, from one node to others, beside `rsync` and a plain copy with its BLAKE3 hash.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -54,6 +54,36 @@ pub(crate) async fn measure(arguments: &Arguments, table: &mut Table) -> anyhow:
         }
         std::fs::remove_dir_all(&source)?;
     }
+    small_files(&cluster, directory.path(), arguments.spread_files, table).await
+}
+
+async fn small_files(
+    cluster: &Cluster,
+    directory: &Path,
+    count: usize,
+    table: &mut Table,
+) -> anyhow::Result<()> {
+    let source = directory.join("small");
+    for number in 0..count {
+        let class = source.join((number / 1_000).to_string());
+        std::fs::create_dir_all(&class)?;
+        std::fs::write(
+            class.join(number.to_string()),
+            format!("{number:08}").repeat(512),
+        )?;
+    }
+    let path = source.to_str().context("the path is not text")?;
+    cluster
+        .command(&["data", "put", path, "--name", "small"])
+        .await?;
+    let ours = ours(cluster, "small", 1).await?;
+    let rsync = copied(&source, &directory.join("copies"), 1, Copier::Rsync).await;
+    table.add(Row {
+        figure: format!("spread: {count} files of 4 KiB to 1 node (s)"),
+        ours,
+        peer: rsync.ok().map(|seconds| ("rsync", seconds)), // Shown as not measured.
+        target: "<= 1 x",
+    });
     Ok(())
 }
 
@@ -120,7 +150,7 @@ async fn copied(file: &Path, to: &Path, receivers: usize, copier: Copier) -> any
             Copier::Rsync => Command::new("rsync"),
             Copier::Hashed => Command::new("cp"),
         };
-        let done = command.arg(file).arg(&copy).status().await?;
+        let done = command.arg("-r").arg(file).arg(&copy).status().await?;
         if !done.success() {
             bail!("the copy ended with {done}");
         }

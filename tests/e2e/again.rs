@@ -233,7 +233,7 @@ fn one_that_ended_long_ago_is_rerun_from_the_archive_until_its_code_is_gone() {
     for command in ["rerun", "clone"] {
         let said = a.muster(&[command, &original]).failure(1);
         assert!(
-            said.contains("data.txt of its code cannot be had"),
+            said.contains("data.txt of its code is unavailable"),
             "{said}"
         );
         assert!(
@@ -353,7 +353,7 @@ fn code_of_another_machine_that_is_away_is_named_as_unknown() {
     let mut compare = a.client(&["compare", &one, &two]);
     let page = run(&mut compare, "muster compare").success();
     assert!(
-        page.contains("changed a.txt (its content cannot be had"),
+        page.contains("changed a.txt (its content is unavailable"),
         "{page}"
     );
 }

@@ -398,7 +398,7 @@ print('it has all of it')";
     let cause = detail.cause.expect("it ended");
     assert_eq!(cause.kind, "host-out-of-memory", "{page}");
     let evidence = cause.evidence.join("\n");
-    assert!(evidence.contains("limit 96 MiB, most held 9"), "{evidence}");
+    assert!(evidence.contains("limit 96 MiB, peak 9"), "{evidence}");
     let advice = cause.advice.join("\n");
     assert!(advice.contains("`--memory`"), "{advice}");
 }

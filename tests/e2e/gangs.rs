@@ -268,7 +268,7 @@ fn a_gang_that_misses_a_machine_waits_and_says_for_how_many() {
         let why: WhyView = serde_json::from_str(&output.out).ok()?; // an election may be under way
         // A leader of this moment takes a while to know who is gone.
         why.summary
-            .contains("2 of the 3 have room now")
+            .contains("2 of the 3 nodes are free now")
             .then_some(why)
     });
     assert!(why.possible_ever, "{why:?}");

@@ -807,7 +807,7 @@ fn beyond_loopback_the_api_needs_a_token_and_speaks_tls() {
     let other = format!("sha256:{}", "0".repeat(64));
     let said = client(&["--pin", &other, "ls"]).failure(1);
     assert!(
-        said.contains("fingerprint") && said.contains("between"),
+        said.contains("fingerprint") && said.contains("intercepted"),
         "{said}"
     );
     // Plain text gets no answer, and the certificate stays the same.

@@ -160,7 +160,7 @@ fn only_the_owner_and_administrators_go_inside_and_only_where_it_runs() {
     assert!(terminal.contains("terminal"), "{terminal}");
     let waiting = a.submit(&["--cpus", "1000", "--", "true"]);
     let early = a.muster(&["exec", &waiting, "--", "true"]).failure(1);
-    assert!(early.contains("waits for resources"), "{early}");
+    assert!(early.contains("is queued"), "{early}");
     // A ticket of nobody.
     let (status, body) = a.post("/api/v1/sessions", r#"{"ticket":"00"}"#);
     assert_eq!(status, 400, "{body}");

@@ -167,7 +167,7 @@ fn roles_are_given_and_left_to_the_rule_again() {
     let laptop = lab.machine("laptop");
     laptop.up(&["--no-work", "--join", &a.first_token()]);
     let refused = a.muster(&["node", "promote", "laptop"]).failure(1);
-    assert!(refused.contains("may_vote is off"), "{refused}");
+    assert!(refused.contains("may not vote"), "{refused}");
 }
 
 #[test]

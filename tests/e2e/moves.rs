@@ -258,7 +258,7 @@ fn who_cannot_be_moved_is_told_why_and_goes_on() {
         (vec!["migrate", &plain], "has no checkpoints"),
         (vec!["migrate", &saves, "--to", "b"], "runs there already"),
         (vec!["migrate", &saves, "--to", "nobody"], "nobody"),
-        (vec!["migrate", &waits], "waits for resources"),
+        (vec!["migrate", &waits], "waits for a place"),
         (
             vec!["run", "--no-source", "--checkpoint", "../x", "--", "true"],
             "cannot be a directory of checkpoints",

@@ -228,7 +228,7 @@ fn what_is_deleted_or_past_its_time_gives_its_room_back_and_the_rest_stays() {
     a.wait_end(&id);
     wait_until(PATIENCE, "its time is over", || {
         let said = a.muster(&["get", &brief, "--list"]).err;
-        said.contains("is gone: kept for 1 s after its end")
+        said.contains("are deleted: kept for 1 s after its end")
             .then_some(())
     });
     a.muster(&["get", &id, "--list"]).success();

@@ -198,7 +198,8 @@ fn a_cloud_that_is_down_is_asked_ever_more_seldom_and_for_no_second_machine() {
     );
     wait_until(PATIENCE, "people are told which machine runs on", || {
         let view: ScaleView = a.ask(&["scale"]);
-        let told = |one: &String| one.contains("runs on") && one.contains("the cloud is down");
+        let told =
+            |one: &String| one.contains("may still run") && one.contains("the cloud is down");
         view.alerts.iter().any(told).then_some(())
     });
     let launches = cloud.failed_launches();

@@ -540,7 +540,7 @@ fn who_waits_for_a_rented_machine_is_told_so() {
     // This one has none there, and gets no machine: one is allowed.
     let large = submit(&a, &["--cpus", "2"], &["true"]);
     let why: WhyView = a.ask(&["why", &large]);
-    assert!(why.renting.contains("1 of at most 1 machines"), "{why:?}");
+    assert!(why.renting.contains("1 of at most 1 instances"), "{why:?}");
     wait_until(PATIENCE, "it is said how long they wait", || {
         let view: ScaleView = a.ask(&["scale"]);
         assert!(view.demand.contains("3 wait"), "{view:?}");

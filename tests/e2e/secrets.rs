@@ -171,7 +171,7 @@ fn what_runs_on_a_node_that_ends_in_order_has_minutes() {
     wait_lines(other, &job, 5);
     assert!(node.terminate().success());
     let ledger = other.muster(&["audit", "--experiment", &job]).success();
-    assert!(ledger.contains("ends in order"), "{ledger}");
+    assert!(ledger.contains("is restarting"), "{ledger}");
     // Longer than the lease of young work, which would be given up by now.
     let young = DurationMs(7_000);
     let begun = std::time::Instant::now();

@@ -384,7 +384,7 @@ fn what_waits_says_its_place_the_rule_what_is_short_and_when_it_may_start() {
         "waits for free 2 cpus",
         "1 is ahead of it",
         "position 2 in the queue",
-        "class 0; queue default has 100.0 % of the cluster now",
+        "class 0; queue default uses 100.0 % of the cluster now",
         "then by priority (0) and age",
         "end by then, based on their --time",
         &format!("needs 2 cpus, has 0 of 4 free (booked by {runs} of "),

@@ -356,7 +356,7 @@ async fn memory_over_the_limit_is_out_of_memory() {
     println!("{:?}", ended.cause.evidence);
     assert!(ended.peak_memory_bytes > 32 << 20, "{ended:?}");
     let evidence = ended.cause.evidence.join("\n");
-    assert!(evidence.contains("limit 64 MiB, most held "), "{evidence}");
+    assert!(evidence.contains("limit 64 MiB, peak "), "{evidence}");
     assert!(ended.cause.advice[0].contains("--memory"), "{ended:?}");
 }
 

@@ -385,7 +385,7 @@ fn a_queue_causes_no_more_than_it_may_and_the_others_go_on() {
     let decision = decide(&situation, &limited, NOW);
     assert!(
         matches!(&decision.actions[..], [Action::Evacuate { instance, reason }]
-            if *instance == InstanceId(1) && reason.contains("its queue default has caused $1.00")),
+            if *instance == InstanceId(1) && reason.contains("its queue default has spent $1.00")),
         "{decision:?}"
     );
 }
@@ -480,7 +480,7 @@ fn two_half_used_machines_become_one_and_it_stays_so() {
         panic!("{decision:?}");
     };
     assert_eq!(*instance, InstanceId(2));
-    let told = "large at $1.20/h would do on i-1 (large), which runs anyway: that saves $";
+    let told = "large at $1.20/h fit on i-1 (large), which runs anyway: migrating saves $";
     assert!(reason.contains(told), "{reason}");
 
     // Nothing takes its room while what runs there saves its work.

@@ -33,7 +33,7 @@ fn node(name: &str) -> NodeId {
 fn facts(name: &str) -> NodeFacts {
     NodeFacts {
         name: name.to_owned(),
-        version: String::new(),
+        version: NodeFacts::own_version(),
         control_addresses: Vec::new(),
         bulk_addresses: Vec::new(),
         takes_work: true,

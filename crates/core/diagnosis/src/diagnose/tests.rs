@@ -104,7 +104,7 @@ fn what_the_kernel_counted_comes_first_and_shows_the_curve() {
     assert_eq!(cause.kind, CauseKind::HostOutOfMemory);
     println!("{cause:#?}");
     assert!(
-        cause.evidence[1].contains("limit 1 GiB, most held 1 GiB"),
+        cause.evidence[1].contains("limit 1 GiB, peak 1 GiB"),
         "{cause:?}"
     );
     assert_eq!(

@@ -53,7 +53,7 @@ fn a_gang_gets_a_node_for_each_rank_or_nothing() {
     assert!(homes(&leader, second).is_empty());
     let why = leader.explain(second);
     assert!(
-        why.summary.contains("1 of the 2 have room now"),
+        why.summary.contains("1 of the 2 nodes are free now"),
         "{}",
         why.summary
     );
@@ -99,7 +99,7 @@ fn ranks_go_to_nodes_that_reach_each_other() {
         panic!("{alone:?}")
     };
     assert!(
-        lines[0].contains("direct way to no other machine"),
+        lines[0].contains("direct connection to no other machine"),
         "{lines:?}"
     );
 }
@@ -192,7 +192,7 @@ fn a_gang_that_waits_in_front_is_not_delayed_by_what_fits_behind_it() {
     assert_eq!(homes(&leader, short).len(), 1);
     let why = leader.explain(long);
     let kept = format!("{:?}", why.nodes);
-    assert!(kept.contains(&format!("is kept for {gang}")), "{kept}");
+    assert!(kept.contains(&format!("is reserved for {gang}")), "{kept}");
     let estimate = leader.explain(gang).estimate;
     assert!(
         estimate.starts_with("in ") && estimate.contains("a, b, c") || estimate.contains("c"),
