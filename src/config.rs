@@ -317,12 +317,9 @@ impl Config {
         let join = join_token(flags)?;
         let copies = copies::copy_times(&raw)?;
         let jobs = jobs::jobs(&raw)?;
-        let http = raw
-            .api_address
-            .parse()
-            .map(|ip| SocketAddr::new(ip, raw.port));
-        let http = http
-            .with_context(|| format!("api_address {:?} is not an IP address", raw.api_address))?;
+        let ip = raw.api_address.parse();
+        let ip = ip.with_context(|| format!("invalid api_address {:?}", raw.api_address))?;
+        let http = SocketAddr::new(ip, raw.port);
         let tls = tls_files(&raw, http, &data_directory, &name)?;
         let own_machine = own_machine::own_machine(&raw)?;
         Ok(Self {

@@ -125,7 +125,7 @@ fn assert_nothing_lost(lab: &Lab, nodes: &[Node], jobs: &BTreeMap<usize, String>
     for (id, node) in std::iter::zip(runs.lines(), nodes.iter().cycle()) {
         let read = |below: &str| node.get(&format!("/api/v1/experiments/{id}{below}")).1;
         assert!(read("").contains(r#""state":"finished""#), "{}", read(""));
-        assert_eq!(read("/outputs/file?path=id.txt"), id);
+        assert_eq!(read("/outputs/file?path=artifacts/id.txt"), id);
         let series: SeriesView = serde_json::from_str(&read("/metrics/series?name=loss")).unwrap();
         assert_eq!(
             series.points.iter().map(|point| point.count).sum::<u64>(),

@@ -17,6 +17,7 @@ const QUEUE: Bound = Pattern("^[a-z0-9][a-z0-9-]{0,63}$");
 const DATA_SET: Bound = Pattern("^[a-z0-9][a-z0-9._-]{0,63}$");
 const SECRET: Bound = Pattern("^[A-Za-z_][A-Za-z0-9_]{0,63}$");
 const NOT_EMPTY: Bound = Pattern(r"\S");
+const REASON: Bound = Pattern(r"^[^\x00-\x1f\x7f-\x9f]{0,200}$");
 const WEIGHT: Bound = Range(1, 1_000_000);
 const SIXTEEN_BITS: Bound = Range(0, 65_535);
 
@@ -43,7 +44,11 @@ const PARAMETERS: &[(&str, &str, Bound)] = &[
         "by",
         OneOf(&["user", "queue", "node", "day", "experiment"]),
     ),
+    ("queues_pause", "name", QUEUE),
+    ("queues_resume", "name", QUEUE),
+    ("queues_shape", "name", QUEUE),
     ("secrets_remove", "name", SECRET),
+    ("tracking_alias", "alias", Pattern("^[A-Za-z0-9_-]+$")),
     ("secrets_set", "name", SECRET),
 ];
 
@@ -65,6 +70,15 @@ const FIELDS: &[(&str, &str, Bound)] = &[
     ),
     ("CreateUserTokenRequest", "user", NOT_EMPTY),
     ("DataRequest", "name", DATA_SET),
+    (
+        "CreateUserTokenRequest",
+        "expires_in_ms",
+        Range(1, 732 * 86_400_000),
+    ),
+    ("DrainRequest", "reason", REASON),
+    ("GroupRequest", "samples", Range(1, 1_000)),
+    ("RemoveNodeRequest", "reason", REASON),
+    ("ReserveRequest", "for_ms", Range(1, u64::MAX)),
     ("EnvironmentView", "spec", HASH),
     ("GroupRequest", "sweep", Pattern(".=.")),
     ("MoveRequest", "queue", QUEUE),

@@ -2,16 +2,22 @@
 
 use std::sync::Arc;
 
-use tokio::io::{AsyncRead, AsyncWrite};
+use futures::StreamExt as _;
+use tokio::io::{AsyncRead, AsyncWrite, BufWriter};
 use types::BlobHash;
 
 use super::Outgoing;
 use super::fetch::read_flags;
 use crate::protocol::{
-    IDLE, MAX_HASHES, Reply, Request, SMALL_BYTES, flush, frame, next_reply, write_all, write_frame,
+    IDLE, MAX_HASHES, Reply, Request, SMALL_BYTES, flush, next_reply, write_all, write_frame,
 };
 use crate::store::blocking;
 use crate::{Error, Handle};
+
+/// Small blobs that are read at once. They lie scattered on the disk, so one at a time would mostly wait.
+const READ_AHEAD: usize = 16;
+/// Joins small blobs into full packets.
+const WRITE_BUFFER_BYTES: usize = 64 << 10;
 
 impl Handle {
     /// Gives blobs to the peer at the other end, which answers with [`Handle::serve`]. `Ok` means that the peer
@@ -91,17 +97,20 @@ impl Handle {
         writer: &mut W,
         hashes: &[BlobHash],
     ) -> Result<(), Error> {
-        for &hash in hashes {
-            let length = self.size(&hash).ok_or(Error::Missing { hash })?;
-            if length <= SMALL_BYTES {
-                let bytes = self.get_bytes(&hash, SMALL_BYTES).await?;
-                let bytes = bytes.ok_or(Error::Missing { hash })?;
-                let length = bytes.len() as u64;
-                let mut message = frame(&Request::Put { hash, length });
-                message.extend_from_slice(&bytes);
-                write_all(writer, &message).await?;
-            } else {
-                self.send_large(writer, hash).await?;
+        let writer = &mut BufWriter::with_capacity(WRITE_BUFFER_BYTES, writer);
+        let read = |hash: BlobHash| async move { (hash, self.get_bytes(&hash, SMALL_BYTES).await) };
+        let mut blobs = futures::stream::iter(hashes.to_vec())
+            .map(read)
+            .buffered(READ_AHEAD);
+        while let Some((hash, read)) = blobs.next().await {
+            match read {
+                Err(Error::TooLarge { .. }) => self.send_large(writer, hash).await?,
+                read => {
+                    let bytes = read?.ok_or(Error::Missing { hash })?;
+                    let length = bytes.len() as u64;
+                    write_frame(writer, &Request::Put { hash, length }).await?;
+                    write_all(writer, &bytes).await?;
+                }
             }
         }
         write_frame(writer, &Request::Commit).await?;

@@ -155,7 +155,7 @@ mod tests {
         assert!(
             health
                 .problem()
-                .is_some_and(|text| text.contains("exchanged"))
+                .is_some_and(|text| text.contains("replaced"))
         );
         health.recovery_action = 2;
         assert!(
