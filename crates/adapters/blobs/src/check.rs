@@ -33,31 +33,12 @@ impl Handle {
         hash: &BlobHash,
         bytes_per_second: NonZeroU64,
     ) -> Result<Option<u64>, Error> {
-        self.read_again(hash, Some(bytes_per_second)).await
-    }
-
-    /// Reads a blob that is about to be used, from memory where it is there; returns its bytes, none if it is not here.
-    ///
-    /// # Errors
-    /// As [`Self::check`].
-    pub async fn check_for_use(&self, hash: &BlobHash) -> Result<Option<u64>, Error> {
-        self.read_again(hash, None).await
-    }
-
-    /// Without a pace as fast as can be, and what was read stays in memory.
-    async fn read_again(
-        &self,
-        hash: &BlobHash,
-        pace: Option<NonZeroU64>,
-    ) -> Result<Option<u64>, Error> {
         let (store, hash) = (Arc::clone(&self.store), *hash);
         let opened = blocking(move || store.open_blob(&hash)).await?;
         let Some((file, _length)) = opened else {
             return Ok(None);
         };
-        if pace.is_some() {
-            forget_cached(&file);
-        }
+        forget_cached(&file);
         let mut reading = Reading {
             file,
             hasher: Box::default(),
@@ -76,14 +57,10 @@ impl Handle {
             if count == 0 {
                 break;
             }
-            if let Some(bytes_per_second) = pace {
-                let due_ms = reading.read.saturating_mul(1_000) / bytes_per_second;
-                tokio::time::sleep_until(begun + Duration::from_millis(due_ms)).await;
-            }
+            let due_ms = reading.read.saturating_mul(1_000) / bytes_per_second;
+            tokio::time::sleep_until(begun + Duration::from_millis(due_ms)).await;
         }
-        if pace.is_some() {
-            forget_cached(&reading.file);
-        }
+        forget_cached(&reading.file);
         if BlobHash(*reading.hasher.finalize().as_bytes()) == hash {
             return Ok(Some(reading.read));
         }
@@ -93,6 +70,33 @@ impl Handle {
                 return Err(store.quarantine(hash)?);
             }
             Ok(Some(reading.read))
+        })
+        .await
+    }
+
+    /// Reads a blob that is about to be used, from memory where it is there; returns its bytes, none if it is not here.
+    ///
+    /// # Errors
+    /// As [`Self::check`].
+    pub async fn check_for_use(&self, hash: &BlobHash) -> Result<Option<u64>, Error> {
+        self.check_all_for_use(vec![*hash]).await?.remove(0)
+    }
+
+    /// [`Self::check_for_use`] for several blobs, with one buffer and on one thread. The results are in their order.
+    ///
+    /// # Errors
+    /// The thread failed.
+    pub async fn check_all_for_use(
+        &self,
+        hashes: Vec<BlobHash>,
+    ) -> Result<Vec<Result<Option<u64>, Error>>, Error> {
+        let store = Arc::clone(&self.store);
+        blocking(move || {
+            let mut buffer = vec![0; READ_BUFFER_BYTES];
+            Ok(hashes
+                .iter()
+                .map(|hash| store.check_with(*hash, &mut buffer))
+                .collect())
         })
         .await
     }
@@ -122,6 +126,27 @@ impl Handle {
 }
 
 impl Store {
+    fn check_with(&self, hash: BlobHash, buffer: &mut [u8]) -> Result<Option<u64>, Error> {
+        let Some((mut file, length)) = self.open_blob(&hash)? else {
+            return Ok(None);
+        };
+        let mut hasher = blake3::Hasher::new();
+        loop {
+            match file.read(buffer) {
+                Ok(0) => break,
+                Ok(count) => {
+                    hasher.update(&buffer[..count]);
+                }
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) => return Err(Error::read(&self.path(&hash), error)),
+            }
+        }
+        if hasher.finalize().as_bytes() != &hash.0 && self.is_still(&hash, &file)? {
+            return Err(self.quarantine(hash)?);
+        }
+        Ok(Some(length))
+    }
+
     /// Whether the blob's file is this one: another reader may have met the damage, and a good copy may have come.
     fn is_still(&self, hash: &BlobHash, file: &File) -> Result<bool, Error> {
         let path = self.path(hash);

@@ -25,6 +25,8 @@ const DIALLED_AT_ONCE: usize = 8;
 const LARGE_BYTES: u64 = 1 << 20;
 /// Blobs that are read at the same time.
 const CHECKED_AT_ONCE: usize = 4;
+/// Blobs that one thread reads in a row: handing a small one to a thread costs more than reading it.
+const MAX_CHECK_BATCH: usize = 256;
 const DAY_MS: u64 = 86_400_000;
 
 /// Runs what waits for the disk, for each of perhaps a million files, beside the runtime.
@@ -213,8 +215,10 @@ impl Handle {
             !fetched.contains(hash) && seen != Some(today)
         });
         let due: Vec<BlobHash> = due.collect();
-        let checks = futures::stream::iter(due)
-            .map(|hash| self.clone().check_again(hash, today))
+        let batch = (due.len() / (4 * CHECKED_AT_ONCE)).clamp(1, MAX_CHECK_BATCH);
+        let batches: Vec<_> = due.chunks(batch).map(<[_]>::to_vec).collect();
+        let checks = futures::stream::iter(batches)
+            .map(|batch| self.clone().check_again(batch, today))
             .buffer_unordered(CHECKED_AT_ONCE);
         let all: Vec<Result<bool, ServiceError>> = checks.collect().await;
         let mut are_sound = true;
@@ -248,20 +252,23 @@ impl Handle {
         Ok(())
     }
 
-    /// Reads a blob again. A damaged one is set aside, and missing from now on.
-    async fn check_again(self, hash: BlobHash, today: u64) -> Result<bool, ServiceError> {
-        match self.inner.blobs.check_for_use(&hash).await {
-            Ok(bytes) => {
-                if bytes.is_some_and(|bytes| bytes >= LARGE_BYTES) {
+    /// Reads blobs again, and says whether all are sound. A damaged one is set aside, and missing from now on.
+    async fn check_again(self, hashes: Vec<BlobHash>, today: u64) -> Result<bool, ServiceError> {
+        let results = self.inner.blobs.check_all_for_use(hashes.clone()).await;
+        let mut are_sound = true;
+        for (hash, result) in std::iter::zip(hashes, results.map_err(|error| blob_error(&error))?) {
+            match result {
+                Ok(Some(bytes)) if bytes >= LARGE_BYTES => {
                     let mut sound = lock(&self.inner.storage.sound_blobs);
                     sound.retain(|_, day| *day == today);
                     sound.insert(hash, today);
                 }
-                Ok(true)
+                Ok(_) => {}
+                Err(blobs::Error::Damaged { .. }) => are_sound = false,
+                Err(error) => return Err(blob_error(&error)),
             }
-            Err(blobs::Error::Damaged { .. }) => Ok(false),
-            Err(error) => Err(blob_error(&error)),
         }
+        Ok(are_sound)
     }
 
     /// A source tree, from this node or from another.
