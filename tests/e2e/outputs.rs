@@ -228,7 +228,7 @@ fn what_is_deleted_or_past_its_time_gives_its_room_back_and_the_rest_stays() {
     a.wait_end(&id);
     wait_until(PATIENCE, "its time is over", || {
         let said = a.muster(&["get", &brief, "--list"]).err;
-        said.contains("are deleted: kept for 1 s after its end")
+        said.contains("are gone: kept for 1 s after its end")
             .then_some(())
     });
     a.muster(&["get", &id, "--list"]).success();
@@ -238,7 +238,7 @@ fn what_is_deleted_or_past_its_time_gives_its_room_back_and_the_rest_stays() {
     println!("{said}");
     let said = a.muster(&["get", &id]).failure(1);
     assert!(
-        said.contains("is gone: deleted by ") && said.contains("(wrong data)"),
+        said.contains("are gone: deleted by ") && said.contains("(wrong data)"),
         "{said}"
     );
     assert!(said.contains("muster rerun"), "{said}");

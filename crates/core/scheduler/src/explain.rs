@@ -249,7 +249,7 @@ fn basis(state: &ClusterState, node: &NodeId) -> &'static str {
         .map(|one| one.spec.policy.time_limit_ms.0 > 0)
         .collect();
     match (limited.contains(&true), limited.contains(&false)) {
-        (_, false) => "its --time",
+        (_, false) => "their --time",
         (false, true) => "their earlier run times",
         (true, true) => "their --time or earlier run times",
     }

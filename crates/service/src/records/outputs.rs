@@ -285,7 +285,7 @@ impl Handle {
         let attempt = attempt_with_outputs(experiment, number)?;
         let state = self.inner.consensus.state();
         if let Some(why) = state.outputs_gone(experiment, self.cluster_time()) {
-            let message = format!("the outputs of {} are deleted: {why}", experiment.id);
+            let message = format!("the outputs of {} are gone: {why}", experiment.id);
             let error = ServiceError::new(ErrorKind::NotFound, "outputs-gone", message);
             let hint = format!(
                 "its code, log and metrics are there: muster rerun {}",
