@@ -19,7 +19,7 @@ const PERIODS = [
 export function CloudPage(): ReactNode {
   const [params, change] = useView();
   const days = params.get("days") ?? "30";
-  const read = (by: string) =>
+  const read = (by: "user" | "day") =>
     body(api.GET("/api/v1/costs", { params: { query: { by, since_ms: Number(days) * 86_400_000 } } }));
   const costs = useQuery({
     queryKey: ["costs", days],
