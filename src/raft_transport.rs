@@ -21,6 +21,13 @@ impl RaftTransport {
 }
 
 impl Transport for RaftTransport {
+    fn is_connected(&self, node: &NodeId) -> bool {
+        let peers = self.network.peers();
+        peers
+            .iter()
+            .any(|peer| peer.node == *node && peer.connected)
+    }
+
     fn call(
         &self,
         to: NodeId,

@@ -59,9 +59,9 @@ impl Config {
 pub struct Timing {
     /// Time between two heartbeats of a leader, in ms.
     pub heartbeat_ms: u64,
-    /// Shortest silence after which a replica asks for votes, in ms.
+    /// Shortest election timeout, in ms. It begins when the leader's lease ends.
     pub election_min_ms: u64,
-    /// Longest such silence, in ms.
+    /// Longest election timeout, and the length of the leader's lease, in ms.
     pub election_max_ms: u64,
 }
 

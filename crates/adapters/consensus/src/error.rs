@@ -42,7 +42,7 @@ pub enum Error {
         what: String,
     },
     /// Written by another version of muster; not damage, and nothing to rejoin for.
-    #[error("{} was written by another muster: {key} has a form that this one does not know: {what}; if there never was another, it is damaged: {REMEDY}", file.display())]
+    #[error("{} was written by another version of muster: {key} has a form that this one does not know: {what}; if there never was another, it is damaged: {REMEDY}", file.display())]
     Foreign {
         /// The file.
         file: PathBuf,
@@ -76,7 +76,7 @@ pub enum Error {
     /// A committed command that cannot be applied: the replicas cannot go on, but agree about what they have.
     #[error(
         "log entry {index} of {author} makes the state machine panic: nothing after it can be applied; keep the data \
-         directories and install a muster in which it is mended"
+         directories and install a version that fixes it"
     )]
     Poison {
         /// Its index.

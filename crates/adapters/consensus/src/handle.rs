@@ -5,6 +5,7 @@ mod leadership;
 mod membership;
 mod propose;
 mod read;
+mod timers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -23,6 +24,7 @@ use types::{ExperimentId, LogIndex, NodeId};
 pub use self::leadership::Leadership;
 pub(crate) use self::leadership::{Watcher, watch_leadership};
 pub(crate) use self::read::{Asker, ReadQueue, serve_reads};
+pub(crate) use self::timers::{LastAppend, Timers};
 use crate::config::Config;
 use crate::error::{Error, chain};
 use crate::hand_over::Fitness;

@@ -19,7 +19,7 @@ use crate::failure::Failure;
 use crate::generation::{self, Seen};
 use crate::hand_over;
 use crate::handle::{
-    Asker, Handle, Inner, Leadership, ReadQueue, Watcher, serve_reads, watch_leadership,
+    Asker, Handle, Inner, Leadership, ReadQueue, Timers, Watcher, serve_reads, watch_leadership,
 };
 use crate::log_store::{LogStore, open_log};
 use crate::machine::{Machine, Snapshots, Stores};
@@ -185,6 +185,8 @@ fn raft_config(config: &Config) -> Result<openraft::Config, Error> {
         max_in_snapshot_log_to_keep: config.keep_log_entries,
         purge_batch_size: PURGE_BATCH_ENTRIES.min(config.snapshot_every_entries),
         enable_pre_vote: Some(true),
+        // `Timers` sends them.
+        enable_heartbeat: false,
         // With hasty timing the watcher of the leadership has it fall silent, later.
         quorum_loss_probe_interval: (!config.timing.is_hasty()).then(|| config.timing.silence_ms()),
         // A restarted leader asks for votes again: its state may be older than what it once showed.
@@ -246,9 +248,16 @@ async fn start_tasks(config: Config, transport: Arc<dyn Transport>, started: Sta
     let stop = CancellationToken::new();
     let leadership = watch::Sender::new(Leadership::unknown());
     let (is_silent, silence) = watch::channel(false);
+    let gate = Gate {
+        reserve: reserve.clone(),
+        quiet_until: begin_elections(&config, &raft, used, &stop).await,
+    };
+    let timers = Timers::new(&config, Arc::clone(&transport), gate.quiet_until);
+    let last_append = timers.last_append.clone();
     let watcher = Watcher {
         node: config.node.clone(),
         timing: config.timing,
+        timers,
         failure: stores.failure.clone(),
         stop: stop.clone(),
         is_silent,
@@ -272,15 +281,10 @@ async fn start_tasks(config: Config, transport: Arc<dyn Transport>, started: Sta
         stop.clone()
             .run_until_cancelled_owned(serve_reads(asker, queued)),
     );
-    let quiet_until = begin_elections(&config, &raft, used, &stop).await;
-    let gate = Gate {
-        reserve: reserve.clone(),
-        quiet_until,
-    };
     if config.reserve_bytes > 0 {
         tokio::spawn(watch_disk(reserve.clone(), stop.clone()));
     }
-    let receiver = Receiver::new(raft.clone(), stores, transport, gate);
+    let receiver = Receiver::new(raft.clone(), stores, transport, gate, last_append);
     let inner = Arc::new(Inner {
         config,
         raft,

@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::raft::SnapshotResponse;
+use openraft::raft::{AppendEntriesResponse, SnapshotResponse};
 use tokio::time::Instant;
 use types::{BlobHash, NodeId};
 
 use crate::archives::blocking;
 use crate::error::chain;
+use crate::handle::LastAppend;
 use crate::machine::{IncomingSnapshot, SnapshotFile, Stores, read_state};
 use crate::raft_types::{Raft, RaftVote, Types};
 use crate::reserve::{DiskRoom, Reserve};
@@ -43,6 +44,7 @@ pub(crate) struct Receiver {
     pub(crate) stores: Stores,
     pub(crate) transport: Arc<dyn Transport>,
     gate: Gate,
+    last_append: LastAppend,
     sessions: AtomicU64,
     /// The one snapshot that is arriving; a newer one replaces it.
     incoming: Mutex<Option<Session>>,
@@ -61,9 +63,11 @@ impl Receiver {
         stores: Stores,
         transport: Arc<dyn Transport>,
         gate: Gate,
+        last_append: LastAppend,
     ) -> Self {
         Self {
             gate,
+            last_append,
             raft,
             stores,
             transport,
@@ -79,7 +83,13 @@ impl Receiver {
         }
         match request {
             Request::Append(rpc) if !speaks_for(from, &rpc.vote) => impostor(from),
-            Request::Append(rpc) => respond(self.raft.append_entries(rpc).await, Response::Append),
+            Request::Append(rpc) => {
+                let answer = self.raft.append_entries(rpc).await;
+                if !matches!(answer, Err(_) | Ok(AppendEntriesResponse::HigherVote(_))) {
+                    self.last_append.record();
+                }
+                respond(answer, Response::Append)
+            }
             Request::Vote(rpc) if !speaks_for(from, &rpc.vote) => impostor(from),
             Request::Vote(rpc) => respond(self.raft.vote(rpc).await, Response::Vote),
             Request::PreVote(rpc) if !speaks_for(from, &rpc.vote) => impostor(from),

@@ -62,7 +62,7 @@ impl DiskRoom {
             Self::Full { free_bytes } => (free_bytes, "full"),
         };
         Some(format!(
-            "the disk of the log in {} is {what} ({} MiB free): free some space there, and this node goes on by itself",
+            "the disk of the log in {} is {what} ({} MiB free): free some space there, and this node resumes automatically",
             directory.display(),
             free_bytes >> 20
         ))
@@ -195,9 +195,9 @@ impl Reserve {
 
     fn give_up(&self, held: &mut Held) {
         match fs::remove_file(&self.path) {
-            Ok(()) => tracing::warn!(path = %self.path.display(), "the disk reserve is given up"),
+            Ok(()) => tracing::warn!(path = %self.path.display(), "the disk reserve is released"),
             Err(error) => {
-                tracing::warn!(%error, path = %self.path.display(), "cannot give up the disk reserve");
+                tracing::warn!(%error, path = %self.path.display(), "cannot release the disk reserve");
             }
         }
         held.file = false;
@@ -209,7 +209,7 @@ impl Reserve {
         if std::mem::discriminant(&before) != kind {
             match room.problem(self.directory()) {
                 Some(problem) => tracing::warn!(problem, "disk of the log"),
-                None => tracing::info!("the disk of the log has room again"),
+                None => tracing::info!("the disk of the log has free space again"),
             }
         }
     }
@@ -288,7 +288,7 @@ pub(crate) async fn watch_disk(reserve: Reserve, stop: CancellationToken) {
             .await
             .is_err()
         {
-            tracing::error!("the look at the disk panicked");
+            tracing::error!("the disk check panicked");
             return;
         }
     }

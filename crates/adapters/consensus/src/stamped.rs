@@ -169,6 +169,10 @@ pub(crate) struct Stamped {
 }
 
 impl Transport for Stamped {
+    fn is_connected(&self, node: &NodeId) -> bool {
+        self.inner.is_connected(node)
+    }
+
     fn call(
         &self,
         to: NodeId,

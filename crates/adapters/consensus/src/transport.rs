@@ -26,6 +26,11 @@ pub trait Transport: Send + Sync + 'static {
         request: Bytes,
         deadline: Duration,
     ) -> BoxFuture<'static, Result<Bytes, TransportError>>;
+
+    /// False if there is no connection to that node. Its followers then replace a leader sooner.
+    fn is_connected(&self, _node: &NodeId) -> bool {
+        true
+    }
 }
 
 /// A request got no answer.

@@ -57,13 +57,11 @@ impl Handle {
     async fn doubt(&self, before: NodeId) {
         let within = Timing::named(self.inner.consensus.state().timing()).probe_within;
         let ping = PeerMessage::Ping { in_doubt: false };
-        match self.ask(&before, &ping, within.into()).await {
-            Ok(_) => self.hear(&before),
-            Err(_) => {
-                self.suspect(&before, Suspicion::LostLead);
-                let handle = self.clone();
-                tokio::spawn(async move { handle.ping(&before, within.into(), true).await });
-            }
+        if self.is_connected(&before) && self.ask(&before, &ping, within.into()).await.is_ok() {
+            return self.hear(&before);
         }
+        self.suspect(&before, Suspicion::LostLead);
+        let handle = self.clone();
+        tokio::spawn(async move { handle.ping(&before, within.into(), true).await });
     }
 }

@@ -220,7 +220,7 @@ impl Node {
             } else {
                 answer
                     .refused
-                    .push((*token, "its lease is over".to_owned()));
+                    .push((*token, "its lease has expired".to_owned()));
             }
         }
         if !answer.granted.is_empty() {

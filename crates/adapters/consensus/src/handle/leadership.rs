@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::{Instant as _, RaftMetrics, ServerState};
 use tokio::sync::watch;
@@ -10,6 +11,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use types::NodeId;
 
+use super::Timers;
 use crate::config::Timing;
 use crate::error::chain;
 use crate::failure::Failure;
@@ -59,7 +61,12 @@ pub(crate) async fn watch_leadership(
     let mut unanswered = 0;
     loop {
         let waits_for_apply = watcher.refresh(&raft, &published, &leadership);
+        watcher.timers.update_tick(&raft);
+        let now = Instant::now();
+        let election = watcher.timers.early_election(&raft, now);
         tokio::select! {
+            // A heartbeat that is due at the same time must not make this replica miss its turn.
+            biased;
             () = watcher.stop.cancelled() => return,
             changed = server.changed() => if changed.is_err() {
                 // Raft has ended: say so once more. One that panicked has left no word in its metrics.
@@ -70,7 +77,17 @@ pub(crate) async fn watch_leadership(
                 return;
             },
             changed = applied.changed(), if waits_for_apply => if changed.is_err() { return },
-            _ = tick.tick() => unanswered = watcher.fall_silent(&raft, unanswered),
+            () = tokio::time::sleep_until(election.unwrap_or(now)), if election.is_some() => {
+                if watcher.timers.early_election(&raft, now) == election {
+                    drop(raft.trigger().elect(true).now_or_never()); // If it is lost, openraft's own timer follows.
+                }
+            }
+            _ = tick.tick() => {
+                unanswered = watcher.fall_silent(&raft, unanswered);
+                if !*watcher.is_silent.borrow() {
+                    Timers::send_heartbeat(&raft);
+                }
+            }
         }
     }
 }
@@ -79,6 +96,7 @@ pub(crate) async fn watch_leadership(
 pub(crate) struct Watcher {
     pub(crate) node: NodeId,
     pub(crate) timing: Timing,
+    pub(crate) timers: Timers,
     pub(crate) failure: Failure,
     pub(crate) stop: CancellationToken,
     /// Whether this replica keeps its heartbeats to itself.
@@ -103,7 +121,6 @@ impl Watcher {
         let is_silent = beyond.is_some_and(|beyond| beyond / span % 2 == 0);
         if is_silent != self.is_silent.send_replace(is_silent) {
             tracing::info!(is_silent, "heartbeats of a leader without a majority");
-            raft.runtime_config().heartbeat(!is_silent);
         }
         unanswered
     }

@@ -11,7 +11,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError};
 use std::time::{Duration, Instant};
 
 use openraft::storage::IOFlushed;
-use sled::{Batch, Db, Tree};
+use sled::{Batch, Db, IVec, Tree};
 use tokio::sync::oneshot;
 use types::codec;
 
@@ -138,7 +138,9 @@ pub(super) struct Flusher {
 /// A group under construction.
 #[derive(Default)]
 struct Group {
-    batch: Batch,
+    rows: Vec<(IVec, IVec)>,
+    /// Present if the group must be atomic, because a prefix of it would not be a valid log.
+    batch: Option<Batch>,
     bytes: usize,
     waiting: Vec<Waiting>,
     durable: bool,
@@ -240,11 +242,14 @@ impl Flusher {
         match write {
             Write::Append { entries, done } => {
                 for entry in &entries {
-                    let (chain, bytes) =
-                        record::insert(&mut group.batch, self.position.chain, entry);
+                    let (chain, rows) = record::rows(self.position.chain, entry);
                     self.position.chain = chain;
                     self.position.next_index = entry.log_id.index + 1;
-                    group.bytes += bytes;
+                    group.bytes += rows.iter().map(|(_, row)| row.len()).sum::<usize>();
+                    if rows.len() > 1 {
+                        group.batch.get_or_insert_default();
+                    }
+                    group.rows.extend(rows);
                 }
                 group.durable = true;
                 group.waiting.push(Waiting::Append(done));
@@ -252,9 +257,8 @@ impl Flusher {
             Write::Vote { vote, done } => {
                 self.position.saves += 1;
                 let saves = self.position.saves;
-                group
-                    .batch
-                    .insert(VOTE_KEY, codec::encode(&VoteRecord::V1 { vote, saves }));
+                let record = codec::encode(&VoteRecord::V1 { vote, saves });
+                group.rows.push((VOTE_KEY.into(), record.into()));
                 group.durable = true;
                 group.waiting.push(Waiting::Other(done));
             }
@@ -271,11 +275,16 @@ impl Flusher {
             return Err(io::Error::other(why));
         }
         self.add_committed(group);
-        let batch = std::mem::take(&mut group.batch);
+        let rows = std::mem::take(&mut group.rows);
         failpoint::reached("append.before_write");
-        self.raft
-            .apply_batch(batch)
-            .map_err(|source| self.report_sled("write", source))?;
+        // sled recovers a prefix of single writes, and a batch costs it one more synchronous write.
+        let written = match group.batch.take() {
+            Some(batch) => self.raft.apply_batch(record::with_rows(batch, rows)),
+            None => rows
+                .into_iter()
+                .try_for_each(|(key, row)| self.raft.insert(key, row).map(drop)),
+        };
+        written.map_err(|source| self.report_sled("write", source))?;
         if std::mem::take(&mut group.durable) {
             self.make_durable()?;
         }
@@ -333,7 +342,9 @@ impl Flusher {
             && log_id.index < self.position.next_index
         {
             let record = CommittedRecord::V1 { log_id: *log_id };
-            group.batch.insert(COMMITTED_KEY, codec::encode(&record));
+            group
+                .rows
+                .push((COMMITTED_KEY.into(), codec::encode(&record).into()));
             self.committed = committed;
         }
     }

@@ -98,17 +98,19 @@ fn parse_key(key: &[u8]) -> Option<(u64, u16)> {
     (key[0] == ENTRY_PREFIX).then_some((index, row))
 }
 
-/// Puts `entry` after the record whose hash is `previous`; returns its own hash and size.
-pub(super) fn insert(
-    batch: &mut Batch,
-    previous: ChainHash,
-    entry: &RaftEntry,
-) -> (ChainHash, usize) {
+/// The rows of `entry` after the record whose hash is `previous`, and its own hash.
+pub(super) fn rows(previous: ChainHash, entry: &RaftEntry) -> (ChainHash, Vec<(IVec, IVec)>) {
     let record = codec::encode(&EntryRecordRef::V1 { previous, entry });
-    for (row, piece) in (0_u16..).zip(record.chunks(ROW_BYTES)) {
-        batch.insert(&key(entry.log_id.index, row), piece);
+    let rows = (0_u16..).zip(record.chunks(ROW_BYTES));
+    let rows = rows.map(|(row, piece)| (IVec::from(&key(entry.log_id.index, row)), piece.into()));
+    (*blake3::hash(&record).as_bytes(), rows.collect())
+}
+
+pub(super) fn with_rows(mut batch: Batch, rows: Vec<(IVec, IVec)>) -> Batch {
+    for (key, value) in rows {
+        batch.insert(key, value);
     }
-    (*blake3::hash(&record).as_bytes(), record.len())
+    batch
 }
 
 /// An entry as found.

@@ -315,8 +315,10 @@ async fn entry_replaced_by_a_valid_older_one_is_refused() {
     let directory = used_log().await;
     tamper(&directory, |tree| {
         // The same entry in another chain: every checksum fits, only the chain does not.
-        let mut batch = sled::Batch::default();
-        record::insert(&mut batch, [9; 32], &numbered(150..151)[0]);
+        let batch = record::with_rows(
+            sled::Batch::default(),
+            record::rows([9; 32], &numbered(150..151)[0]).1,
+        );
         tree.apply_batch(batch).unwrap();
     });
     let text = refusal(&directory);
@@ -332,8 +334,10 @@ async fn last_entry_replaced_in_the_same_chain_is_refused_by_the_mark() {
     tamper(&directory, |tree| {
         let rows = tree.range(record::first_key(198)..record::first_key(199));
         let before = Entries::new(rows).next().unwrap().unwrap();
-        let mut batch = sled::Batch::default();
-        record::insert(&mut batch, before.chain, &entry(1, 199, b"another"));
+        let batch = record::with_rows(
+            sled::Batch::default(),
+            record::rows(before.chain, &entry(1, 199, b"another")).1,
+        );
         tree.apply_batch(batch).unwrap();
     });
     assert!(refusal(&directory).contains("log entry 199"));

@@ -100,6 +100,11 @@ impl Line {
 }
 
 impl Transport for Line {
+    fn is_connected(&self, node: &NodeId) -> bool {
+        !self.board.is_cut(&self.from, node)
+            && self.board.handles.lock().unwrap().contains_key(node)
+    }
+
     fn call(
         &self,
         to: NodeId,

@@ -246,7 +246,7 @@ async fn data_of_another_version_is_refused_as_such() {
     let config = Config::new(raft, node());
     let said = open(config, Arc::new(Alone)).await.unwrap_err().to_string();
     assert!(
-        said.contains("another muster") && said.contains("version 9"),
+        said.contains("another version of muster") && said.contains("version 9"),
         "{said}"
     );
 }

@@ -89,6 +89,21 @@ async fn nothing_acknowledged_is_lost_when_the_leader_stops() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_that_is_disconnected_from_a_live_leader_does_not_depose_it() {
+    let cluster = Cluster::new();
+    let handles = cluster.of(3).await;
+    propose(&handles[0], "before").await.unwrap();
+    let term = handles[0].leader().borrow().term;
+    cluster.board.part(&node(0), &node(1));
+    // Its early pre-votes and an ordinary one fall into this time.
+    tokio::time::sleep(cluster.timing.election_max() * 2).await;
+    propose(&handles[0], "after").await.unwrap();
+    for handle in &handles {
+        assert_eq!(handle.leader().borrow().term, term);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_without_majority_stops_leading_and_refuses_writes() {
     let cluster = Cluster::new();
     let handles = cluster.of(3).await;

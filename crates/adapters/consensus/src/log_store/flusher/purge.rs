@@ -29,9 +29,10 @@ impl Flusher {
             return Ok(());
         };
         let mut group = Group::default();
+        let batch = group.batch.insert(Batch::default());
         let end = (target.index + 1).min(self.purged_next.saturating_add(PURGE_CHUNK_ENTRIES));
         let stored_end = end.min(self.position.next_index);
-        let last = self.remove_below(&mut group.batch, stored_end)?;
+        let last = self.remove_below(batch, stored_end)?;
         let done = end > target.index || self.position.next_index <= end;
         let (log_id, chain) = match last {
             Some((log_id, chain)) if log_id.index == target.index => (target, chain),
@@ -49,7 +50,7 @@ impl Flusher {
             self.position.chain = chain;
             group.durable = true;
         }
-        group.batch.insert(
+        batch.insert(
             PURGED_KEY,
             codec::encode(&PurgedRecord::V1 { log_id, chain }),
         );
