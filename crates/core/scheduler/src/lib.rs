@@ -24,10 +24,12 @@ mod packing;
 mod place;
 mod planner;
 mod preempt;
+mod queue_index;
 mod rented;
 mod round;
 mod shares;
 mod shortfall;
+mod skips;
 mod unplaced;
 
 pub use company::{Company, most_together};

@@ -15,6 +15,7 @@ use state_machine::{
 };
 use types::{DurationMs, QueueName, Timestamp};
 
+use crate::queue_index::{QueueIndex, Waiting, slot};
 use crate::shares::Shares;
 
 /// All that waits, in the order in which it is served as long as nothing is placed.
@@ -26,10 +27,9 @@ pub(crate) struct Line<'a> {
 }
 
 /// One band's part of the line.
-#[derive(Default)]
 struct BandLine<'a> {
     /// Who has waited for so long that shares do not count, the oldest in front.
-    aged: VecDeque<&'a Arc<Experiment>>,
+    aged: VecDeque<Waiting<'a>>,
     queues: BTreeMap<&'a QueueName, QueueLine<'a>>,
 }
 
@@ -43,13 +43,16 @@ pub(crate) struct Aging {
 
 impl Aging {
     pub(crate) fn is_aged(self, experiment: &Experiment) -> bool {
-        let waited = queued_since(experiment).map(|since| self.now.since(since));
-        experiment.rank <= 0 && waited.is_some_and(|waited| waited >= self.serve_after)
+        self.applies(experiment.rank, queued_since(experiment))
+    }
+
+    fn applies(self, rank: i64, queued_since: Option<Timestamp>) -> bool {
+        rank <= 0 && queued_since.is_some_and(|since| self.now.since(since) >= self.serve_after)
     }
 }
 
 /// Since when it waits; none: it does not.
-fn queued_since(experiment: &Experiment) -> Option<Timestamp> {
+pub(crate) fn queued_since(experiment: &Experiment) -> Option<Timestamp> {
     match experiment.phase {
         ExperimentPhase::Queued { since } => Some(since),
         ExperimentPhase::Active | ExperimentPhase::Ended { .. } => None,
@@ -70,64 +73,70 @@ struct UserLine<'a> {
     user: &'a str,
     /// Their share for their weight.
     share: u64,
-    waiting: VecDeque<&'a Arc<Experiment>>,
+    waiting: VecDeque<Waiting<'a>>,
 }
 
 impl<'a> Line<'a> {
-    pub(crate) fn of(state: &'a ClusterState, shares: Shares, aging: Aging) -> Self {
-        let mut bands: VecDeque<BandLine<'a>> = VecDeque::new();
-        let mut last: Option<Band> = None;
-        let is_due = |one: &Experiment| one.rests_until().is_none_or(|until| until <= aging.now);
-        for (band, experiment) in state.waiting_by_band().filter(|(_, one)| is_due(one)) {
-            if last != Some(band) {
-                bands.push_back(BandLine::default());
-                last = Some(band);
+    pub(crate) fn of(
+        state: &'a ClusterState,
+        index: &mut QueueIndex,
+        shares: Shares,
+        aging: Aging,
+    ) -> Self {
+        // For each band: the aged experiments, and the others by lane.
+        let mut sorted: Vec<(Band, Vec<Waiting<'a>>, Vec<VecDeque<Waiting<'a>>>)> = Vec::new();
+        index.refresh(state, |band, waiting| {
+            let summary = &waiting.summary;
+            if summary.rests_until.is_some_and(|until| until > aging.now) {
+                return;
             }
-            let Some(BandLine { aged, queues }) = bands.back_mut() else {
-                continue;
-            };
-            if aging.is_aged(experiment) {
-                aged.push_back(experiment);
-                continue;
+            if sorted.last().is_none_or(|(last, ..)| *last != band) {
+                sorted.push((band, Vec::new(), Vec::new()));
             }
-            let name = &experiment.queue;
-            let queue = queues.entry(name).or_insert_with(|| QueueLine {
-                name,
-                share: shares.queue(name),
-                places: BTreeMap::new(),
-            });
-            let users = queue.places.entry(experiment.rank).or_default();
-            let user = experiment.author.user.as_str();
-            let line = users.entry(user).or_insert_with(|| UserLine {
-                user,
-                share: shares.user(state, &Consumer::of(experiment)),
-                waiting: VecDeque::new(),
-            });
-            line.waiting.push_back(experiment);
-        }
-        for band in &mut bands {
-            let age = |one: &&Arc<Experiment>| (queued_since(one), one.submitted_index);
-            band.aged.make_contiguous().sort_by_key(age);
-        }
+            match sorted.last_mut() {
+                Some((_, aged, _)) if aging.applies(summary.rank, summary.queued_since) => {
+                    aged.push(waiting)
+                }
+                Some((_, _, lanes)) => slot(lanes, summary.lane).push_back(waiting),
+                None => {}
+            }
+        });
+        let bands = sorted
+            .into_iter()
+            .map(|(_, aged, lanes)| BandLine::of(state, &shares, aged, lanes));
         Self {
             state,
+            bands: bands.collect(),
             shares,
-            bands,
         }
     }
 
     /// The next in line, which is taken out of it.
     pub(crate) fn next(&mut self) -> Option<&'a Arc<Experiment>> {
+        self.next_unless(|_, _| false)
+    }
+
+    /// The same, after dropping those for which `skips` is true.
+    pub(crate) fn next_unless(
+        &mut self,
+        mut skips: impl FnMut(&Waiting<'a>, &Shares) -> bool,
+    ) -> Option<&'a Arc<Experiment>> {
+        let shares = &self.shares;
+        let mut take = |lane: &mut VecDeque<Waiting<'a>>| {
+            let found =
+                std::iter::from_fn(|| lane.pop_front()).find(|waiting| !skips(waiting, shares));
+            found.map(|waiting| waiting.experiment)
+        };
         loop {
             let BandLine { aged, queues } = self.bands.front_mut()?;
-            if let Some(oldest) = aged.pop_front() {
+            if let Some(oldest) = take(aged) {
                 return Some(oldest);
             }
             let Some(queue) = queues.values_mut().min_by_key(|queue| queue.share) else {
                 self.bands.pop_front();
                 continue;
             };
-            let found = queue.next();
+            let found = queue.next(&mut take);
             if found.is_some() {
                 return found;
             }
@@ -160,8 +169,48 @@ pub(crate) fn held(placement: &PlaceAttempt) -> Holding {
     Holding::of_ranks(ranks.map(|(rank, _)| &rank.resources))
 }
 
+impl<'a> BandLine<'a> {
+    fn of(
+        state: &ClusterState,
+        shares: &Shares,
+        mut aged: Vec<Waiting<'a>>,
+        lanes: Vec<VecDeque<Waiting<'a>>>,
+    ) -> Self {
+        aged.sort_by_key(|one| (one.summary.queued_since, one.experiment.submitted_index));
+        let mut queues = BTreeMap::new();
+        for waiting in lanes {
+            let Some(first) = waiting.front().map(|one| one.experiment) else {
+                continue;
+            };
+            let (name, user) = (&first.queue, first.author.user.as_str());
+            let queue = queues.entry(name).or_insert_with(|| QueueLine {
+                name,
+                share: shares.queue(name),
+                places: BTreeMap::new(),
+            });
+            let share = shares.user(state, &Consumer::of(first));
+            let users = queue.places.entry(first.rank).or_default();
+            users.insert(
+                user,
+                UserLine {
+                    user,
+                    share,
+                    waiting,
+                },
+            );
+        }
+        Self {
+            aged: aged.into(),
+            queues,
+        }
+    }
+}
+
 impl<'a> QueueLine<'a> {
-    fn next(&mut self) -> Option<&'a Arc<Experiment>> {
+    fn next(
+        &mut self,
+        mut take: impl FnMut(&mut VecDeque<Waiting<'a>>) -> Option<&'a Arc<Experiment>>,
+    ) -> Option<&'a Arc<Experiment>> {
         loop {
             let mut first = self.places.first_entry()?;
             let users = first.get_mut();
@@ -169,7 +218,7 @@ impl<'a> QueueLine<'a> {
                 first.remove();
                 continue;
             };
-            let found = line.waiting.pop_front();
+            let found = take(&mut line.waiting);
             if found.is_some() {
                 return found;
             }

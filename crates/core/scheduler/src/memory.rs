@@ -10,6 +10,7 @@ use crate::mirror::Mirrors;
 use crate::offer::{offer_of, offers};
 use crate::packing::Packing;
 use crate::place::SchedulerConfig;
+use crate::queue_index::QueueIndex;
 use crate::round::Round;
 
 /// With more ended attempts than this, all nodes are read again.
@@ -22,6 +23,7 @@ const MAX_CHECKED: usize = 8;
 #[derive(Debug, Default)]
 pub struct Memory {
     known: Option<(Packing, Mirrors)>,
+    index: QueueIndex,
     /// Nodes change only by the events that it is told of, so the others need not be read again.
     pub(crate) has_static_view: bool,
     ended: Vec<AttemptToken>,
@@ -39,6 +41,11 @@ impl Memory {
             Event::MembersChanged => self.is_current = false,
             _ => {}
         }
+    }
+
+    /// Frees the copy of a queue that is empty now.
+    pub(crate) fn forget_queue(&mut self) {
+        self.index = QueueIndex::default();
     }
 
     /// Runs `decide` on a round over the present nodes.
@@ -82,7 +89,9 @@ impl Memory {
         };
         let mut round = Round::with(state, (packing, mirrors), config);
         round.packing.touched.clear();
+        round.index = std::mem::take(&mut self.index);
         let decision = decide(&mut round);
+        self.index = round.index;
         self.known = Some((round.packing, round.mirrors));
         self.ended.clear();
         self.is_current = can_track;

@@ -13,6 +13,7 @@ use crate::memory::Memory;
 use crate::misfits::asks_more;
 use crate::offer::offers;
 use crate::round::Round;
+use crate::skips::Skips;
 
 /// Requests that were found not to fit in this round and are compared with later ones; more differing shapes than
 /// this are rare and only cost a walk over the nodes.
@@ -87,20 +88,23 @@ pub fn place_next_with(
     memory: &mut Memory,
 ) -> Vec<PlaceAttempt> {
     memory.with_round(state, (view, now), config, |round| {
-        place_in_line(round, config)
+        place_in_line(state, round, config)
     })
 }
 
-fn place_in_line(round: &mut Round<'_>, config: &SchedulerConfig) -> Vec<PlaceAttempt> {
-    let mut line = round.line();
+fn place_in_line(
+    state: &ClusterState,
+    round: &mut Round<'_>,
+    config: &SchedulerConfig,
+) -> Vec<PlaceAttempt> {
+    let (mut line, mut skips) = (round.line(), Skips::default());
     let mut placements = Vec::new();
     while placements.len() < config.max_placements_per_round && !round.is_closed() {
-        let Some(experiment) = line.next() else {
+        let next =
+            line.next_unless(|waiting, shares| skips.covers((state, round), waiting, shares));
+        let Some(experiment) = next else {
             break;
         };
-        if round.is_passed_over(experiment) || !round.may_run(experiment, &line.shares) {
-            continue;
-        }
         match round.place(experiment, &line.shares) {
             Some(placement) => {
                 line.placed(experiment, &placement);

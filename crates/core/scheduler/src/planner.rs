@@ -106,7 +106,10 @@ impl Planner {
     ) -> Option<Step> {
         loop {
             let placements = match std::mem::take(&mut self.due) {
-                _ if state.waiting_count() == 0 => return None,
+                _ if state.waiting_count() == 0 => {
+                    self.memory.forget_queue();
+                    return None;
+                }
                 Due::Nothing => return None,
                 Due::Preemption => {
                     let decision = self.memory.with_round(state, (view, now), config, |round| {

@@ -20,6 +20,7 @@ use crate::limits::{self, Allowance};
 use crate::line::Line;
 use crate::offer::{NodeOffer, offers};
 use crate::place::SchedulerConfig;
+use crate::queue_index::QueueIndex;
 use crate::round::Round;
 use crate::shares::Shares;
 
@@ -103,13 +104,10 @@ pub(crate) fn preempt_in_line<'a>(
     round: &mut Round<'a>,
     config: &SchedulerConfig,
 ) -> Option<PreemptFor> {
-    let mut line = Line::of(
-        state,
-        after_all_have_gone(state, round.shares()),
-        round.aging(),
-    );
-    let fair = OnceCell::new();
     let lowest_class = state.active().map(|(one, _)| class(one)).min()?;
+    let (shares, aging) = (after_all_have_gone(state, round.shares()), round.aging());
+    let mut line = Line::of(state, &mut round.index, shares, aging);
+    let fair = OnceCell::new();
     for _ in 0..MAX_LOOKED_AT {
         let experiment = line.next()?;
         if state.kept_place(experiment.id).is_some() || !round.may_run(experiment, &line.shares) {
@@ -162,7 +160,7 @@ fn preempt_for<'a>(
     let is_old = round.now.since(since) >= config.preempt_after;
     // Only who is old takes by its share: to know who may have how much, all that waits is looked through.
     let nobody = FairShares::default();
-    let fair = is_old.then(|| fair.get_or_init(|| FairShares::of(state)));
+    let fair = is_old.then(|| fair.get_or_init(|| FairShares::of(state, &round.index)));
     let fair = fair.unwrap_or(&nobody);
     let more = limits::wanted(round.packing.offers(), experiment);
     let deserves = is_old && fair.deserves(state, shares, experiment, more);
@@ -338,14 +336,10 @@ struct FairShares {
 }
 
 impl FairShares {
-    fn of(state: &ClusterState) -> Self {
-        let holding = state.holdings().map(|(consumer, _)| consumer.clone());
-        let waiting = state.waiting().filter(|one| state.held(one).is_none());
-        Self {
-            consumers: holding
-                .chain(waiting.map(|one| Consumer::of(one)))
-                .collect(),
-        }
+    fn of(state: &ClusterState, index: &QueueIndex) -> Self {
+        let mut consumers = index.consumers(state);
+        consumers.extend(state.holdings().map(|(consumer, _)| consumer.clone()));
+        Self { consumers }
     }
 
     /// A consumer's fair share of the cluster, in parts per million.

@@ -3,9 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use state_machine::{
-    Attempt, ClusterState, Experiment, ExperimentPhase, OverLimit, PlaceAttempt, RankCapacity,
-};
+use state_machine::{Attempt, ClusterState, Experiment, OverLimit, PlaceAttempt, RankCapacity};
 use types::{DurationMs, ExperimentId, NodeId, RankPlacement, Resources, Timestamp};
 
 use crate::amount::{bytes, cpus, whole};
@@ -13,13 +11,14 @@ use crate::backfill::{Ends, Reservation};
 use crate::experience::{WHOLE, brought};
 use crate::fit::{Who, fits};
 use crate::limits::{self, Allowance};
-use crate::line::{Aging, Line};
+use crate::line::{Aging, Line, queued_since};
 use crate::lots::Lots;
 use crate::mirror::Mirrors;
 use crate::misfits::Misfits;
 use crate::offer::NodeOffer;
 use crate::packing::{Choice, Merit, Openness, Packing, Wishes};
 use crate::place::SchedulerConfig;
+use crate::queue_index::QueueIndex;
 use crate::shares::Shares;
 use crate::shortfall::Shortfall;
 
@@ -43,6 +42,7 @@ pub(crate) struct Round<'a> {
     misfits: Misfits<'a>,
     /// Who may keep the second copy of records.
     pub(crate) mirrors: Mirrors,
+    pub(crate) index: QueueIndex,
     /// Nodes that are rented.
     lots: Lots<'a>,
     /// State time.
@@ -73,6 +73,7 @@ impl<'a> Round<'a> {
             state,
             config,
             mirrors,
+            index: QueueIndex::default(),
             packing,
             kept: BTreeMap::new(),
             somebody_waits: false,
@@ -95,8 +96,9 @@ impl<'a> Round<'a> {
         }
     }
 
-    pub(crate) fn line(&self) -> Line<'a> {
-        Line::of(self.state, self.shares(), self.aging())
+    pub(crate) fn line(&mut self) -> Line<'a> {
+        let (shares, aging) = (self.shares(), self.aging());
+        Line::of(self.state, &mut self.index, shares, aging)
     }
 
     /// No node takes anything.
@@ -389,9 +391,7 @@ impl<'a> Round<'a> {
     /// It fits nowhere, as is known, and no node is kept for it: nothing more needs a look.
     pub(crate) fn is_passed_over(&self, experiment: &'a Experiment) -> bool {
         let duration = experiment.spec.policy.duration();
-        let keeps_more =
-            !self.somebody_waits || (self.kept.len() < self.most_kept() && self.is_old(experiment));
-        !keeps_more
+        !self.may_keep_nodes(queued_since(experiment))
             && self.misfits.tell_of(self.who(experiment), duration)
             && self.state.kept_place(experiment.id).is_none()
     }
@@ -400,16 +400,17 @@ impl<'a> Round<'a> {
         (self.packing.offers().len() / 4).clamp(1, MAX_KEPT)
     }
 
-    fn is_old(&self, experiment: &Experiment) -> bool {
-        match experiment.phase {
-            ExperimentPhase::Queued { since } => self.now.since(since) >= self.config.reserve_after,
-            ExperimentPhase::Active | ExperimentPhase::Ended { .. } => false,
-        }
+    pub(crate) fn may_keep_nodes(&self, queued_since: Option<Timestamp>) -> bool {
+        !self.somebody_waits || (self.kept.len() < self.most_kept() && self.is_old(queued_since))
+    }
+
+    fn is_old(&self, queued_since: Option<Timestamp>) -> bool {
+        queued_since.is_some_and(|since| self.now.since(since) >= self.config.reserve_after)
     }
 
     /// Keeps nodes for one that does not fit now, if it is the first of these or has waited for long.
     pub(crate) fn keep_nodes_for(&mut self, experiment: &'a Experiment) {
-        let is_old = self.is_old(experiment);
+        let is_old = self.is_old(queued_since(experiment));
         let ranks = experiment.spec.resources.nodes as usize;
         // The first in line is served whatever it takes.
         if self.somebody_waits && (!is_old || self.kept.len() + ranks > self.most_kept()) {

@@ -37,14 +37,17 @@ type Pairs = Vec<(u32, u32)>;
 impl Handle {
     /// On the leader: has the machines that a gang could run on try to reach each other, if that is not known. Until it is
     /// known gangs wait; the scheduler is woken then.
-    pub fn find_contacts(&self) {
+    ///
+    /// Returns whether any multi-node experiment needs them. Finding that out reads the whole queue.
+    pub fn find_contacts(&self) -> bool {
         let nodes = self.candidates_of_gangs();
+        let is_needed = !nodes.is_empty();
         let are_known = || !self.lock_view().contacts.are_due(&nodes, view_now());
         if nodes.is_empty() || are_known() {
-            return;
+            return is_needed;
         }
         let Ok(only) = Arc::clone(&self.inner.cluster.finding_contacts).try_lock_owned() else {
-            return; // They are being asked.
+            return true; // They are being asked.
         };
         let handle = self.clone();
         tokio::spawn(async move {
@@ -54,6 +57,7 @@ impl Handle {
             drop(only);
             handle.tell_contacts(nodes, cut_off).await;
         });
+        true
     }
 
     /// Machines that are there, and large enough for a rank of some gang.
@@ -106,10 +110,7 @@ impl Handle {
     /// a node that just joined is not known everywhere yet, and one that starts anew listens in a moment.
     pub(crate) fn take_contacts(&self, nodes: &[NodeId], cut_off: &[(u32, u32)]) {
         if !cut_off.is_empty() {
-            tracing::info!(
-                pairs = cut_off.len(),
-                "machines without a direct way to each other"
-            );
+            tracing::info!(pairs = cut_off.len(), "nodes without a direct connection");
         }
         let pairs = cut_off
             .iter()

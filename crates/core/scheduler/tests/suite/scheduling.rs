@@ -573,6 +573,31 @@ proptest! {
     }
 
     #[test]
+    fn a_remembered_queue_follows_every_change_of_a_waiting_experiment(
+        steps in prop::collection::vec((0_u8..5, 0_usize..40, 1_u64..4), 1..60),
+    ) {
+        let mut leader = Leader::of(vec![report("a", 4, 16, &[])]);
+        let night = || "night".parse().unwrap();
+        leader.apply(Command::CreateQueue(state_machine::CreateQueue { name: night(), priority: 0 }));
+        let mut memory = Memory::default();
+        for (step, pick, cpus) in steps {
+            let waiting: Vec<_> = leader.state.waiting().map(|one| one.id).collect();
+            let running = leader.state.active().next().map(|(_, attempt)| attempt.token);
+            match (step, waiting.get(pick % waiting.len().max(1)).copied(), running) {
+                (0, Some(experiment), _) => {
+                    let moved = state_machine::MoveExperiment { experiment, queue: night() };
+                    leader.apply(Command::MoveExperiment(moved));
+                }
+                (1, _, Some(token)) if pick % 2 == 0 => leader.finish(token),
+                (1, _, Some(token)) => leader.lose(token),
+                (2, ..) => drop(leader.place()),
+                _ => drop(leader.submit(ask(cpus, 1))),
+            }
+            prop_assert_eq!(leader.round_with(&mut memory), leader.round());
+        }
+    }
+
+    #[test]
     fn a_new_arrival_goes_where_a_full_round_would_put_it(
         waiting in prop::collection::vec(request(), 0..12),
         new in prop::collection::vec(request(), 1..4),
