@@ -115,6 +115,13 @@ impl Draft {
         self.written
     }
 
+    /// Syncs what has been written, on any thread.
+    pub(crate) fn syncer(&self) -> Result<impl FnOnce() -> Result<(), Error> + use<>, Error> {
+        let path = self.path.clone();
+        let file = self.file.try_clone().map_err(|e| Error::sync(&path, e))?;
+        Ok(move || file.sync_data().map_err(|e| Error::sync(&path, e)))
+    }
+
     /// Appends.
     pub(crate) fn write(&mut self, bytes: &[u8]) -> Result<(), Error> {
         self.file

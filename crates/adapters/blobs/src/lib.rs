@@ -18,6 +18,7 @@ mod read;
 mod store;
 mod transfer;
 mod write;
+mod write_back;
 
 pub use collect::Collected;
 pub use config::Config;

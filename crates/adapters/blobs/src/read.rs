@@ -37,13 +37,13 @@ impl Handle {
 impl Store {
     /// The file of a blob and its length, none if it is not here.
     pub(crate) fn open_blob(&self, hash: &BlobHash) -> Result<Option<(File, u64)>, Error> {
-        let path = self.path(hash);
-        let file = match File::open(&path) {
+        let failed = |error| Error::read(&self.path(hash), error);
+        let file = match self.open_file(hash) {
             Ok(file) => file,
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(e) => return Err(Error::read(&path, e)),
+            Err(e) => return Err(failed(e)),
         };
-        let metadata = file.metadata().map_err(|e| Error::read(&path, e))?;
+        let metadata = file.metadata().map_err(failed)?;
         Ok(Some((file, metadata.len())))
     }
 

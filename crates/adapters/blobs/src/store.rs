@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
+use rustix::fs::{AtFlags, FileType, Mode, OFlags, openat, statat};
 use types::BlobHash;
 
 use crate::{Config, Error};
@@ -108,12 +109,27 @@ impl Store {
     }
 
     pub(crate) fn path(&self, hash: &BlobHash) -> PathBuf {
-        let text = hash.to_string();
-        self.config.directory.join(&text[..2]).join(&text[2..])
+        self.config.directory.join(relative_path(hash))
+    }
+
+    /// Opens a blob from the store's directory, which saves the kernel most of the path.
+    pub(crate) fn open_file(&self, hash: &BlobHash) -> io::Result<File> {
+        let flags = OFlags::RDONLY | OFlags::CLOEXEC;
+        Ok(openat(&self.root, relative_path(hash), flags, Mode::empty())?.into())
     }
 
     pub(crate) fn partial_path(&self, hash: &BlobHash) -> PathBuf {
         self.config.directory.join("partial").join(hash.to_string())
+    }
+
+    /// The blobs of which an interrupted transfer has left a part.
+    pub(crate) fn partials(&self) -> Result<BTreeSet<BlobHash>, Error> {
+        let directory = self.config.directory.join("partial");
+        let entries = fs::read_dir(&directory).map_err(|e| Error::read(&directory, e))?;
+        // Other names belong to transfers by parts.
+        Ok(entries
+            .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
+            .collect())
     }
 
     /// A name for an unfinished file that nobody else uses.
@@ -130,8 +146,9 @@ impl Store {
     }
 
     pub(crate) fn size(&self, hash: &BlobHash) -> Option<u64> {
-        let metadata = fs::symlink_metadata(self.path(hash)).ok()?; // unreadable counts as absent: a put or get tells why
-        metadata.is_file().then_some(metadata.len())
+        let stat = statat(&self.root, relative_path(hash), AtFlags::SYMLINK_NOFOLLOW).ok()?; // unreadable counts as absent: a put or get tells why
+        let is_file = FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile;
+        is_file.then_some(stat.st_size.cast_unsigned())
     }
 
     /// Refuses a write of `bytes` that would use the reserve.
@@ -238,6 +255,11 @@ impl Drop for Store {
             tracing::warn!(%error, "blob store was not unlocked");
         }
     }
+}
+
+fn relative_path(hash: &BlobHash) -> String {
+    let text = blake3::Hash::from_bytes(hash.0).to_hex();
+    [&text[..2], "/", &text[2..]].concat()
 }
 
 /// Locks; a panic elsewhere cannot leave these sets half changed.

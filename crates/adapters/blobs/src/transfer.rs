@@ -11,6 +11,7 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use tokio::io::AsyncWrite;
+use tokio::task::JoinHandle;
 use types::BlobHash;
 
 use crate::protocol::{BATCH_BYTES, MAX_HASHES, write_all};
@@ -23,28 +24,38 @@ const SEND_BUFFER_BYTES: usize = 1 << 20;
 /// Most bytes of a part that is asked for at once: two chunks of the largest size.
 const MAX_PART_BYTES: u32 = 8 << 20;
 
-/// Small blobs that arrived and are stored together.
+/// Small blobs that arrived and are stored together. One batch is written while the next arrives.
 #[derive(Debug, Default)]
 struct Batch {
     blobs: Vec<(BlobHash, Bytes)>,
     bytes: u64,
+    writing: Option<JoinHandle<Result<(), Error>>>,
 }
 
 impl Batch {
-    /// Adds a blob; a full batch is stored.
+    /// Adds a blob; a full batch starts to be stored.
     async fn add(&mut self, store: &Handle, hash: BlobHash, bytes: Bytes) -> Result<(), Error> {
         self.bytes += bytes.len() as u64;
         self.blobs.push((hash, bytes));
         if self.bytes >= BATCH_BYTES || self.blobs.len() >= MAX_HASHES {
-            self.store(store).await?;
+            let (store, blobs) = (store.clone(), self.take().await?);
+            self.writing = Some(tokio::spawn(async move { store.put_many(blobs).await }));
         }
         Ok(())
     }
 
-    /// Stores what is in it, durably.
+    /// Stores everything that was added, durably.
     async fn store(&mut self, store: &Handle) -> Result<(), Error> {
+        store.put_many(self.take().await?).await
+    }
+
+    /// Waits for the previous batch, and returns this one.
+    async fn take(&mut self) -> Result<Vec<(BlobHash, Bytes)>, Error> {
+        if let Some(writing) = self.writing.take() {
+            writing.await.map_err(Error::Task)??;
+        }
         self.bytes = 0;
-        store.put_many(std::mem::take(&mut self.blobs)).await
+        Ok(std::mem::take(&mut self.blobs))
     }
 }
 
@@ -73,12 +84,16 @@ impl Outgoing {
         length: u64,
     ) -> Result<BlobHash, Error> {
         let mut left = length;
-        let mut buffer = Vec::new();
+        let (mut ready, mut spare) = (Vec::new(), Vec::new());
+        // The next piece is read and hashed while this one is sent.
         while left > 0 {
-            (self, buffer) = blocking(move || self.read(buffer, left)).await?;
-            write_all(writer, &buffer).await?;
-            left -= buffer.len() as u64;
+            let next = blocking(move || self.read(spare, left));
+            let (next, ()) = tokio::try_join!(next, write_all(writer, &ready))?;
+            (self, spare) = next;
+            left -= spare.len() as u64;
+            std::mem::swap(&mut ready, &mut spare);
         }
+        write_all(writer, &ready).await?;
         Ok(BlobHash(*self.hasher.finalize().as_bytes()))
     }
 

@@ -13,6 +13,7 @@ use types::BlobHash;
 
 use crate::draft::{Draft, write_whole};
 use crate::store::{Store, blocking, remove_if_there};
+use crate::write_back::WriteBack;
 use crate::{Error, Handle};
 
 /// Bytes per step of a stream: two such buffers are held, one being filled, one being written.
@@ -246,17 +247,20 @@ pub(crate) async fn fill<R: AsyncRead + Unpin + Send>(
 ) -> Result<Draft, Error> {
     let mut reader = reader.take(length);
     let mut writing: JoinHandle<Result<Draft, Error>> = spawn_blocking(move || Ok(draft));
+    let mut write_back = WriteBack::default();
     loop {
         let mut buffer = BytesMut::with_capacity(STREAM_BUFFER_BYTES);
         let read = fill_buffer(&mut reader, &mut buffer, idle).await;
         // Awaited before a failed read is told, so that a partial is released and can be resumed at once.
         let mut draft = writing.await.unwrap_or_else(|e| Err(Error::Task(e)))?;
+        draft = write_back.step(draft, buffer.is_empty()).await?;
         if buffer.is_empty() {
             return read.map(|()| draft);
         }
         writing = spawn_blocking(move || draft.write(&buffer).map(|()| draft));
         if let Err(error) = read {
-            writing.await.unwrap_or_else(|e| Err(Error::Task(e)))?;
+            let draft = writing.await.unwrap_or_else(|e| Err(Error::Task(e)))?;
+            write_back.step(draft, true).await?;
             return Err(error);
         }
     }

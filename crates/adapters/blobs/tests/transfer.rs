@@ -112,6 +112,23 @@ async fn fetch_brings_small_and_large_and_leaves_out_what_is_not_there() {
 }
 
 #[tokio::test]
+async fn several_batches_of_small_blobs_are_all_stored_when_a_transfer_returns() {
+    let directories = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let [source, fetcher, receiver] = directories.each_ref().map(|one| store(one.path()));
+    let blobs = (0..40).map(|seed| noise(1 << 20, seed + 1));
+    let blobs: Vec<_> = blobs.map(|bytes| (BlobHash::of(&bytes), bytes)).collect();
+    let hashes: Vec<_> = blobs.iter().map(|(hash, _)| *hash).collect();
+    source.put_many(blobs).await.unwrap();
+    assert_eq!(
+        fetcher.fetch(&mut serve(&source).0, &hashes).await.unwrap(),
+        hashes
+    );
+    assert_eq!(fetcher.missing(&hashes), []);
+    source.push(&mut serve(&receiver).0, &hashes).await.unwrap();
+    assert_eq!(receiver.missing(&hashes), []);
+}
+
+#[tokio::test]
 async fn push_brings_what_the_peer_lacks() {
     let (a, b) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (source, target) = (store(a.path()), store(b.path()));

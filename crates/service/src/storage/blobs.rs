@@ -180,7 +180,7 @@ impl Handle {
             if let Err(error) = self.inner.blobs.fetch(&mut stream, &missing).await {
                 tracing::debug!(node_id = %node, %error, "blobs not fetched");
             }
-            missing = self.missing_here(hashes).await?;
+            missing = self.missing_here(&missing).await?;
             if missing.is_empty() {
                 return Ok(());
             }
@@ -191,7 +191,7 @@ impl Handle {
             return Ok(());
         }
         let message = format!(
-            "{} of {} blobs are on no machine that answers",
+            "{} of {} blobs are on no reachable node",
             missing.len(),
             hashes.len()
         );
@@ -208,7 +208,9 @@ impl Handle {
     /// Some are on no reachable member, or only damaged.
     pub async fn fetch_sound_blobs(&self, hashes: &[BlobHash]) -> Result<(), ServiceError> {
         let fetched = BTreeSet::from_iter(self.missing_here(hashes).await?);
-        self.fetch_blobs(hashes, &[]).await?;
+        if !fetched.is_empty() {
+            self.fetch_blobs(hashes, &[]).await?;
+        }
         let today = now().0 / DAY_MS;
         let due = hashes.iter().copied().filter(|hash| {
             let seen = lock(&self.inner.storage.sound_blobs).get(hash).copied();
@@ -400,7 +402,7 @@ fn decode_tree(tree: BlobHash, bytes: &[u8]) -> Result<SourceTree, ServiceError>
     let SourceTree::V1 { entries, .. } = &decoded;
     if entries.len() > MAX_DATA_ENTRIES {
         let message = format!(
-            "tree {tree} has {} entries, over the limit of {MAX_DATA_ENTRIES}: whoever uses it holds them in memory",
+            "tree {tree} has {} entries, over the limit of {MAX_DATA_ENTRIES}, which bounds the memory of nodes",
             entries.len()
         );
         return Err(

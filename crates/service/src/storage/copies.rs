@@ -218,7 +218,7 @@ impl Handle {
             tracing::info!(
                 blobs = collected.blobs,
                 bytes = collected.bytes,
-                "collected blobs that nothing names"
+                "collected unreferenced blobs"
             );
         }
         Ok(())

@@ -264,7 +264,7 @@ fn unknown(name: &str, version: Option<u32>) -> ServiceError {
     let message = format!("there is no data set {name}{which}");
     let error = ServiceError::new(ErrorKind::NotFound, "unknown-data", message);
     error.hint(format!(
-        "`muster data ls` lists what there is; `muster data put DIR --name {name}` makes it"
+        "`muster data ls` lists the data sets; `muster data put DIR --name {name}` creates one"
     ))
 }
 

@@ -69,7 +69,7 @@ impl Handle {
                 }
                 Err(error) => {
                     if known.problem.is_empty() {
-                        tracing::warn!(%error, store = far.name, "far copies not made");
+                        tracing::warn!(%error, store = far.name, "upload to object storage failed");
                     }
                     known.problem = error.message;
                     // Somebody may have emptied it.
@@ -138,13 +138,13 @@ impl Handle {
                 Ok(Some(found)) => found,
                 Ok(None) => return,
                 Err(error) => {
-                    tracing::warn!(%hash, error = failed(&error).message, "far store not read");
+                    tracing::warn!(%hash, error = failed(&error).message, "cannot read object storage");
                     return;
                 }
             };
             match self.inner.blobs.put_stream(Some(hash), found).await {
-                Ok(_) => tracing::info!(%hash, "blob fetched from the far store"),
-                Err(error) => tracing::warn!(%hash, %error, "blob of the far store not taken"),
+                Ok(_) => tracing::info!(%hash, "blob fetched from object storage"),
+                Err(error) => tracing::warn!(%hash, %error, "blob from object storage rejected"),
             }
         };
         let fetches = futures::stream::iter(missing.to_vec()).map(fetch);
@@ -164,7 +164,9 @@ impl Handle {
         };
         match far.handle.list().await {
             Ok(there) => missing.retain(|hash| !there.contains(hash)),
-            Err(error) => tracing::warn!(error = failed(&error).message, "far store not read"),
+            Err(error) => {
+                tracing::warn!(error = failed(&error).message, "cannot read object storage")
+            }
         }
     }
 

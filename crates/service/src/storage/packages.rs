@@ -268,7 +268,7 @@ impl Handle {
             })?;
             let sha256 = sha256_of(path.clone()).await?;
             if !offer.sha256.is_empty() && offer.sha256 != sha256 {
-                let why = "what came is not what its index says: its SHA-256 differs";
+                let why = "the download does not match the SHA-256 in its index";
                 return Err(no_file(&offer.filename, why));
             }
             let stored = self.inner.blobs.put_file(&path).await;

@@ -50,7 +50,7 @@ impl CopiesUnderWay {
                     patience.as_secs()
                 );
                 let error = ServiceError::new(ErrorKind::Unavailable, "slow-copy", message);
-                Err(error.hint("that goes on: ask again, and check the network between the machines if it takes longer than it should"))
+                Err(error.hint("the copy continues: try again, and check the network between the nodes if it stays slow"))
             }
         }
     }
@@ -120,12 +120,15 @@ impl Handle {
     async fn copy_tree(&self, tree: BlobHash) -> Result<(), ServiceError> {
         let mut hashes = tree_blobs(&self.source_tree(tree, &[]).await?);
         hashes.push(tree);
-        // A submission that is tried again at another node finds there what was copied from the first.
-        if let Err(error) = self.fetch_blobs(&hashes, &[]).await {
-            tracing::debug!(%error, "no member has all blobs of a submitted tree");
-        }
         // From now on until the state names them nothing may collect them.
-        let missing = self.renew_here(hashes.clone()).await?;
+        let mut missing = self.renew_here(hashes.clone()).await?;
+        if !missing.is_empty() {
+            // A submission that is tried again at another node finds there what was copied from the first.
+            if let Err(error) = self.fetch_blobs(&missing, &[]).await {
+                tracing::debug!(%error, "no member has all blobs of a submitted tree");
+            }
+            missing = self.renew_here(missing).await?;
+        }
         if !missing.is_empty() {
             let message = format!(
                 "{} blobs of the source tree were not sent to this node, the first is {}",

@@ -19,6 +19,8 @@ use crate::{Error, Handle};
 
 /// Partial files that one fetch holds open: more are left for the next round.
 const MAX_PARTIALS: usize = 64;
+/// Holds many small blobs, so that each does not cost a read from the connection.
+const READ_BUFFER_BYTES: usize = 64 << 10;
 
 impl Handle {
     /// Gets blobs from the peer at the other end, which answers with [`Handle::serve`]. Each is checked and
@@ -35,18 +37,35 @@ impl Handle {
         hashes: &[BlobHash],
     ) -> Result<Vec<BlobHash>, Error> {
         let (reader, mut writer) = tokio::io::split(stream);
-        let mut reader = BufReader::new(reader);
-        let absent: BTreeSet<BlobHash> = self.missing(hashes).into_iter().collect();
-        let absent: Vec<BlobHash> = absent.into_iter().collect();
-        for window in absent.chunks(MAX_HASHES) {
-            let spoiled = self.fetch_window(&mut reader, &mut writer, window).await?;
-            // Their partials did not match and are gone: once more from the start. Should another fetch have left
-            // a bad one again meanwhile, the blob counts as not had, and the caller asks again.
-            self.fetch_window(&mut reader, &mut writer, &spoiled)
-                .await?;
-        }
-        let here = |hash: &&BlobHash| self.has(hash);
-        Ok(hashes.iter().filter(here).copied().collect())
+        let mut reader = BufReader::with_capacity(READ_BUFFER_BYTES, reader);
+        let absent: Vec<BlobHash> = self.absent(hashes).await?.into_iter().collect();
+        let mut batch = Batch::default();
+        let fetched = async {
+            for window in absent.chunks(MAX_HASHES) {
+                let spoiled = self
+                    .fetch_window((&mut reader, &mut writer), window, &mut batch)
+                    .await?;
+                // Their partials did not match and are gone: once more from the start. Should another fetch have left
+                // a bad one again meanwhile, the blob counts as not had, and the caller asks again.
+                self.fetch_window((&mut reader, &mut writer), &spoiled, &mut batch)
+                    .await?;
+            }
+            Ok(())
+        };
+        let fetched: Result<(), Error> = fetched.await;
+        let stored = batch.store(self).await;
+        fetched.and(stored)?;
+        let absent = self.absent(&absent).await?;
+        Ok(hashes
+            .iter()
+            .filter(|hash| !absent.contains(hash))
+            .copied()
+            .collect())
+    }
+
+    async fn absent(&self, hashes: &[BlobHash]) -> Result<BTreeSet<BlobHash>, Error> {
+        let (store, hashes) = (self.clone(), hashes.to_vec());
+        blocking(move || Ok(store.missing(&hashes).into_iter().collect())).await
     }
 
     /// Which of `hashes` the peer has now.
@@ -76,9 +95,9 @@ impl Handle {
     /// Gets blobs; returns those whose partial turned out wrong.
     async fn fetch_window<R: AsyncRead + Unpin + Send, W: AsyncWrite + Unpin>(
         &self,
-        reader: &mut R,
-        writer: &mut W,
+        (reader, writer): (&mut R, &mut W),
         hashes: &[BlobHash],
+        batch: &mut Batch,
     ) -> Result<Vec<BlobHash>, Error> {
         let partials = self.open_partials(hashes).await?;
         let requests: Vec<u8> = hashes
@@ -95,7 +114,7 @@ impl Handle {
             writer.flush().await
         }
         .map_err(Error::Stream);
-        let receive = self.receive(reader, hashes, partials);
+        let receive = self.receive(reader, hashes, partials, batch);
         let ((), spoiled) = tokio::try_join!(send, receive)?;
         Ok(spoiled)
     }
@@ -104,12 +123,12 @@ impl Handle {
     async fn open_partials(&self, hashes: &[BlobHash]) -> Result<BTreeMap<BlobHash, Draft>, Error> {
         let (store, hashes) = (Arc::clone(&self.store), hashes.to_vec());
         blocking(move || {
-            let mut partials = BTreeMap::new();
+            let (mut partials, left) = (BTreeMap::new(), store.partials()?);
             for hash in hashes {
                 if partials.len() == MAX_PARTIALS {
                     break;
                 }
-                if store.partial_path(&hash).exists()
+                if left.contains(&hash)
                     && let Some(draft) = Draft::resume(&store, hash)?
                 {
                     partials.insert(hash, draft);
@@ -125,15 +144,15 @@ impl Handle {
         reader: &mut R,
         hashes: &[BlobHash],
         mut partials: BTreeMap<BlobHash, Draft>,
+        batch: &mut Batch,
     ) -> Result<Vec<BlobHash>, Error> {
-        let mut batch = Batch::default();
         let mut spoiled = Vec::new();
         for &hash in hashes {
             let partial = partials.remove(&hash);
             match read_reply(reader).await? {
                 Reply::Missing => {}
                 Reply::Found { length } if partial.is_none() && length <= SMALL_BYTES => {
-                    self.receive_small(reader, hash, length, &mut batch).await?;
+                    self.receive_small(reader, hash, length, batch).await?;
                 }
                 Reply::Found { length } => {
                     if !self.receive_large(reader, hash, length, partial).await? {
@@ -143,7 +162,6 @@ impl Handle {
                 _ => return Err(Error::OutOfTurn { expected: "a blob" }),
             }
         }
-        batch.store(self).await?;
         Ok(spoiled)
     }
 

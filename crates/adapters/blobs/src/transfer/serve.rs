@@ -8,13 +8,13 @@ use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, BufReader, BufWriter};
 use types::BlobHash;
 
-use super::{Batch, MAX_PART_BYTES, Outgoing};
+use super::{Batch, MAX_PART_BYTES, Outgoing, SEND_BUFFER_BYTES};
 use crate::draft::Draft;
 use crate::protocol::{
-    IDLE, MAX_HASHES, Reply, Request, SMALL_BYTES, flush, read_frame, within_idle, write_all,
-    write_frame,
+    IDLE, MAX_HASHES, Reply, Request, SMALL_BYTES, flush, frame, read_frame, within_idle,
+    write_all, write_frame,
 };
-use crate::store::blocking;
+use crate::store::{Store, blocking};
 use crate::write::fill;
 use crate::{Error, Handle};
 
@@ -45,8 +45,35 @@ impl Handle {
             let Some(request) = read_frame(&mut session.reader).await? else {
                 return Ok(());
             };
-            session.answer(request).await?;
+            let (hashes, other) = session.gather_gets(request).await?;
+            session.get_all(hashes).await?;
+            if let Some(request) = other {
+                session.answer(request).await?;
+            }
         }
+    }
+}
+
+impl Store {
+    /// The encoded replies for the first of `hashes`, and their number. It stops at a large blob, or at a full buffer.
+    fn small_replies(&self, hashes: &[BlobHash]) -> Result<(usize, Vec<u8>), Error> {
+        let (mut count, mut replies) = (0, Vec::new());
+        while count < hashes.len() && replies.len() < SEND_BUFFER_BYTES {
+            match self.read_checked(hashes[count], SMALL_BYTES) {
+                Ok(Some(bytes)) => {
+                    replies.extend(frame(&Reply::Found {
+                        length: bytes.len() as u64,
+                    }));
+                    replies.extend_from_slice(&bytes);
+                    replies.extend(frame(&Reply::Sent { intact: true }));
+                }
+                Ok(None) | Err(Error::Damaged { .. }) => replies.extend(frame(&Reply::Missing)),
+                Err(Error::TooLarge { .. }) => break,
+                Err(error) => return Err(error),
+            }
+            count += 1;
+        }
+        Ok((count, replies))
     }
 }
 
@@ -59,6 +86,36 @@ struct Session<'a, R, W> {
 }
 
 impl<R: AsyncRead + Unpin + Send, W: AsyncWrite + Unpin + Send> Session<'_, R, W> {
+    /// The requests for whole blobs that have already arrived, and the request after them.
+    async fn gather_gets(
+        &mut self,
+        first: Request,
+    ) -> Result<(Vec<BlobHash>, Option<Request>), Error> {
+        let (mut hashes, mut next) = (Vec::new(), Some(first));
+        while let Some(Request::Get { hash, offset: 0 }) = next {
+            hashes.push(hash);
+            next = match self.reader.buffer().is_empty() || hashes.len() == MAX_HASHES {
+                true => None,
+                false => read_frame(&mut self.reader).await?,
+            };
+        }
+        Ok((hashes, next))
+    }
+
+    /// Reads small blobs in runs, because handing one to a thread costs more than reading it.
+    async fn get_all(&mut self, mut hashes: Vec<BlobHash>) -> Result<(), Error> {
+        while let Some(&first) = hashes.first() {
+            let (store, wanted) = (Arc::clone(&self.store.store), hashes.clone());
+            let (count, replies) = blocking(move || store.small_replies(&wanted)).await?;
+            match count {
+                0 => self.get(first, 0).await?,
+                _ => write_all(&mut self.writer, &replies).await?,
+            }
+            hashes.drain(..count.max(1));
+        }
+        Ok(())
+    }
+
     async fn answer(&mut self, request: Request) -> Result<(), Error> {
         match request {
             Request::Has(hashes) => self.has(hashes, false).await,
