@@ -19,6 +19,8 @@ use crate::loops::records::Sealed;
 const INPUT_QUEUE: usize = 256;
 /// Time between two looks at the leader's wanted set when nothing is running: what a lost push costs.
 const HELLO: Duration = Duration::from_secs(5);
+/// An attempt that ends within this time needs no log entry for its start, because the report of its end includes it.
+const START_REPORT_DELAY: Duration = Duration::from_millis(100);
 
 /// Runs what this node should run until cancelled; attempts go on without it.
 pub(crate) async fn run(
@@ -226,6 +228,13 @@ impl Execution {
             token,
             Input::StartCommitted { token },
             move |handle| async move {
+                tokio::time::sleep(START_REPORT_DELAY).await;
+                let runs = |status: &executor::AttemptStatus| {
+                    status.token == token && status.phase == Phase::Running
+                };
+                if !handle.executor().running().iter().any(runs) {
+                    return false;
+                }
                 let start = handle.attempt_start(&token, at).await;
                 send_report(&handle, token, rank, AttemptReport::Started(start)).await
             },

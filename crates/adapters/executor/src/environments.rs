@@ -161,7 +161,7 @@ impl Environments {
             directory: config.directory.clone(),
         };
         if let Err(error) = shelf.clear_unfinished() {
-            tracing::warn!(%error, path = %shelf.directory.display(), "environments cannot be looked through");
+            tracing::warn!(%error, path = %shelf.directory.display(), "cannot list the environments");
         }
         Self {
             tools: Tools::new(config.tools.clone()),
@@ -299,13 +299,13 @@ impl Environments {
             Err(missing) => missing,
         };
         let line =
-            format!("environment: no Python of this machine fits {wanted}: uv is asked for one");
+            format!("environment: no Python on this node matches {wanted}: installing one with uv");
         // Whoever does not listen any more needs no word.
         drop(say.send(vec![Line::muster(line)]).await);
         match self.tools.python(wanted, variables).await {
             Ok(python) => Ok(python),
             Err(why) => {
-                missing.push(format!("uv could not bring one: {why}"));
+                missing.push(format!("uv could not install one: {why}"));
                 Err(Failure::Lacking(missing))
             }
         }
@@ -367,7 +367,7 @@ impl Environments {
                 }
                 own.shelf.move_aside(&key)?;
                 drop(flights);
-                tracing::info!(key, "environment collected: not used for longest");
+                tracing::info!(key, "least recently used environment deleted");
             }
             own.shelf.remove_aside()
         });

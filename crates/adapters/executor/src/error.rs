@@ -81,7 +81,7 @@ pub enum Error {
         why: String,
     },
     /// The holder does not take points of metrics.
-    #[error("the holder of attempt {token} takes no points now: its disk does not keep up")]
+    #[error("attempt {token} cannot accept metrics now: its disk is too slow")]
     NotTaken {
         /// Which.
         token: AttemptToken,

@@ -64,15 +64,15 @@ const SECRETS_PATIENCE: Duration = Duration::from_secs(10);
 /// Why the holder could not do its part; printed to `holder.log`, where the node looks for evidence.
 #[derive(Debug, thiserror::Error)]
 enum HoldError {
-    #[error("the order cannot be read")]
+    #[error("cannot read the launch spec")]
     Order(#[source] crate::Error),
-    #[error("there is no order in {directory}")]
+    #[error("there is no launch spec in {directory}")]
     NoOrder { directory: String },
     #[error("the attempt cannot be locked")]
     Lock(#[source] io::Error),
-    #[error("another holder has this attempt, or it has ended")]
+    #[error("another supervisor owns this attempt, or it has ended")]
     NotMine,
-    #[error("the holder cannot become a session and subreaper")]
+    #[error("the supervisor cannot become a session and subreaper")]
     Detach(#[source] rustix::io::Errno),
     #[error("the socket cannot be opened")]
     Socket(#[source] io::Error),
@@ -82,13 +82,13 @@ enum HoldError {
     Secrets(#[source] io::Error),
     #[error("the thread that writes the records cannot be made")]
     Records(#[source] io::Error),
-    #[error("nobody can be let into the attempt")]
+    #[error("cannot accept sessions")]
     Sessions(#[source] io::Error),
     #[error("waiting for events failed")]
     Wait(#[source] rustix::io::Errno),
     #[error("the processes cannot be listed or signalled")]
     Signal(#[source] io::Error),
-    #[error("the end cannot be stored")]
+    #[error("cannot store the exit status")]
     Exit(#[source] io::Error),
 }
 
@@ -146,7 +146,7 @@ fn hold_attempt(directory: &AttemptDirectory) -> Result<(), HoldError> {
         let (current, maximum) = (Some(1), Some(1));
         if let Err(error) = setrlimit(Resource::Core, Rlimit { current, maximum }) {
             log(&format!(
-                "a crash of the holder may leave a core dump: {error}"
+                "a crash of the supervisor may leave a core dump: {error}"
             ));
         }
     }

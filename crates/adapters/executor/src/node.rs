@@ -224,6 +224,8 @@ struct Shared {
     protection: Protection,
     environments: Arc<Environments>,
     attempts: Mutex<BTreeMap<AttemptToken, Arc<Attempt>>>,
+    /// Notified when an attempt is added.
+    accepted: tokio::sync::Notify,
     events: mpsc::Sender<Event>,
 }
 
@@ -276,6 +278,7 @@ pub async fn start(config: Config) -> Result<(Handle, mpsc::Receiver<Event>, Run
             host_pythons: Mutex::default(),
             protection,
             attempts: Mutex::default(),
+            accepted: tokio::sync::Notify::new(),
             events,
         }))
     });

@@ -10,7 +10,7 @@ pub enum Error {
     #[error("the kernel's figures in /proc could not be read")]
     Kernel(#[source] sysinfo::Error),
     /// The disk of the data directory cannot be looked at.
-    #[error("the disk of {} could not be looked at", path.display())]
+    #[error("cannot read the disk usage of {}", path.display())]
     Disk {
         /// The data directory.
         path: PathBuf,

@@ -175,7 +175,7 @@ impl Gpus {
 fn silence(age: Duration) -> Option<String> {
     let age = AGES_S.iter().rev().find(|limit| age.as_secs() >= **limit)?;
     Some(format!(
-        "the NVIDIA driver has not answered for over {age} s: the GPU figures are old; `nvidia-smi` and `dmesg` may tell why"
+        "the NVIDIA driver has not answered for over {age} s: the GPU figures are old; `nvidia-smi` and `dmesg` may show why"
     ))
 }
 
@@ -209,7 +209,7 @@ fn forget_whose(sample: &mut nvml::Sample) {
     }
     if any {
         sample.warnings.push(
-            "this node runs in a container without the machine's process ids: whose GPU processes are is not known (`--pid host` would tell)".to_owned(),
+            "this node runs in a container without the host's process ids, so GPU processes cannot be attributed to jobs (use `--pid host`)".to_owned(),
         );
     }
 }

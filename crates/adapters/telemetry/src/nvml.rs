@@ -248,7 +248,7 @@ fn warnings(details: &[GpuDetail], worries: &BTreeMap<&str, Option<String>>) -> 
         let has_no_size = detail.problem.is_none()
             && detail.vram_total_bytes == 0
             && !crate::unified::is_unified(detail);
-        let size = "the driver does not tell how much memory it has: declare its `vram`, and reduce `memory` by as much if the GPU shares it";
+        let size = "the driver does not report its memory size: declare its `vram`, and reduce `memory` by as much if the GPU shares it";
         let size = has_no_size.then_some(size);
         let said = [detail.problem.as_deref(), size, worry];
         let said = said.into_iter().flatten();
@@ -284,7 +284,7 @@ fn silence(error: &NvmlError) -> String {
         NvmlError::ResetRequired => {
             "the GPU must be reset: `nvidia-smi --gpu-reset` once nothing uses it, or a restart of the machine".to_owned()
         }
-        other => format!("the GPU does not answer ({other}); `nvidia-smi` and `dmesg` may tell why"),
+        other => format!("the GPU does not answer ({other}); `nvidia-smi` and `dmesg` may show why"),
     }
 }
 

@@ -61,10 +61,12 @@ impl Handle {
             ended: false,
         };
         let executor = &self.inner.executor;
-        let is_asked = |one: &executor::AttemptStatus| one.token == token && one.rank == rank;
-        if !executor.running().iter().any(is_asked) {
-            // Nobody tells when an attempt gets here.
-            tokio::time::sleep(Duration::from_millis(wait_ms.min(MIRROR_WAIT_MS))).await;
+        // It may be on its way, or already released.
+        let timeout = Duration::from_millis(wait_ms.min(MIRROR_WAIT_MS));
+        if tokio::time::timeout(timeout, executor.accepted(&token, rank))
+            .await
+            .is_err()
+        {
             return Ok(nothing);
         }
         let mut changed = executor

@@ -149,6 +149,7 @@ fn capture_of(
                 .as_ref()
                 .map(|checkout| checkout.metadata(&listing.repositories, &rules))
         });
+        let hard_coded = scope.spawn(|| checkout.as_ref().and_then(Checkout::hard_coded_paths));
         let changes = scope.spawn(|| match &checkout {
             Some(checkout) => {
                 let changes =
@@ -159,6 +160,7 @@ fn capture_of(
         });
         let hashes = hash::hash_files(&found, &mut cache, progress);
         let changes = changes.join().expect("git's thread does not panic");
+        warnings.extend(hard_coded.join().expect("git's thread does not panic"));
         Ok((
             hashes?,
             changes?,
@@ -317,7 +319,7 @@ fn missing_parts(git: &GitFacts) -> Vec<String> {
     let pointers: Vec<&str> = git.lfs_missing.iter().map(String::as_str).collect();
     if !pointers.is_empty() {
         warnings.push(format!(
-            "of files in Git LFS only the pointers are here, and the experiment will read those: {}; `git lfs pull` fetches the files",
+            "these Git LFS files are only pointers, which the experiment will read instead: {}; `git lfs pull` fetches the files",
             first_few(&pointers)
         ));
     }

@@ -315,7 +315,7 @@ pub(super) async fn run(
                 leash = None;
             }
             () = &mut late, if stopped.is_none() => {
-                let mut why = vec![format!("it took longer than {} min and was ended", limit.as_secs() / 60)];
+                let mut why = vec![format!("it timed out after {} min", limit.as_secs() / 60)];
                 why.extend(evidence(&last));
                 stopped = Some(Failure::Build(why));
                 leash = None;
@@ -380,9 +380,9 @@ pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, Failure> {
     match tokio::task::spawn_blocking(work).await {
-        Ok(done) => done.map_err(|error| Failure::machine("its place cannot be made", &error)),
+        Ok(done) => done.map_err(|error| Failure::machine("cannot create its directory", &error)),
         Err(panicked) => Err(Failure::machine(
-            "its place cannot be made",
+            "cannot create its directory",
             &io::Error::other(panicked),
         )),
     }

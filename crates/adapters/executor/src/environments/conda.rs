@@ -42,7 +42,7 @@ pub(crate) fn find(variables: &[(String, String)]) -> Result<PathBuf, String> {
     let path = path.map_or("", |(_, value)| value.as_str());
     let found = find_conda(path).map(|(_, program)| program);
     found.ok_or_else(|| {
-        "the packages are conda's, and this machine has no micromamba, mamba or conda on the node's PATH where experiments may enter (nothing below /root, if the node is root's): install one, let the experiment run where there is one (--constraint, --prefer-node), or submit with --env-mode live or none".to_owned()
+        "the environment needs micromamba, mamba or conda on the node's PATH, in a directory that jobs can access (not below /root): install one, choose another node (--constraint, --prefer-node), or submit with --env-mode live or none".to_owned()
     })
 }
 
@@ -197,7 +197,7 @@ mod tests {
         let path = tools.path().to_str().unwrap();
         assert_eq!(conda_label(path), None);
         let variables = [("PATH".to_owned(), path.to_owned())];
-        assert!(find(&variables).unwrap_err().contains("no micromamba"));
+        assert!(find(&variables).unwrap_err().contains("needs micromamba"));
         for (program, first) in [("conda", "conda"), ("mamba", "mamba")] {
             std::fs::write(tools.path().join(program), "").unwrap();
             let expected = ("conda".to_owned(), first.to_owned());

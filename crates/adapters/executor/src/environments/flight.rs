@@ -106,7 +106,7 @@ impl Journal {
         self.progress.send_modify(|progress| {
             if progress.lines.len() == MAX_LINES {
                 progress.lines.push(Line::muster(
-                    "environment: the build says more than is kept".to_owned(),
+                    "environment: the build log is truncated".to_owned(),
                 ));
             } else if progress.lines.len() < MAX_LINES {
                 progress.lines.push(line);

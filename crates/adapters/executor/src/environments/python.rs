@@ -71,7 +71,7 @@ pub(super) async fn find(
         wanted
     };
     let mut lines = vec![format!(
-        "this machine has no Python that fits: wanted is {wish}; install it here, let the experiment run where it is (--prefer-node, --constraint), or write another version into .python-version and submit again"
+        "this node has no Python that matches {wish}; install it, choose another node (--prefer-node, --constraint), or write another version into .python-version and submit again"
     )];
     lines.extend(others);
     Err(lines)
@@ -107,7 +107,7 @@ mod tests {
         assert!(any.version.starts_with("3."), "{any:?}");
         assert_eq!(find(">=3.6", &variables()).await.unwrap(), any);
         let missing = find("2.4", &variables()).await.unwrap_err();
-        assert!(missing[0].contains("wanted is 2.4"), "{missing:?}");
+        assert!(missing[0].contains("that matches 2.4"), "{missing:?}");
         assert!(
             missing.iter().any(|line| line.contains(&any.version)),
             "{missing:?}"

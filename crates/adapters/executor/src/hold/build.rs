@@ -92,7 +92,9 @@ fn kill_tree() -> io::Result<()> {
             }
         }
     }
-    Err(io::Error::other("processes of the build keep coming back"))
+    Err(io::Error::other(
+        "the build keeps starting processes that cannot be killed",
+    ))
 }
 
 /// Runs the programs of the order in `directory`, one after the other.

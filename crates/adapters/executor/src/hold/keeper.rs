@@ -58,7 +58,7 @@ impl Keeper {
             .try_send(printed)
             .map_err(|error| match error {
                 TrySendError::Full(_) => left_out(&name, &"too many at a time"),
-                TrySendError::Disconnected(_) => left_out(&name, &"nobody copies any more"),
+                TrySendError::Disconnected(_) => left_out(&name, &"the copying thread has stopped"),
             })
     }
 

@@ -84,7 +84,7 @@ pub(super) fn launch(directory: &AttemptDirectory) -> ExitCode {
     };
     let launched = match order {
         Ok(Some((order, confinement, _))) => become_job(directory, &order, &confinement, &secrets),
-        Ok(None) => Err(preparation("the order is gone")),
+        Ok(None) => Err(preparation("the launch spec is missing")),
         Err(error) => Err(preparation(&chain(&error))),
     };
     match launched {
@@ -100,7 +100,7 @@ fn relay() -> ExitCode {
         // So that it goes with its holder, and the first process with it.
         rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
         if !is_child_of_holder() {
-            return Err(io::Error::other("the holder is gone"));
+            return Err(io::Error::other("the supervisor has exited"));
         }
         let holder = io::stdin().as_fd().try_clone_to_owned()?;
         Command::new("/proc/self/exe")
@@ -154,12 +154,11 @@ fn become_job(
         .as_ref()
         .map_or_else(is_child_of_holder, ToHolder::is_heard);
     if !lives {
-        return Err(preparation("the holder is gone"));
+        return Err(preparation("the supervisor has exited"));
     }
     if order.terminal {
         let waited = wait_for_somebody();
-        waited
-            .map_err(|error| preparation(&format!("its terminal cannot be looked at: {error}")))?;
+        waited.map_err(|error| preparation(&format!("cannot query its terminal: {error}")))?;
     }
     let working_directory = working_directory(directory, order, &plan);
     let working_directory = working_directory.map_err(|error| LaunchError::WorkingDirectory {
@@ -235,7 +234,7 @@ pub(super) fn stay_without_rights(confinement: &Confinement, kept: &[PathBuf]) -
         let kept = kept.iter().filter_map(|path| path.to_str()); // the data directory is text
         let places: Vec<&str> = places.iter().map(String::as_str).chain(kept).collect();
         writes::limit(&places)
-            .map_err(|error| io::Error::other(format!("saying where it may write: {error}")))?;
+            .map_err(|error| io::Error::other(format!("restricting its writes: {error}")))?;
     }
     Ok(())
 }

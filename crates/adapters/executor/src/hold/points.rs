@@ -53,7 +53,7 @@ impl PointQuota {
             if self.names.len() >= MAX_NAMES {
                 let first = !std::mem::replace(&mut self.has_told_names, true);
                 let said = format!(
-                    "metrics of more than {MAX_NAMES} names: those of new names, as {name}, are dropped"
+                    "more than {MAX_NAMES} metric names: new ones, such as {name}, are dropped"
                 );
                 return Verdict::Drop(first.then_some(said));
             }
@@ -62,7 +62,7 @@ impl PointQuota {
         self.fill(now_ms);
         if self.available == 0 {
             self.dropped += 1;
-            let said = "points of metrics come too fast: some are dropped from here on".to_owned();
+            let said = "metric points arrive too fast: some are dropped from now on".to_owned();
             return Verdict::Drop((self.dropped == 1).then_some(said));
         }
         self.available -= 1;
@@ -70,7 +70,7 @@ impl PointQuota {
             0 => 0, // Told when there is room for more than this one.
             _ => std::mem::take(&mut self.dropped),
         };
-        Verdict::Keep((dropped > 0).then(|| format!("{dropped} points of metrics were dropped")))
+        Verdict::Keep((dropped > 0).then(|| format!("{dropped} metric points were dropped")))
     }
 
     /// The first few names, for a message.
@@ -142,7 +142,7 @@ mod tests {
             said.len(),
             said.first()
         );
-        assert!(said[0].contains("come too fast"), "{}", said[0]);
+        assert!(said[0].contains("arrive too fast"), "{}", said[0]);
         assert!(
             said.iter().any(|line| line.contains("were dropped")),
             "{said:?}"

@@ -96,7 +96,7 @@ fn let_in(door: &UnixListener, inside: &Arc<Inside>, count: &Arc<AtomicUsize>) {
         let stream = match stream {
             Ok(stream) => stream,
             Err(error) => {
-                log(&format!("a session could not come in: {error}"));
+                log(&format!("cannot accept a session: {error}"));
                 pump::pause();
                 continue;
             }
@@ -145,14 +145,15 @@ fn serve(mut stream: UnixStream, inside: &Inside, is_free: bool) -> io::Result<(
     stream.read_exact(&mut length)?;
     let length = u32::from_le_bytes(length) as usize;
     if length > MAX_SESSION_ORDER_BYTES {
-        return Err(io::Error::other("what it is for is too long"));
+        return Err(io::Error::other("the session request is too long"));
     }
     let mut order = vec![0; length];
     stream.read_exact(&mut order)?;
     let kind = codec::decode(&order, MAX_SESSION_ORDER_BYTES).map_err(io::Error::other)?;
     let mut pump = Pump::new(stream)?;
     if !is_free {
-        let line = format!("{MAX_SESSIONS} sessions are inside this experiment already: end some");
+        let line =
+            format!("{MAX_SESSIONS} sessions are already open in this experiment: close some");
         return refuse(&mut pump, line);
     }
     match (kind, &inside.screen) {

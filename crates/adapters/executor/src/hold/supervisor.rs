@@ -325,13 +325,13 @@ impl Supervisor {
             Ok(asked) => say(
                 &mut self.recorder,
                 &format!(
-                    "it does nothing: asked {} for stacks",
+                    "the job is idle: requested stack traces from {}",
                     python::processes(asked)
                 ),
             ),
             Err(error) => self
                 .recorder
-                .log(&format!("no stacks were asked for: {error}")),
+                .log(&format!("cannot request stack traces: {error}")),
         }
     }
 

@@ -83,7 +83,7 @@ fn look(shared: &Shared, token: AttemptToken) -> Result<Found, Error> {
     let directory = AttemptDirectory::new(&shared.config.directory, &token);
     let order = directory.read_terms().unwrap_or_else(|error| {
         // A power cut may have torn it; the end says so.
-        tracing::warn!(%error, %token, "order of attempt is not readable");
+        tracing::warn!(%error, %token, "launch spec of attempt is not readable");
         None
     });
     let rank = order.as_ref().map_or(0, |(order, _)| order.rank);
@@ -195,7 +195,7 @@ pub(super) fn end_without_holder(
     let mut ended = match order {
         Some(order) => abandoned(shared, directory, &order)?,
         None => {
-            let line = "the node stopped before the attempt's order was on disk".to_owned();
+            let line = "the node stopped before the attempt's launch spec was on disk".to_owned();
             never_ran(shared, Cause::new(CauseKind::NodeRestarted, vec![line]))
         }
     };
@@ -224,7 +224,7 @@ fn abandoned(
     }
     if booted_again {
         let line = format!(
-            "the machine was started again: boot {:016x} then, {:016x} now",
+            "the machine was rebooted: boot {:016x} then, {:016x} now",
             order.boot_id, shared.boot_id
         );
         ended.cause.evidence.push(line);
@@ -252,12 +252,15 @@ fn abandoned(
         Err(error) => tracing::warn!(%error, "cgroups of an abandoned attempt stay"),
     }
     let who = match status {
-        Some(Status::V1 { holder_pid, .. }) => format!("holder process {holder_pid}"),
-        None => "the holder process".to_owned(),
+        Some(Status::V1 { holder_pid, .. }) => format!("supervisor process {holder_pid}"),
+        None => "the supervisor process".to_owned(),
     };
     let now = wall_clock();
     let mut evidence = vec![
-        format!("{who} is gone and stored no end (seen at {} ms)", now.0),
+        format!(
+            "{who} exited without storing a result (seen at {} ms)",
+            now.0
+        ),
         format!("{killed} processes of the attempt were still there and were killed"),
     ];
     evidence.extend(last_log_lines(directory));
@@ -281,7 +284,7 @@ fn kill_without_holder(cgroups: &JobCgroups, order: &OrderV1) -> std::io::Result
         }
     }
     Err(std::io::Error::other(
-        "processes of the attempt keep coming back",
+        "the attempt keeps starting processes faster than they are killed",
     ))
 }
 
@@ -294,7 +297,7 @@ fn last_log_lines(directory: &AttemptDirectory) -> Vec<String> {
     let from = lines.len().saturating_sub(LOG_LINES);
     lines[from..]
         .iter()
-        .map(|line| format!("holder: {line}"))
+        .map(|line| format!("supervisor: {line}"))
         .collect()
 }
 

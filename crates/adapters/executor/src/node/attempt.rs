@@ -181,7 +181,7 @@ pub(super) async fn launch(
         .and_then(|()| UnixStream::from_std(started.stream));
     let stream = stream
         .inspect_err(
-            |error| tracing::warn!(%error, token = %attempt.token, "holder connection failed"),
+            |error| tracing::warn!(%error, token = %attempt.token, "supervisor connection failed"),
         )
         .ok(); // then it is connected by its socket, as after a restart
     supervise(&shared, &attempt, stream, &mut requests).await;
@@ -213,7 +213,7 @@ pub(super) async fn supervise(
 /// Waits for the holder, so that it does not stay as a zombie.
 async fn reap(mut child: Child) {
     if let Err(error) = child.wait().await {
-        tracing::warn!(%error, "holder could not be waited for");
+        tracing::warn!(%error, "cannot wait for the supervisor");
     }
 }
 
@@ -259,7 +259,7 @@ async fn watch_holder(
                 Ok(Some(notice)) => take(shared, attempt, &notice).await,
                 Ok(None) => return None,
                 Err(error) => {
-                    tracing::warn!(%error, token = %attempt.token, "holder connection broke");
+                    tracing::warn!(%error, token = %attempt.token, "supervisor connection broke");
                     return None;
                 }
             },
@@ -334,7 +334,7 @@ async fn settle(shared: &Arc<Shared>, attempt: &Arc<Attempt>) -> Option<Ended> {
         chain = format!("{chain}: {cause}");
         source = cause.source();
     }
-    tracing::error!(token = %attempt.token, error = chain, "attempt without a holder cannot be ended; trying again");
+    tracing::error!(token = %attempt.token, error = chain, "cannot end an attempt without a supervisor; trying again");
     tokio::time::sleep(SETTLE_INTERVAL).await;
     None
 }

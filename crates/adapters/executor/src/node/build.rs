@@ -140,7 +140,7 @@ pub(super) async fn workspace_and_packages(
     let outcome = all_steps.await;
     drop(say);
     if let Err(error) = writing.await {
-        tracing::error!(%error, token = %attempt.token, "writing down what the build says failed");
+        tracing::error!(%error, token = %attempt.token, "cannot record the build log");
     }
     outcome
 }
@@ -259,7 +259,7 @@ impl Notes {
             return;
         }
         if let Err(error) = self.append(lines) {
-            tracing::warn!(%error, token = %self.attempt.token, "what the build says is not recorded");
+            tracing::warn!(%error, token = %self.attempt.token, "the build log is not recorded");
             self.failed = true;
         }
         let next = self
@@ -308,7 +308,7 @@ impl Notes {
         if let Some(writer) = &mut self.writer
             && let Err(error) = writer.finish()
         {
-            tracing::warn!(%error, token = %self.attempt.token, "what the build says is not durable");
+            tracing::warn!(%error, token = %self.attempt.token, "the build log is not durable");
         }
     }
 }

@@ -33,7 +33,7 @@ pub(crate) fn of_protection(protection: &Protection, config: &Config) -> Vec<Che
         ),
         (false, None) => Check::weak(
             "apart",
-            "experiments see each other's processes and share /tmp, as its settings or the two lines above have it",
+            "experiments see each other's processes and share /tmp, because of its settings or the two checks above",
             "sandbox = \"full\", and run_as other than \"node\"",
         ),
     });
@@ -44,7 +44,7 @@ pub(crate) fn of_protection(protection: &Protection, config: &Config) -> Vec<Che
         ),
         (Ok(()), _) => Check::ok(
             "writes",
-            "experiments write wherever their user may: Landlock is there, and holds them to what they --mount once mounts.allowed is set",
+            "experiments write wherever their user may: Landlock is available, and limits them to their mounts once mounts.allowed is set",
         ),
         (Err(why), true) => Check::ok("writes", format!("experiments write wherever their user may; Landlock could not change that: {why}")),
         (Err(why), false) => Check::weak(
@@ -97,7 +97,7 @@ fn of_people(protection: &Protection) -> Vec<Check> {
     let mut checks = vec![Check::ok(
         "accounts",
         format!(
-            "whoever comes through the Unix socket {from} is the same account here; {} names of token users are accounts",
+            "users of the Unix socket {from} run as the same account here; {} token users are mapped to accounts",
             people.accounts.len()
         ),
     )];
@@ -106,8 +106,8 @@ fn of_people(protection: &Protection) -> Vec<Check> {
     checks.extend(strangers.map(|(name, account)| {
         Check::missing(
             "accounts",
-            format!("{name} is to be {account}, and there is no such person here"),
-            "make the account, with a user id from 1000 on, or take the line out of [accounts]",
+            format!("{name} is mapped to {account}, which is not a user account here"),
+            "create the account with a user id of at least 1000, or remove the line from [accounts]",
         )
     }));
     checks
@@ -128,8 +128,8 @@ pub(crate) fn of_machine(config: &Config) -> Vec<Check> {
             true => Check::ok("mount", format!("experiments may ask for {mount}")),
             false => Check::missing(
                 "mount",
-                format!("{} is allowed and is no directory here", mount.path),
-                "mount it, or take it out of mounts.allowed",
+                format!("{} is allowed, but is not a directory here", mount.path),
+                "mount it, or remove it from mounts.allowed",
             ),
         })
         .collect();
@@ -163,7 +163,7 @@ fn of_containers(containers: &Containers) -> Vec<Check> {
             Err(why) if containers.is_asked => checks.push(Check::missing(
                 "container",
                 format!("{name}: {why}"),
-                "install or start it, or take it out of `containers`, and restart the node",
+                "install or start it, or remove it from `containers`, and restart the node",
             )),
             // What is not there and nobody asked for is told only if there is none.
             Err(why) if chosen.is_some() && !why.is_empty() => {
@@ -207,6 +207,6 @@ pub(crate) fn of_sync(config: &Config) -> Check {
             took_text,
             "put the data directory on a less busy local disk",
         ),
-        Err(error) => Check::missing("disk sync", error.to_string(), "look at the disk (dmesg)"),
+        Err(error) => Check::missing("disk sync", error.to_string(), "check the disk (dmesg)"),
     }
 }

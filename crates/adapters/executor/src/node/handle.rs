@@ -202,7 +202,7 @@ impl Handle {
             let own = Arc::clone(&attempt);
             let made = tokio::task::spawn_blocking(move || checkpoints::request(&own.directory));
             if let Err(error) = made.await.map_err(Error::Task)? {
-                tracing::warn!(%error, %token, "no request for a checkpoint can be made");
+                tracing::warn!(%error, %token, "cannot request a checkpoint");
                 return self.stop(token, reason, grace).await;
             }
         }

@@ -47,7 +47,7 @@ pub(super) struct Started {
 pub(super) enum PrepareError {
     #[error("the attempt's directory cannot be made")]
     Directory(#[source] io::Error),
-    #[error("the order cannot be written")]
+    #[error("cannot write the launch spec")]
     Order(#[source] io::Error),
     #[error("the source tree cannot be materialized")]
     Layout(#[source] LayoutError),
@@ -57,13 +57,13 @@ pub(super) enum PrepareError {
     LeaseOver,
     #[error("it was stopped before its command was started")]
     Stopped(StopReason),
-    #[error("the holder cannot be started")]
+    #[error("cannot start the supervisor")]
     Holder(#[source] io::Error),
-    #[error("this machine has no container program any more")]
+    #[error("this node no longer has a container runtime")]
     NoContainers,
     #[error("{0}")]
     Mount(String),
-    #[error("a directory of --mount is closed: {0}")]
+    #[error("a directory of --mount is not accessible: {0}")]
     Closed(String),
     #[error("its environment could not be built")]
     Environment(Failure),
@@ -369,7 +369,7 @@ fn start_holder(
         // The holder reads them before anything else; if it died, its end says why.
         stream.set_write_timeout(Some(SECRETS_PATIENCE))?;
         if let Err(error) = (&stream).write_all(&delivery::framed(secrets)) {
-            tracing::warn!(%error, "the holder did not take its secrets");
+            tracing::warn!(%error, "the supervisor did not read its secrets");
         }
     }
     Ok(Started { child, stream })

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
+use types::AttemptToken;
 
 use super::Shared;
 use super::adopt::Found;
@@ -65,12 +66,30 @@ impl Runner {
                 () = shutdown.cancelled() => return,
                 launched = self.launches.recv() => match launched {
                     Some(Launch { attempt, requests, start }) => {
+                        self.shared.accepted.notify_waiters();
                         tasks.spawn(launch(Arc::clone(&self.shared), attempt, start, requests));
                     }
                     None => return,
                 },
                 Some(ended) = tasks.join_next() => report(ended),
             }
+        }
+    }
+}
+
+impl super::Handle {
+    /// Waits until this node has accepted that rank of the attempt.
+    pub async fn accepted(&self, token: &AttemptToken, rank: u32) {
+        loop {
+            let next = self.shared.accepted.notified();
+            if self
+                .shared
+                .attempt(token)
+                .is_ok_and(|attempt| attempt.rank == rank)
+            {
+                return;
+            }
+            next.await;
         }
     }
 }

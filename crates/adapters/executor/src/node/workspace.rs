@@ -112,7 +112,9 @@ fn hand_over(
     confinement: &Confinement,
 ) -> io::Result<Option<PathBuf>> {
     python::lay_out(&directory.temporary())?;
-    std::fs::create_dir(project_prefix(directory))?;
+    if start.environment.is_some() {
+        std::fs::create_dir(project_prefix(directory))?;
+    }
     let account = confinement.account.as_ref();
     let cache = match has_home(shared, confinement) {
         true => None,

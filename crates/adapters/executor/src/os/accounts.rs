@@ -38,12 +38,17 @@ impl Account {
 /// The account of a person on this machine; none if there is none, or it is a daemon's.
 pub(crate) fn person(name: &str) -> Option<Account> {
     let number = name.strip_prefix(BY_NUMBER).unwrap_or(name);
-    let account = look_up(number).ok()?; // No account: the one for everybody is taken.
-    (account.uid >= FIRST_PERSON && account.name != NOBODY).then_some(account)
+    let account = passwd_entry(number).ok()?; // No account: the one for everybody is taken.
+    let is_person = account.uid >= FIRST_PERSON && account.name != NOBODY;
+    is_person.then(|| with_groups(account).ok()).flatten()
 }
 
 /// Asks the system, so that accounts of a directory service count too.
 pub(crate) fn look_up(name: &str) -> Result<Account, String> {
+    with_groups(passwd_entry(name)?)
+}
+
+fn passwd_entry(name: &str) -> Result<Account, String> {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     if name.is_empty() || name.starts_with('-') || name.len() > 64 || !name.chars().all(plain) {
         return Err(format!("{name:?} is not a valid name for an account"));
@@ -54,7 +59,10 @@ pub(crate) fn look_up(name: &str) -> Result<Account, String> {
         )
     };
     let entry = answer("getent", &["passwd", name])?.ok_or_else(unknown)?;
-    let mut account = parse_passwd(&entry).ok_or_else(unknown)?;
+    parse_passwd(&entry).ok_or_else(unknown)
+}
+
+fn with_groups(mut account: Account) -> Result<Account, String> {
     let groups = answer("id", &["-G", &account.name])?.unwrap_or_default();
     let groups = groups.split_ascii_whitespace();
     account.groups = groups.filter_map(|group| group.parse().ok()).collect();
@@ -92,7 +100,7 @@ fn answer(program: &str, arguments: &[&str]) -> Result<Option<String>, String> {
 pub(crate) fn obstacle(account: &Account, attempts: &Path) -> Option<String> {
     if effective_capabilities() & NEEDED_CAPABILITIES != NEEDED_CAPABILITIES {
         return Some(
-            "this container lacks the capabilities SETUID, SETGID and CHOWN, without which nobody becomes another user".to_owned(),
+            "this container lacks the capabilities SETUID, SETGID and CHOWN, which are needed to switch users".to_owned(),
         );
     }
     // Root of a user namespace, as in a container without root: it may become only whom the namespace knows.
@@ -109,7 +117,7 @@ pub(crate) fn obstacle(account: &Account, attempts: &Path) -> Option<String> {
     let above = attempts.parent().and_then(Path::parent)?;
     let closed = closed_to(account, above)?;
     Some(format!(
-        "{} may not enter {}: put the data directory where it may (--data-dir), or open the way with chmod o+x",
+        "{} may not enter {}: put the data directory where it may (--data-dir), or allow access with chmod o+x",
         account.name,
         closed.display()
     ))
@@ -172,7 +180,13 @@ pub(crate) fn make_passable(directory: &Path) -> io::Result<()> {
 pub(crate) fn give(path: &Path, account: &Account) -> io::Result<()> {
     if path.symlink_metadata()?.is_dir() {
         for entry in std::fs::read_dir(path)? {
-            give(&entry?.path(), account)?;
+            let entry = entry?;
+            match entry.file_type()?.is_dir() {
+                true => give(&entry.path(), account)?,
+                false => {
+                    std::os::unix::fs::lchown(entry.path(), Some(account.uid), Some(account.gid))?
+                }
+            }
         }
     }
     std::os::unix::fs::lchown(path, Some(account.uid), Some(account.gid))

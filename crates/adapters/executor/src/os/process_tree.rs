@@ -6,6 +6,10 @@ use std::sync::OnceLock;
 
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
+use crate::os::clock::boottime_ms;
+
+/// Too short for a machine to start 32,768 processes, the smallest default of `pid_max`.
+const YOUNG_MS: u64 = 250;
 /// Ticks per second of the times in `/proc/<pid>/stat`: `USER_HZ`, 100 on every Linux that Rust supports (proc(5)).
 const TICKS_PER_SECOND: u64 = 100;
 /// `AT_PAGESZ` in the auxiliary vector (getauxval(3)).
@@ -71,21 +75,38 @@ fn parse_stat(pid: u32, stat: &str) -> Option<Process> {
     })
 }
 
-fn all() -> io::Result<Vec<Process>> {
+/// The processes whose id is at least `first`.
+fn all_from(first: u32) -> io::Result<Vec<Process>> {
     let mut processes = Vec::new();
     for entry in std::fs::read_dir("/proc")? {
         let name = entry?.file_name();
         let pid = name.to_str().and_then(|name| name.parse().ok());
-        processes.extend(pid.and_then(read));
+        processes.extend(pid.filter(|pid| *pid >= first).and_then(read));
     }
     Ok(processes)
+}
+
+/// Whether every process that started after `root` has a higher id. The kernel allocates ids in order until they wrap around, and
+/// cannot complete a second cycle within [`YOUNG_MS`].
+fn has_no_lower_successor(root: u32) -> bool {
+    let started_ms =
+        |process: Process| process.start_ticks.saturating_mul(1_000) / TICKS_PER_SECOND;
+    // Unreadable means unknown.
+    let last = std::fs::read_to_string("/proc/sys/kernel/ns_last_pid").unwrap_or_default();
+    last.trim().parse().is_ok_and(|last: u32| last >= root)
+        && read(root).is_some_and(|root| boottime_ms().abs_diff(started_ms(root)) < YOUNG_MS)
 }
 
 /// All living processes below `root`. Complete if `root` is a child subreaper: then whoever loses its
 /// parent becomes its child, whatever session or group it made for itself.
 pub(crate) fn descendants(root: u32) -> io::Result<Vec<Process>> {
     let mut children: BTreeMap<u32, Vec<Process>> = BTreeMap::new();
-    for process in all()? {
+    // Every job start comes here, and reading all of `/proc` would be its largest cost.
+    let mut candidates = None;
+    if has_no_lower_successor(root) {
+        candidates = Some(all_from(root)?).filter(|_| has_no_lower_successor(root));
+    }
+    for process in candidates.map_or_else(|| all_from(0), Ok)? {
         children.entry(process.parent).or_default().push(process);
     }
     let mut found = Vec::new();
@@ -103,7 +124,7 @@ pub(crate) fn descendants(root: u32) -> io::Result<Vec<Process>> {
 /// All processes whose environment held `variable` (`NAME=value`) when they started: what is left of an
 /// attempt whose holder is gone.
 pub(crate) fn with_variable(variable: &str) -> io::Result<Vec<Process>> {
-    let mut found = all()?;
+    let mut found = all_from(0)?;
     found.retain(|process| {
         let environment = std::fs::read(format!("/proc/{}/environ", process.pid));
         // Not readable: another user's or gone, so none of ours.
@@ -158,6 +179,36 @@ mod tests {
         let process = parse_stat(1, &stat).unwrap();
         assert_eq!(process.cpu_ms, most / TICKS_PER_SECOND);
         assert_eq!(process.resident_bytes, most);
+    }
+
+    #[test]
+    fn the_child_of_a_new_process_is_found_at_once_and_later() {
+        use std::io::BufRead as _;
+        use std::process::{Command, Stdio};
+
+        let mut shell = Command::new("sh");
+        shell
+            .args(["-c", "sleep 60 & echo $!; wait"])
+            .stdout(Stdio::piped());
+        let mut shell = shell.spawn().unwrap();
+        let line = io::BufReader::new(shell.stdout.take().unwrap())
+            .lines()
+            .next();
+        let child: u32 = line.unwrap().unwrap().parse().unwrap();
+        let found = || {
+            descendants(shell.id())
+                .unwrap()
+                .iter()
+                .map(|one| one.pid)
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(found(), [child]);
+        while has_no_lower_successor(shell.id()) {
+            assert_eq!(found(), [child]);
+        }
+        assert_eq!(found(), [child]);
+        assert!(signal(&read(child).unwrap(), Signal::KILL).unwrap());
+        shell.wait().unwrap();
     }
 
     #[test]

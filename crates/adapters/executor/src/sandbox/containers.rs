@@ -71,7 +71,7 @@ pub struct Containers {
 
 /// The word names no container program.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("{0:?} is no container program: write podman, docker or apptainer")]
+#[error("{0:?} is not a container runtime: use podman, docker or apptainer")]
 pub struct ContainerNameError(String);
 
 impl Containers {
@@ -144,7 +144,7 @@ async fn ask(kind: ContainerKind) -> (Option<String>, Result<String, String>) {
 fn first_line(bytes: &[u8]) -> String {
     let text = String::from_utf8_lossy(bytes);
     let line = text.lines().find(|line| !line.trim().is_empty());
-    line.unwrap_or("it says nothing").trim().to_owned()
+    line.unwrap_or("it printed nothing").trim().to_owned()
 }
 
 /// What is run besides the command; part of the stored order.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions};
-use std::io;
+use std::io::{self, Read as _, Seek as _, Write as _};
 use std::os::unix::fs::{OpenOptionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
@@ -10,6 +10,11 @@ use types::{
     BlobHash, SourceTree, TreeEntry, TreeEntryKind, TreePathError, link_stays_inside,
     validate_tree_path,
 };
+
+const MAX_THREADS: usize = 8;
+const MIN_FILES_PER_THREAD: usize = 256;
+/// A file up to this size is read and written, which takes fewer system calls than a copy in the kernel.
+const SMALL_FILE_BYTES: usize = 32 << 10;
 
 /// Why the tree could not be laid out.
 #[derive(Debug, thiserror::Error)]
@@ -58,31 +63,11 @@ pub(crate) fn lay_out_by(
     let mut made = BTreeSet::new();
     for entry in entries {
         make_parents(root, &entry.path, &mut made)?;
-        let path = root.join(&entry.path);
-        match &entry.kind {
-            TreeEntryKind::File {
-                hash,
-                bytes,
-                executable,
-            } => {
-                let blob = files.get(hash).ok_or_else(|| LayoutError::Missing {
-                    path: entry.path.clone(),
-                    hash: *hash,
-                })?;
-                let made = place(blob, &path, *executable);
-                let found = made.map_err(|source| make_error(&entry.path, source))?;
-                if found != *bytes {
-                    return Err(LayoutError::Length {
-                        path: entry.path.clone(),
-                        expected: *bytes,
-                        found,
-                    });
-                }
-            }
-            TreeEntryKind::Directory => make_directory(&path, &entry.path, &mut made)?,
-            TreeEntryKind::Symlink { .. } => {}
+        if entry.kind == TreeEntryKind::Directory {
+            make_directory(&root.join(&entry.path), &entry.path, &mut made)?;
         }
     }
+    in_parallel(entries, |entry| make_file(entry, files, root, place))?;
     for entry in entries {
         if let TreeEntryKind::Symlink { target } = &entry.kind {
             let path = root.join(&entry.path);
@@ -90,6 +75,56 @@ pub(crate) fn lay_out_by(
         }
     }
     Ok(())
+}
+
+/// Gives each thread a run of entries, so that threads rarely wait for the same directory. Returns the first error in tree order.
+fn in_parallel(
+    entries: &[TreeEntry],
+    make: impl Fn(&TreeEntry) -> Result<(), LayoutError> + Sync,
+) -> Result<(), LayoutError> {
+    let make_all = |run: &[TreeEntry]| run.iter().try_for_each(&make);
+    if entries.len() <= MIN_FILES_PER_THREAD {
+        return make_all(entries);
+    }
+    let threads = std::thread::available_parallelism()
+        .map_or(1, usize::from)
+        .min(MAX_THREADS);
+    std::thread::scope(|scope| {
+        let runs = entries.chunks(entries.len().div_ceil(threads).max(MIN_FILES_PER_THREAD));
+        let runs: Vec<_> = runs.map(|run| scope.spawn(move || make_all(run))).collect();
+        runs.into_iter()
+            .try_for_each(|run| run.join().expect("creating a file does not panic"))
+    })
+}
+
+fn make_file(
+    entry: &TreeEntry,
+    files: &BTreeMap<BlobHash, PathBuf>,
+    root: &Path,
+    place: fn(&Path, &Path, bool) -> io::Result<u64>,
+) -> Result<(), LayoutError> {
+    let TreeEntryKind::File {
+        hash,
+        bytes,
+        executable,
+    } = entry.kind
+    else {
+        return Ok(());
+    };
+    let path = || entry.path.clone();
+    let blob = files
+        .get(&hash)
+        .ok_or_else(|| LayoutError::Missing { path: path(), hash })?;
+    let found = place(blob, &root.join(&entry.path), executable)
+        .map_err(|source| make_error(&entry.path, source))?;
+    match found == bytes {
+        true => Ok(()),
+        false => Err(LayoutError::Length {
+            path: path(),
+            expected: bytes,
+            found,
+        }),
+    }
 }
 
 /// Checks all paths and links before anything is made.
@@ -159,6 +194,16 @@ pub(crate) fn copy_file(from: &Path, to: &Path, executable: bool) -> io::Result<
         .create_new(true)
         .mode(if executable { 0o755 } else { 0o644 })
         .open(to)?;
+    let mut head = Vec::with_capacity(SMALL_FILE_BYTES);
+    if (&mut from)
+        .take(SMALL_FILE_BYTES as u64)
+        .read_to_end(&mut head)?
+        < SMALL_FILE_BYTES
+    {
+        to.write_all(&head)?;
+        return Ok(head.len() as u64);
+    }
+    from.rewind()?;
     io::copy(&mut from, &mut to)
 }
 
@@ -259,6 +304,43 @@ mod tests {
         };
         assert_eq!((mode("a/run.sh"), mode("b.txt")), (0o755, 0o644));
         assert_eq!(std::fs::read(root.path().join("c")).unwrap(), b"two");
+    }
+
+    #[test]
+    fn a_tree_for_several_threads_is_complete_and_its_first_error_is_returned() {
+        let mut entries: Vec<_> = (0..2_000)
+            .map(|n| file(&format!("{}/{n}", n / 70), b"one", false))
+            .collect();
+        let root = lay(entries.clone()).unwrap();
+        for entry in &entries {
+            assert_eq!(
+                std::fs::read(root.path().join(&entry.path)).unwrap(),
+                b"one"
+            );
+        }
+        entries[900] = file("first", b"absent", false);
+        entries[1_100] = file("second", b"absent", false);
+        assert!(matches!(lay(entries), Err(LayoutError::Missing { path, .. }) if path == "first"));
+    }
+
+    #[test]
+    fn files_around_the_small_size_are_copied_exactly() {
+        let place = tempfile::tempdir().unwrap();
+        for size in [
+            0,
+            SMALL_FILE_BYTES - 1,
+            SMALL_FILE_BYTES,
+            SMALL_FILE_BYTES + 1,
+        ] {
+            let content: Vec<u8> = (0..=250).cycle().take(size).collect();
+            let (from, to) = (
+                place.path().join("from"),
+                place.path().join(size.to_string()),
+            );
+            std::fs::write(&from, &content).unwrap();
+            assert_eq!(copy_file(&from, &to, false).unwrap(), size as u64);
+            assert_eq!(std::fs::read(to).unwrap(), content);
+        }
     }
 
     #[test]

@@ -193,7 +193,7 @@ impl Selection {
                 }
                 self.candidates.insert(path.to_owned(), found);
             }
-            Seen::Special => self.leave_out(&format!("{path} (no file: a pipe, socket or device)")),
+            Seen::Special => self.leave_out(&format!("{path} (a pipe, socket or device)")),
             Seen::Unreadable(error) => self.leave_out_file(&format!("{path} ({})", why(&error))),
         }
         if self.candidates.len() > MAX_CANDIDATES {

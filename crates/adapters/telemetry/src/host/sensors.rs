@@ -21,7 +21,7 @@ impl Sensors {
         let shared = Arc::downgrade(&sensors.0);
         let thread = std::thread::Builder::new().name("sensors".to_owned());
         if let Err(error) = thread.spawn(move || read(&shared)) {
-            tracing::warn!(%error, "no thread for the sensors: temperatures are not told");
+            tracing::warn!(%error, "no thread for the sensors: temperatures are not reported");
         }
         sensors
     }

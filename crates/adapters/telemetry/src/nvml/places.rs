@@ -7,7 +7,7 @@ use crate::GpuDetail;
 /// Begins the name of a card that never told its uuid.
 const NAMELESS: &str = "lost-";
 const VANISHED: &str =
-    "the driver does not know this GPU any more; `nvidia-smi` and `dmesg` may tell why";
+    "the driver does not know this GPU any more; `nvidia-smi` and `dmesg` may show why";
 const REMOVED: &str = "this MIG instance was removed";
 
 /// What is known of each place.

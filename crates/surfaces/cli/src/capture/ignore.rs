@@ -93,10 +93,10 @@ impl Rule {
             None => (false, line.strip_prefix('\\').unwrap_or(line)),
         };
         if line.contains('[') {
-            return Err("character classes such as [a-z] are not known here");
+            return Err("character classes such as [a-z] are not supported");
         }
         if line.contains('\\') {
-            return Err("a backslash is known only as the first character, before # or !");
+            return Err("a backslash is supported only as the first character, before # or !");
         }
         let (line, directory) = match line.strip_suffix('/') {
             Some(rest) => (rest, true),

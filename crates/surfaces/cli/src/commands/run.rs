@@ -49,7 +49,13 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
     let options = arguments.options.changes()?;
     let source = match arguments.source.without_code() {
         true => None,
-        false => Some(store_code(&arguments, session).await?),
+        false => {
+            if arguments.packages.mode != Mode::None {
+                // Through a pyenv shim, asking takes as long as the capture.
+                std::thread::spawn(active_python);
+            }
+            Some(store_code(&arguments, session).await?)
+        }
     };
     let environment = store_environment(&arguments, source.as_ref(), session).await?;
     let mut request = request::request(&arguments, options, source.as_ref(), environment.as_ref());

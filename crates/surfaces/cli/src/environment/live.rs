@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::OnceLock;
 
 use serde::Deserialize;
 use types::{EnvironmentKind, EnvironmentSpecV1, SourceTree, TreeEntryKind, codec};
@@ -228,7 +229,7 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
     }
     let warnings = match live.conda {
         true => vec![format!(
-            "{} is of conda: its Python packages are taken, what else conda installed is not",
+            "{} is a conda environment: only its Python packages are used",
             live.executable
         )],
         false => Vec::new(),
@@ -242,8 +243,9 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
 
 /// Minor version of the Python that this shell would run, `3.11`; none: there is none that answers.
 pub(crate) fn active_python() -> Option<String> {
-    let programs = ["python3", "python"].into_iter();
-    programs.filter_map(version_of).next()
+    static VERSION: OnceLock<Option<String>> = OnceLock::new();
+    let ask = || ["python3", "python"].into_iter().find_map(version_of);
+    VERSION.get_or_init(ask).clone()
 }
 
 fn version_of(program: &str) -> Option<String> {
@@ -295,7 +297,7 @@ fn ask(modules: &BTreeSet<String>) -> Result<Live, Error> {
         if output.status.success() {
             return serde_json::from_slice(&output.stdout).map_err(|error| {
                 problem(
-                    format!("{program} does not say what it has: {error}"),
+                    format!("{program} cannot list its packages: {error}"),
                     "--env-mode none uses what the machine has",
                 )
             });

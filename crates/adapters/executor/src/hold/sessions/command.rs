@@ -70,9 +70,7 @@ pub(super) fn run(
     };
     pump.drain()?;
     if inside.is_over()? {
-        pump.tell(&SessionFrame::Said(
-            "the experiment's attempt is over".to_owned(),
-        ));
+        pump.tell(&SessionFrame::Said("the attempt has ended".to_owned()));
     }
     pump.finish(shell_code(status))
 }

@@ -70,7 +70,7 @@ pub(in crate::hold) fn enter(directory: &AttemptDirectory) -> ExitCode {
             };
             (format!("{}: {error}", program.display()), code)
         }
-        Err(error) => (format!("the way into the attempt: {error}"), NOT_EXECUTABLE),
+        Err(error) => (format!("entering the attempt: {error}"), NOT_EXECUTABLE),
     };
     if writeln!(io::stderr(), "muster: {line}").is_err() {
         // Nobody listens; the exit code still tells.
@@ -91,7 +91,8 @@ fn run_below(command: &mut Command) -> io::Result<ExitCode> {
 /// The command, ready to be run; whether that takes another process.
 fn prepare(directory: &AttemptDirectory, words: &[OsString]) -> io::Result<(Command, bool)> {
     let order = directory.read_whole_order().map_err(io::Error::other)?;
-    let (order, confinement, _) = order.ok_or_else(|| io::Error::other("the order is gone"))?;
+    let (order, confinement, _) =
+        order.ok_or_else(|| io::Error::other("the launch spec is missing"))?;
     let plan = WorkspacePlan::read(directory)?.unwrap_or_default();
     let (program, arguments) = words
         .split_first()
@@ -127,7 +128,7 @@ fn prepare(directory: &AttemptDirectory, words: &[OsString]) -> io::Result<(Comm
     let holder = std::env::var(HOLDER_VARIABLE).unwrap_or_default();
     let parent = rustix::process::getppid().map(|pid| pid.as_raw_pid().to_string());
     if parent.as_deref() != Some(holder.as_str()) {
-        return Err(io::Error::other("the holder is gone"));
+        return Err(io::Error::other("the supervisor has exited"));
     }
     let mut command = Command::new(program);
     command
@@ -181,7 +182,7 @@ fn wait_for_begin(job: u32, in_image: bool) -> io::Result<(u32, Vec<u8>)> {
         }
         super::pump::pause();
     }
-    let line = "its own command is over, or has not begun: one with a terminal waits until somebody is there, one in an image until that is fetched";
+    let line = "its command has exited or not started: one with a terminal waits for a client to attach, and one in a container for its image";
     Err(io::Error::other(line))
 }
 
@@ -257,7 +258,7 @@ fn join_namespaces(job: u32) -> io::Result<Joined> {
     let mut others = Vec::new();
     for (name, kind) in NAMESPACES {
         let theirs = std::fs::read_link(of_job.join(name)).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => io::Error::other("the attempt's own command is over"),
+            io::ErrorKind::NotFound => io::Error::other("the attempt's command has exited"),
             _ => error,
         })?;
         if std::fs::read_link(own.join(name))? != theirs {

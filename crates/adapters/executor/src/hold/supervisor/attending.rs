@@ -10,7 +10,7 @@ use crate::hold::console::say;
 use crate::hold::job::ending_code;
 
 /// Who ended it, for its cause.
-const LEFT: &str = "its terminal, where nobody is any more";
+const LEFT: &str = "its terminal, which is unattended";
 
 impl Supervisor {
     pub(super) fn attend(&mut self, now_ms: u64) -> Result<(), HoldError> {
@@ -37,7 +37,7 @@ impl Supervisor {
         let told = self.signal_tree(Signal::HUP)?;
         let grace = DurationMs(grace_ms);
         let line = format!(
-            "nobody is at its terminal: SIGHUP to {told} processes, then SIGTERM, SIGKILL after {grace}"
+            "its terminal is unattended: SIGHUP to {told} processes, then SIGTERM, SIGKILL after {grace}"
         );
         say(&mut self.recorder, &line);
         let reason = StopReason::Requested {

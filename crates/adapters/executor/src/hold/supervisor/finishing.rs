@@ -19,7 +19,7 @@ impl Supervisor {
         if let Some(container) = &self.confinement.container
             && !remove(&container.program, &self.order.cgroups.name)
         {
-            let line = "its container cannot be removed: look at its machine";
+            let line = "its container cannot be removed: check its node";
             self.recorder.log(line);
             say(&mut self.recorder, line);
         }

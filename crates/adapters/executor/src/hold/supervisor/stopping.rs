@@ -174,7 +174,7 @@ impl Supervisor {
             return self.begin_kill(now_ms);
         }
         if over(self.stopping.saves_until_ms) {
-            self.end_after_saving("it left no checkpoint here that was seen whole", now_ms)?;
+            self.end_after_saving("it saved no complete checkpoint on this node", now_ms)?;
         }
         if over(self.stopping.term_at_ms) {
             self.stopping.term_at_ms = None;
@@ -336,7 +336,9 @@ impl Supervisor {
         };
         if asked == 0 {
             return Ok(match self.ask_to_end(now_ms)? {
-                0 => format!("{why}: SIGTERM to whatever of it is found soon, or SIGKILL"),
+                0 => {
+                    format!("{why}: SIGTERM as soon as its processes are found, otherwise SIGKILL")
+                }
                 told => format!("{why}: SIGTERM to {told} processes, SIGKILL after {grace}"),
             });
         }

@@ -66,11 +66,11 @@ impl Checkout {
                     .push(format!("git commands will not work in the job: {error}")),
             }
         }
-        metadata.warnings.extend(self.hard_coded_paths());
         metadata
     }
 
-    fn hard_coded_paths(&self) -> Option<String> {
+    /// A warning if the code contains the path of the checkout.
+    pub(in crate::capture) fn hard_coded_paths(&self) -> Option<String> {
         let root = format!("{}/", self.root.parent().and(self.root.to_str())?);
         let kinds = [
             "*.py", "*.sh", "*.yaml", "*.yml", "*.toml", "*.cfg", "*.gin",
