@@ -18,6 +18,9 @@ pub(crate) struct Arguments {
     /// A python that has hyperqueue (python3 -m venv V && V/bin/pip install hyperqueue).
     #[arg(long, value_name = "PATH")]
     pub(crate) hq_python: Option<PathBuf>,
+    /// A virtual environment that has clearml and clearml-agent.
+    #[arg(long, value_name = "DIR")]
+    pub(crate) clearml: Option<PathBuf>,
     /// Length of one run under load, in seconds.
     #[arg(long, default_value_t = 5.0)]
     secs: f64,

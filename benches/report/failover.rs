@@ -84,11 +84,7 @@ fn add(table: &mut Table, voters: usize, what: &str, ours: f64, peer: Option<(&'
         figure: format!("leader killed to next submit, {voters} voters: {what} (ms)"),
         ours,
         peer,
-        target: if what == "median" {
-            "<= 1000 ms"
-        } else {
-            "<= 1600 ms"
-        },
+        target: if what == "median" { "<= 1 x" } else { "" },
     });
 }
 

@@ -1,4 +1,4 @@
-//! What a researcher waits for after an edit: the first line of a script, beside `uv run`.
+//! What a researcher waits for after an edit: the first line of a script, beside `uv run` and `clearml-agent`.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -10,13 +10,16 @@ use tokio::process::Command;
 use tokio::time::Instant;
 
 use crate::arguments::Arguments;
+use crate::clearml_agent::Agent;
 use crate::figures::Samples;
 use crate::muster::Cluster;
 use crate::table::{Row, Table, say};
 
 const FILES: usize = 5_000;
 const PROJECT: &str = "[project]\nname = 'bench'\nversion = '0'\ndependencies = ['numpy']\n";
-const COMMIT: &str = "git init -q && git add . && git -c user.name=bench -c user.email=bench@localhost commit -qm first";
+/// With a remote, from which `clearml-agent` clones.
+const COMMIT: &str = "git init -qb main && git add . && git -c user.name=bench -c user.email=bench@localhost commit -qm first \
+    && git clone -q --bare . ../origin.git && git remote add origin \"file://$(dirname \"$PWD\")/origin.git\" && git push -qu origin main";
 /// The first run installs numpy.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -26,45 +29,55 @@ pub(crate) async fn measure(arguments: &Arguments, table: &mut Table) -> anyhow:
     ));
     let cluster = Cluster::start(1).await?;
     let directory = tempfile::tempdir()?;
-    let code = directory.path();
+    let code = &directory.path().join("code");
     create_project(code).await?;
-    let (mut ours, mut peer) = (Vec::new(), Vec::new());
+    let agent = match &arguments.clearml {
+        Some(environment) => Some(Agent::new(environment, &cluster).await?),
+        None => None,
+    };
+    let (mut ours, mut by_uv, mut by_agent) = (Vec::new(), Vec::new(), Vec::new());
     for edit in 0..=arguments.reps {
-        std::fs::write(
-            code.join("train.py"),
-            format!("import numpy\nprint('here', flush=True)  # edit {edit}\n"),
-        )?;
-        ours.push(
-            first_line(
-                cluster
-                    .program(&["run", "-f", "--", "python", "train.py"])
-                    .current_dir(code),
-            )
-            .await?,
-        );
+        let script = format!("import numpy\nprint('here', flush=True)  # edit {edit}\n");
+        std::fs::write(code.join("train.py"), script)?;
+        let mut muster = cluster.program(&["run", "-f", "--", "python", "train.py"]);
+        ours.push(first_line(muster.current_dir(code)).await?);
         match first_line(
             Command::new("uv")
                 .args(["run", "train.py"])
+                .env_remove("PYTHONDONTWRITEBYTECODE")
                 .current_dir(code),
         )
         .await
         {
-            Ok(ms) => peer.push(ms),
+            Ok(ms) => by_uv.push(ms),
             Err(error) => say(&format!("  uv did not run: {error:#}")),
         }
+        if let Some(agent) = &agent {
+            by_agent.push(
+                first_line(agent.run().current_dir(code))
+                    .await
+                    .context("clearml-agent")?,
+            );
+        }
     }
-    let has_peer = peer.len() == ours.len();
     table.add(Row {
         figure: "first line, nothing cached (ms)".to_owned(),
-        ours: ours.remove(0),
-        ..Row::default()
+        ours: ours[0],
+        peer: by_agent.first().map(|ms| ("clearml-agent", *ms)),
+        target: "",
     });
-    table.add(Row {
-        figure: "first line after an edit (ms), median".to_owned(),
-        ours: Samples::new(ours).median(),
-        peer: has_peer.then(|| ("uv run", Samples::new(peer.split_off(1)).median())),
-        target: "<= 2 x",
-    });
+    let after_edits = |all: &[f64]| Samples::new(all[1..].to_vec()).median();
+    for (peer, theirs, target) in [
+        ("uv run", by_uv, "<= 2 x"),
+        ("clearml-agent", by_agent, "<= 0.1 x"),
+    ] {
+        table.add(Row {
+            figure: "first line after an edit (ms), median".to_owned(),
+            ours: after_edits(&ours),
+            peer: (theirs.len() == ours.len()).then(|| (peer, after_edits(&theirs))),
+            target,
+        });
+    }
     Ok(())
 }
 
@@ -78,6 +91,7 @@ async fn create_project(root: &Path) -> anyhow::Result<()> {
         )?;
     }
     std::fs::write(root.join("pyproject.toml"), PROJECT)?;
+    std::fs::write(root.join("train.py"), "import numpy\n")?;
     std::fs::write(root.join(".gitignore"), ".venv\nuv.lock\n")?;
     let committed = Command::new("sh")
         .args(["-c", COMMIT])

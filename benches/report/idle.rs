@@ -55,13 +55,9 @@ pub(crate) async fn measure(arguments: &Arguments, table: &mut Table) -> anyhow:
             target,
         });
     };
-    add(
-        "resident memory (MiB)",
-        |idle| idle.resident_mib,
-        "<= 40 MiB",
-    );
+    add("resident memory (MiB)", |idle| idle.resident_mib, "<= 1 x");
     add("its own part, PSS (MiB)", |idle| idle.proportional_mib, "");
-    add("processor (% of a core)", |idle| idle.cpu_percent, "<= 1 %");
+    add("processor (% of a core)", |idle| idle.cpu_percent, "<= 1 x");
     Ok(())
 }
 

@@ -5,6 +5,7 @@
 //! a test: a noisy machine moves every figure, which is why each has its peer's of the same minutes and a ratio.
 
 mod arguments;
+mod clearml_agent;
 mod death;
 mod etcd;
 mod exchange;

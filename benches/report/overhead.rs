@@ -22,7 +22,6 @@ print(time.perf_counter() - began)
 pub(crate) async fn measure(arguments: &Arguments, table: &mut Table) -> anyhow::Result<()> {
     say("overhead: a training loop with 500 metric lines, under muster and directly, in turns");
     let cluster = Cluster::start(1).await?;
-    let mut client = cluster.client(0).await?;
     // An absolute path, because the job's account may have another Python on its PATH.
     let command = ["/usr/bin/python3", "-c", SCRIPT].map(str::to_owned);
     let body = cluster.submission("overhead", &command, 1_000);
@@ -36,6 +35,8 @@ pub(crate) async fn measure(arguments: &Arguments, table: &mut Table) -> anyhow:
     };
     let (mut ours, mut direct) = (Vec::new(), Vec::new());
     for _ in 0..arguments.reps {
+        // The connection of the previous round may be closed by now.
+        let mut client = cluster.client(0).await?;
         let id = client.submit_for_id(&body, &fresh_key("overhead")).await?;
         ours.push(seconds(&client.output(&id).await?)?);
         let output = Command::new(&command[0])
