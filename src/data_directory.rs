@@ -75,9 +75,9 @@ impl DataDirectory {
         // Before anything is written: on a full disk nothing can be, and the store cannot even be opened.
         let raft = root.join("raft");
         let released = consensus::release_reserve(&raft, MIN_FREE_BYTES)
-            .with_context(|| format!("give up the disk reserve in {}", raft.display()))?;
+            .with_context(|| format!("release the disk reserve in {}", raft.display()))?;
         if released {
-            tracing::warn!(path = %raft.display(), "the disk is full: its reserve is given up");
+            tracing::warn!(path = %raft.display(), "the disk is full: its reserve is released");
         }
         let free = free_bytes(root)?;
         if free < MIN_FREE_BYTES && !root.join(STORE_MARK).exists() {
@@ -329,7 +329,7 @@ fn check_level(root: &Path) -> anyhow::Result<u32> {
 
 fn free_bytes(path: &Path) -> anyhow::Result<u64> {
     let stat = rustix::fs::statvfs(path)
-        .with_context(|| format!("look at the disk of {}", path.display()))?;
+        .with_context(|| format!("check the disk of {}", path.display()))?;
     Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
 }
 

@@ -37,7 +37,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     if config.rejoin
         && let Some(aside) = directory.put_identity_aside(service::now())?
     {
-        tracing::warn!(path = %aside.display(), "old identity put aside; joining under a new key");
+        tracing::warn!(path = %aside.display(), "old identity moved aside; joining under a new key");
     }
     removal::check(&directory)?;
     let root = config.data_directory.display().to_string();

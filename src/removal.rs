@@ -57,7 +57,7 @@ pub(crate) async fn watch(
         }
     };
     if tokio::time::timeout(STOP_PATIENCE, stopped).await.is_err() {
-        tracing::warn!("something still runs; its holder ends it with its lease");
+        tracing::warn!("a job still runs; its supervisor stops it when its lease expires");
     }
     bail!("{text}; its jobs were stopped\nhint: {REMEDY}")
 }

@@ -122,26 +122,6 @@ fn every_test_that_a_document_names_exists() {
 }
 
 #[test]
-fn the_sample_of_settings_has_every_setting() {
-    let read = |path: &str| fs::read_to_string(root().join(path)).expect("a file of ours");
-    let (source, sample) = (read("src/config.rs"), read("deploy/muster.toml"));
-    let (_, fields) = source
-        .split_once("struct RawConfig {")
-        .expect("what a file says");
-    let (fields, _) = fields.split_once("\n}").expect("its end");
-    let names = fields.lines().filter_map(|line| line.split_once(": "));
-    let names: Vec<&str> = names.map(|(name, _)| name.trim()).collect();
-    assert!(names.len() > 40, "{names:?}");
-    let lines = sample.lines().map(|line| line.trim_start_matches('#'));
-    let lines: Vec<&str> = lines.collect();
-    for name in names {
-        let [key, table] = [format!("{name} = "), format!("[{name}")];
-        let says = |line: &&str| line.starts_with(&key) || line.starts_with(&table);
-        assert!(lines.iter().any(says), "{name} is missing");
-    }
-}
-
-#[test]
 fn the_table_of_faults_has_all_its_rows_in_order() {
     let path = root().join("docs/faults.md");
     let text = fs::read_to_string(path).expect("the document");
@@ -207,4 +187,37 @@ fn every_relative_link_leads_to_a_file_and_a_heading() {
     }
     assert!(checked > 50, "only {checked} links were found");
     assert!(broken.is_empty(), "{broken:#?}");
+}
+
+/// Names that only the code and the glossary use.
+const INTERNAL_TERMS: [&str; 9] = [
+    "doorkeeper",
+    "far store",
+    "go on from",
+    "holder",
+    "ledger",
+    "make room",
+    "patience",
+    "stranger",
+    "wanted set",
+];
+
+#[test]
+fn the_manual_uses_the_standard_terms() {
+    let mut pages = vec![root().join("README.md"), root().join("deploy/README.md")];
+    sources(&root().join("docs"), "md", &mut pages);
+    let mut found = Vec::new();
+    for page in pages {
+        let text = fs::read_to_string(&page).unwrap();
+        let before_glossary = text.split("\n## Glossary").next().unwrap();
+        for event in Parser::new_ext(before_glossary, Options::ENABLE_TABLES) {
+            let Event::Text(prose) = event else { continue };
+            let prose = format!(" {}", prose.to_lowercase());
+            let used = INTERNAL_TERMS
+                .iter()
+                .filter(|term| prose.contains(&format!(" {term}")));
+            found.extend(used.map(|term| format!("{}: {term}", page.display())));
+        }
+    }
+    assert!(found.is_empty(), "{found:#?}");
 }

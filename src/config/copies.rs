@@ -23,7 +23,7 @@ pub(super) fn copy_times(raw: &RawConfig) -> anyhow::Result<service::CopyTimes> 
     let rate = NonZeroU64::new(rate.context("blobs_checked_per_second")?);
     if remake_after < MIN_REMAKE || collect.is_zero() {
         bail!(
-            "copies_remade_after is at least 6s, since a healthy node may be silent for 5s, and blobs_collected_every is more than 0"
+            "copies_remade_after must be at least 6s, since a healthy node may be silent for 5s, and blobs_collected_every more than 0"
         );
     }
     if !(1..=MOST_COPIES).contains(&raw.copies) {

@@ -31,7 +31,7 @@ pub(super) fn own_machine(raw: &RawConfig) -> anyhow::Result<OwnMachine> {
             let time = types::parse_duration(text).context("self_end")?;
             let time = Duration::from_millis(time.0);
             if time < MIN_SELF_END {
-                bail!("self_end is at least 5s: an election takes some of it");
+                bail!("self_end must be at least 5s, to allow for an election");
             }
             Some((time, raw.self_end_file.clone()))
         }
@@ -39,7 +39,7 @@ pub(super) fn own_machine(raw: &RawConfig) -> anyhow::Result<OwnMachine> {
     if let Some(url) = &raw.instance_metadata
         && !url.starts_with("http://")
     {
-        bail!("instance_metadata is an address as http://169.254.169.254, not {url:?}");
+        bail!("instance_metadata must be an address such as http://169.254.169.254, not {url:?}");
     }
     let suspend = match &raw.suspend_after {
         None => None,
@@ -52,7 +52,7 @@ pub(super) fn own_machine(raw: &RawConfig) -> anyhow::Result<OwnMachine> {
             let time = types::parse_duration(text).context("suspend_after")?;
             let time = Duration::from_millis(time.0);
             if time.is_zero() || raw.suspend_command.is_empty() {
-                bail!("suspend_after is more than 0, and suspend_command names a program");
+                bail!("suspend_after must be more than 0, and suspend_command must name a program");
             }
             Some((time, raw.suspend_command.clone()))
         }

@@ -177,7 +177,7 @@ async fn wait_for_all(client: &Client, directory: &Path, ids: &[String]) -> anyh
 
 /// Waits until the cluster has given back every machine, and looks for processes that it forgot.
 async fn nothing_left(client: &Client, directory: &Path) -> anyhow::Result<()> {
-    let gone = until("all machines to be given back", STEP * 2, || async {
+    let gone = until("all instances to be terminated", STEP * 2, || async {
         let machines = machines(client, directory).await?;
         let all_gone = machines.iter().all(|one| one["phase"] == "gone");
         Ok(all_gone.then_some(machines))
@@ -199,7 +199,7 @@ async fn nothing_left(client: &Client, directory: &Path) -> anyhow::Result<()> {
     if left > 0 {
         bail!("{left} processes of rented machines still run");
     }
-    say("no process of any of them is left")
+    say("no process of any instance is left")
 }
 
 /// Ends whatever runs on rented machines of a demonstration that did not come to its end.

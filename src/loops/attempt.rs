@@ -113,7 +113,7 @@ impl Preparing {
             }
             (None, Some(Phase::Preparing | Phase::Running)) => return false,
             (None, None) => {
-                let evidence = vec!["the node has no trace of it any more".to_owned()];
+                let evidence = vec!["the node no longer has a record of it".to_owned()];
                 let cause = Cause::new(CauseKind::HolderFailed, evidence);
                 AttemptReport::without_records(AttemptEnd::bare(cause, now()))
             }

@@ -150,7 +150,7 @@ async fn lose(handle: Handle, term: u64, leased: Leased) {
     ];
     // Before it is placed again: not there, until the node gives a sign of life.
     handle.suspect(node, Suspicion::LeaseOver);
-    tracing::warn!(%token, rank = number, node = name, "attempt lost: its lease ran out");
+    tracing::warn!(%token, rank = number, node = name, "attempt lost: its lease expired");
     let command = Command::LoseAttempt(LoseAttempt {
         token,
         rank: number,

@@ -153,7 +153,7 @@ async fn stranger(member: &Node, directory: &Path) {
     }
     // A node that has just started hears strangers out for two seconds, since they may know its home; then it tells.
     let deadline = std::time::Instant::now() + PATIENCE;
-    while !member.log().contains("stranger cut off") {
+    while !member.log().contains("unauthenticated peer disconnected") {
         assert!(
             std::time::Instant::now() < deadline,
             "the log does not tell of the stranger"

@@ -133,7 +133,7 @@ fn artifacts_are_seen_while_it_runs_and_outlive_its_machine() {
     });
     println!("{list}");
     assert!(
-        list.contains("model.pt (it still runs: kept once nobody writes to it for 30 s)"),
+        list.contains("model.pt (it still runs: kept after 30 s without writes)"),
         "{list}"
     );
     lost.burn_down(leader);

@@ -165,7 +165,7 @@ fn versions_are_pinned_removed_and_refused_with_their_reasons() {
     ]);
     for (arguments, expected) in [
         (vec!["data", "rm", "cells@1"], "pinned by"),
-        (vec!["data", "rm", "cells"], "which version"),
+        (vec!["data", "rm", "cells"], "give a version"),
         (vec!["data", "rm", "cells@9"], "there is no cells@9"),
         (
             vec!["data", "get", "other", "/tmp/never"],

@@ -33,5 +33,8 @@ fn the_demo_shows_a_cluster_that_survives_its_leader_and_cleans_up() {
 #[test]
 fn the_demo_of_a_cloud_rents_loses_a_spot_machine_and_leaves_none() {
     let said = shown(&["--cloud"], Duration::from_secs(330));
-    assert!(said.contains("no process of any of them is left"), "{said}");
+    assert!(
+        said.contains("no process of any instance is left"),
+        "{said}"
+    );
 }

@@ -502,7 +502,7 @@ fn an_environment_of_conda_is_made_by_the_conda_of_the_machine_and_else_the_end_
         cause
             .evidence
             .join("\n")
-            .contains("no micromamba, mamba or conda"),
+            .contains("needs micromamba, mamba or conda"),
         "{cause:?}"
     );
 }

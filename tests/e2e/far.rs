@@ -153,7 +153,7 @@ fn what_the_cluster_has_lost_comes_back_from_the_far_store() {
     assert!(fs::read(back.join("large.bin")).unwrap() == large);
     let kept = node.muster(&["get", &id, "out.txt", "--to", "-"]).success();
     assert_eq!(kept, "kept\n");
-    assert!(node.log().contains("fetched from the far store"));
+    assert!(node.log().contains("fetched from object storage"));
 }
 
 #[test]

@@ -163,7 +163,7 @@ fn more_than_a_share_is_named_with_figures_where_people_look_and_goes_on_by_defa
     }
     let kept = warnings(&node, &greedy).pop().expect("it stays with it");
     assert!(
-        kept.contains("held up to 11 GiB") && kept.contains("it ended so"),
+        kept.contains("held up to 11 GiB") && kept.contains("it was exceeding it at its end"),
         "{kept}"
     );
     assert_eq!(warnings(&node, &modest), Vec::<String>::new());

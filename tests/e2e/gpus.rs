@@ -123,7 +123,7 @@ fn work_goes_around_what_others_run_and_its_processes_are_told_apart() {
     for part in [
         "NVIDIA A10G",
         "OTHERS",
-        "not of muster",
+        "outside muster",
         &format!("{three}#1"),
     ] {
         assert!(text.contains(part), "{part:?} is not in\n{text}");

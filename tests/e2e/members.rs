@@ -150,7 +150,7 @@ fn roles_are_given_and_left_to_the_rule_again() {
     });
     c.muster(&["node", "promote", "b"]).success();
     let promoted = wait_role(&a, "b", "voter");
-    assert!(promoted.role_reason.contains("a person wants it"));
+    assert!(promoted.role_reason.contains("set by an administrator"));
     wait_until(PATIENCE, "three vote", || {
         let view: NodesView = serde_json::from_str(&a.muster(&["--json", "nodes"]).out).ok()?; // an election may be under way
         (view.nodes.iter().filter(|node| votes(node)).count() == 3).then_some(())
@@ -348,7 +348,7 @@ fn a_leader_that_stops_in_order_hands_over_and_keeps_its_vote() {
     let (leader, [first, _]) = leader_and_others(&nodes);
     assert!(leader.terminate().success());
     assert!(
-        leader.log().contains("handed the lead over"),
+        leader.log().contains("transferred leadership"),
         "{}",
         leader.log()
     );

@@ -129,7 +129,7 @@ fn metrics_outlive_a_flood_of_output_and_names_without_end_are_cut_off() {
     assert_eq!((known.count, known.last), (2, 2.0), "known names go on");
     let said = a.muster(&["logs", &id]).err;
     assert!(
-        said.contains("metrics of more than 2000 names"),
+        said.contains("more than 2000 metric names"),
         "{} bytes",
         said.len()
     );

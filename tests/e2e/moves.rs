@@ -84,7 +84,7 @@ fn a_lost_machine_costs_only_what_was_done_since_the_last_checkpoint() {
     );
     let page = second.muster(&["show", &id]).success();
     assert!(
-        page.contains("goes on from  a checkpoint of attempt 1"),
+        page.contains("resumes from  a checkpoint of attempt 1"),
         "{page}"
     );
     second.muster(&["stop", &id]).success();

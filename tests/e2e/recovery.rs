@@ -67,14 +67,14 @@ fn the_survivor_of_a_lost_majority_goes_on_with_its_workers_and_old_voters_stay_
     c.kill();
     let said = recover(&c, &[]);
     assert_eq!(said.code, 1);
-    for word in ["a (", "b (", "is LOST", "put out for ever", "w\n", &job] {
+    for word in ["a (", "b (", "is LOST", "permanently removed", "w\n", &job] {
         assert!(said.out.contains(word), "{word} is not in {}", said.out);
     }
     assert!(said.err.contains("nothing was changed"), "{}", said.err);
     let unnamed = recover(&c, &["--force", "--i-have-lost", "a"]).failure(1);
     assert!(unnamed.contains("and b ("), "{unnamed}");
     let unknown = recover(&c, &["--force", "--i-have-lost", "a,b,w"]).failure(1);
-    assert!(unknown.contains("w is no other voter"), "{unknown}");
+    assert!(unknown.contains("w is not another voter"), "{unknown}");
     let alive = recover(&c, &["--force", "--i-have-lost", "a,b"]).failure(1);
     assert!(alive.contains("the voter b answers"), "{alive}");
     let on_a_worker = recover(&worker, &[]).failure(1);

@@ -141,7 +141,10 @@ fn a_machine_outlives_its_cluster_by_no_more_than_its_own_end() {
     });
     a.kill_machine();
     let ended = cloud.wait_ended();
-    assert!(ended.ended_because.contains("it ended itself"), "{ended:?}");
+    assert!(
+        ended.ended_because.contains("it shut down at its deadline"),
+        "{ended:?}"
+    );
     assert!(rented.processes().is_empty(), "nothing is left of it");
 }
 
@@ -210,7 +213,7 @@ fn what_runs_on_a_spot_machine_goes_on_elsewhere_before_it_is_taken_back() {
         "{nodes}"
     );
     let ended = cloud.wait_ended();
-    assert_eq!(ended.ended_because, "the provider took it back (spot)");
+    assert_eq!(ended.ended_because, "the provider reclaimed it (spot)");
     a.muster(&["stop", &id]).success();
     a.wait_end(&id);
 }

@@ -240,7 +240,7 @@ fn what_nobody_asked_for_is_ended_after_a_while_and_only_that() {
     drop(questions);
     provider.wait().unwrap();
     a.up(&[]);
-    wait_until(PATIENCE, "the stray machine is ended", || {
+    wait_until(PATIENCE, "the orphaned instance terminated", || {
         (running(&lab) == 1).then_some(())
     });
     let said = a.muster(&["audit"]).success();

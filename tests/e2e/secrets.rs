@@ -232,7 +232,8 @@ except ConnectionError as error:
     let said = node.logs(&id);
     assert!(said.starts_with("said") && !said.contains("HTTP"), "{said}");
     assert!(
-        node.log().contains("an experiment at the socket"),
+        node.log()
+            .contains("a job's connection to the node's socket"),
         "{}",
         node.log()
     );

@@ -130,7 +130,7 @@ fn ten_thousand_connections_cost_little_and_keep_no_member_out() {
     assert!(most < before + MEMORY_BYTES, "{before} bytes became {most}");
     drop(held);
     // Whoever came in the flood is told of in few lines, however many they were.
-    let told = |log: &str| log.matches("stranger cut off").count();
+    let told = |log: &str| log.matches("unauthenticated peer disconnected").count();
     wait_until(PATIENCE, "the node tells of strangers", || {
         (told(&a.log()) > 0).then_some(())
     });

@@ -118,7 +118,7 @@ fn parameters_that_cannot_be_are_refused_with_what_to_do() {
         (&["--samples", "3"], 2, "--sweep"),
         (&["--sweep", "lr"], 1, "in the sweep, \"lr\": it has no `=`"),
         (&["--sweep", "lr=log:0..1:8"], 1, "a log range lies above 0"),
-        (&["--sweep", "lr=lin:0..1"], 1, "how many points"),
+        (&["--sweep", "lr=lin:0..1"], 1, "has no number of points"),
         (
             &["--sweep", "lr=1,2", "--param", "lr=3"],
             1,

@@ -165,7 +165,7 @@ fn near_numbers_other_ends_and_what_cannot_be_compared_are_told_apart() {
         ),
         (
             vec!["verify", "--check", "Cargo.toml"],
-            "no report of `muster verify`",
+            "not a report of `muster verify`",
         ),
     ] {
         let said = node.muster(&arguments).failure(1);

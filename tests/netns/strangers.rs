@@ -35,7 +35,11 @@ fn two_clusters_on_one_network_leave_each_other_alone() {
     for cluster in [&first[..], &second] {
         found_with(cluster, &["--new", "--timing", "wan"]);
     }
-    let knocks = |node: &Node| node.log().matches("stranger cut off").count();
+    let knocks = |node: &Node| {
+        node.log()
+            .matches("unauthenticated peer disconnected")
+            .count()
+    };
     // One that opens its stores does not know its members yet.
     let before: Vec<_> = first.iter().chain(&second).map(knocks).collect();
     let terms = (seen_by(&first[0]).term, seen_by(&second[0]).term);

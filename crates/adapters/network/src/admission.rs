@@ -120,7 +120,7 @@ impl Admission {
             .iter()
             .filter_map(|(node, control, bulk)| {
                 let Some(peer) = peer_id(node) else {
-                    tracing::warn!(node_id = %node, "member id is no peer id");
+                    tracing::warn!(node_id = %node, "member id is not a peer id");
                     return None;
                 };
                 let control = parse(control);
@@ -159,7 +159,7 @@ fn parse(texts: &[String]) -> Vec<Multiaddr> {
     let parse = |text: &String| match text.parse() {
         Ok(address) => Some(address),
         Err(error) => {
-            tracing::warn!(address = %text, %error, "member address is no multiaddress");
+            tracing::warn!(address = %text, %error, "member address is not a multiaddress");
             None
         }
     };

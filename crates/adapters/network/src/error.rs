@@ -21,7 +21,7 @@ pub enum Error {
     },
     /// Others may read the key.
     #[error(
-        "the key file {} has mode {mode:04o}: others can read it. Run `chmod 600 {}` if nobody did, else remove it and join anew",
+        "the key file {} has mode {mode:04o}: others can read it. Run `chmod 600 {}` if nobody did, otherwise remove it and rejoin",
         path.display(), path.display()
     )]
     KeyMode {
@@ -69,7 +69,7 @@ pub enum Error {
     #[error("the member list does not decode")]
     MemberListDecode(#[source] codec::Error),
     /// Not what was sealed with this key for this place.
-    #[error("the secret cannot be opened: it was changed, or sealed for another place")]
+    #[error("the secret cannot be decrypted: it was changed, or encrypted for another name")]
     Unseal,
     /// Not a multiaddress.
     #[error("{text:?} is not a listen address; write one like /ip4/0.0.0.0/tcp/7718")]

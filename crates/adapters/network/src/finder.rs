@@ -179,7 +179,7 @@ impl Finder {
         tracing::warn!(
             held = MAX_HELD,
             deaf_s = DEAF.as_secs(),
-            "somebody floods multicast DNS; what was heard is forgotten"
+            "multicast DNS is flooded; discovered nodes are dropped"
         );
         if self.found.send(Found::Forgotten).await.is_err() {
             return false;

@@ -87,7 +87,7 @@ struct Connection {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("strangers are not let onto the {0} plane, or there are too many")]
+#[error("unauthenticated peers are not allowed on the {0} plane, or there are too many")]
 struct NoStrangers(&'static str);
 
 impl<B: NetworkBehaviour> Gate<B> {

@@ -139,11 +139,11 @@ fn why_ended(described: &aws_sdk_ec2::types::Instance) -> String {
     let known = match code {
         "" | "pending" => return String::new(),
         "Server.SpotInstanceTermination" | "Server.SpotInstanceShutdown" => {
-            "the provider took it back (spot)"
+            "the provider reclaimed it (spot)"
         }
         "Server.InsufficientInstanceCapacity" => "EC2 had no such machine free after all",
-        "Client.InstanceInitiatedShutdown" => "it ended itself",
-        "Client.UserInitiatedShutdown" => "it was terminated on order or by hand",
+        "Client.InstanceInitiatedShutdown" => "it shut down at its deadline",
+        "Client.UserInitiatedShutdown" => "it was terminated on request or by hand",
         "Client.VolumeLimitExceeded" => "the account has no room for its disk",
         _ => return format!("{code}: {message}"),
     };

@@ -94,7 +94,7 @@ impl BootBinary {
                 match sum.split(' ').next().unwrap_or_default() {
                     sum if sum.eq_ignore_ascii_case(&self.sha256) => Ok(format!("{place} has it")),
                     sum => Err(format!(
-                        "{place} has a file with the SHA-256 {sum}: put the program there, or mend `sha256`"
+                        "{place} has a file with the SHA-256 {sum}: put the program there, or correct `sha256`"
                     )),
                 }
             }
@@ -162,7 +162,7 @@ pub fn boot_script(launch: &Launch, binary: &BootBinary) -> Result<String, Error
     let is_hash = binary.sha256.len() == 64 && binary.sha256.bytes().all(|b| b.is_ascii_hexdigit());
     if !is_hash {
         return Err(Error::Usage(format!(
-            "{:?} is no SHA-256: `sha256sum muster` prints it",
+            "{:?} is not a SHA-256 hash: `sha256sum muster` prints it",
             binary.sha256
         )));
     }
@@ -286,7 +286,7 @@ mod tests {
             sources: Vec::new(),
         };
         let none = boot_script(&launch(&["up"]), &binary("beef".to_owned())).unwrap_err();
-        assert!(none.to_string().contains("is no SHA-256"), "{none}");
+        assert!(none.to_string().contains("is not a SHA-256"), "{none}");
         let long = "x".repeat(MAX_SCRIPT_BYTES);
         let long = boot_script(&launch(&[&long]), &binary("ab".repeat(32))).unwrap_err();
         assert!(long.to_string().contains("a cloud takes 16384"), "{long}");

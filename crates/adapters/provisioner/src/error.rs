@@ -124,7 +124,7 @@ pub enum Error {
     #[error("the provider process has ended")]
     Ended,
     /// The provider process ended by itself.
-    #[error("it has ended, and said last: {0:?}")]
+    #[error("it exited; its last output was {0:?}")]
     Exited(String),
     /// The provider process is not there, and is started again in a moment.
     #[error("the provider {program} does not run: {why}")]
@@ -172,7 +172,7 @@ pub enum Error {
         known: u32,
     },
     /// The provider process answered something else than was asked.
-    #[error("the provider process answered {call} with something else")]
+    #[error("the provider process gave an unexpected response to {call}")]
     OutOfTurn {
         /// What was asked.
         call: &'static str,

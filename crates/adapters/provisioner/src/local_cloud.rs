@@ -124,7 +124,7 @@ impl LocalCloud {
     async fn terminate(&self, id: &str) -> Result<Reply, Error> {
         let found = self.find(id).await?;
         let directory = self.papers(&found.client_token);
-        papers::note_end(&directory, "it was terminated on order")?;
+        papers::note_end(&directory, "it was terminated on request")?;
         self.processes.terminate(id, TERMINATE_GRACE).await?;
         Ok(Reply::Terminated)
     }

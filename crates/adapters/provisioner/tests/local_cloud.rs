@@ -159,7 +159,7 @@ async fn a_machine_boots_runs_with_what_was_offered_and_is_terminated() {
     provider.terminate(ORDER, running.id).await.unwrap();
     let ended = &provider.list().await.unwrap()[0];
     assert_eq!(ended.state, InstanceState::Ended);
-    assert_eq!(ended.ended_because, "it was terminated on order");
+    assert_eq!(ended.ended_because, "it was terminated on request");
 }
 
 #[tokio::test]
@@ -182,7 +182,10 @@ async fn a_machine_whose_end_nobody_pushes_forward_ends_itself() {
     ordered.end_after_ms = DurationMs(1_000);
     provider.launch(ORDER, ordered).await.unwrap();
     let ended = wait(&provider, "it ends", |i| i.state == InstanceState::Ended).await;
-    assert!(ended.ended_because.contains("ended itself"), "{ended:?}");
+    assert!(
+        ended.ended_because.contains("shut down at its deadline"),
+        "{ended:?}"
+    );
 }
 
 #[tokio::test]
@@ -223,7 +226,7 @@ async fn a_spot_machine_is_told_by_its_metadata_service_before_it_is_taken_back(
     };
     assert_eq!(action, "terminate");
     let ended = wait(&provider, "it is gone", |i| i.state == InstanceState::Ended).await;
-    assert_eq!(ended.ended_because, "the provider took it back (spot)");
+    assert_eq!(ended.ended_because, "the provider reclaimed it (spot)");
 }
 
 #[tokio::test]

@@ -50,10 +50,10 @@ pub fn role_of(member: &Candidate, now: &Replicas, plan: &VoterPlan) -> Role {
 
 fn why_it_votes(member: &Candidate, voters: usize) -> String {
     let reason = if member.pinned {
-        "a person wants it"
+        "set by an administrator"
     } else {
         match member.steadiness {
-            Steadiness::OnPrem => "here to stay",
+            Steadiness::OnPrem => "a stable node",
             Steadiness::Cloud => "no on-premises node is available",
             Steadiness::Fleeting => "only ephemeral nodes are left",
         }

@@ -159,8 +159,7 @@ impl Handle {
         } else {
             let number = skip(from) / ARCHIVE_ENTRIES;
             let file = state.ledger_archives().nth(number).cloned();
-            let file =
-                file.ok_or_else(|| damaged(format!("no sealed file holds record {from}")))?;
+            let file = file.ok_or_else(|| damaged(format!("no archive contains record {from}")))?;
             let entries = self.ledger_file(&file).await?;
             let rest = entries.iter().skip(skip(from) % ARCHIVE_ENTRIES);
             rest.take(limit).map(record_of).collect()
@@ -264,10 +263,7 @@ impl Handle {
             state.ledger().rev().nth(behind).map(|entry| entry.hash)
         };
         if own != Some(hash) {
-            return conflict(format!(
-                "its record {} is another one",
-                length.saturating_sub(1)
-            ));
+            return conflict(format!("its record {} differs", length.saturating_sub(1)));
         }
         let bytes = head_bytes(cluster_of(&state)?, length, &hash);
         Ok(self.inner.network.sign(&bytes))
@@ -279,13 +275,13 @@ impl Handle {
         let bytes = bytes.map_err(|error| damaged(error.to_string()))?;
         let bytes = bytes.ok_or_else(|| damaged(format!("{} is missing", file.name)))?;
         if BlobHash::of(&bytes) != file.hash {
-            return Err(damaged(format!("{} does not have its hash", file.name)));
+            return Err(damaged(format!("{} does not match its hash", file.name)));
         }
         match decode_archive(&bytes) {
             Ok(ArchiveContent::Ledger { entries, .. }) => Ok(entries),
-            Ok(ArchiveContent::Experiments { .. } | ArchiveContent::Changes { .. }) => {
-                Err(damaged(format!("{} holds no ledger", file.name)))
-            }
+            Ok(ArchiveContent::Experiments { .. } | ArchiveContent::Changes { .. }) => Err(
+                damaged(format!("{} is not an audit log archive", file.name)),
+            ),
             Err(error) => Err(damaged(format!("{}: {error}", file.name))),
         }
     }
@@ -329,5 +325,5 @@ fn cluster_of(state: &ClusterState) -> Result<ClusterId, ServiceError> {
 
 fn damaged(message: String) -> ServiceError {
     ServiceError::new(ErrorKind::Internal, "ledger", message)
-        .hint("read it at another node, and look at this node's log")
+        .hint("read it on another node, and check this node's log")
 }

@@ -141,7 +141,7 @@ impl Making {
         self.close(session).await;
         match made {
             Ok(()) => {}
-            Err(Ended::Unread) => tracing::warn!("a backup was given up by its reader"),
+            Err(Ended::Unread) => tracing::warn!("a backup was abandoned by its client"),
             Err(Ended::Failed(error)) => {
                 tracing::warn!(%error, "a backup failed");
                 drop(self.sender.send(Err(error)).await); // The reader may be gone too.

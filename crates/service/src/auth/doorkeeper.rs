@@ -108,12 +108,10 @@ impl Handle {
         match lock_out.wait_ms(source, executor::boottime_ms()) {
             Some(wait_ms) if !lock_out.has_worked(key) => {
                 let seconds = wait_ms.div_ceil(1_000);
-                let message = format!("too many bad tokens came from here: wait {seconds} s");
-                Err(
-                    ServiceError::new(ErrorKind::TooMany, "locked-out", message).hint(
-                        "check the token meanwhile: `muster user` on a machine of the cluster lists those that are good",
-                    ),
-                )
+                let message =
+                    format!("too many invalid tokens came from this address: wait {seconds} s");
+                Err(ServiceError::new(ErrorKind::TooMany, "locked-out", message)
+                    .hint("check the token: `muster user ls` on a node lists the valid ones"))
             }
             Some(_) | None => Ok(()),
         }
@@ -168,7 +166,7 @@ impl Handle {
         let may_tell = keeper.may_tell(at);
         drop(keeper);
         let node = node.map(NodeId::short);
-        tracing::warn!(count, node_id = ?node, %source, reason, "stranger cut off: it is no member");
+        tracing::warn!(count, node_id = ?node, %source, reason, "unauthenticated peer disconnected");
         if may_tell {
             self.tell(Command::NoteRefusals(NoteRefusals {
                 entrance: Entrance::Connection,

@@ -221,7 +221,8 @@ impl Handle {
         let experiment = state.experiment(token.experiment);
         let (Some(wanted), Some(experiment)) = (wanted, experiment) else {
             tracing::warn!(node_id = %from, %token, "secrets refused: the attempt is not that node's");
-            let message = format!("{token} is not to run on this node: it gets no secrets of it");
+            let message =
+                format!("{token} is not assigned to this node, which cannot read its secrets");
             return Err(ServiceError::new(
                 ErrorKind::Forbidden,
                 "not-yours",

@@ -89,9 +89,7 @@ impl Handle {
         check_name(&request.user)?;
         let life = request.expires_in_ms.map_or(DEFAULT_LIFE, DurationMs);
         if request.never_expires && request.expires_in_ms.is_some() {
-            return Err(invalid(
-                "a token either expires or never does: give one of both",
-            ));
+            return Err(invalid("give either a lifetime or never_expires, not both"));
         }
         if life.0 == 0 || life > LONGEST_LIFE {
             return Err(invalid(&format!(

@@ -26,7 +26,7 @@ impl Handle {
             biased;
             _ = self.removed() => {
                 if let Err(error) = push_end(file, Some(Duration::ZERO)) {
-                    tracing::warn!(%error, "this machine runs until its own end");
+                    tracing::warn!(%error, "this instance runs until its shutdown deadline");
                 }
                 cancel.cancelled().await;
             }
@@ -43,12 +43,12 @@ impl Handle {
                 Some(lives) => match push_end(file, lives) {
                     Ok(()) => tracing::debug!(?lives, "this machine lives on"),
                     Err(error) => {
-                        tracing::error!(%error, "the end of this machine could not be pushed forward: it may end under its work");
+                        tracing::error!(%error, "cannot extend the shutdown deadline: this instance may shut down while jobs run");
                     }
                 },
                 None => tracing::warn!(
                     ends_after_s = time.as_secs(),
-                    "no leader answers and nothing runs here: this machine will end itself"
+                    "no leader answers and nothing runs here: this instance will shut down"
                 ),
             }
             sleep(pause).await;
@@ -92,7 +92,7 @@ impl Handle {
                 Ok(None) => is_heard = true,
                 Err(error) if is_heard => {
                     is_heard = false;
-                    tracing::warn!(%error, "nobody would tell this machine that it is taken back");
+                    tracing::warn!(%error, "spot interruption notices are unavailable");
                 }
                 Err(error) => tracing::debug!(%error, "still no metadata service"),
             }
@@ -121,7 +121,7 @@ impl Handle {
         });
         let asked = self.propose_as_node(drain).await;
         if let Err(error) = &asked {
-            tracing::warn!(%error, "the cluster does not know yet that this machine is taken back");
+            tracing::warn!(%error, "the spot interruption is not reported to the cluster yet");
         }
         asked.is_ok()
     }

@@ -120,7 +120,7 @@ impl Handle {
         question: &[u8],
     ) -> Result<Reply, ProviderError> {
         if !self.could_lead(from) {
-            let message = format!("{from} never leads: it has no word with providers");
+            let message = format!("{from} cannot become leader, so it may not call providers");
             return Err(ProviderError::Unreachable(message));
         }
         let Some(own) = self.own_providers().remove(provider) else {

@@ -42,7 +42,7 @@ impl Handle {
                 continue;
             }
             if let Err(error) = self.suspend(command).await {
-                tracing::warn!(%error, "this machine does not sleep now");
+                tracing::warn!(%error, "this machine is not suspended now");
             }
             self.be_back().await;
             idle_since = Instant::now();
@@ -80,7 +80,7 @@ impl Handle {
         let Some((program, arguments)) = command.split_first() else {
             return Err(failed("it is empty".to_owned()));
         };
-        tracing::info!("nothing to do: this machine sleeps");
+        tracing::info!("idle: suspending this machine");
         let ended = tokio::process::Command::new(program)
             .args(arguments)
             .status();

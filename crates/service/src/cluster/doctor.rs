@@ -73,7 +73,7 @@ impl Handle {
                 checks.push(clock(at, now()));
                 Ok(checks)
             }
-            Ok(_other) => Err("it answered something else: is it of another version?".to_owned()),
+            Ok(_other) => Err("unexpected response: does it run another version?".to_owned()),
             Err(error) => Err(error.message),
         }
     }
@@ -126,7 +126,7 @@ impl Handle {
                 "disk room",
                 CheckState::Missing,
                 &format!("{found}, less than disk_reserve: it takes no experiments"),
-                "free some, or give the data directory another disk",
+                "free disk space, or move the data directory to another disk",
             ),
         }
     }
@@ -140,7 +140,7 @@ fn clock(told: Timestamp, here: Timestamp) -> CheckView {
             "clock",
             CheckState::Weak,
             &found,
-            "let it follow a time server (timedatectl set-ntp true)",
+            "enable time synchronization (timedatectl set-ntp true)",
         ),
         false => check("clock", CheckState::Ok, &found, ""),
     }

@@ -90,7 +90,7 @@ impl Handle {
             self.note_bad_token(Entrance::Join, source);
             return Err(refused(
                 "unknown-token",
-                "this token is unknown here: it was revoked, is long over, or belongs to another cluster; make one with `muster token new`",
+                "this token is unknown: it was revoked, has expired, or belongs to another cluster; create one with `muster token new`",
             ));
         };
         if !proof.verify(&verifier, from, self.node_id()) {

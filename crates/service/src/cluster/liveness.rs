@@ -180,7 +180,7 @@ impl Handle {
     pub(crate) fn hear(&self, node: &NodeId) {
         self.tell_detector(Input::Heard(node.clone()));
         if self.lock_view().hear(node, view_now()) {
-            tracing::info!(node_id = %node, "member is there again");
+            tracing::info!(node_id = %node, "member is reachable again");
             self.notify_view_changed();
         }
     }

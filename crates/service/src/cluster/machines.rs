@@ -103,7 +103,7 @@ impl Handle {
         }
         match self.ask(&node, &PeerMessage::Machine, PATIENCE).await {
             Ok(PeerReply::Machine(sample)) => Ok(*sample),
-            Ok(_other) => Err("it answered something else: is it of another version?".to_owned()),
+            Ok(_other) => Err("unexpected response: does it run another version?".to_owned()),
             Err(error) => Err(error.message),
         }
     }

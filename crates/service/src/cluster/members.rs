@@ -65,7 +65,7 @@ impl Handle {
             Some("worker") => Some(PinnedRole::Worker),
             Some(other) => {
                 return Err(invalid(&format!(
-                    "there is no role {other:?} to give: voter, worker, or none"
+                    "there is no role {other:?}: voter, worker, or none"
                 )));
             }
         };

@@ -247,7 +247,7 @@ fn pin_text(state: &ClusterState, pin: &Pin) -> String {
 fn drain_text(state: &ClusterState, drain: &Drain) -> String {
     let mut text = with_names(state, &drain.by);
     if drain.evacuate {
-        text.push_str(", what runs is moved");
+        text.push_str(", running attempts are moved");
     }
     if !drain.reason.is_empty() {
         text = format!("{text}: {}", drain.reason);

@@ -129,7 +129,7 @@ impl Handle {
         if running > 0 && !now && !is_dead {
             let message = format!("{name} still runs {running} attempts");
             let hint = format!(
-                "`muster node drain {name} --wait` lets them finish; --now gives them up when their leases expire; --is-dead at once, if the machine will never run again"
+                "`muster node drain {name} --wait` lets them finish; --now reschedules them when their leases expire; --is-dead at once, if the machine will never run again"
             );
             return conflict("node-in-use", message, hint);
         }

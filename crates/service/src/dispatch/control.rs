@@ -42,7 +42,7 @@ impl Handle {
                 members_version,
             } => PeerReply::Lease(self.answer_lease(from, &tokens, members_version).await),
             PeerMessage::Wanted(wanted) if wanted.incarnation < self.newest_incarnation() => {
-                tracing::warn!(node_id = %from, incarnation = wanted.incarnation.0, "word of an older history dropped");
+                tracing::warn!(node_id = %from, incarnation = wanted.incarnation.0, "message from an older incarnation dropped");
                 PeerReply::Done
             }
             PeerMessage::RelayLease {
@@ -55,7 +55,7 @@ impl Handle {
                 members_version,
             } => PeerReply::Lease(self.answer_lease(&node, &tokens, members_version).await),
             PeerMessage::Wanted(_) if !self.could_lead(from) => {
-                tracing::warn!(node_id = %from, "wanted set of a node that never leads dropped");
+                tracing::warn!(node_id = %from, "desired state from a node that cannot lead dropped");
                 PeerReply::Done
             }
             PeerMessage::Wanted(wanted) => {

@@ -196,7 +196,7 @@ impl Handle {
         let error = self.list_of_packages(lock.pins?).await.err()?;
         lock.pins = None;
         Some(format!(
-            "the versions that its packages had are not known any more ({error}): those of today are installed"
+            "its original package versions are no longer known ({error}), so current ones are installed"
         ))
     }
 
@@ -214,10 +214,10 @@ impl Handle {
         let gone = state.outputs_gone(original, self.cluster_time());
         let last = original.checkpoints.last().filter(|_| gone.is_none());
         let last = last.ok_or_else(|| {
-            let why = gone.unwrap_or_else(|| "none is kept of it".to_owned());
+            let why = gone.unwrap_or_else(|| "none was kept".to_owned());
             let message = format!("{id} has no checkpoint to resume from: {why}");
             let error = ServiceError::new(ErrorKind::Conflict, "no-checkpoint", message);
-            error.hint("those of an experiment that did not finish are kept, if it was submitted with --checkpoint DIR")
+            error.hint("checkpoints are kept for unfinished experiments that were submitted with --checkpoint DIR")
         })?;
         Ok(Some(Checkpoint {
             attempt: 0,
@@ -238,7 +238,7 @@ impl Handle {
         };
         if spec.resources.nodes > 1 {
             let message = format!(
-                "{} runs on {} nodes at the same time: one cannot be all of them",
+                "{} runs on {} nodes at the same time, so it cannot run on a single one",
                 original.id, spec.resources.nodes
             );
             let error = ServiceError::new(ErrorKind::Invalid, "several-nodes", message);
@@ -358,7 +358,7 @@ fn listed(names: &[String]) -> String {
 fn gone(original: &Experiment, what: &str) -> ServiceError {
     let id = original.id;
     let message =
-        format!("{what} is unavailable: no machine that answers has it, so {id} cannot run again");
+        format!("{what} is unavailable: no reachable node has it, so {id} cannot run again");
     let source = original.spec.source.as_ref();
     let revision = source.map_or("", |source| source.revision.as_str());
     let hint = match revision {

@@ -140,8 +140,8 @@ impl Handle {
         let choice = match (request.samples, request.seed) {
             (None, None) => Choice::Grid,
             (None, Some(_)) => {
-                let error = invalid("a seed is for samples, and none were asked for");
-                return Err(error.hint("say how many: --samples N; or leave --seed out"));
+                let error = invalid("--seed needs --samples");
+                return Err(error.hint("add --samples N, or remove --seed"));
             }
             (Some(samples), seed) => {
                 // 32 bits: people write it down.

@@ -47,7 +47,7 @@ impl Handle {
             let message = format!("no attempt of {id} has a late success");
             let error = ServiceError::new(ErrorKind::Conflict, "nothing-late", message);
             return Err(error.hint(format!(
-                "`muster show {id}` lists what its attempts came to"
+                "`muster show {id}` lists the results of its attempts"
             )));
         };
         let command = Command::AcceptLate(AcceptLate {

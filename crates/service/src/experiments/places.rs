@@ -45,7 +45,7 @@ pub(crate) fn useless_parameters(original: &ExperimentSpec, clone: &ExperimentSp
     let warning = |name: &String| {
         let variable = parameter_variable(name);
         format!(
-            "{name} was no parameter and stands nowhere in the command: only the variable {variable} carries it"
+            "{name} is not an existing parameter and does not appear in the command: it is passed only as the variable {variable}"
         )
     };
     useless.take(MAX_WARNINGS).map(warning).collect()

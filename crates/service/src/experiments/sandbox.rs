@@ -27,17 +27,17 @@ pub(crate) fn sandbox_of(request: &SubmitRequest) -> Result<Sandbox, ServiceErro
     let image = request.container.as_str();
     if image.starts_with('-') || image.len() > MAX_IMAGE_BYTES || image.contains(is_no_image) {
         return Err(invalid(&format!(
-            "{image:?} names no image: write it as podman or docker do, such as docker.io/pytorch/pytorch:2.9.1"
+            "{image:?} is not a valid image name: write it as podman or docker do, such as docker.io/pytorch/pytorch:2.9.1"
         )));
     }
     if !image.is_empty() && request.environment.is_some() {
         return Err(invalid(
-            "it is to run in an image and with packages of its own, but those are built for the machine: put them into the image, or leave one of the two out",
+            "a container cannot use packages that muster builds for the host: add them to the image, or remove one of the two options",
         ));
     }
     if request.terminal && request.resources.nodes.is_some_and(|nodes| nodes > 1) {
         return Err(invalid(
-            "one terminal is for one node: leave --nodes out, or look into its ranks with `muster exec -t --rank`",
+            "--tty needs a single node: remove --nodes, or open a shell in a rank with `muster exec -t --rank`",
         ));
     }
     Ok(Sandbox {

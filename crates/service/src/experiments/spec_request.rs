@@ -123,7 +123,7 @@ fn check_words(variables: &[(String, String)], command: &[String]) -> Result<(),
         )));
     }
     if command.iter().any(|word| word.contains('\0')) {
-        return Err(invalid("a word of the command holds a NUL byte"));
+        return Err(invalid("an argument of the command contains a NUL byte"));
     }
     Ok(())
 }
@@ -132,7 +132,7 @@ fn policy_of(request: &SubmitRequest) -> Result<Policy, ServiceError> {
     let default = Policy::default();
     if let Some(lease) = request.lease_ms.filter(|lease| *lease > LONGEST_LEASE.0) {
         return Err(invalid(&format!(
-            "a lease of {} is too long: at most {LONGEST_LEASE}, since for so long a lost machine's work waits",
+            "a lease of {} is too long: at most {LONGEST_LEASE}, because the jobs of a lost node wait that long",
             DurationMs(lease)
         )));
     }
@@ -210,7 +210,7 @@ fn checkpoint_request_of(
     };
     if request.checkpoint_directory.is_empty() {
         return Err(invalid(
-            "it is to be asked for checkpoints, but nothing says where it leaves them: name the directory too",
+            "a checkpoint request needs a checkpoint directory: add --checkpoint",
         ));
     }
     let way = text.parse();

@@ -152,7 +152,7 @@ impl Handle {
             (Some("ordinary"), None) => Ok(LinePlace::Ordinary),
             (None, Some(other)) => self.resolve(other).map(LinePlace::Before),
             _ => Err(invalid(
-                "say where: place is first, last or ordinary, or before names an experiment",
+                "set `place` to first, last or ordinary, or `before` to an experiment",
             )),
         }
     }

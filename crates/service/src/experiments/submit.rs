@@ -273,6 +273,6 @@ impl Handle {
 
 /// A repeat of another request under the same name.
 pub(crate) fn key_reused() -> ServiceError {
-    let message = "this idempotency key named another kind of request before";
+    let message = "this idempotency key was already used for another kind of request";
     ServiceError::new(ErrorKind::Conflict, "key-reused", message)
 }

@@ -146,7 +146,7 @@ pub(super) fn unknown_group(text: &str) -> ServiceError {
 
 fn ambiguous_group(text: &str, ids: impl Iterator<Item = String>) -> ServiceError {
     let message = format!(
-        "{text:?} is the start of several groups ({}): write more of it",
+        "{text:?} matches several groups ({}): give more characters",
         ids.collect::<Vec<_>>().join(", ")
     );
     ServiceError::new(ErrorKind::Conflict, "ambiguous", message)

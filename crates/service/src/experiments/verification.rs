@@ -216,7 +216,7 @@ fn too_many(attempt: &Attempt) -> ServiceError {
         attempt.token
     );
     let error = ServiceError::new(ErrorKind::Invalid, "too-many-points", message);
-    error.hint("compare what it left instead: `muster compare` shows the last value of each metric")
+    error.hint("compare summaries instead: `muster compare` shows the last value of each metric")
 }
 
 fn checked(options: VerificationOptions) -> Result<Limits, ServiceError> {
@@ -224,7 +224,7 @@ fn checked(options: VerificationOptions) -> Result<Limits, ServiceError> {
     let all = std::iter::once(&every).chain(&options.tolerances);
     for (name, limit) in all {
         if !limit.is_finite() || *limit < 0.0 {
-            let message = format!("{limit} is no tolerance for {name}");
+            let message = format!("{limit} is not a valid tolerance for {name}");
             let error = ServiceError::new(ErrorKind::Invalid, "bad-tolerance", message);
             return Err(error.hint("write 0 for the same bits, or a small number such as 1e-6"));
         }
@@ -249,7 +249,7 @@ fn last_attempt(experiment: &Experiment) -> Result<&Attempt, ServiceError> {
     if cause.is_stop() || cause.is_node_failure() {
         return Err(refused(
             format!("{id} did not end by itself: {cause}"),
-            "what it came to is not known; verify one that finished or failed".to_owned(),
+            "its result is unknown; verify one that finished or failed".to_owned(),
         ));
     }
     let started = |attempt: &&Attempt| attempt.all_started_at().is_some();

@@ -57,7 +57,7 @@ impl Handle {
             Ok(Ok(metrics)) => (metrics, String::new()),
             Ok(Err(error)) => (Vec::new(), error.message),
             Err(_late) => {
-                let why = "its machine did not tell them in time: ask again".to_owned();
+                let why = "its node did not respond in time: try again".to_owned();
                 (Vec::new(), why)
             }
         }

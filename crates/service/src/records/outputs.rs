@@ -309,9 +309,8 @@ impl Handle {
             let paths = experiment.spec.outputs.paths.iter();
             let is_plain = |path: &&String| !path.contains(['*', '?', '[', '{']);
             let later = paths.filter(is_plain).filter(|path| !tells_of(&view, path));
-            let later = later.map(|path| {
-                format!("{path} (it still runs: kept once nobody writes to it for 30 s)")
-            });
+            let later =
+                later.map(|path| format!("{path} (it still runs: kept after 30 s without writes)"));
             let later: Vec<_> = later.collect();
             view.left_out.extend(later);
         }
@@ -371,7 +370,7 @@ fn attempt_with_outputs(
     if open.next().is_some() || experiment.attempts.is_empty() {
         return Err(missing(
             format!(
-                "{id} has not ended, and nothing of it is kept yet: a file is once nobody writes to it for 30 s"
+                "{id} has not ended, and has no outputs yet: a file is kept after 30 s without writes"
             ),
             format!("muster logs -f {id} waits for the end"),
         ));

@@ -41,9 +41,10 @@ impl Job {
         if id == own || id == "self" {
             return Ok(());
         }
-        let message = format!("this token is of {own}, not of {id}");
+        let message = format!("this token belongs to {own}, not to {id}");
         let error = ServiceError::new(ErrorKind::Forbidden, "not-allowed", message);
-        Err(error.hint("a job reports of its own experiment: MUSTER_EXPERIMENT_ID, or `self`"))
+        Err(error
+            .hint("a job can report only for its own experiment: MUSTER_EXPERIMENT_ID, or `self`"))
     }
 }
 

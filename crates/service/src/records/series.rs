@@ -130,7 +130,7 @@ impl Handle {
             let id = subject.id;
             let message = format!("attempt {attempt} of {id} reported no metric {name:?}");
             let error = ServiceError::new(ErrorKind::NotFound, "no-metric", message);
-            return Err(error.hint(format!("`muster metrics {id}` lists those that it did")));
+            return Err(error.hint(format!("`muster metrics {id}` lists its metrics")));
         }
         let by = match options.by {
             Axis::Step => "step",

@@ -69,11 +69,11 @@ impl Handle {
         for node in &wrong.right {
             match self.inner.consensus.transfer_leader(node.clone()).await {
                 Ok(()) => {
-                    tracing::warn!(node_id = %node, behind_ms, "handed the lead over: the clock of this machine is wrong, set it (timedatectl)");
+                    tracing::warn!(node_id = %node, behind_ms, "transferred leadership: the clock of this machine is wrong, set it (timedatectl)");
                     return;
                 }
                 Err(error) => {
-                    tracing::warn!(node_id = %node, %error, "the lead was not taken over")
+                    tracing::warn!(node_id = %node, %error, "leadership transfer failed")
                 }
             }
         }

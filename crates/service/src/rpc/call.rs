@@ -276,11 +276,11 @@ impl Handle {
             let applied = consensus.state().applied().0;
             if read.min_index > applied {
                 let message = format!(
-                    "no answer of this history carried the index {}: it has reached {applied}",
+                    "this cluster never returned the index {}: its log has reached {applied}",
                     read.min_index
                 );
                 let error = ServiceError::new(ErrorKind::Invalid, "future-index", message);
-                return Err(error.hint("leave X-Muster-Index out once: it may be of another cluster, or of the time before a restore"));
+                return Err(error.hint("omit X-Muster-Index once: it may come from another cluster, or from before a restore"));
             }
             0
         };

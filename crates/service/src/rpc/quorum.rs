@@ -51,8 +51,8 @@ impl Handle {
             .find(connected);
         let Some(heir) = heir else { return };
         match consensus.transfer_leader(heir.clone()).await {
-            Ok(()) => tracing::info!(node_id = %heir, "handed the lead over"),
-            Err(error) => tracing::info!(%error, "lead not handed over"),
+            Ok(()) => tracing::info!(node_id = %heir, "transferred leadership"),
+            Err(error) => tracing::info!(%error, "leadership transfer failed"),
         }
     }
 

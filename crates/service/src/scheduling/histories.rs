@@ -57,7 +57,7 @@ impl Handle {
         };
         let release = Command::ReleasePlacements(ReleasePlacements { incarnation });
         match self.propose_as_node(release).await {
-            Ok(_) => tracing::info!(incarnation = incarnation.0, "placements go on"),
+            Ok(_) => tracing::info!(incarnation = incarnation.0, "scheduling resumed"),
             Err(error) => {
                 tracing::warn!(%error, "placements not released yet");
                 tokio::time::sleep(RETRY).await;

@@ -203,12 +203,12 @@ impl Handle {
                     } else {
                         answer
                             .refused
-                            .push((*token, "its lease is over".to_owned()));
+                            .push((*token, "its lease has expired".to_owned()));
                     }
                 }
                 None => answer.refused.push((
                     *token,
-                    format!("{token} is not to run on this node any more"),
+                    format!("{token} is no longer assigned to this node"),
                 )),
             }
         }

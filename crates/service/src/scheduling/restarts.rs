@@ -90,7 +90,7 @@ impl Handle {
         for (token, length) in granted {
             let deadline = (sent_at + length.0).saturating_sub(margin.0);
             if let Err(error) = self.inner.executor.extend_lease(&token, deadline).await {
-                tracing::warn!(%token, %error, "holder not told of its longer lease");
+                tracing::warn!(%token, %error, "lease extension not delivered to the supervisor");
             }
             self.inner.executor.flush_requests(&token).await;
         }

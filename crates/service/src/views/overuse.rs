@@ -54,7 +54,7 @@ fn own_words(
             let figures = figures(state, node, overuse, until);
             let then = match overuse.until {
                 Some(_) => "it is within its share again",
-                None => "it ended so",
+                None => "it was exceeding it at its end",
             };
             format!("held up to {figures}; {then}")
         }

@@ -259,7 +259,7 @@ impl Handle {
         };
         if news_since.elapsed() > OPEN_FOR_LONG {
             let line = format!(
-                "no checkpoint is kept while {path} is open for writing: close it when it is whole, or keep it out of {directory}"
+                "no checkpoint is kept while {path} is open for writing: close it when it is complete, or keep it out of {directory}"
             );
             self.say_once(token, line).await;
         }
@@ -472,7 +472,7 @@ fn named_directory(attempt: &WantedAttempt) -> Option<String> {
 
 /// Others have all of it: what is wrong is here, as a full disk.
 fn not_brought() -> ServiceError {
-    let message = "this machine could not take the checkpoint, which others have";
+    let message = "this node could not download the checkpoint";
     let error = ServiceError::new(ErrorKind::Unavailable, "checkpoint-not-brought", message);
     error.hint("free disk space there (`muster doctor`), or let the experiment run elsewhere")
 }

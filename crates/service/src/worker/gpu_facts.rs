@@ -105,7 +105,7 @@ fn holder(process: &GpuProcess) -> Option<String> {
     let name = process.name.as_deref().unwrap_or("a process");
     let whose = match (&process.attempt, &process.user) {
         (Some(attempt), _) => format!(", {attempt}"),
-        (None, Some(user)) => format!(", {user}, not of muster"),
+        (None, Some(user)) => format!(", {user}, outside muster"),
         (None, None) => String::new(),
     };
     Some(format!("{name} (pid {}{whose}): {held}", process.pid))

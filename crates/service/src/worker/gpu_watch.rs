@@ -123,7 +123,7 @@ impl Handle {
             }
             GpuAction::Stop { token, overuse } => {
                 let figures = overuse.figures();
-                tracing::warn!(%token, figures, "attempt holds more GPU memory than it was given and is ended");
+                tracing::warn!(%token, figures, "stopping an attempt that exceeds its GPU memory");
                 (token, StopReason::VramOveruse { figures })
             }
             GpuAction::GiveUp {
@@ -131,7 +131,7 @@ impl Handle {
                 gpu,
                 problem,
             } => {
-                tracing::warn!(%token, gpu = gpu.0, problem, "attempt is ended: its GPU has failed");
+                tracing::warn!(%token, gpu = gpu.0, problem, "stopping an attempt whose GPU has failed");
                 let gpu = gpu.0;
                 (token, StopReason::GpuFailed { gpu, problem })
             }

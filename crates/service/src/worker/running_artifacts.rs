@@ -183,7 +183,7 @@ impl Handle {
     async fn copy_so_far(&self, token: &AttemptToken, hashes: &[BlobHash]) {
         let place = place_so_far(token, self.node_id());
         if let Err(error) = self.copy_to_storage(&place, hashes).await {
-            tracing::warn!(%token, %error, "what it has left so far has one copy only");
+            tracing::warn!(%token, %error, "its outputs so far have only one copy");
         }
     }
 }

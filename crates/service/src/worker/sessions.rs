@@ -119,7 +119,7 @@ fn running(
         (ExperimentPhase::Active, Some(attempt)) => attempt,
         (ExperimentPhase::Queued { .. } | ExperimentPhase::Active, _) => {
             let error = refused(format!("{id} does not run yet: it is queued"));
-            return Err(error.hint(format!("`muster why {id}` says what for")));
+            return Err(error.hint(format!("`muster why {id}` shows what it waits for")));
         }
     };
     let Some(rank) = attempt.rank(number) else {
@@ -138,7 +138,7 @@ fn running(
     }
     if rank.started_at.is_none() {
         let error = refused(format!("{id} does not run yet: its node prepares it"));
-        return Err(error.hint(format!("`muster logs -f {id}` shows how far that is")));
+        return Err(error.hint(format!("`muster logs -f {id}` shows the progress")));
     }
     Ok((attempt.token, rank))
 }
@@ -165,7 +165,7 @@ fn kind_of(request: SessionRequest) -> Result<SessionKind, ServiceError> {
         )));
     }
     if command.iter().any(|word| word.contains('\0')) {
-        return Err(invalid("a word of the command holds a NUL byte"));
+        return Err(invalid("an argument of the command contains a NUL byte"));
     }
     let terminal = terminal.map(terminal_of).transpose()?;
     match (command.is_empty(), terminal, port) {
@@ -176,7 +176,7 @@ fn kind_of(request: SessionRequest) -> Result<SessionKind, ServiceError> {
         (true, Some(terminal), None) => Ok(SessionKind::Terminal(terminal.size)),
         (true, None, Some(port)) if port > 0 => Ok(SessionKind::Port(port)),
         _ => Err(invalid(
-            "say what for: a command, perhaps with a terminal; only a terminal: that of its own command; or only a port",
+            "give a command (optionally with a terminal), only a terminal to attach, or only a port",
         )),
     }
 }
@@ -184,9 +184,7 @@ fn kind_of(request: SessionRequest) -> Result<SessionKind, ServiceError> {
 fn terminal_of(view: TerminalView) -> Result<SessionTerminal, ServiceError> {
     let is_plain = |byte: u8| byte.is_ascii_graphic();
     if view.name.len() > MAX_TERMINAL_NAME_BYTES || !view.name.bytes().all(is_plain) {
-        return Err(invalid(
-            "the name of the terminal is none that TERM may have",
-        ));
+        return Err(invalid("the terminal name is not a valid value of TERM"));
     }
     Ok(SessionTerminal {
         name: view.name,

@@ -124,11 +124,11 @@ impl Found {
         if encoded.len() as u64 > EnvironmentSpec::MAX_BYTES {
             return Err(problem(
                 format!(
-                    "the description of the packages has {} MiB, at most {} MiB are taken",
+                    "the description of the packages has {} MiB, but the limit is {} MiB",
                     encoded.len() >> 20,
                     EnvironmentSpec::MAX_BYTES >> 20
                 ),
-                "local packages are in it: leave their data out by lines in .musterignore, or put them into the code",
+                "it includes local packages: exclude their data in .musterignore, or move them into the submitted code",
             ));
         }
         let encoded = Bytes::from(encoded);

@@ -63,7 +63,7 @@ pub(crate) fn read(path: &Path) -> Result<SignedVerification, Error> {
         rest.split_once("</script>").map_or(rest, |(json, _)| json)
     });
     let signed: SignedVerification = serde_json::from_str(json)
-        .map_err(|error| bad(format!("it is no report of `muster verify`: {error}")))?;
+        .map_err(|error| bad(format!("it is not a report of `muster verify`: {error}")))?;
     verification::check(&signed).map_err(|forged| bad(forged.to_string()))?;
     if page.is_some() && verification_page(&signed) != text {
         let problem = "what was signed is inside, but the page does not show it as this version of muster does: it was changed, or another version made it";

@@ -50,7 +50,7 @@ impl Connection {
             Ok(credentials) if crate::sandboxed::is_experiment(&credentials) => {
                 tracing::warn!(
                     pid = credentials.pid(),
-                    "an experiment at the socket of its node was turned away"
+                    "a job's connection to the node's socket was refused"
                 );
             }
             Ok(credentials) => {

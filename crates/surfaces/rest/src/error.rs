@@ -160,7 +160,7 @@ impl Refusal {
         Self::new(
             StatusCode::SERVICE_UNAVAILABLE,
             "too-many-connections",
-            "the node has as many connections as it takes",
+            "the node has reached its connection limit",
             "try again in a moment, and close connections that are not used",
         )
     }
@@ -190,7 +190,7 @@ impl Refusal {
         Self::new(
             StatusCode::REQUEST_TIMEOUT,
             "body-too-slow",
-            "the body of the request stopped coming",
+            "the request body timed out",
             "",
         )
     }
@@ -200,8 +200,8 @@ impl Refusal {
         Self::new(
             StatusCode::RANGE_NOT_SATISFIABLE,
             "range-beyond-end",
-            format!("the file has {length} bytes, and nothing of it is in the range"),
-            "ask for bytes that it has, or leave Range out",
+            format!("the file has {length} bytes, all outside the range"),
+            "request a range within the file, or omit Range",
         )
     }
 

@@ -86,13 +86,13 @@ pub(crate) fn reason(caller: &Caller) -> String {
     match (&caller.proof, caller.role) {
         (CallerProof::Token { .. }, _) => "the token has this role".to_owned(),
         (CallerProof::Socket, Role::Admin) => {
-            "on this machine root and the user that runs the node administrate".to_owned()
+            "root and the user that runs the node are administrators on this machine".to_owned()
         }
         (CallerProof::Socket, Role::Member) if node_is_root => {
             "people with an account on this machine submit, since their experiments run as themselves here".to_owned()
         }
         (CallerProof::Socket, _) if node_is_root => {
-            "other users of this machine only read, since their experiments would not run as themselves (run_as in the settings of its node); with a token they are what an administrator made them".to_owned()
+            "other users of this machine only read, since their experiments would not run as themselves (run_as in the settings of its node); with a token they have that token's role".to_owned()
         }
         (CallerProof::Socket, _) => "other users of this machine are members".to_owned(),
     }

@@ -120,7 +120,7 @@ async fn file(
 
 /// Installers retry a 503. Everything else is final, because this node has asked every index and member.
 fn refused(error: &ServiceError) -> Response {
-    tracing::info!(%error, "a build wants a package that is not to be had");
+    tracing::info!(%error, "a build requested an unavailable package");
     let mut text = error.message.clone();
     text.push('\n');
     match error.code == "index-failing" {

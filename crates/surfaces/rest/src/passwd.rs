@@ -12,7 +12,7 @@ pub(crate) async fn user_name(user_id: u32) -> String {
     let text = tokio::fs::read_to_string(path)
         .await
         .unwrap_or_else(|error| {
-            tracing::warn!(%error, "passwd file not readable, users go by number");
+            tracing::warn!(%error, "passwd file not readable, users are identified by id");
             String::new()
         });
     name_in(&text, user_id).map_or_else(|| format!("uid-{user_id}"), str::to_owned)

@@ -63,7 +63,7 @@ pub(crate) struct Api {
 #[openapi(
     info(
         title = "muster",
-        description = "The native API of a node. Over TCP each request carries a token; over the Unix socket the user of the connecting process is known. Answers of the state carry X-Muster-Index; a request that sends the highest one back never goes back in time."
+        description = "The native API of a node. Over TCP each request carries a token; over the Unix socket the user of the connecting process is known. Responses carry X-Muster-Index; a client that sends back the highest one never reads older state."
     ),
     components(schemas(ErrorView))
 )]
@@ -99,7 +99,7 @@ fn complete(operation: &mut Operation) {
         .schema(Some(Ref::from_schema_name("ErrorView")))
         .build();
     let response = ResponseBuilder::new()
-        .description("What is wrong and what to do")
+        .description("The error and a hint")
         .content("application/json", body)
         .build();
     operation

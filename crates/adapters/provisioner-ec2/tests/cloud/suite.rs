@@ -342,7 +342,7 @@ async fn the_check_names_what_is_missing() {
     fs::write(&program, "newer").unwrap();
     let checks = lab.provider.check().await.unwrap();
     assert_missing(&checks, "may terminate", "UnauthorizedOperation");
-    assert_missing(&checks, "program", "mend `sha256`");
+    assert_missing(&checks, "program", "correct `sha256`");
     fs::remove_file(program).unwrap();
     let checks = lab.provider.check().await.unwrap();
     assert_missing(&checks, "program", "cannot be fetched");

@@ -107,9 +107,7 @@ async fn live(
             return Ok(None);
         }
         if is_over(end_file)? {
-            return Ok(Some(
-                "it ended itself: nobody pushed its end forward".to_owned(),
-            ));
+            return Ok(Some("it shut down at its deadline".to_owned()));
         }
         if papers::rebalance_file(directory).exists() {
             announced.rebalance();
@@ -121,7 +119,7 @@ async fn live(
             announced.reclaim(notice);
         }
         if taken_at.is_some_and(|at| Instant::now() >= at) {
-            return Ok(Some("the provider took it back (spot)".to_owned()));
+            return Ok(Some("the provider reclaimed it (spot)".to_owned()));
         }
     }
 }

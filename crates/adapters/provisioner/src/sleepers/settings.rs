@@ -62,7 +62,7 @@ impl Settings {
         let text = fs::read_to_string(path).map_err(|e| Error::read(path, e))?;
         let wrong = |what: String| {
             Error::Usage(format!(
-                "the settings in {} make no sense: {what}",
+                "the settings in {} are invalid: {what}",
                 path.display()
             ))
         };
@@ -79,7 +79,12 @@ impl Machine {
         let parts = self.mac.split([':', '-']);
         let bytes: Result<Vec<_>, _> = parts.map(|part| u8::from_str_radix(part, 16)).collect();
         let bytes = bytes.ok().and_then(|bytes| bytes.try_into().ok()); // told in our words
-        bytes.ok_or_else(|| format!("{:?} is no hardware address as aa:bb:cc:00:11:22", self.mac))
+        bytes.ok_or_else(|| {
+            format!(
+                "{:?} is not a MAC address such as aa:bb:cc:00:11:22",
+                self.mac
+            )
+        })
     }
 
     pub(super) fn offer(&self) -> Result<Offer, String> {

@@ -206,7 +206,7 @@ fn each_role_says_why_it_is_so_and_what_comes_next() {
     assert_eq!(role(0), "leader: elected by 3 voters");
     assert_eq!(
         role(1),
-        "voter: one of 3: here to stay; is being demoted: ann@a drains it"
+        "voter: one of 3: a stable node; is being demoted: ann@a drains it"
     );
     assert_eq!(
         role(5),

@@ -45,7 +45,7 @@ impl Sessions {
             .iter_mut()
             .find(|session| session.id == id && session.reader == *reader);
         let session = found.ok_or_else(|| {
-            let message = "this backup is over: start it again";
+            let message = "this backup session has expired: start it again";
             ServiceError::new(ErrorKind::NotFound, "no-such-backup", message)
         })?;
         session.asked_at = Instant::now();

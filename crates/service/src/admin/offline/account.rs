@@ -24,7 +24,7 @@ pub(super) fn write(survivor: &Survivor) -> String {
 
 fn holds(text: &mut String, survivor: &Survivor) -> std::fmt::Result {
     let (replica, state) = (&survivor.replica, survivor.state());
-    writeln!(text, "What this node holds")?;
+    writeln!(text, "State on this node")?;
     writeln!(
         text,
         "  node {} of cluster {}, incarnation {}",
@@ -56,7 +56,7 @@ fn holds(text: &mut String, survivor: &Survivor) -> std::fmt::Result {
 
 fn loses(text: &mut String, survivor: &Survivor) -> std::fmt::Result {
     let (replica, state) = (&survivor.replica, survivor.state());
-    writeln!(text, "What is not known here")?;
+    writeln!(text, "Unknown on this node")?;
     writeln!(
         text,
         "  other voters: {}",
@@ -79,8 +79,8 @@ fn loses(text: &mut String, survivor: &Survivor) -> std::fmt::Result {
     writeln!(
         text,
         "  whatever they acknowledged after entry {}, in the {} since then, is LOST: experiments that were submitted,\n  \
-         stopped, or finished; machines that joined or were removed; tokens that were made. Tokens of people that were\n  \
-         revoked after that entry are good again: look at `muster user list`",
+         stopped, or finished; machines that joined or were removed; tokens that were made. User tokens that were\n  \
+         revoked after that entry are valid again: check `muster user list`",
         replica.last,
         types::DurationMs::from_secs(since)
     )
@@ -97,12 +97,12 @@ fn becomes(text: &mut String, survivor: &Survivor) -> std::fmt::Result {
     writeln!(text, "What happens")?;
     writeln!(
         text,
-        "  incarnation {} begins with this node as its only voter; all join tokens end",
+        "  incarnation {} begins with this node as its only voter; all join tokens are revoked",
         state.incarnation().0 + 1
     )?;
     writeln!(
         text,
-        "  put out for ever: {}. Started again as they are, they are refused; they come back as new machines with\n  \
+        "  permanently removed: {}. Their old identities are refused; they can return as new nodes with\n  \
          `muster up --rejoin TOKEN`",
         survivor.list(&out)
     )?;
@@ -130,7 +130,7 @@ fn becomes(text: &mut String, survivor: &Survivor) -> std::fmt::Result {
     for attempt in attempts.iter().take(MAX_NAMED) {
         writeln!(
             text,
-            "  {attempt} goes on if its machine still runs it, else it is lost after its lease and placed again"
+            "  {attempt} continues if its node still runs it; otherwise it is rescheduled when its lease expires"
         )?;
     }
     if attempts.len() > MAX_NAMED {
@@ -139,7 +139,7 @@ fn becomes(text: &mut String, survivor: &Survivor) -> std::fmt::Result {
     let hold = agent::leases::longest_lease(state);
     writeln!(
         text,
-        "  what was submitted before waits for {hold} before it is placed: in what is lost it may have been started"
+        "  earlier submissions wait {hold} before they are placed, because a lost entry may have started them"
     )
 }
 

@@ -60,7 +60,7 @@ impl Survivor {
         if let Some(aside) = cut_short(&directory) {
             let raft = directory.join("raft");
             return refused(format!(
-                "a recovery was interrupted while it changed the store: {aside} is the whole old one and nothing has begun; put it back with `mv {aside} {raft}`, then recover again",
+                "a recovery was interrupted while it changed the store: {aside} is the complete old store; restore it with `mv {aside} {raft}`, then recover again",
                 aside = aside.display(),
                 raft = raft.display()
             ));
@@ -75,13 +75,13 @@ impl Survivor {
         let replica = consensus::inspect(directory.join("raft"), node.clone()).await?;
         let Some(cluster) = replica.state.cluster() else {
             return refused(format!(
-                "the node in {} is a worker: it holds no copy of the cluster's state; recover on a machine that voted or learned",
+                "the node in {} is a worker: it holds no copy of the cluster's state; recover on a voter or learner",
                 directory.display()
             ));
         };
         if !replica.voters.contains(&node) && !replica.learners.contains(&node) {
             return refused(format!(
-                "the node in {} neither voted nor learned when it was last in touch (log entry {}): what it holds is old; recover on one that did",
+                "the node in {} was neither a voter nor a learner at its last contact (log entry {}), so its state is outdated; recover on a voter or learner",
                 directory.display(),
                 replica.last
             ));
@@ -161,7 +161,7 @@ impl Survivor {
             match found.as_slice() {
                 [] => {
                     return refused(format!(
-                        "{text} is no other voter of this cluster: these are {}",
+                        "{text} is not another voter of this cluster; those are {}",
                         self.list(&self.other_voters())
                     ));
                 }
@@ -204,7 +204,7 @@ impl Survivor {
             .collect();
         let next = state.incarnation().0 + 1;
         let reason = format!(
-            "recovered on {} from log entry {} without {}: join anew with `muster up --rejoin TOKEN`",
+            "recovered on {} from log entry {} without {}: rejoin with `muster up --rejoin TOKEN`",
             self.name(&self.node),
             self.replica.last,
             self.list(&self.other_voters())
@@ -229,7 +229,7 @@ impl Survivor {
         let aside = self.directory.join(format!("{ASIDE_PREFIX}{}", next - 1));
         if aside.exists() {
             return refused(format!(
-                "{} is in the way: an earlier recovery left it; move it elsewhere first",
+                "{} is left from an earlier recovery: move it elsewhere first",
                 aside.display()
             ));
         }
@@ -251,7 +251,7 @@ impl Survivor {
         let path = given.unwrap_or(&own);
         let Some(key) = ClusterKey::load(path)? else {
             return refused(format!(
-                "there is no {}: without the cluster's key no member would follow; voters have it: give the one of a lost voter's disk or backup with --cluster-key FILE",
+                "there is no {}: recovery needs the cluster key; copy it from a voter's disk or backup, and pass it with --cluster-key FILE",
                 path.display()
             ));
         };

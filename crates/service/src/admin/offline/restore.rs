@@ -234,7 +234,7 @@ fn check(path: &Path) -> Result<(BackupHeader, BackupSummary), OfflineError> {
     })?;
     match whole {
         Some(summary) => Ok((summary.header.clone(), summary)),
-        None => refused("the backup has no end"),
+        None => refused("the backup is truncated"),
     }
 }
 

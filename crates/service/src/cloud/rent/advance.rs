@@ -149,7 +149,7 @@ impl Handle {
         let call = match self.launch_of(state, instance) {
             Ok(launch) => Call::Launch(launch),
             Err(error) => {
-                tracing::warn!(instance_id = %instance.id, %error, "machine cannot be asked for yet");
+                tracing::warn!(instance_id = %instance.id, %error, "instance cannot be launched yet");
                 return;
             }
         };

@@ -36,7 +36,7 @@ impl Handle {
         find_unlisted(renting, state, &mut found);
         for (about, text) in &found {
             if !renting.told.contains(about) {
-                tracing::warn!(about, text, "a person has to see to it");
+                tracing::warn!(about, text, "it needs an administrator's action");
                 self.alert("machines", text);
             }
         }
@@ -71,7 +71,7 @@ impl Handle {
             for (spent, limit, when) in budgets {
                 if limit > 0 && spent > limit {
                     let over = Dollars(spent - limit);
-                    text.push_str(&format!("; {over} too much are spent {when}"));
+                    text.push_str(&format!("; it is exceeded by {over} {when}"));
                 }
             }
             alerts.insert("budget".to_owned(), text);

@@ -89,12 +89,12 @@ impl Handle {
                 tracing::warn!(
                     provider,
                     ?other,
-                    "provider answered something else than offers"
+                    "unexpected response to a request for offers"
                 );
                 return;
             }
             Err(error) => {
-                tracing::warn!(provider, %error, "provider tells no offers");
+                tracing::warn!(provider, %error, "cannot get the provider's offers");
                 return;
             }
         };
@@ -150,8 +150,14 @@ impl Handle {
                         };
                         lock(&lists).insert(provider, listing);
                     }
-                    Ok(other) => tracing::warn!(provider, ?other, "provider answered no list"),
-                    Err(error) => tracing::warn!(provider, %error, "provider gives no list"),
+                    Ok(other) => tracing::warn!(
+                        provider,
+                        ?other,
+                        "unexpected response to a request for instances"
+                    ),
+                    Err(error) => {
+                        tracing::warn!(provider, %error, "cannot list the provider's instances")
+                    }
                 }
                 drop(asking);
                 handle.inner.cloud.provider_answered.notify_one();
@@ -198,14 +204,14 @@ impl Handle {
                 tracing::debug!(%error, "stray machine not ended");
                 return;
             }
-            tracing::warn!(provider, id, reason, "stray machine is ended");
+            tracing::warn!(provider, id, reason, "orphaned instance terminated");
             renting.reaped.insert(name);
         }
         let call = Call::Terminate { instance: id };
         let (handle, order) = (self.clone(), order(state));
         tokio::spawn(async move {
             if let Err(error) = handle.ask_provider(&provider, Some(order), call).await {
-                tracing::warn!(provider, %error, "stray machine could not be ended yet");
+                tracing::warn!(provider, %error, "orphaned instance not terminated yet");
             }
             // Not again at once: the next list shows whether it is still there.
             tokio::time::sleep(Duration::from_secs(10)).await;

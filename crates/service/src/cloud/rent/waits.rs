@@ -46,7 +46,7 @@ fn told(starts: &str, is_promised: bool, lost: Option<&str>) -> String {
     match lost {
         None => starts.to_owned(),
         Some(lost) if is_promised => format!("{starts}; {lost}"),
-        Some(lost) => format!("was asked for and cannot start: {lost}"),
+        Some(lost) => format!("was requested and cannot start: {lost}"),
     }
 }
 
@@ -60,7 +60,7 @@ impl Handle {
             let provider = &machine.offer.provider;
             let is_lost = !machine.is_promised() && self.lost_provider(provider).is_some();
             let how = match is_lost {
-                true => "whose provider is out of reach",
+                true => "whose provider is unreachable",
                 false => "which starts for it",
             };
             return format!("waits for {}, {how}", machine.id);
@@ -115,7 +115,7 @@ impl Handle {
         if let Some(machine) = starting_for(state, experiment) {
             let (id, offer) = (machine.id, &machine.offer);
             let starts = format!(
-                "starts for it: asked for {} ago, and this type usually takes {}",
+                "starts for it: requested {} ago, and this type usually takes {}",
                 now.since(machine.requested_at),
                 offer.boot_ms
             );
@@ -164,7 +164,7 @@ mod tests {
         let asked_for = told("starts for it", false, Some(lost));
         assert_eq!(
             asked_for,
-            "was asked for and cannot start: nobody can ask the cloud"
+            "was requested and cannot start: nobody can ask the cloud"
         );
         // It comes all the same.
         let promised = told("starts for it", true, Some(lost));

@@ -99,7 +99,7 @@ fn count(name: &str, values: &Values) -> Result<u64, SweepError> {
         } => Ok(u64::from(*points)),
         Values::Range { points: None, .. } => Err(SweepError::Part {
             part: name.to_owned(),
-            why: "its range does not say how many points: write :N behind it, or choose at random with --samples"
+            why: "its range has no number of points: append :N, or sample it with --samples"
                 .to_owned(),
         }),
     }
@@ -140,7 +140,7 @@ fn random(
         ) {
             return Err(SweepError::Part {
                 part: name.clone(),
-                why: "with --samples a range has no number of points: leave out what is behind the second colon"
+                why: "with --samples a range has no number of points: remove the part after the second colon"
                     .to_owned(),
             });
         }
@@ -315,7 +315,7 @@ mod tests {
         ));
         let open = rows("lr=lin:0..1", Choice::Grid).unwrap_err().to_string();
         assert!(
-            open.contains("\"lr\"") && open.contains("how many points"),
+            open.contains("\"lr\"") && open.contains("has no number of points"),
             "{open}"
         );
     }

@@ -149,7 +149,7 @@ fn range_of(scale: Scale, word: &str, rest: &str) -> Result<Values, String> {
     };
     let (from, to) = (number(from)?, number(to)?);
     if from >= to {
-        return Err(format!("a range goes up: {from} is not below {to}"));
+        return Err(format!("a range must increase: {from} is not below {to}"));
     }
     if !(to - from).is_finite() {
         return Err(format!("the range from {from:e} to {to:e} is too wide"));
@@ -165,8 +165,9 @@ fn range_of(scale: Scale, word: &str, rest: &str) -> Result<Values, String> {
     }
     let points = points.map(|text| {
         let points = text.parse::<u32>().ok().filter(|points| *points >= 2);
-        points
-            .ok_or_else(|| format!("{text:?} is not a number of points: a whole number from 2 on"))
+        points.ok_or_else(|| {
+            format!("{text:?} is not a number of points: use an integer of at least 2")
+        })
     });
     Ok(Values::Range {
         scale,

@@ -74,9 +74,12 @@ impl Handle {
         let free = self.inner.telemetry.latest().borrow().disk_free_bytes;
         let (new, large) = within(new, free / 2);
         let mut left = found.left;
-        let no_room = large
-            .into_iter()
-            .map(|stamp| format!("{} (a copy would take the room of the program)", stamp.path));
+        let no_room = large.into_iter().map(|stamp| {
+            format!(
+                "{} (too little disk space for a copy while the job runs)",
+                stamp.path
+            )
+        });
         left.left_out.extend(no_room);
         if new.is_empty() {
             told.send_if_modified(|told| {

@@ -242,7 +242,7 @@ impl Handle {
         if is_old(ticket.at) || used.insert(ticket.number, ticket.at).is_some() {
             let message = "this ticket was used already, or is too old";
             let error = ServiceError::new(ErrorKind::Conflict, "used-ticket", message);
-            return Err(error.hint("ask for another: each is for one session"));
+            return Err(error.hint("request another: each ticket works once"));
         }
         Ok(())
     }
@@ -272,7 +272,7 @@ async fn read<T: serde::de::DeserializeOwned>(
 }
 
 fn no_ticket() -> ServiceError {
-    let message = "this is no ticket for a session of this cluster";
+    let message = "this is not a session ticket of this cluster";
     let error = ServiceError::new(ErrorKind::Forbidden, "bad-ticket", message);
     error.hint("POST /api/v1/experiments/{id}/sessions gives one")
 }

@@ -93,7 +93,7 @@ fn authorities(path: &Path) -> Result<RootCertStore, Error> {
     let mut store = RootCertStore::empty();
     let (added, _unusable) = store.add_parsable_certificates(certificates);
     if added == 0 {
-        let problem = "it holds no certificate of an authority";
+        let problem = "it contains no CA certificate";
         return Err(failed(std::io::Error::other(problem)));
     }
     Ok(store)

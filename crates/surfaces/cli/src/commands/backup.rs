@@ -97,7 +97,7 @@ fn report(
         (false, _) => "without blobs".to_owned(),
         (true, 0) => format!("{} blobs", summary.blobs),
         (true, missing) => format!(
-            "{} blobs; {missing} are on no machine that answered",
+            "{} blobs; {missing} are on no reachable node",
             summary.blobs
         ),
     };

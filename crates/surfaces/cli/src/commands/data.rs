@@ -120,7 +120,7 @@ fn numbered(text: &str) -> Result<Reference, String> {
     let reference = reference(text)?;
     match reference.version {
         Some(_) => Ok(reference),
-        None => Err("say which version: NAME@3".to_owned()),
+        None => Err("give a version: NAME@3".to_owned()),
     }
 }
 
@@ -307,6 +307,6 @@ mod tests {
                 .unwrap_err()
                 .contains("no name of a data set")
         );
-        assert!(numbered("cells").unwrap_err().contains("which version"));
+        assert!(numbered("cells").unwrap_err().contains("give a version"));
     }
 }

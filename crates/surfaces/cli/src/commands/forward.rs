@@ -56,7 +56,7 @@ fn ports(text: &str) -> Result<Ports, String> {
         remote: port(remote)?,
     };
     match ports.remote {
-        0 => Err("say on which port the experiment listens: 8888, or 0:8888".to_owned()),
+        0 => Err("give the port on which the experiment listens: 8888, or 0:8888".to_owned()),
         _ => Ok(ports),
     }
 }
@@ -85,7 +85,7 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<Exit
     let (id, node) = (plain(&opened.experiment), plain(&opened.node));
     terminal.print(&format!("http://{address}"))?;
     terminal.note(&format!(
-        "leads to port {remote} of {id} on {node}, until that is over or Ctrl-C"
+        "leads to port {remote} of {id} on {node}, until it ends or you press Ctrl-C"
     ));
     tokio::select! {
         failed = accept(&listener, &opened, session) => failed,

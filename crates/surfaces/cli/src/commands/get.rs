@@ -166,7 +166,7 @@ fn check(view: &OutputsView) -> Result<(), Error> {
             let links = same_rank.filter(|one| one.kind == "link");
             let links: BTreeSet<&str> = links.map(|one| one.path.as_str()).collect();
             if !link_stays_inside(&entry.path, &entry.target, &links) {
-                return Err(bad("it is a link that leads out".to_owned()));
+                return Err(bad("it is a link to a path outside the outputs".to_owned()));
             }
         }
     }

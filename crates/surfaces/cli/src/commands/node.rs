@@ -204,7 +204,7 @@ fn label(text: &str) -> Result<(String, Option<String>), String> {
             let value = (!value.is_empty()).then(|| value.to_owned());
             Ok((name.to_owned(), value))
         }
-        _ => Err("write NAME=VALUE, or NAME= to take the label off".to_owned()),
+        _ => Err("write NAME=VALUE, or NAME= to remove the label".to_owned()),
     }
 }
 

@@ -89,7 +89,7 @@ pub(super) async fn run(command: &Command, session: &Session) -> Result<(), Erro
 async fn set(name: &str, value: SecretValue, shared: bool, session: &Session) -> Result<(), Error> {
     if value.reveal().len() < SecretValue::MIN_HIDDEN_BYTES {
         session.terminal.warn(&format!(
-            "it has fewer than {} characters: where an experiment prints it, it is not hidden",
+            "it has fewer than {} characters: it is not masked in job output",
             SecretValue::MIN_HIDDEN_BYTES
         ));
     }

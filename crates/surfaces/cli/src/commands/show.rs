@@ -116,7 +116,7 @@ async fn used(detail: &ExperimentDetail, session: &Session) -> Vec<(&'static str
     );
     let read = tokio::time::timeout(USED_PATIENCE, session.client.get(&path));
     let Ok(read) = read.await else {
-        let text = "it takes long to read: `muster usage` waits for it";
+        let text = "this is slow to load: `muster usage` waits for it";
         return vec![("not known", text.to_owned())];
     };
     match read.and_then(|bytes| parse::<SamplesView>(&bytes, "samples")) {

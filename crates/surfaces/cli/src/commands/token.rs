@@ -53,7 +53,7 @@ pub(super) async fn run(command: &Command, session: &Session) -> Result<(), Erro
             if !session.terminal.json {
                 let token: TokenCreated = parse(&bytes, "a token")?;
                 session.terminal.note(&format!(
-                    "a machine joins by `muster up --join` and this token; {}; id {}",
+                    "join a machine with `muster up --join` and this token; {}; id {}",
                     life(&token),
                     plain(&token.id)
                 ));

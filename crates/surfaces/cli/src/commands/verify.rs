@@ -177,7 +177,7 @@ async fn wait_for_end(original: &str, repeat: &str, session: &Session) -> Result
             "stopped" => {
                 return Err(Error::NothingToRepeat {
                     id: repeat.to_owned(),
-                    state: format!("stopped, so that nothing is known of {original}"),
+                    state: format!("stopped, so there is no result for {original}"),
                 });
             }
             _ => tokio::time::sleep(LOOK).await,

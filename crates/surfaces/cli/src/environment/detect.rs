@@ -51,7 +51,7 @@ pub(super) fn detect(options: &EnvironmentOptions, root: &Path) -> Result<Found,
             Ok(with_python(found, options.active_python))
         }
         _ if !options.extras.is_empty() => Err(problem(
-            "extras and groups are those of a project, and the code has none",
+            "extras and groups need a project, and the code has none",
             "they are in a pyproject.toml; leave out --env-extra",
         )),
         Some(Candidate::Several(paths)) => {
@@ -59,7 +59,7 @@ pub(super) fn detect(options: &EnvironmentOptions, root: &Path) -> Result<Found,
                 "{} are there, and none is {REQUIREMENTS}",
                 paths.join(" and ")
             );
-            let hint = format!("say which with --env-file {}", paths[0]);
+            let hint = format!("choose one with --env-file {}", paths[0]);
             if is_asked {
                 return Err(problem(text, hint));
             }
@@ -76,7 +76,7 @@ fn live_packages(options: &EnvironmentOptions, root: &Path) -> Found {
     live::capture_needed(root, &options.code).unwrap_or_else(|error| {
         let hint = error.hint();
         unused(format!(
-            "the packages of your Python are not taken: {error} ({hint})"
+            "the packages of your Python are not used: {error} ({hint})"
         ))
     })
 }

@@ -84,8 +84,8 @@ impl Files {
         }
         if self.files.len() >= MAX_FILES {
             return Err(problem(
-                format!("{path} is one file too many: {MAX_FILES} are taken"),
-                "write them into one",
+                format!("{path} exceeds the limit of {MAX_FILES} files"),
+                "merge them into one file",
             ));
         }
         let text = self.add(root, &path)?;

@@ -13,7 +13,7 @@ pub(super) fn hint(error: &Error) -> String {
             Error::NoNode { searched, left_over } => no_node_hint(searched, left_over),
             Error::SeveralNodes { names } => {
                 let first = names.first().map_or("NAME", String::as_str);
-                format!("say which one with --node {first} or MUSTER_NODE={first}")
+                format!("choose one with --node {first} or MUSTER_NODE={first}")
             }
             Error::NoSuchNode { present, .. } if present.is_empty() => {
                 "start one with `muster up`; a path or a URL works here too".to_owned()
@@ -48,7 +48,7 @@ pub(super) fn hint(error: &Error) -> String {
             Error::NoTerminal | Error::Terminal(_) | Error::Listen { .. } | Error::Session(_) | Error::SessionLost => inside_hint(error),
             Error::AuditFile { .. } => "export it again with `muster audit export FILE`, or use the original".to_owned(),
             Error::LedgerBroken { source: api::audit::Broken::Unsigned, .. } => {
-                "nothing of it can be trusted; export it again while a voter of the cluster can be reached, or compare with an earlier export".to_owned()
+                "it cannot be trusted; export it again while a voter of the cluster can be reached, or compare with an earlier export".to_owned()
             }
             Error::LedgerBroken { .. } => {
                 "nothing after that record can be trusted; compare with another node: `muster audit verify --node OTHER`, or with an earlier export".to_owned()
@@ -115,7 +115,7 @@ fn record_hint(error: &Error) -> String {
     let hint = match error {
         Error::FileExists { .. } => "write to another name, or remove it first",
         Error::BadBackup { .. } => {
-            "nothing of it was changed; a backup that breaks off while it is made says why in the node's log"
+            "the file was not changed; the node's log shows why a backup was interrupted"
         }
         Error::NothingToRepeat { .. } => {
             "verify an experiment that finished or failed by itself: `muster ls --all` lists them"
@@ -128,10 +128,8 @@ fn record_hint(error: &Error) -> String {
 /// For those who go inside experiments.
 fn inside_hint(error: &Error) -> String {
     let hint = match error {
-        Error::NoTerminal => "leave -t out: then input, output and errors are passed as they are",
-        Error::Listen { .. } => {
-            "give another port of this machine in front: LOCAL:REMOTE, or 0 for a free one"
-        }
+        Error::NoTerminal => "omit -t to pass input, output and errors unchanged",
+        Error::Listen { .. } => "choose another local port: LOCAL:REMOTE, or 0 for a free one",
         Error::Session(_) => "check that the node and this muster have the same version",
         Error::SessionLost => "`muster why` says whether the experiment still runs",
         _ => "",
@@ -171,7 +169,9 @@ fn no_samples_hint(view: &SamplesView) -> String {
     match (view.started_at, view.ended_at) {
         (None, Some(_)) => format!("it never ran: `muster why {id}` says how it ended"),
         (Some(_), Some(_)) => {
-            format!("its machine was lost before the first was kept: `muster why {id}` says more")
+            format!(
+                "its node was lost before the first sample was stored: `muster why {id}` says more"
+            )
         }
         (Some(_), None) => {
             "the first comes 5 s after the start, or at the end: try again in a few seconds"
@@ -191,7 +191,7 @@ fn no_node_hint(searched: &[PathBuf], left_over: &[PathBuf]) -> String {
     };
     let mut hint = format!("start one with `muster up` (looked in {}", list(searched));
     if !left_over.is_empty() {
-        hint.push_str("; nobody listens on ");
+        hint.push_str("; nothing listens on ");
         hint.push_str(&list(left_over));
     }
     hint.push(')');

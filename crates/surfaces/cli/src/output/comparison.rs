@@ -88,7 +88,7 @@ fn lines(experiments: &[ComparedView]) -> Vec<Line> {
     facts_lines(experiments, &mut line);
     line("ran", &|one| one.ran_ms.map_or(NONE.to_owned(), span));
     line("cost", &|one| amount(one.cost_microdollars, dollars));
-    line("processor time", &|one| amount(one.cpu_ms, span));
+    line("CPU time", &|one| amount(one.cpu_ms, span));
     line("peak memory", &|one| amount(one.peak_memory_bytes, bytes));
     metric_lines(experiments, &mut line);
     line("no metrics", &|one| or_none(one.metrics_unknown.clone()));

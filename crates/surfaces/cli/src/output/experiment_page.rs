@@ -215,7 +215,7 @@ impl Page {
             );
         }
         if let Some(restored) = &attempt.restored {
-            self.field("goes on from", &checkpoint(restored, look));
+            self.field("resumes from", &checkpoint(restored, look));
         }
         for (name, value) in attempt.facts.iter().flat_map(facts::lines) {
             self.field(name, &value);
@@ -345,13 +345,10 @@ fn how_it_fares(rank: &RankView, look: &Look) -> String {
 fn used(attempt: &AttemptView) -> String {
     let mut parts = Vec::new();
     if attempt.peak_memory_bytes > 0 {
-        parts.push(format!(
-            "{} memory at most",
-            bytes(attempt.peak_memory_bytes)
-        ));
+        parts.push(format!("{} peak memory", bytes(attempt.peak_memory_bytes)));
     }
     if attempt.cpu_ms > 0 {
-        parts.push(format!("{} processor time", span(attempt.cpu_ms)));
+        parts.push(format!("{} CPU time", span(attempt.cpu_ms)));
     }
     if attempt.cost_microdollars > 0 {
         parts.push(Dollars(attempt.cost_microdollars).to_string());

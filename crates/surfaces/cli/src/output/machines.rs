@@ -264,7 +264,7 @@ fn processes(machines: &[MachineView], look: &Look) -> Option<String> {
                     or_dash(process.user.clone()),
                     or_dash(process.vram_bytes.map(bytes)),
                     or_dash(process.utilisation_percent.map(|busy| format!("{busy} %"))),
-                    cell(process.attempt.as_deref().unwrap_or("not of muster")),
+                    cell(process.attempt.as_deref().unwrap_or("outside muster")),
                 ]);
                 is_empty = false;
             }

@@ -234,7 +234,7 @@ pub(crate) fn cost(cost: &CostView, look: &Look) -> String {
         ]);
     }
     let mut text = format!(
-        "since {}\n\n{}\n\nexperiments {}, of it {} for lost work and {} for idle GPUs\nmachines {}: rented {}, own {}; {} of it used by no experiment",
+        "since {}\n\n{}\n\nexperiments {}, including {} for lost work and {} for idle GPUs\nmachines {}: rented {}, own {}; {} of it used by no experiment",
         moment(cost.since),
         sheet.text().trim_end(),
         Dollars(cost.used_microdollars),

@@ -95,9 +95,7 @@ pub(crate) fn checked_verification(signed: &SignedVerification) -> String {
     for (name, value) in lines {
         text.push_str(&format!("{name:<11} {}\n", plain(&value)));
     }
-    text.push_str(
-        "whether that node is one of yours is for you to know: `muster nodes` lists their ids\n",
-    );
+    text.push_str("check that this node is one of yours: `muster nodes` lists their ids\n");
     text
 }
 

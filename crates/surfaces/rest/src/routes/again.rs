@@ -31,8 +31,8 @@ use crate::identity::Authenticated;
 #[utoipa::path(post, path = "/api/v1/experiments/{id}/clone", tag = "experiments", request_body = CloneRequest,
     operation_id = "clone",
     params(("id" = String, Path, description = "Id, unique prefix, or name"),
-        ("Idempotency-Key" = Option<String>, Header, description = "Names this request; at most 255 visible ASCII characters")),
-    responses((status = 201, description = "It is in the log of a majority", body = SubmitReply)))]
+        ("Idempotency-Key" = Option<String>, Header, description = "Idempotency key; at most 255 visible ASCII characters")),
+    responses((status = 201, description = "Committed on a majority of the voters", body = SubmitReply)))]
 pub(super) async fn make_clone(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
@@ -51,8 +51,8 @@ pub(super) async fn make_clone(
 /// Submits an experiment exactly as it was. The same `Idempotency-Key` again gets the first outcome.
 #[utoipa::path(post, path = "/api/v1/experiments/{id}/rerun", tag = "experiments", request_body = RerunRequest,
     params(("id" = String, Path, description = "Id, unique prefix, or name"),
-        ("Idempotency-Key" = Option<String>, Header, description = "Names this request; at most 255 visible ASCII characters")),
-    responses((status = 201, description = "It is in the log of a majority", body = SubmitReply)))]
+        ("Idempotency-Key" = Option<String>, Header, description = "Idempotency key; at most 255 visible ASCII characters")),
+    responses((status = 201, description = "Committed on a majority of the voters", body = SubmitReply)))]
 pub(super) async fn rerun(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
@@ -153,7 +153,7 @@ impl VerificationQuery {
             let pair = text.rsplit_once('=');
             let read = pair.and_then(|(name, limit)| Some((name.to_owned(), limit.parse().ok()?)));
             read.ok_or_else(|| {
-                let message = format!("{text:?} is no tolerance of a metric");
+                let message = format!("{text:?} is not a valid metric tolerance");
                 let error = ServiceError::new(ErrorKind::Invalid, "bad-tolerance", message);
                 error.hint("write NAME=NUMBER, such as loss=1e-3")
             })
@@ -171,7 +171,7 @@ impl VerificationQuery {
 /// Whether a repetition came to the same as what it repeats, signed by the node that answers.
 #[utoipa::path(get, path = "/api/v1/experiments/{id}/verification", tag = "experiments",
     params(("id" = String, Path, description = "What was repeated: id, unique prefix, or name"), VerificationQuery),
-    responses((status = 200, description = "What was found", body = SignedVerification)))]
+    responses((status = 200, description = "The result", body = SignedVerification)))]
 pub(super) async fn verification(
     State(api): State<Arc<Api>>,
     caller: Authenticated,

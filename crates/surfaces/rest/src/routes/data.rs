@@ -152,7 +152,7 @@ pub(super) async fn storage(
 
 /// Removes the blobs that nothing needs, on every machine. Each does so every hour anyway.
 #[utoipa::path(post, path = "/api/v1/storage/collect", tag = "data",
-    responses((status = 200, description = "What went, by machine", body = StorageView)))]
+    responses((status = 200, description = "The deleted blobs, by node", body = StorageView)))]
 pub(super) async fn collect(
     State(api): State<Arc<Api>>,
     caller: Authenticated,

@@ -92,8 +92,8 @@ pub(super) async fn list(
 
 /// Submits an experiment. The same `Idempotency-Key` again gets the first outcome, also after a lost answer.
 #[utoipa::path(post, path = "/api/v1/experiments", tag = "experiments", request_body = SubmitRequest,
-    params(("Idempotency-Key" = Option<String>, Header, description = "Names this submission; at most 255 visible ASCII characters")),
-    responses((status = 201, description = "It is in the log of a majority", body = SubmitReply)))]
+    params(("Idempotency-Key" = Option<String>, Header, description = "Idempotency key; at most 255 visible ASCII characters")),
+    responses((status = 201, description = "Committed on a majority of the voters", body = SubmitReply)))]
 pub(super) async fn submit(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
@@ -158,8 +158,8 @@ pub(super) async fn why(
 /// Asks it to stop. The same `Idempotency-Key` again gets the first outcome, also after a lost answer.
 #[utoipa::path(post, path = "/api/v1/experiments/{id}/stop", tag = "experiments",
     params(("id" = String, Path, description = "Id, unique prefix, or name of a single live one"),
-        ("Idempotency-Key" = Option<String>, Header, description = "Names this request; at most 255 visible ASCII characters")),
-    responses((status = 200, description = "The experiment with the wish recorded", body = ExperimentSummary)))]
+        ("Idempotency-Key" = Option<String>, Header, description = "Idempotency key; at most 255 visible ASCII characters")),
+    responses((status = 200, description = "The experiment, with the stop request recorded", body = ExperimentSummary)))]
 pub(super) async fn stop(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
@@ -208,7 +208,7 @@ pub(super) async fn accept(
 /// Moves a waiting experiment to another queue. The same `Idempotency-Key` again gets the first outcome.
 #[utoipa::path(post, path = "/api/v1/experiments/{id}/move", tag = "experiments", request_body = MoveRequest,
     params(("id" = String, Path, description = "Id, unique prefix, or name"),
-        ("Idempotency-Key" = Option<String>, Header, description = "Names this request; at most 255 visible ASCII characters")),
+        ("Idempotency-Key" = Option<String>, Header, description = "Idempotency key; at most 255 visible ASCII characters")),
     responses((status = 200, description = "The experiment in its new queue", body = ExperimentSummary)))]
 pub(super) async fn move_to(
     State(api): State<Arc<Api>>,

@@ -31,8 +31,8 @@ pub(super) async fn list(
 /// Submits one experiment for each combination of a sweep, all of them or none. The same `Idempotency-Key` again gets
 /// the first outcome, also after a lost answer.
 #[utoipa::path(post, path = "/api/v1/groups", tag = "groups", request_body = GroupRequest,
-    params(("Idempotency-Key" = Option<String>, Header, description = "Names this submission; at most 255 visible ASCII characters")),
-    responses((status = 201, description = "All of them are in the log of a majority", body = GroupReply)))]
+    params(("Idempotency-Key" = Option<String>, Header, description = "Idempotency key; at most 255 visible ASCII characters")),
+    responses((status = 201, description = "All are committed on a majority of the voters", body = GroupReply)))]
 pub(super) async fn submit(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
@@ -63,8 +63,8 @@ pub(super) async fn show(
 /// Asks all experiments of a group to stop that are not over. The same `Idempotency-Key` again gets the first outcome.
 #[utoipa::path(post, path = "/api/v1/groups/{id}/stop", tag = "groups",
     params(("id" = String, Path, description = "Id or unique prefix"),
-        ("Idempotency-Key" = Option<String>, Header, description = "Names this request; at most 255 visible ASCII characters")),
-    responses((status = 200, description = "The group with the wish recorded", body = GroupSummary)))]
+        ("Idempotency-Key" = Option<String>, Header, description = "Idempotency key; at most 255 visible ASCII characters")),
+    responses((status = 200, description = "The group, with the stop request recorded", body = GroupSummary)))]
 pub(super) async fn stop(
     State(api): State<Arc<Api>>,
     caller: Authenticated,

@@ -50,7 +50,7 @@ pub(super) struct LogQuery {
     params(
         ("id" = String, Path, description = "Id, unique prefix, or name"),
         LogQuery,
-        ("Last-Event-ID" = Option<String>, Header, description = "Id of the last event seen: goes on after it")
+        ("Last-Event-ID" = Option<String>, Header, description = "Id of the last event seen; the stream resumes after it")
     ),
     responses((status = 200, description = "Items: `id: <attempt>-<sequence>`, with the sequences of all ranks seen so far joined by commas, `event: <type>`, `data: <item>`; `end` is the last. A failure meanwhile is an event `error` with an ErrorView", content(
         (LogItem = "text/event-stream"),
@@ -71,7 +71,7 @@ pub(super) async fn read(
     if query.tail.is_some() && query.from.is_some() {
         return Err(Refusal::invalid(
             "bad-query",
-            "tail and from both say where to start",
+            "tail and from cannot be combined",
             "leave one of them out",
         ));
     }
@@ -119,7 +119,7 @@ fn last_event(headers: &HeaderMap) -> Result<Option<Position>, Refusal> {
         Some(position) => Ok(Some(position)),
         None => Err(Refusal::invalid(
             "bad-event-id",
-            "the Last-Event-ID is none that this interface gave",
+            "the Last-Event-ID is invalid",
             "send back the id of the last event, or nothing",
         )),
     }

@@ -24,7 +24,7 @@ fn changed(change: &Answer<NodeChangeView>) -> Response {
 /// Places nothing new on a node and gives its vote back.
 #[utoipa::path(post, path = "/api/v1/nodes/{id}/drain", tag = "nodes", request_body = DrainRequest,
     params(("id" = String, Path, description = "Name, id, or unique start of either")),
-    responses((status = 200, description = "What holds now", body = NodeChangeView)))]
+    responses((status = 200, description = "The current settings", body = NodeChangeView)))]
 pub(super) async fn drain(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
@@ -38,7 +38,7 @@ pub(super) async fn drain(
 /// Takes a node into use again.
 #[utoipa::path(post, path = "/api/v1/nodes/{id}/undrain", tag = "nodes",
     params(("id" = String, Path, description = "Name, id, or unique start of either")),
-    responses((status = 200, description = "What holds now", body = NodeChangeView)))]
+    responses((status = 200, description = "The current settings", body = NodeChangeView)))]
 pub(super) async fn undrain(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
@@ -51,7 +51,7 @@ pub(super) async fn undrain(
 /// Makes a node vote or not vote, or leaves it to the rule again.
 #[utoipa::path(post, path = "/api/v1/nodes/{id}/pin", tag = "nodes", request_body = PinRequest,
     params(("id" = String, Path, description = "Name, id, or unique start of either")),
-    responses((status = 200, description = "What holds now", body = NodeChangeView)))]
+    responses((status = 200, description = "The current settings", body = NodeChangeView)))]
 pub(super) async fn pin(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
@@ -65,8 +65,8 @@ pub(super) async fn pin(
 /// Takes a node out of the cluster. The same `Idempotency-Key` again gets the first outcome.
 #[utoipa::path(post, path = "/api/v1/nodes/{id}/remove", tag = "nodes", request_body = RemoveNodeRequest,
     params(("id" = String, Path, description = "Name, id, or unique start of either"),
-        ("Idempotency-Key" = Option<String>, Header, description = "Names this request; at most 255 visible ASCII characters")),
-    responses((status = 200, description = "What holds now", body = NodeChangeView)))]
+        ("Idempotency-Key" = Option<String>, Header, description = "Idempotency key; at most 255 visible ASCII characters")),
+    responses((status = 200, description = "The current settings", body = NodeChangeView)))]
 pub(super) async fn remove(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
@@ -83,7 +83,7 @@ pub(super) async fn remove(
 /// Gives labels to a node, or takes them off.
 #[utoipa::path(post, path = "/api/v1/nodes/{id}/label", tag = "nodes", request_body = LabelRequest,
     params(("id" = String, Path, description = "Name, id, or unique start of either")),
-    responses((status = 200, description = "What holds now", body = NodeChangeView)))]
+    responses((status = 200, description = "The current settings", body = NodeChangeView)))]
 pub(super) async fn label(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
@@ -97,7 +97,7 @@ pub(super) async fn label(
 /// Gives a node to one person for a time.
 #[utoipa::path(post, path = "/api/v1/nodes/{id}/reserve", tag = "nodes", request_body = ReserveRequest,
     params(("id" = String, Path, description = "Name, id, or unique start of either")),
-    responses((status = 200, description = "What holds now", body = NodeChangeView)))]
+    responses((status = 200, description = "The current settings", body = NodeChangeView)))]
 pub(super) async fn reserve(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
@@ -111,7 +111,7 @@ pub(super) async fn reserve(
 /// Gives a node to everybody again.
 #[utoipa::path(post, path = "/api/v1/nodes/{id}/unreserve", tag = "nodes",
     params(("id" = String, Path, description = "Name, id, or unique start of either")),
-    responses((status = 200, description = "What holds now", body = NodeChangeView)))]
+    responses((status = 200, description = "The current settings", body = NodeChangeView)))]
 pub(super) async fn unreserve(
     State(api): State<Arc<Api>>,
     caller: Authenticated,

@@ -85,7 +85,7 @@ pub(super) struct PurgeQuery {
 /// Deletes what an ended experiment left: outputs, artifacts, checkpoints. Its record, code, log and metrics stay.
 #[utoipa::path(delete, path = "/api/v1/experiments/{id}/outputs", tag = "experiments",
     params(("id" = String, Path, description = "Id, unique prefix, or name"), PurgeQuery),
-    responses((status = 200, description = "The experiment; disks give the room back within a day", body = ExperimentSummary)))]
+    responses((status = 200, description = "The experiment; disk space is freed within a day", body = ExperimentSummary)))]
 pub(super) async fn purge(
     State(api): State<Arc<Api>>,
     caller: Authenticated,

@@ -55,7 +55,7 @@ fn respond<T: Serialize>(
 
 /// What may be rented, what is rented, and what it has cost.
 #[utoipa::path(get, path = "/api/v1/scale", tag = "scale", operation_id = "scale", params(ReadQuery, SeenIndex),
-    responses((status = 200, description = "Everything about rented machines", body = ScaleView)))]
+    responses((status = 200, description = "The autoscaling policy, instances and budgets", body = ScaleView)))]
 pub(super) async fn show(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
@@ -94,7 +94,7 @@ pub(super) async fn history(
 
 /// Whether providers have what a launch needs: credentials, permissions, images, networks.
 #[utoipa::path(get, path = "/api/v1/scale/checks", tag = "scale", operation_id = "scale_checks",
-    responses((status = 200, description = "What was looked at", body = [ProviderCheckView])))]
+    responses((status = 200, description = "The checks", body = [ProviderCheckView])))]
 pub(super) async fn checks(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
@@ -104,7 +104,7 @@ pub(super) async fn checks(
 
 /// Changes what may be rented; what is absent stays.
 #[utoipa::path(post, path = "/api/v1/scale/policy", tag = "scale", operation_id = "scale_policy", request_body = ScalePolicyView,
-    responses((status = 200, description = "What holds now", body = ScaleView)))]
+    responses((status = 200, description = "The current settings", body = ScaleView)))]
 pub(super) async fn policy(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
@@ -116,7 +116,7 @@ pub(super) async fn policy(
 
 /// Rents no machines for now, or goes on.
 #[utoipa::path(post, path = "/api/v1/scale/pause", tag = "scale", operation_id = "scale_pause", request_body = PauseScalingRequest,
-    responses((status = 200, description = "What holds now", body = ScaleView)))]
+    responses((status = 200, description = "The current settings", body = ScaleView)))]
 pub(super) async fn pause(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
@@ -128,7 +128,7 @@ pub(super) async fn pause(
 
 /// Rents no machines for now, and gives back all that are rented.
 #[utoipa::path(post, path = "/api/v1/scale/to-zero", tag = "scale", operation_id = "scale_to_zero", request_body = ScaleToZeroRequest,
-    responses((status = 200, description = "What holds now", body = ScaleView)))]
+    responses((status = 200, description = "The current settings", body = ScaleView)))]
 pub(super) async fn to_zero(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
@@ -140,7 +140,7 @@ pub(super) async fn to_zero(
 
 /// Replaces the table of prices, which counts more than what providers say of machines that are not spot.
 #[utoipa::path(post, path = "/api/v1/scale/prices", tag = "scale", operation_id = "scale_prices", request_body = PricesRequest,
-    responses((status = 200, description = "What holds now", body = ScaleView)))]
+    responses((status = 200, description = "The current settings", body = ScaleView)))]
 pub(super) async fn prices(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
@@ -153,7 +153,7 @@ pub(super) async fn prices(
 /// Ends a rented machine; what runs there goes on elsewhere.
 #[utoipa::path(post, path = "/api/v1/scale/instances/{id}/end", tag = "scale", operation_id = "scale_end", request_body = EndInstanceRequest,
     params(("id" = String, Path, description = "Id of the machine, or the name of its node")),
-    responses((status = 200, description = "What holds now", body = ScaleView)))]
+    responses((status = 200, description = "The current settings", body = ScaleView)))]
 pub(super) async fn end(
     State(api): State<Arc<Api>>,
     caller: Authenticated,

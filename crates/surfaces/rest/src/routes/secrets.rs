@@ -38,7 +38,7 @@ pub(super) async fn list(
 /// Keeps a secret, or gives it another value. The same `Idempotency-Key` again gets the first outcome.
 #[utoipa::path(post, path = "/api/v1/secrets/{name}", tag = "secrets", request_body = SetSecretRequest,
     params(("name" = String, Path, description = "Its name, as of a variable"),
-        ("Idempotency-Key" = Option<String>, Header, description = "Names this request; at most 255 visible ASCII characters")),
+        ("Idempotency-Key" = Option<String>, Header, description = "Idempotency key; at most 255 visible ASCII characters")),
     responses((status = 200, description = "The secrets that the caller may use now", body = [SecretView])))]
 pub(super) async fn set(
     State(api): State<Arc<Api>>,
@@ -66,7 +66,7 @@ pub(super) struct RemoveQuery {
 /// Forgets a secret. What runs with it keeps it.
 #[utoipa::path(delete, path = "/api/v1/secrets/{name}", tag = "secrets",
     params(("name" = String, Path, description = "Its name"), RemoveQuery,
-        ("Idempotency-Key" = Option<String>, Header, description = "Names this request; at most 255 visible ASCII characters")),
+        ("Idempotency-Key" = Option<String>, Header, description = "Idempotency key; at most 255 visible ASCII characters")),
     responses((status = 200, description = "The secrets that the caller may still use", body = [SecretView])))]
 pub(super) async fn remove(
     State(api): State<Arc<Api>>,

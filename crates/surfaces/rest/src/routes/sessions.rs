@@ -39,7 +39,7 @@ pub(super) async fn open(
 /// connection carries the bytes of a port, or pieces `kind (1 byte) | length (4, little-endian) | content`: 0 input, 1 end of
 /// it, 2 size of the terminal, 3 hung up, 4 output, 5 error output, 6 a line of muster, 7 exit code.
 #[utoipa::path(post, path = "/api/v1/sessions", tag = "sessions", request_body = EnterRequest,
-    responses((status = 101, description = "The connection leads inside")))]
+    responses((status = 101, description = "The connection is upgraded to the session")))]
 pub(super) async fn enter(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
@@ -51,7 +51,7 @@ pub(super) async fn enter(
     let EnterRequest { ticket } = read_json(request).await?;
     let upgrade = upgrade.ok_or_else(|| {
         let hint = "send `Connection: upgrade` and `Upgrade: muster-session`, over HTTP/1.1";
-        Refusal::invalid("no-upgrade", "a session is no ordinary request", hint)
+        Refusal::invalid("no-upgrade", "a session needs a connection upgrade", hint)
     })?;
     let place = Arc::clone(&api.sessions).try_acquire_owned();
     let place = place.map_err(|_full| Refusal::too_many_connections())?;

@@ -42,7 +42,7 @@ pub(super) async fn list_join(
 /// Ends a token.
 #[utoipa::path(delete, path = "/api/v1/tokens/{id}", tag = "tokens",
     params(("id" = String, Path, description = "Public half of the token")),
-    responses((status = 204, description = "It is worth nothing any more")))]
+    responses((status = 204, description = "The token is revoked")))]
 pub(super) async fn revoke(
     State(api): State<Arc<Api>>,
     caller: Authenticated,

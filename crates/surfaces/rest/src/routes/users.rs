@@ -50,7 +50,7 @@ pub(super) async fn list(
 /// Ends all tokens of a person.
 #[utoipa::path(delete, path = "/api/v1/users/{name}", tag = "users",
     params(("name" = String, Path, description = "The person")),
-    responses((status = 204, description = "None of their tokens is worth anything any more")))]
+    responses((status = 204, description = "All of the user's tokens are revoked")))]
 pub(super) async fn remove(
     State(api): State<Arc<Api>>,
     caller: Authenticated,

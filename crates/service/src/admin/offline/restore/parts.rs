@@ -158,7 +158,7 @@ impl<'a> Restoring<'a> {
             });
         };
         let Ok(hash) = name.parse::<BlobHash>() else {
-            return refused(format!("{name} is no name of a blob"));
+            return refused(format!("{name} is not a valid blob name"));
         };
         let (sender, pieces) = mpsc::channel(PIECES);
         let store = store.clone();
@@ -196,7 +196,7 @@ impl<'a> Restoring<'a> {
             Ok(state) => state,
             Err(error) => {
                 return refused(format!(
-                    "the state in the backup cannot be read: {error}; is it of a newer muster ({})?",
+                    "the state in the backup cannot be read: {error}; was it made by a newer muster ({})?",
                     self.header.program
                 ));
             }

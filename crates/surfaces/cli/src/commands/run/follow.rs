@@ -26,7 +26,7 @@ pub(in crate::commands) async fn follow(
     let mut printer = LogPrinter::new(&session.terminal, false, true);
     let goes_on = |why: &str| {
         session.terminal.note(&format!(
-            "{why}; {id} goes on: `muster logs -f {id}` follows it again, `muster stop {id}` stops it"
+            "{why}; {id} keeps running: `muster logs -f {id}` follows it again, `muster stop {id}` stops it"
         ));
     };
     match followed(&mut follower, &mut printer).await {

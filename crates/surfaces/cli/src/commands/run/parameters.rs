@@ -51,7 +51,7 @@ fn read(file: &Path) -> Result<Vec<(String, String)>, Error> {
         ),
     };
     let document @ Node::Table(_) = document.map_err(bad)? else {
-        return Err(bad("it is no table of names and values".to_owned()));
+        return Err(bad("it is not a table of names and values".to_owned()));
     };
     let mut flat = Vec::new();
     flatten("", document, &mut flat);
@@ -108,7 +108,7 @@ mod tests {
     #[test]
     fn a_file_that_is_none_says_why() {
         for (name, text, why) in [
-            ("p.json", "[1]", "no table of names and values"),
+            ("p.json", "[1]", "not a table of names and values"),
             ("p.json", "{", "line"),
             ("p.yaml", "a: 1\na: 2", "a is given twice"),
             ("p.toml", "a =", "TOML"),

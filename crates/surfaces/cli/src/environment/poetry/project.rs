@@ -79,7 +79,7 @@ pub(in crate::environment) fn unlocked(text: &str, wanted: &[String]) -> Result<
     let mut poetry = read(text).ok_or_else(|| {
         problem(
             "pyproject.toml has no dependencies of poetry",
-            "`poetry lock` makes a lock, which is taken as well",
+            "`poetry lock` creates a lock file, which muster also reads",
         )
     })?;
     let mut all = poetry.dependencies.take().unwrap_or_default();
@@ -124,7 +124,7 @@ impl Table {
         if let Some(source) = source.filter(|name| !name.eq_ignore_ascii_case("pypi")) {
             return Err(problem(
                 format!("{name} comes from {source}, an index that only poetry knows"),
-                "`poetry lock` writes down where it is: then that is taken",
+                "`poetry lock` records its location, which muster then uses",
             ));
         }
         if let Some(path) = &self.path {

@@ -158,7 +158,7 @@ Attempt 1
   system        Debian GNU/Linux 12, kernel 6.1.0
   python        3.11.2
   recorded      TZ=UTC
-  used          1.5 GiB memory at most, 1 min 1 s processor time
+  used          1.5 GiB peak memory, 1 min 1 s CPU time
   records       2 KiB in 2 sealed segments
   outputs       1 file, 4 KiB
     not kept    log.txt (it is not there)
