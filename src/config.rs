@@ -7,6 +7,8 @@ mod copies;
 mod far;
 mod jobs;
 mod own_machine;
+#[cfg(test)]
+mod reference;
 mod renting;
 mod resources;
 mod tracking;

@@ -11,7 +11,7 @@ const INTRODUCTION: &str = "# Command reference
 
 <!-- Generated from the help texts: UPDATE_INTERFACE=1 cargo test --bins interface -->
 
-`muster COMMAND --help` prints the same. [muster.toml](../deploy/muster.toml) lists the settings of a node.
+`muster COMMAND --help` prints the same. [Settings](settings.md) lists the settings of a node.
 
 ## Global options
 
