@@ -282,6 +282,7 @@ fn a_machine_over_the_budget_ends_without_its_cloud_and_the_ledger_has_the_sum()
     };
     let sum = format!("exceeded by {} ", types::Dollars(over + 1));
     assert!(view.alerts.iter().any(|one| one.contains(&sum)), "{view:?}");
+    let sum = format!("{} too much", types::Dollars(over + 1));
     wait_until(PATIENCE, "the ledger has the sum", || {
         let noted = a.muster(&["--json", "audit", "--action", "budget-alert"]);
         noted.success().contains(&sum).then_some(())

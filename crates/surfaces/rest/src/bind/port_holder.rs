@@ -98,7 +98,8 @@ fn process_with(link: &str) -> io::Result<Option<PortHolder>> {
         else {
             continue; // not a process
         };
-        if has_open(&entry.path(), link) {
+        // A child that inherited the socket may have the lower id.
+        if has_open(&entry.path(), link) && !parent_has_open(&entry.path(), link) {
             let command = command_of(&entry.path());
             return Ok(Some(PortHolder::Process {
                 process_id,
@@ -128,6 +129,12 @@ fn command_of(process: &Path) -> String {
         .chars()
         .filter(|character| !character.is_control());
     shown.take(MAX_COMMAND_CHARACTERS).collect()
+}
+
+fn parent_has_open(process: &Path, link: &str) -> bool {
+    let status = fs::read_to_string(process.join("status")).unwrap_or_default(); // It has exited.
+    let parent = status.lines().find_map(|line| line.strip_prefix("PPid:"));
+    parent.is_some_and(|parent| has_open(&Path::new("/proc").join(parent.trim()), link))
 }
 
 #[cfg(test)]
