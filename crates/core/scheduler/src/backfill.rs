@@ -1,7 +1,6 @@
 //! Room that is kept for who waits in front, and who may use it meanwhile (EASY backfill: Lifka, "The ANL/IBM SP
 //! scheduling system", JSSPP 1995).
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use state_machine::{ClusterState, Experiment};
@@ -13,42 +12,38 @@ use crate::offer::NodeOffer;
 
 /// When what runs on each node is expected to end.
 pub(crate) struct Ends<'a> {
-    /// By node: first end in front, with what it frees; none: nobody knows when.
-    by_node: BTreeMap<Cow<'a, NodeId>, Vec<End<'a>>>,
+    state: &'a ClusterState,
+    /// Placements that are not in the state yet, by node, in the order of [`Self::on`].
+    placed: BTreeMap<NodeId, Vec<(Option<Timestamp>, Resources)>>,
 }
-
-type End<'a> = (Option<Timestamp>, Cow<'a, Resources>);
 
 impl<'a> Ends<'a> {
     pub(crate) fn of(state: &'a ClusterState) -> Self {
-        let mut by_node: BTreeMap<_, Vec<End<'_>>> = BTreeMap::new();
-        for (experiment, attempt) in state.active() {
-            let duration = experiment.spec.policy.duration();
-            for rank in attempt.ranks.iter().filter(|rank| !rank.ended) {
-                let begun = rank.started_at.unwrap_or(attempt.placed_at);
-                let end = duration.map(|duration| Timestamp(begun.0.saturating_add(duration.0)));
-                let placement = &rank.placement;
-                let ends = by_node.entry(Cow::Borrowed(&placement.node)).or_default();
-                ends.push((end, Cow::Borrowed(&placement.resources)));
-            }
-        }
-        for ends in by_node.values_mut() {
-            // What is overdue may end at any time; what nobody knows of ends last.
-            ends.sort_by_key(|(end, _)| end.unwrap_or(NEVER));
-        }
-        Self { by_node }
+        let placed = BTreeMap::new();
+        Self { state, placed }
     }
 
     /// Adds a placement that is not in the state yet.
     pub(crate) fn add(&mut self, placement: RankPlacement, end: Option<Timestamp>) {
-        let ends = self.by_node.entry(Cow::Owned(placement.node)).or_default();
+        let ends = self.placed.entry(placement.node).or_default();
         let at = ends.partition_point(|(other, _)| other.unwrap_or(NEVER) <= end.unwrap_or(NEVER));
-        ends.insert(at, (end, Cow::Owned(placement.resources)));
+        ends.insert(at, (end, placement.resources));
     }
 
-    /// Those on a node, the first in front.
-    pub(crate) fn on(&self, node: &NodeId) -> &[End<'a>] {
-        self.by_node.get(node).map_or(&[], Vec::as_slice)
+    /// The ends on a node, with what each frees. The earliest is first, and unknown ends are last.
+    pub(crate) fn on<'s>(
+        &'s self,
+        node: &NodeId,
+    ) -> impl Iterator<Item = (Option<Timestamp>, &'s Resources)> + use<'s> {
+        let mut running = self.state.expected_ends(node).peekable();
+        let placed = self.placed.get(node).into_iter().flatten();
+        let mut placed = placed.map(|(end, freed)| (*end, freed)).peekable();
+        std::iter::from_fn(move || {
+            let other = running.peek().map(|(end, _)| end.unwrap_or(NEVER));
+            let earlier =
+                placed.next_if(|(end, _)| other.is_none_or(|other| end.unwrap_or(NEVER) < other));
+            earlier.or_else(|| running.next())
+        })
     }
 }
 
@@ -66,22 +61,27 @@ pub(crate) struct Reservation {
     then: NodeOffer,
 }
 
-/// When the experiment would fit on the node if nothing else was placed there, and what the node has then.
+/// When the experiment would fit on the node if nothing else was placed there, and what the node has then. None if that is
+/// after `latest`.
 fn shadow(
     offer: &NodeOffer,
     ends: &Ends<'_>,
     who: Who<'_>,
+    latest: Timestamp,
 ) -> Option<(Option<Timestamp>, NodeOffer)> {
-    if !offer.is_open() || !could_ever_fit(offer, who.request) {
+    let ends = ends.on(&offer.node);
+    let mut ends = ends
+        .take_while(|(end, _)| end.unwrap_or(NEVER) <= latest)
+        .peekable();
+    if !offer.is_open() || ends.peek().is_none() || !could_ever_fit(offer, who.request) {
         return None;
     }
     let mut then = offer.clone();
-    let mut known = Some(who.now);
-    for (end, freed) in ends.on(&offer.node) {
-        known = known.and_then(|known| end.map(|end| end.max(known)));
+    for (end, freed) in ends {
         then.unbook(freed);
         if !fits(&then, who).is_empty() {
-            return Some((known, then));
+            // An overdue job may end at any time.
+            return Some((end.map(|end| end.max(who.now)), then));
         }
     }
     None
@@ -92,6 +92,7 @@ pub(crate) fn shadow_of_rank(
     offer: &NodeOffer,
     ends: &Ends<'_>,
     who: Who<'_>,
+    latest: Timestamp,
 ) -> Option<(Option<Timestamp>, NodeOffer)> {
     // Whom it reaches will be known by then.
     let asked = (offer.company == Company::Unknown).then(|| NodeOffer {
@@ -102,7 +103,7 @@ pub(crate) fn shadow_of_rank(
     if who.request.nodes > 1 && !fits(offer, who).is_empty() {
         return Some((Some(who.now), offer.clone()));
     }
-    shadow(offer, ends, who)
+    shadow(offer, ends, who, latest)
 }
 
 impl Reservation {
@@ -114,9 +115,15 @@ impl Reservation {
         ends: &Ends<'_>,
         who: Who<'_>,
     ) -> Option<Vec<(usize, Self)>> {
+        let ranks = experiment.spec.resources.nodes as usize;
+        let mut latest = NEVER;
         let mut candidates: Vec<_> = offers
             .filter_map(|(at, offer)| {
-                let (shadow, then) = shadow_of_rank(offer, ends, who)?;
+                let (shadow, then) = shadow_of_rank(offer, ends, who, latest)?;
+                if ranks == 1 {
+                    // A node that is ready later than this one cannot be chosen.
+                    latest = shadow.unwrap_or(NEVER);
+                }
                 Some((at, offer, shadow.unwrap_or(NEVER), then))
             })
             .collect();
@@ -127,7 +134,6 @@ impl Reservation {
             let size = (size.gpus.len(), size.cpu_milli, size.memory_bytes);
             (*shadow, size, node)
         });
-        let ranks = experiment.spec.resources.nodes as usize;
         let mut candidates = circle(candidates, ranks, |(_, offer, ..)| *offer)?;
         candidates.truncate(ranks);
         let last = candidates.last()?.2;

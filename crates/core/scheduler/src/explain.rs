@@ -213,7 +213,7 @@ fn estimate(round: &Round<'_>, state: &ClusterState, experiment: &Experiment) ->
     let who = who(round, experiment);
     let open = round.packing.offers().iter();
     let shadows = open.filter_map(|offer| {
-        let (shadow, _) = shadow_of_rank(offer, &ends, who)?;
+        let (shadow, _) = shadow_of_rank(offer, &ends, who, NEVER)?;
         Some((shadow.unwrap_or(NEVER), offer))
     });
     let mut shadows: Vec<_> = shadows.collect();

@@ -7,30 +7,30 @@
 //! [`serve_after`](crate::SchedulerConfig::serve_after) go before all shares, the oldest first. Only one that a person put
 //! behind stays there.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
-use state_machine::{
-    Band, ClusterState, Consumer, Experiment, ExperimentPhase, Holding, PlaceAttempt,
-};
-use types::{DurationMs, QueueName, Timestamp};
+use state_machine::{ClusterState, Consumer, Experiment, ExperimentPhase, Holding, PlaceAttempt};
+use types::{DurationMs, ExperimentId, QueueName, Timestamp};
 
-use crate::queue_index::{QueueIndex, Waiting, slot};
+use crate::queue_index::{Lane, QueueIndex, Waiting};
 use crate::shares::Shares;
 
 /// All that waits, in the order in which it is served as long as nothing is placed.
 pub(crate) struct Line<'a> {
     state: &'a ClusterState,
     pub(crate) shares: Shares,
+    aging: Aging,
     /// First band in front.
-    bands: VecDeque<BandLine<'a>>,
+    bands: VecDeque<BandLine>,
 }
 
 /// One band's part of the line.
-struct BandLine<'a> {
-    /// Who has waited for so long that shares do not count, the oldest in front.
-    aged: VecDeque<Waiting<'a>>,
-    queues: BTreeMap<&'a QueueName, QueueLine<'a>>,
+struct BandLine {
+    /// Who has waited for so long that shares do not count, the oldest in front: a lane, and a position in it.
+    aged: VecDeque<(Arc<Lane>, usize)>,
+    /// By name.
+    queues: Vec<QueueLine>,
 }
 
 /// From when on age counts more than shares.
@@ -60,20 +60,21 @@ pub(crate) fn queued_since(experiment: &Experiment) -> Option<Timestamp> {
 }
 
 /// One queue's part of a band.
-struct QueueLine<'a> {
-    name: &'a QueueName,
+struct QueueLine {
+    name: QueueName,
     /// Its share for its weight.
     share: u64,
     /// By the place that people gave, then by user.
-    places: BTreeMap<i64, BTreeMap<&'a str, UserLine<'a>>>,
+    places: VecDeque<Vec<UserLine>>,
 }
 
 /// One user's part of it.
-struct UserLine<'a> {
-    user: &'a str,
+struct UserLine {
     /// Their share for their weight.
     share: u64,
-    waiting: VecDeque<Waiting<'a>>,
+    lane: Arc<Lane>,
+    /// The first position in the lane that was not visited.
+    next: usize,
 }
 
 impl<'a> Line<'a> {
@@ -83,31 +84,14 @@ impl<'a> Line<'a> {
         shares: Shares,
         aging: Aging,
     ) -> Self {
-        // For each band: the aged experiments, and the others by lane.
-        let mut sorted: Vec<(Band, Vec<Waiting<'a>>, Vec<VecDeque<Waiting<'a>>>)> = Vec::new();
-        index.refresh(state, |band, waiting| {
-            let summary = &waiting.summary;
-            if summary.rests_until.is_some_and(|until| until > aging.now) {
-                return;
-            }
-            if sorted.last().is_none_or(|(last, ..)| *last != band) {
-                sorted.push((band, Vec::new(), Vec::new()));
-            }
-            match sorted.last_mut() {
-                Some((_, aged, _)) if aging.applies(summary.rank, summary.queued_since) => {
-                    aged.push(waiting)
-                }
-                Some((_, _, lanes)) => slot(lanes, summary.lane).push_back(waiting),
-                None => {}
-            }
-        });
-        let bands = sorted
-            .into_iter()
-            .map(|(_, aged, lanes)| BandLine::of(state, &shares, aged, lanes));
+        let bands = index.refresh(state).chunk_by(|a, b| a.band == b.band);
         Self {
             state,
-            bands: bands.collect(),
+            bands: bands
+                .map(|lanes| BandLine::of(state, &shares, aging, lanes))
+                .collect(),
             shares,
+            aging,
         }
     }
 
@@ -119,29 +103,29 @@ impl<'a> Line<'a> {
     /// The same, after dropping those for which `skips` is true.
     pub(crate) fn next_unless(
         &mut self,
-        mut skips: impl FnMut(&Waiting<'a>, &Shares) -> bool,
+        mut skips: impl FnMut(&Waiting, &Shares) -> bool,
     ) -> Option<&'a Arc<Experiment>> {
-        let shares = &self.shares;
-        let mut take = |lane: &mut VecDeque<Waiting<'a>>| {
-            let found =
-                std::iter::from_fn(|| lane.pop_front()).find(|waiting| !skips(waiting, shares));
-            found.map(|waiting| waiting.experiment)
+        let (state, shares, aging) = (self.state, &self.shares, self.aging);
+        let mut is_next = |one: &Waiting| {
+            one.rests_until.is_none_or(|until| until <= aging.now) && !skips(one, shares)
         };
         loop {
             let BandLine { aged, queues } = self.bands.front_mut()?;
-            if let Some(oldest) = take(aged) {
-                return Some(oldest);
+            while let Some((lane, at)) = aged.pop_front() {
+                if is_next(&lane.waiting[at]) {
+                    return state.experiment(lane.waiting[at].id);
+                }
             }
-            let Some(queue) = queues.values_mut().min_by_key(|queue| queue.share) else {
+            let Some(at) = (0..queues.len()).min_by_key(|at| queues[*at].share) else {
                 self.bands.pop_front();
                 continue;
             };
-            let found = queue.next(&mut take);
-            if found.is_some() {
-                return found;
+            let found =
+                queues[at].next(|rank, one| !aging.applies(rank, one.queued_since) && is_next(one));
+            match found {
+                Some(id) => return state.experiment(id),
+                None => drop(queues.remove(at)),
             }
-            let name = queue.name;
-            queues.remove(name);
         }
     }
 
@@ -151,12 +135,14 @@ impl<'a> Line<'a> {
         self.shares.add(self.state, &consumer, held(placement));
         let of_queue = self.shares.queue(&consumer.queue);
         let of_user = self.shares.user(self.state, &consumer);
-        let lines = self.bands.iter_mut();
-        for queue in lines.filter_map(|band| band.queues.get_mut(&consumer.queue)) {
+        let queues = self.bands.iter_mut().flat_map(|band| &mut band.queues);
+        for queue in queues.filter(|queue| queue.name == consumer.queue) {
             queue.share = of_queue;
-            for users in queue.places.values_mut() {
-                if let Some(line) = users.get_mut(consumer.user.as_str()) {
-                    line.share = of_user;
+            for users in &mut queue.places {
+                if let Ok(at) =
+                    users.binary_search_by(|line| line.lane.consumer.user.cmp(&consumer.user))
+                {
+                    users[at].share = of_user;
                 }
             }
         }
@@ -169,61 +155,59 @@ pub(crate) fn held(placement: &PlaceAttempt) -> Holding {
     Holding::of_ranks(ranks.map(|(rank, _)| &rank.resources))
 }
 
-impl<'a> BandLine<'a> {
-    fn of(
-        state: &ClusterState,
-        shares: &Shares,
-        mut aged: Vec<Waiting<'a>>,
-        lanes: Vec<VecDeque<Waiting<'a>>>,
-    ) -> Self {
-        aged.sort_by_key(|one| (one.summary.queued_since, one.experiment.submitted_index));
-        let mut queues = BTreeMap::new();
-        for waiting in lanes {
-            let Some(first) = waiting.front().map(|one| one.experiment) else {
-                continue;
-            };
-            let (name, user) = (&first.queue, first.author.user.as_str());
-            let queue = queues.entry(name).or_insert_with(|| QueueLine {
-                name,
-                share: shares.queue(name),
-                places: BTreeMap::new(),
-            });
-            let share = shares.user(state, &Consumer::of(first));
-            let users = queue.places.entry(first.rank).or_default();
-            users.insert(
-                user,
-                UserLine {
-                    user,
-                    share,
-                    waiting,
-                },
-            );
+impl BandLine {
+    fn of(state: &ClusterState, shares: &Shares, aging: Aging, lanes: &[Arc<Lane>]) -> Self {
+        let mut aged = Vec::new();
+        for lane in lanes {
+            let waiting = lane.waiting.iter().enumerate();
+            let old = waiting.filter(|(_, one)| aging.applies(lane.rank, one.queued_since));
+            aged.extend(old.map(|(at, _)| (Arc::clone(lane), at)));
         }
+        aged.sort_by_cached_key(|(lane, at)| {
+            let one = &lane.waiting[*at];
+            (one.queued_since, one.experiment.submitted_index, one.key)
+        });
+        let user = |lane: &Arc<Lane>| UserLine {
+            share: shares.user(state, &lane.consumer),
+            lane: Arc::clone(lane),
+            next: 0,
+        };
+        let queue = |lanes: &[Arc<Lane>]| {
+            let name = lanes[0].consumer.queue.clone();
+            let places = lanes.chunk_by(|a, b| a.rank == b.rank);
+            QueueLine {
+                share: shares.queue(&name),
+                name,
+                places: places
+                    .map(|lanes| lanes.iter().map(user).collect())
+                    .collect(),
+            }
+        };
+        let queues = lanes.chunk_by(|a, b| a.consumer.queue == b.consumer.queue);
         Self {
             aged: aged.into(),
-            queues,
+            queues: queues.map(queue).collect(),
         }
     }
 }
 
-impl<'a> QueueLine<'a> {
-    fn next(
-        &mut self,
-        mut take: impl FnMut(&mut VecDeque<Waiting<'a>>) -> Option<&'a Arc<Experiment>>,
-    ) -> Option<&'a Arc<Experiment>> {
+impl QueueLine {
+    /// Advances to the first experiment for which `is_next`, given its rank, is true.
+    fn next(&mut self, mut is_next: impl FnMut(i64, &Waiting) -> bool) -> Option<ExperimentId> {
         loop {
-            let mut first = self.places.first_entry()?;
-            let users = first.get_mut();
-            let Some(line) = users.values_mut().min_by_key(|line| line.share) else {
-                first.remove();
+            let users = self.places.front_mut()?;
+            let Some(at) = (0..users.len()).min_by_key(|at| users[*at].share) else {
+                self.places.pop_front();
                 continue;
             };
-            let found = take(&mut line.waiting);
-            if found.is_some() {
-                return found;
+            let UserLine { lane, next, .. } = &mut users[at];
+            for one in lane.waiting.range(*next..) {
+                *next += 1;
+                if is_next(lane.rank, one) {
+                    return Some(one.id);
+                }
             }
-            let user = line.user;
-            users.remove(user);
+            users.remove(at);
         }
     }
 }

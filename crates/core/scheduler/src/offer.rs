@@ -226,7 +226,12 @@ impl NodeOffer {
                 gpu.vram_booked_bytes += share.vram_bytes;
             }
         }
-        self.free.gpus = self.gpus.iter().map(GpuOffer::free).collect();
+        self.update_free_gpus();
+    }
+
+    fn update_free_gpus(&mut self) {
+        self.free.gpus.clear();
+        self.free.gpus.extend(self.gpus.iter().map(GpuOffer::free));
     }
 
     /// Takes places that are kept for somebody off what is left.
@@ -254,7 +259,7 @@ impl NodeOffer {
                 gpu.vram_booked_bytes = gpu.vram_booked_bytes.saturating_sub(share.vram_bytes);
             }
         }
-        self.free.gpus = self.gpus.iter().map(GpuOffer::free).collect();
+        self.update_free_gpus();
     }
 }
 

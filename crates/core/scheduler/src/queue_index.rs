@@ -1,116 +1,151 @@
-//! A compact copy of what a round needs from each waiting experiment.
+//! The queued experiments by lane, with a summary of what a round needs from each.
 //!
 //! A round visits the whole queue, and most of a long queue is skipped. Reading each experiment for that would miss the CPU cache
-//! several times, so summaries are kept between rounds. They change no decision.
+//! several times, so the index is kept between rounds and updated by the queue's changes. It changes no decision.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use state_machine::{Band, ClusterState, Consumer, Experiment};
-use types::{DurationMs, ExperimentId, ResourceRequest, Timestamp};
+use state_machine::{Band, ClusterState, Consumer, Experiment, WaitingKey, WaitingList};
+use types::{DurationMs, ExperimentId, QueueName, ResourceRequest, Timestamp};
 
 use crate::line::queued_since;
 
 /// Numbers of departed experiments that are kept before all are assigned again.
 const MAX_UNUSED_NUMBERS: usize = 256;
 
-/// Experiments with equal numbers have equal values. The numbers are small, and index vectors.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Summary {
+/// Debug builds compare an index of up to this many experiments with the state.
+const MAX_CHECKED: usize = 256;
+
+/// A queued experiment. Experiments with equal numbers have equal values. The numbers are small, and index vectors.
+#[derive(Clone, Debug)]
+pub(crate) struct Waiting {
+    pub(crate) key: WaitingKey,
     pub(crate) id: ExperimentId,
-    /// Numbers the queue, the user and the rank.
-    pub(crate) lane: usize,
+    pub(crate) experiment: Arc<Experiment>,
     /// Numbers the resource request and the user.
     pub(crate) request: usize,
-    /// Numbers the lane and the request.
+    /// Numbers the queue and the request.
     pub(crate) kind: usize,
-    pub(crate) rank: i64,
     pub(crate) duration: Option<DurationMs>,
     pub(crate) queued_since: Option<Timestamp>,
     pub(crate) rests_until: Option<Timestamp>,
 }
 
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Waiting<'a> {
-    pub(crate) experiment: &'a Arc<Experiment>,
-    pub(crate) summary: Summary,
+/// One user's experiments of one band, queue and rank, in queue order. It is never empty.
+#[derive(Clone, Debug)]
+pub(crate) struct Lane {
+    pub(crate) band: Band,
+    pub(crate) consumer: Consumer,
+    pub(crate) rank: i64,
+    pub(crate) waiting: VecDeque<Waiting>,
+}
+
+impl Lane {
+    fn order(&self) -> (Band, &QueueName, i64, &str) {
+        (
+            self.band,
+            &self.consumer.queue,
+            self.rank,
+            &self.consumer.user,
+        )
+    }
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct QueueIndex {
-    /// In queue order. The state copies a shared experiment to change it, so the same pointer means the same content.
-    entries: Vec<(Arc<Experiment>, Summary)>,
-    lanes: BTreeMap<(Consumer, i64), usize>,
+    /// The queue as of the last refresh.
+    seen: WaitingList,
+    /// Sorted by [`Lane::order`].
+    lanes: Vec<Arc<Lane>>,
     requests: BTreeMap<(ResourceRequest, String), usize>,
-    kinds: BTreeMap<(usize, usize), usize>,
+    kinds: BTreeMap<(QueueName, usize), usize>,
 }
 
 impl QueueIndex {
-    /// Visits the waiting experiments in queue order, and summarizes those that are new or changed.
-    pub(crate) fn refresh<'a>(
-        &mut self,
-        state: &'a ClusterState,
-        mut visit: impl FnMut(Band, Waiting<'a>),
-    ) {
+    /// Applies the queue's changes. Returns the lanes by band, queue, rank and user.
+    pub(crate) fn refresh(&mut self, state: &ClusterState) -> &[Arc<Lane>] {
         if self.kinds.len() > 2 * state.waiting_count() + MAX_UNUSED_NUMBERS {
             *self = Self::default();
         }
-        let entries = Vec::with_capacity(state.waiting_count());
-        let mut before = std::mem::replace(&mut self.entries, entries)
-            .into_iter()
-            .peekable();
-        let is_current = |old: &Arc<Experiment>| {
-            state
-                .experiment(old.id)
-                .is_some_and(|now| Arc::ptr_eq(now, old))
+        let before = std::mem::replace(&mut self.seen, state.waiting_list().clone());
+        for (key, old, new) in state.waiting_list().changes_since(&before) {
+            if let Some(old) = old {
+                self.remove(key, old);
+            }
+            if let Some(new) = new {
+                self.insert(key, new);
+            }
+        }
+        debug_assert!(state.waiting_count() > MAX_CHECKED || self.matches(state));
+        &self.lanes
+    }
+
+    fn matches(&self, state: &ClusterState) -> bool {
+        let mut all: Vec<_> = self.lanes.iter().flat_map(|lane| &lane.waiting).collect();
+        all.sort_by_key(|one| one.key);
+        all.iter().map(|one| &one.experiment).eq(state.waiting())
+    }
+
+    fn find_lane(&self, band: Band, experiment: &Experiment) -> Result<usize, usize> {
+        let order = (
+            band,
+            &experiment.queue,
+            experiment.rank,
+            experiment.author.user.as_str(),
+        );
+        self.lanes.binary_search_by(|lane| lane.order().cmp(&order))
+    }
+
+    fn remove(&mut self, key: WaitingKey, experiment: &Experiment) {
+        let Ok(at) = self.find_lane(key.band, experiment) else {
+            return;
         };
-        for (band, experiment) in state.waiting_by_band() {
-            while before
-                .next_if(|(old, _)| !Arc::ptr_eq(old, experiment) && !is_current(old))
-                .is_some()
-            {}
-            let known = before.next_if(|(old, _)| Arc::ptr_eq(old, experiment));
-            let entry =
-                known.unwrap_or_else(|| (Arc::clone(experiment), self.summarize(experiment)));
-            visit(
-                band,
-                Waiting {
-                    experiment,
-                    summary: entry.1,
-                },
-            );
-            self.entries.push(entry);
+        let waiting = &mut Arc::make_mut(&mut self.lanes[at]).waiting;
+        waiting.remove(waiting.partition_point(|one| one.key < key));
+        if waiting.is_empty() {
+            self.lanes.remove(at);
         }
     }
 
-    fn summarize(&mut self, experiment: &Experiment) -> Summary {
-        let lane = number(&mut self.lanes, (Consumer::of(experiment), experiment.rank));
+    fn insert(&mut self, key: WaitingKey, experiment: &Arc<Experiment>) {
+        let at = self.find_lane(key.band, experiment).unwrap_or_else(|at| {
+            let lane = Lane {
+                band: key.band,
+                consumer: Consumer::of(experiment),
+                rank: experiment.rank,
+                waiting: VecDeque::new(),
+            };
+            self.lanes.insert(at, Arc::new(lane));
+            at
+        });
         let request = (
             experiment.spec.resources.clone(),
             experiment.author.user.clone(),
         );
         let request = number(&mut self.requests, request);
-        Summary {
+        let entry = Waiting {
+            key,
             id: experiment.id,
-            lane,
+            experiment: Arc::clone(experiment),
             request,
-            kind: number(&mut self.kinds, (lane, request)),
-            rank: experiment.rank,
+            kind: number(&mut self.kinds, (experiment.queue.clone(), request)),
             duration: experiment.spec.policy.duration(),
             queued_since: queued_since(experiment),
             rests_until: experiment.rests_until(),
-        }
+        };
+        let waiting = &mut Arc::make_mut(&mut self.lanes[at]).waiting;
+        waiting.insert(waiting.partition_point(|one| one.key < key), entry);
     }
 
     /// The consumers that had an experiment that is not held, as of the last refresh.
     pub(crate) fn consumers(&self, state: &ClusterState) -> BTreeSet<Consumer> {
-        let mut found = BTreeMap::new();
-        for (experiment, summary) in &self.entries {
-            if !found.contains_key(&summary.lane) && state.held(experiment).is_none() {
-                found.insert(summary.lane, Consumer::of(experiment));
-            }
-        }
-        found.into_values().collect()
+        let is_free = |one: &Waiting| state.held(&one.experiment).is_none();
+        let lanes = self
+            .lanes
+            .iter()
+            .filter(|lane| lane.waiting.iter().any(is_free));
+        lanes.map(|lane| lane.consumer.clone()).collect()
     }
 }
 
@@ -119,7 +154,7 @@ fn number<K: Ord>(numbers: &mut BTreeMap<K, usize>, key: K) -> usize {
     *numbers.entry(key).or_insert(next)
 }
 
-/// The value for a number of a [`Summary`]; the vector grows as needed.
+/// The value for a number of a [`Waiting`]; the vector grows as needed.
 pub(crate) fn slot<T: Clone + Default>(values: &mut Vec<T>, number: usize) -> &mut T {
     if values.len() <= number {
         values.resize(number + 1, T::default());

@@ -36,9 +36,7 @@ pub(crate) struct Round<'a> {
     kept: BTreeMap<usize, Reservation>,
     /// Whether somebody who waits in front was looked at already.
     somebody_waits: bool,
-    ends: Option<Ends<'a>>,
-    /// Placements of this round and their expected ends, until they are added to `ends`.
-    placed: Vec<(RankPlacement, Option<Timestamp>)>,
+    ends: Ends<'a>,
     misfits: Misfits<'a>,
     /// Who may keep the second copy of records.
     pub(crate) mirrors: Mirrors,
@@ -77,8 +75,7 @@ impl<'a> Round<'a> {
             packing,
             kept: BTreeMap::new(),
             somebody_waits: false,
-            ends: None,
-            placed: Vec::new(),
+            ends: Ends::of(state),
             misfits: Misfits::new(by_user),
             now,
         }
@@ -185,9 +182,9 @@ impl<'a> Round<'a> {
             self.book(choice, experiment.spec.resources.exclusive, duration);
         }
         let end = duration.map(|duration| Timestamp(self.now.0.saturating_add(duration.0)));
-        let ranks = placement.ranks.iter();
-        self.placed
-            .extend(ranks.map(|(rank, _)| (rank.clone(), end)));
+        for (rank, _) in &placement.ranks {
+            self.ends.add(rank.clone(), end);
+        }
         placement
     }
 
@@ -416,13 +413,7 @@ impl<'a> Round<'a> {
         if self.somebody_waits && (!is_old || self.kept.len() + ranks > self.most_kept()) {
             return;
         }
-        let state = self.state;
-        let who = self.who(experiment);
-        let ends = self.ends.get_or_insert_with(|| Ends::of(state));
-        for (placement, end) in self.placed.drain(..) {
-            ends.add(placement, end);
-        }
-        let kept = &self.kept;
+        let (who, ends, kept) = (self.who(experiment), &self.ends, &self.kept);
         let offers = self.packing.offers().iter().enumerate();
         let others = offers.filter(|(at, _)| !kept.contains_key(at));
         let Some(chosen) = Reservation::choose(experiment, others, ends, who) else {

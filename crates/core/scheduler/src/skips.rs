@@ -17,20 +17,20 @@ pub(crate) struct Skips {
 
 impl Skips {
     /// Whether it is passed over, held or over a limit.
-    pub(crate) fn covers<'a>(
+    pub(crate) fn covers(
         &mut self,
-        (state, round): (&ClusterState, &Round<'a>),
-        waiting: &Waiting<'a>,
+        (state, round): (&ClusterState, &Round<'_>),
+        waiting: &Waiting,
         shares: &Shares,
     ) -> bool {
-        let (experiment, summary) = (waiting.experiment, &waiting.summary);
-        let is_over_limit = slot(&mut self.is_over_limit, summary.kind);
+        let experiment = &waiting.experiment;
+        let is_over_limit = slot(&mut self.is_over_limit, waiting.kind);
         if *is_over_limit {
             return true;
         }
-        if !round.may_keep_nodes(summary.queued_since) && state.kept_place(summary.id).is_none() {
-            let length_ms = summary.duration.map_or(u64::MAX, |duration| duration.0);
-            let known = slot(&mut self.misfit_from_ms, summary.request);
+        if !round.may_keep_nodes(waiting.queued_since) && state.kept_place(waiting.id).is_none() {
+            let length_ms = waiting.duration.map_or(u64::MAX, |duration| duration.0);
+            let known = slot(&mut self.misfit_from_ms, waiting.request);
             if known.is_some_and(|shortest_ms| shortest_ms <= length_ms) {
                 return true;
             }

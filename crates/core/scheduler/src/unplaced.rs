@@ -122,7 +122,7 @@ impl<'a> ComingRooms<'a> {
                 return Some((node.at, at, node.ends, node.then.clone()));
             }
             let mut then = node.then.clone();
-            let ends = self.ends.on(&node.then.node).iter().enumerate();
+            let ends = self.ends.on(&node.then.node).enumerate();
             for (number, (end, freed)) in ends.skip(node.ends) {
                 // Whoever runs for longer than was known may do so for ever.
                 let Some(end) = end.filter(|end| *end > round.now) else {

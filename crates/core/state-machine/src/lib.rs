@@ -37,6 +37,7 @@ mod standing;
 mod state;
 mod tracking;
 mod usage;
+mod waiting;
 
 pub use archive::{
     ARCHIVE_ENTRIES, ARCHIVE_EXPERIMENTS, ArchiveContent, ArchiveFile, ArchiveRef, decode_archive,
@@ -83,6 +84,7 @@ pub use standing::{
     Departure, Drain, NodeStanding, Pin, PinnedRole, Reserved, ResolveNodeError, Steadiness,
     fleeting_label,
 };
-pub use state::{Applied, Band, ClusterState, REQUEST_WINDOW, class};
+pub use state::{Applied, ClusterState, REQUEST_WINDOW};
 pub use tracking::{Erasure, TRACKING_LEVEL};
 pub use usage::{Consumer, HOUR, HOURS_KEPT, Hours, Lesson, Usage};
+pub use waiting::{Band, WaitingChange, WaitingKey, WaitingList, class};

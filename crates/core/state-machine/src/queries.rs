@@ -6,7 +6,8 @@ use ledger::LedgerEntry;
 use types::codec::Since;
 use types::{
     ClusterId, DurationMs, ExperimentId, ExperimentSpec, Incarnation, LogIndex, Member, MemberList,
-    NodeId, QueueName, RequestId, ResourceRequest, Timestamp, TokenId, WantedAttempt, WantedSet,
+    NodeId, QueueName, RequestId, ResourceRequest, Resources, Timestamp, TokenId, WantedAttempt,
+    WantedSet,
 };
 
 use crate::archive::ArchiveRef;
@@ -17,7 +18,8 @@ use crate::records::{
     Attempt, Booking, Experiment, JoinToken, NodeRecord, UserToken, UserTokenTerms,
 };
 use crate::standing::{self, Departure, ResolveNodeError};
-use crate::state::{Band, ClusterState};
+use crate::state::ClusterState;
+use crate::waiting::Band;
 
 /// A text that names no experiment, or several.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -212,21 +214,18 @@ impl ClusterState {
 
     /// Waiting experiments, the one to serve first in front.
     pub fn waiting(&self) -> impl Iterator<Item = &Arc<Experiment>> {
-        self.waiting
-            .iter()
-            .filter_map(|key| self.experiments.get(&key.id))
+        self.waiting.0.values()
     }
 
     /// The same with the band of each.
     pub fn waiting_by_band(&self) -> impl Iterator<Item = (Band, &Arc<Experiment>)> {
-        let keys = self.waiting.iter();
-        keys.filter_map(|key| Some((key.band, self.experiments.get(&key.id)?)))
+        self.waiting.0.iter().map(|(key, one)| (key.band, one))
     }
 
     /// How many wait.
     #[must_use]
     pub fn waiting_count(&self) -> usize {
-        self.waiting.len()
+        self.waiting.0.len()
     }
 
     /// Placed attempts that are not over.
@@ -243,6 +242,23 @@ impl ClusterState {
     #[must_use]
     pub fn booking(&self, node: &NodeId) -> Booking {
         self.bookings.get(node).cloned().unwrap_or_default()
+    }
+
+    /// When each rank on a node is expected to end, and what it frees. The earliest is first, and unknown ends are last.
+    pub fn expected_ends<'a>(
+        &'a self,
+        node: &NodeId,
+    ) -> impl Iterator<Item = (Option<Timestamp>, &'a Resources)> + use<'a> {
+        let booking = self.bookings.get(node).into_iter();
+        booking
+            .flat_map(|booking| &booking.ends)
+            .filter_map(|(key, experiment)| {
+                let rank = experiment.current_attempt()?.ranks.get(key.rank)?;
+                Some((
+                    (key.at.0 < u64::MAX).then_some(key.at),
+                    &rank.placement.resources,
+                ))
+            })
     }
 
     /// What `node` should be running.

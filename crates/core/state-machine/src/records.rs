@@ -417,6 +417,17 @@ pub struct Booking {
     pub gpus: imbl::OrdMap<u32, (u64, u64)>,
     /// Which attempts.
     pub attempts: imbl::OrdSet<AttemptToken>,
+    #[serde(skip)]
+    pub(crate) ends: imbl::OrdMap<EndKey, Arc<Experiment>>,
+}
+
+/// Orders the ranks on a node by their expected end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct EndKey {
+    /// The latest timestamp if it is unknown.
+    pub(crate) at: Timestamp,
+    pub(crate) experiment: ExperimentId,
+    pub(crate) rank: usize,
 }
 
 impl Booking {

@@ -26,7 +26,7 @@ use crate::offers::OfferMemory;
 use crate::outcome::Outcome;
 use crate::queue::{Holding, Queue, Word};
 use crate::records::{
-    Booking, Experiment, ExperimentPhase, JoinToken, KeptPlace, NodeRecord, PlacementHold,
+    Booking, EndKey, Experiment, ExperimentPhase, JoinToken, KeptPlace, NodeRecord, PlacementHold,
     UserToken, UserTokenTerms,
 };
 use crate::secret::{Secret, SecretPlace};
@@ -34,6 +34,7 @@ use crate::snapshot::Snapshot;
 use crate::standing::{Departure, NodeStanding};
 use crate::tracking::Tracking;
 use crate::usage::{Consumer, Hours, Lesson};
+use crate::waiting::WaitingList;
 
 /// Requests whose outcome is remembered. At 100 submits a second it covers three minutes of retries, at the
 /// pace of a team of fifty several days; about 2 MiB.
@@ -104,34 +105,12 @@ pub struct ClusterState {
     pub(crate) archived_ids: ArchivedIds,
     pub(crate) tracking: Tracking,
     // Derived from the fields above; rebuilt when a snapshot is read.
-    pub(crate) waiting: OrdSet<WaitingKey>,
+    pub(crate) waiting: WaitingList,
     pub(crate) active: OrdSet<ExperimentId>,
     pub(crate) bookings: OrdMap<NodeId, Booking>,
     pub(crate) names: OrdSet<(Arc<str>, LogIndex, ExperimentId)>,
     pub(crate) holdings: OrdMap<Consumer, Holding>,
 }
-
-/// The order of what waits: queue priority and class, place given by a person, own priority, age.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct WaitingKey {
-    pub(crate) band: Band,
-    rank: i64,
-    priority: std::cmp::Reverse<i32>,
-    submitted: LogIndex,
-    /// Its number in its sweep, from data level 8.
-    number: Option<u32>,
-    pub(crate) id: ExperimentId,
-}
-
-/// Who is served before whom whatever their shares: by the priority of the queue, then by the class of the experiment.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Band {
-    queue: std::cmp::Reverse<i32>,
-    class: std::cmp::Reverse<i32>,
-}
-
-/// Priorities of one class: those within a hundred. A higher class may take places of a lower one.
-const CLASS: i32 = 100;
 
 /// Facts of the entry being applied, for the commands.
 pub(crate) struct Context<'a> {
@@ -227,7 +206,7 @@ impl ClusterState {
 
     /// Stores a changed experiment and keeps the derived indexes in step.
     pub(crate) fn put(&mut self, experiment: Experiment) {
-        let id = experiment.id;
+        let (id, experiment) = (experiment.id, Arc::new(experiment));
         if !matches!(experiment.phase, ExperimentPhase::Queued { .. }) {
             // It has its place, or needs none any more.
             self.kept.remove(&id);
@@ -238,7 +217,7 @@ impl ClusterState {
         self.index(&experiment).expect(
             "a placement that does not fit is refused, and no state with larger sums is read",
         );
-        self.experiments.insert(id, Arc::new(experiment));
+        self.experiments.insert(id, experiment);
     }
 
     /// Takes an ended experiment out of the hot state.
@@ -250,11 +229,12 @@ impl ClusterState {
     }
 
     /// Adds it to the derived indexes, or names the node whose bookings are too many.
-    pub(crate) fn index(&mut self, experiment: &Experiment) -> Result<(), NodeId> {
+    pub(crate) fn index(&mut self, experiment: &Arc<Experiment>) -> Result<(), NodeId> {
         self.names.insert(name_key(experiment));
         match &experiment.phase {
             ExperimentPhase::Queued { .. } => {
-                self.waiting.insert(self.waiting_key(experiment));
+                let key = self.waiting_key(experiment);
+                self.waiting.0.insert(key, Arc::clone(experiment));
             }
             ExperimentPhase::Active => {
                 self.active.insert(experiment.id);
@@ -269,7 +249,7 @@ impl ClusterState {
     fn unindex(&mut self, experiment: &Experiment) {
         match &experiment.phase {
             ExperimentPhase::Queued { .. } => {
-                self.waiting.remove(&self.waiting_key(experiment));
+                self.waiting.0.remove(&self.waiting_key(experiment));
             }
             ExperimentPhase::Active => {
                 self.active.remove(&experiment.id);
@@ -280,52 +260,15 @@ impl ClusterState {
         }
     }
 
-    fn waiting_key(&self, experiment: &Experiment) -> WaitingKey {
-        WaitingKey {
-            band: self.band(experiment),
-            rank: experiment.rank,
-            priority: std::cmp::Reverse(experiment.priority),
-            submitted: experiment.submitted_index,
-            number: experiment
-                .group
-                .as_ref()
-                .filter(|_| self.data_level() >= 8)
-                .map(|place| place.number),
-            id: experiment.id,
-        }
-    }
-
-    /// Who is served before and after it whatever the shares.
-    #[must_use]
-    pub fn band(&self, experiment: &Experiment) -> Band {
-        let queue = self.queues.get(&experiment.queue);
-        Band {
-            queue: std::cmp::Reverse(queue.map_or(0, |queue| queue.priority)),
-            class: std::cmp::Reverse(class(experiment)),
-        }
-    }
-
-    /// Rebuilds the waiting order after a queue's priority changed.
-    pub(crate) fn reorder_waiting(&mut self) {
-        let ids: Vec<_> = self.waiting.iter().map(|key| key.id).collect();
-        self.waiting = ids
-            .into_iter()
-            .filter_map(|id| {
-                self.experiments
-                    .get(&id)
-                    .map(|experiment| self.waiting_key(experiment))
-            })
-            .collect();
-    }
-
     /// Books what an active experiment holds, or names the node on which a sum does not fit into 64 bits.
-    fn book(&mut self, experiment: &Experiment) -> Result<(), NodeId> {
-        for (token, rank) in booked_ranks(experiment) {
+    fn book(&mut self, experiment: &Arc<Experiment>) -> Result<(), NodeId> {
+        for (token, key, rank) in booked_ranks(experiment) {
             let booking = self.bookings.entry(rank.node.clone()).or_default();
             booking
                 .add(&rank.resources)
                 .map_err(|_what| rank.node.clone())?;
             booking.attempts.insert(token);
+            booking.ends.insert(key, Arc::clone(experiment));
             self.emptied.remove(&rank.node);
         }
         Ok(())
@@ -333,24 +276,19 @@ impl ClusterState {
 
     /// Takes away just what was booked: each token is of one experiment, and what a state holds was booked by it.
     fn unbook(&mut self, experiment: &Experiment) {
-        for (token, rank) in booked_ranks(experiment) {
+        for (token, key, rank) in booked_ranks(experiment) {
             let Some(booking) = self.bookings.get_mut(&rank.node) else {
                 continue;
             };
             booking.subtract(&rank.resources);
             booking.attempts.remove(&token);
+            booking.ends.remove(&key);
             if booking.attempts.is_empty() {
                 self.bookings.remove(&rank.node);
                 self.emptied.insert(rank.node.clone(), self.time);
             }
         }
     }
-}
-
-/// The class of an experiment: a higher one may take places of lower ones.
-#[must_use]
-pub fn class(experiment: &Experiment) -> i32 {
-    experiment.priority.div_euclid(CLASS)
 }
 
 fn name_key(experiment: &Experiment) -> (Arc<str>, LogIndex, ExperimentId) {
@@ -364,14 +302,24 @@ fn name_key(experiment: &Experiment) -> (Arc<str>, LogIndex, ExperimentId) {
 /// Ranks that hold resources: those of the current attempt that have not reported their end.
 fn booked_ranks(
     experiment: &Experiment,
-) -> impl Iterator<Item = (AttemptToken, &types::RankPlacement)> {
+) -> impl Iterator<Item = (AttemptToken, EndKey, &types::RankPlacement)> {
+    let duration = experiment.spec.policy.duration();
     let attempt = experiment.current_attempt();
-    attempt.into_iter().flat_map(|attempt| {
-        attempt
-            .ranks
-            .iter()
-            .filter(|rank| !rank.ended)
-            .map(|rank| (attempt.token, &rank.placement))
+    attempt.into_iter().flat_map(move |attempt| {
+        let ranks = attempt.ranks.iter().enumerate();
+        ranks
+            .filter(|(_, rank)| !rank.ended)
+            .map(move |(number, rank)| {
+                let begun = rank.started_at.unwrap_or(attempt.placed_at);
+                let key = EndKey {
+                    at: Timestamp(
+                        duration.map_or(u64::MAX, |length| begun.0.saturating_add(length.0)),
+                    ),
+                    experiment: experiment.id,
+                    rank: number,
+                };
+                (attempt.token, key, &rank.placement)
+            })
     })
 }
 
