@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::task::spawn_blocking;
 use types::BlobHash;
 
 use crate::draft::{Draft, write_whole};
@@ -246,20 +246,23 @@ pub(crate) async fn fill<R: AsyncRead + Unpin + Send>(
     idle: Option<Duration>,
 ) -> Result<Draft, Error> {
     let mut reader = reader.take(length);
-    let mut writing: JoinHandle<Result<Draft, Error>> = spawn_blocking(move || Ok(draft));
-    let mut write_back = WriteBack::default();
+    let mut writing = spawn_blocking(move || Ok((draft, BytesMut::new())));
+    let (mut buffer, mut write_back) = (BytesMut::new(), WriteBack::default());
     loop {
-        let mut buffer = BytesMut::with_capacity(STREAM_BUFFER_BYTES);
+        // The two buffers alternate: a new one would cost a page fault every 4 KiB.
+        buffer.clear();
+        buffer.reserve(STREAM_BUFFER_BYTES);
         let read = fill_buffer(&mut reader, &mut buffer, idle).await;
         // Awaited before a failed read is told, so that a partial is released and can be resumed at once.
-        let mut draft = writing.await.unwrap_or_else(|e| Err(Error::Task(e)))?;
+        let (mut draft, spare) = writing.await.unwrap_or_else(|e| Err(Error::Task(e)))?;
         draft = write_back.step(draft, buffer.is_empty()).await?;
         if buffer.is_empty() {
             return read.map(|()| draft);
         }
-        writing = spawn_blocking(move || draft.write(&buffer).map(|()| draft));
+        let full = std::mem::replace(&mut buffer, spare);
+        writing = spawn_blocking(move || draft.write(&full).map(|()| (draft, full)));
         if let Err(error) = read {
-            let draft = writing.await.unwrap_or_else(|e| Err(Error::Task(e)))?;
+            let (draft, _) = writing.await.unwrap_or_else(|e| Err(Error::Task(e)))?;
             write_back.step(draft, true).await?;
             return Err(error);
         }

@@ -33,8 +33,8 @@ use crate::sandbox::cgroup::{CgroupLimits, JobCgroups};
 use crate::sandbox::protection::Confinement;
 use stopping::Stopping;
 
-/// Followers are told of new records at most this often: below what a person sees, above what a flood costs.
-const TELL_INTERVAL_MS: u64 = 20;
+/// Least time between two notices of new records, at a job's start and later. Each notice wakes the node and its followers.
+const TELL_INTERVAL_MS: std::ops::RangeInclusive<u64> = 20..=100;
 /// Stacks that were asked for are written within this time.
 const ANSWERS_LIMIT_MS: u64 = 3_000;
 /// A job that has not reported the metric of its stop rule by then probably never will.
@@ -340,13 +340,19 @@ impl Supervisor {
         python::ask_for_stacks(self.job.tree()?)
     }
 
+    /// The interval is a twentieth of the job's age, so that first lines are prompt and a long run costs little.
+    fn next_tell_ms(&self) -> u64 {
+        let age_ms = self.told_at_ms.saturating_sub(self.job.started_boottime_ms);
+        self.told_at_ms + (age_ms / 20).clamp(*TELL_INTERVAL_MS.start(), *TELL_INTERVAL_MS.end())
+    }
+
     fn keep_records(&mut self, now_ms: u64) {
         self.console.say_problems(&mut self.recorder);
         match self.recorder.news() {
             Ok(wrote) => self.untold |= wrote,
             Err(error) => self.fail_records(&error),
         }
-        if self.untold && now_ms >= self.told_at_ms + TELL_INTERVAL_MS {
+        if self.untold && now_ms >= self.next_tell_ms() {
             let tail = self.tail();
             self.subscribers.tell(&tail);
             self.told_at_ms = now_ms;

@@ -5,7 +5,7 @@ use std::os::fd::AsFd as _;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::time::{Itimerspec, TimerfdTimerFlags, Timespec, timerfd_settime};
 
-use super::{DRAIN_LIMIT_MS, Supervisor, TELL_INTERVAL_MS};
+use super::{DRAIN_LIMIT_MS, Supervisor};
 use crate::hold::HoldError;
 use crate::hold::screen::Screen;
 use crate::os::clock::boottime_ms;
@@ -13,11 +13,15 @@ use crate::os::clock::boottime_ms;
 impl Supervisor {
     pub(super) fn wait(&mut self) -> Result<(), HoldError> {
         self.arm_timer()?;
+        let is_full = self.recorder.is_full();
         let mut watched = vec![
             PollFd::new(&self.timer, PollFlags::IN),
-            PollFd::new(self.recorder.wake(), PollFlags::IN),
             PollFd::new(&self.subscribers.listener, PollFlags::IN),
         ];
+        // While a notice is pending, its timer also collects what the recorder wrote meanwhile.
+        if !self.untold || is_full {
+            watched.push(PollFd::new(self.recorder.wake(), PollFlags::IN));
+        }
         if !self.job.is_reaped {
             watched.push(PollFd::new(&self.job.pidfd, PollFlags::IN));
         }
@@ -37,7 +41,7 @@ impl Supervisor {
             };
             watched.push(PollFd::new(viewer, wanted));
         }
-        let rests = self.console.rest_until_ms().is_some() || self.recorder.is_full() || is_slow;
+        let rests = self.console.rest_until_ms().is_some() || is_full || is_slow;
         for pipe in pipes.filter(|_| !rests) {
             watched.push(PollFd::new(pipe, PollFlags::IN));
         }
@@ -59,7 +63,7 @@ impl Supervisor {
     fn arm_timer(&self) -> Result<(), HoldError> {
         let now_ms = boottime_ms();
         let sample = (!self.job.tree_is_gone).then_some(self.sampler.next_look_ms());
-        let tell = self.untold.then_some(self.told_at_ms + TELL_INTERVAL_MS);
+        let tell = self.untold.then_some(self.next_tell_ms());
         let drain = self.gone_since_ms.map(|since| since + DRAIN_LIMIT_MS);
         let rest = self.console.rest_until_ms();
         let at_ms = [sample, tell, drain, rest]
