@@ -22,10 +22,7 @@ impl RaftTransport {
 
 impl Transport for RaftTransport {
     fn is_connected(&self, node: &NodeId) -> bool {
-        let peers = self.network.peers();
-        peers
-            .iter()
-            .any(|peer| peer.node == *node && peer.connected)
+        self.network.is_connected(node)
     }
 
     fn call(

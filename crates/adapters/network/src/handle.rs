@@ -270,6 +270,15 @@ impl Handle {
         status.collect()
     }
 
+    /// Whether this member is connected, as [`Self::peers`] would report it.
+    #[must_use]
+    pub fn is_connected(&self, node: &NodeId) -> bool {
+        let member = peer_id(node).filter(|peer| self.shared.admission.is_member(peer));
+        member
+            .and_then(|peer| self.shared.control.links.get(&peer))
+            .is_some_and(|link| link.up)
+    }
+
     fn status(&self, peer: &PeerId) -> PeerStatus {
         let link = self.shared.control.links.get(peer).unwrap_or_default();
         let control = crate::admission::PlaneKind::Control;

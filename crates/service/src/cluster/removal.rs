@@ -155,10 +155,7 @@ impl Handle {
     }
 
     fn is_there(&self, node: &NodeId) -> bool {
-        let peers = self.inner.network.peers();
-        let connected = peers
-            .iter()
-            .any(|peer| peer.node == *node && peer.connected);
+        let connected = self.is_connected(node);
         *node == *self.node_id()
             || connected && self.view().health(node, view_now()) == Health::Live
     }

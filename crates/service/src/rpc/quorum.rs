@@ -38,12 +38,7 @@ impl Handle {
         }
         let consensus = &self.inner.consensus;
         let ready = consensus.caught_up();
-        let peers = self.inner.network.peers();
-        let connected = |node: &NodeId| {
-            peers
-                .iter()
-                .any(|peer| peer.node == *node && peer.connected)
-        };
+        let connected = |node: &NodeId| self.is_connected(node);
         let heir = consensus
             .voters()
             .into_iter()
@@ -66,12 +61,7 @@ impl Handle {
             .filter(|member| member.node != *self.node_id());
         let (replicas, others): (Vec<_>, Vec<_>) =
             others.partition(|member| known.contains(&member.node));
-        let peers = self.inner.network.peers();
-        let connected = |node: &NodeId| {
-            peers
-                .iter()
-                .any(|peer| peer.node == *node && peer.connected)
-        };
+        let connected = |node: &NodeId| self.is_connected(node);
         let best = replicas.iter().find(|member| connected(&member.node));
         // The list may be older than the last change of voters: any connected member that may vote knows more.
         let other = || {
@@ -191,13 +181,7 @@ impl Handle {
                 hint,
             ));
         }
-        let peers = self.inner.network.peers();
-        let reached = |node: &NodeId| {
-            *node == *me
-                || peers
-                    .iter()
-                    .any(|peer| peer.node == *node && peer.connected)
-        };
+        let reached = |node: &NodeId| *node == *me || self.is_connected(node);
         let (up, missing): (Vec<_>, Vec<_>) = voters.iter().partition(|node| reached(node));
         let majority = voters.len() / 2 + 1;
         if up.len() >= majority {

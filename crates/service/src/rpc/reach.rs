@@ -19,10 +19,7 @@ const DIAL_BACK: Duration = Duration::from_secs(5);
 impl Handle {
     /// Whether there is a link to a member at this moment.
     pub(crate) fn is_connected(&self, node: &NodeId) -> bool {
-        let peers = self.inner.network.peers();
-        peers
-            .iter()
-            .any(|peer| peer.node == *node && peer.connected)
+        self.inner.network.is_connected(node)
     }
 
     /// Asks a member. One that does not answer a dial of this node may be behind a router that lets nobody in: a replica,

@@ -110,16 +110,12 @@ impl Handle {
     /// one that is dialled for this, another one each time.
     fn relay(&self) -> Option<NodeId> {
         let leader = self.leader();
-        let peers = self.inner.network.peers();
         let list = self.opened_members()?;
         let replicas = self.known_replicas(&list);
         let members = list.members.into_iter().map(|member| member.node);
         let others = members.filter(|node| node != self.node_id() && Some(node) != leader.as_ref());
-        let is_connected = |node: &NodeId| {
-            let connected = |peer: &network::PeerStatus| peer.node == *node && peer.connected;
-            peers.iter().any(connected)
-        };
-        let (mut near, mut far): (Vec<_>, Vec<_>) = others.partition(is_connected);
+        let (mut near, mut far): (Vec<_>, Vec<_>) =
+            others.partition(|node| self.is_connected(node));
         near.sort_by_key(|node| !replicas.contains(node));
         if near.is_empty() && !far.is_empty() {
             return Some(far.swap_remove(rand::random_range(0..far.len())));

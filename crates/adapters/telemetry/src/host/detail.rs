@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::{Duration, Instant};
 
-use sysinfo::System;
+use sysinfo::{Networks, System};
 
 use super::sensors::Sensors;
 use crate::{DiskDetail, HostDetail, InterfaceDetail, Pressure};
@@ -29,8 +29,8 @@ struct DiskCounters {
 /// Reads the figures and keeps the counters of the look before.
 #[derive(Debug)]
 pub(super) struct Details {
-    /// Bytes received and sent, by interface.
-    networks: BTreeMap<String, (u64, u64)>,
+    /// None where the kernel lists none.
+    networks: Option<Networks>,
     sensors: Sensors,
     /// Names of whole disks, without their partitions and what lies on other disks.
     disk_names: Vec<String>,
@@ -45,7 +45,7 @@ pub(super) struct Details {
 impl Details {
     pub(super) fn new() -> Self {
         Self {
-            networks: BTreeMap::new(),
+            networks: Networks::new().ok(),
             sensors: Sensors::start(),
             disk_names: Vec::new(),
             network_devices: Vec::new(),
@@ -98,7 +98,7 @@ impl Details {
         self.looks = self.looks.wrapping_add(1);
         self.rates = (
             self.disks(elapsed_ms, is_first),
-            self.interfaces(elapsed_ms),
+            self.interfaces(elapsed_ms, is_first),
         );
     }
 
@@ -111,37 +111,36 @@ impl Details {
         disk_rates(&before, &self.disks, elapsed_ms)
     }
 
-    /// One file has the counters of all interfaces; sysinfo reads ten for each.
-    fn interfaces(&mut self, elapsed_ms: u64) -> Vec<InterfaceDetail> {
-        let text = fs::read_to_string("/proc/net/dev").unwrap_or_default(); // not everywhere
-        let mut counters = interface_counters(&text);
-        counters.retain(|name, _| match self.network_devices.is_empty() {
-            true => name != "lo",
-            false => self.network_devices.contains(name),
-        });
-        let before = std::mem::replace(&mut self.networks, counters);
-        let detail = |(name, now): (&String, &(u64, u64))| {
-            let then = before.get(name).unwrap_or(now);
-            InterfaceDetail {
-                name: name.clone(),
-                received_bytes_per_second: rate(now.0, then.0, elapsed_ms),
-                sent_bytes_per_second: rate(now.1, then.1, elapsed_ms),
+    fn interfaces(&mut self, elapsed_ms: u64, is_first: bool) -> Vec<InterfaceDetail> {
+        let Some(networks) = &mut self.networks else {
+            return Vec::new();
+        };
+        networks.refresh(true);
+        let since = |bytes: u64| {
+            if is_first {
+                0
+            } else {
+                rate(bytes, 0, elapsed_ms)
             }
         };
-        self.networks.iter().map(detail).collect()
+        let mut interfaces: Vec<_> = networks
+            .iter()
+            .filter(|(name, _data)| match self.network_devices.is_empty() {
+                true => *name != "lo",
+                false => self
+                    .network_devices
+                    .iter()
+                    .any(|device| *name == device.as_str()),
+            })
+            .map(|(name, data)| InterfaceDetail {
+                name: name.to_string_lossy().into_owned(),
+                received_bytes_per_second: since(data.received()),
+                sent_bytes_per_second: since(data.transmitted()),
+            })
+            .collect();
+        interfaces.sort_by(|a, b| a.name.cmp(&b.name));
+        interfaces
     }
-}
-
-/// Bytes received and sent: the first and ninth number of each line of `/proc/net/dev`.
-fn interface_counters(text: &str) -> BTreeMap<String, (u64, u64)> {
-    let parse = |line: &str| {
-        let (name, numbers) = line.split_once(':')?;
-        let mut numbers = numbers
-            .split_whitespace()
-            .map_while(|number| number.parse().ok()); // Headings have none.
-        Some((name.trim().to_owned(), (numbers.next()?, numbers.nth(7)?)))
-    };
-    text.lines().filter_map(parse).collect()
 }
 
 fn rate(now: u64, then: u64, elapsed_ms: u64) -> u64 {
@@ -252,15 +251,6 @@ fn average(text: &str, kind: &str) -> Option<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn interface_counters_are_read_by_column() {
-        let text = "Inter-|   Receive |  Transmit\n face |bytes packets|bytes\n  eth0:1444733490 45009 0 0 0 0 0 0 2700050 28125 0 0 0 0 0 0\n";
-        assert_eq!(
-            interface_counters(text),
-            BTreeMap::from([("eth0".to_owned(), (1_444_733_490, 2_700_050))])
-        );
-    }
 
     #[test]
     fn pressure_is_read_in_hundredths_of_a_percent() {

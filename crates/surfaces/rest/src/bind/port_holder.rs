@@ -156,6 +156,27 @@ mod tests {
         assert_eq!(listener_on(heading, 7717), None);
     }
 
+    #[test]
+    fn a_child_that_inherited_a_socket_is_told_from_its_owner() {
+        let socket =
+            std::os::fd::OwnedFd::from(std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+        let number = std::os::fd::AsRawFd::as_raw_fd(&socket);
+        let link = fs::read_link(format!("/proc/self/fd/{number}")).unwrap();
+        let link = link.to_str().unwrap();
+        let mut child = std::process::Command::new("sleep");
+        let mut child = child
+            .arg("60")
+            .stdin(socket.try_clone().unwrap())
+            .spawn()
+            .unwrap();
+        let inherited = Path::new("/proc").join(child.id().to_string());
+        let found = [&inherited, Path::new("/proc/self")]
+            .map(|process| (has_open(process, link), parent_has_open(process, link)));
+        child.kill().unwrap();
+        child.wait().unwrap();
+        assert_eq!(found, [(true, true), (true, false)]);
+    }
+
     #[tokio::test]
     async fn a_listener_of_this_process_is_found_and_a_free_port_has_no_holder() {
         let listener = std::net::TcpListener::bind("[::1]:0")
