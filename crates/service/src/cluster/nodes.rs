@@ -150,7 +150,7 @@ impl Handle {
     pub(crate) fn cluster_warnings(&self, state: &ClusterState) -> Vec<String> {
         let mut warnings = Vec::from_iter(self.upgrade_warning(state));
         if state.nodes().count() == 1 {
-            warnings.push("this cluster has one machine: add others with `muster up --join <token>` (`muster token new` makes one)".to_owned());
+            warnings.push("this cluster has one machine: add others with `muster up --join <token>` (`muster token new` creates one)".to_owned());
         } else {
             warnings.extend(self.stop_risk(state));
         }

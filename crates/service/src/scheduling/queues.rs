@@ -194,7 +194,9 @@ impl Handle {
         if self.inner.consensus.state().queue(&queue).is_none() {
             let message = format!("there is no queue {queue}");
             let error = ServiceError::new(ErrorKind::NotFound, "unknown-queue", message);
-            return Err(error.hint("`muster queue ls` lists them, `muster queue create` makes one"));
+            return Err(
+                error.hint("`muster queue ls` lists them, `muster queue create` creates one")
+            );
         }
         let command = match change {
             QueueChange::Pause(request) => Command::PauseQueue(PauseQueue {

@@ -29,7 +29,7 @@ pub(crate) fn of_protection(protection: &Protection, config: &Config) -> Vec<Che
         (false, Some(why)) => Check::weak(
             "apart",
             format!("experiments see each other's processes and share /tmp: {why}"),
-            "let the node make process and mount namespaces: as root with CAP_SYS_ADMIN, or by user namespaces",
+            "allow PID and mount namespaces: run as root with CAP_SYS_ADMIN, or enable user namespaces",
         ),
         (false, None) => Check::weak(
             "apart",
@@ -61,7 +61,7 @@ fn of_keys(protection: &Protection, config: &Config) -> Check {
         (Some(why), _) if config.job_user == JobUser::Node => Check::weak(
             "keys",
             why.clone(),
-            "leave run_as out, so that they run as somebody else",
+            "remove run_as, so that jobs run as another user",
         ),
         (Some(why), _) => Check::missing("keys", why.clone(), "as it says"),
         (None, Some(hidden)) => Check::ok("keys", format!("experiments do not see {hidden}")),
@@ -125,7 +125,7 @@ pub(crate) fn of_machine(config: &Config) -> Vec<Check> {
         .allowed_mounts
         .iter()
         .map(|mount| match Path::new(&mount.path).is_dir() {
-            true => Check::ok("mount", format!("experiments may ask for {mount}")),
+            true => Check::ok("mount", format!("experiments may mount {mount}")),
             false => Check::missing(
                 "mount",
                 format!("{} is allowed, but is not a directory here", mount.path),
@@ -134,7 +134,7 @@ pub(crate) fn of_machine(config: &Config) -> Vec<Check> {
         })
         .collect();
     if checks.is_empty() {
-        let found = "experiments may ask for no directory of this machine";
+        let found = "experiments may not mount directories of this machine";
         checks.push(Check::ok("mount", found));
     }
     checks.extend(of_containers(&config.containers));

@@ -11,10 +11,10 @@ use super::sheet::{Sheet, cell};
 /// The table of all versions.
 pub(crate) fn data(view: &DataView, look: &Look) -> String {
     if view.versions.is_empty() {
-        return "no data sets: `muster data put DIR --name NAME` makes one\n".to_owned();
+        return "no data sets: `muster data put DIR --name NAME` creates one\n".to_owned();
     }
     let mut sheet = Sheet::new(
-        &["DATA SET", "FILES", "SIZE", "PUT", "BY", "PINNED BY"],
+        &["DATA SET", "FILES", "SIZE", "UPLOADED", "BY", "PINNED BY"],
         look,
     );
     for version in &view.versions {

@@ -3,7 +3,7 @@
 use api::{CheckedMachine, DoctorView};
 
 use super::amounts::plain;
-use super::look::{Look, Mood};
+use super::look::{Look, Mood, wrapped};
 
 /// The checks of each machine, with what to do below those that are not ok.
 pub(crate) fn doctor(view: &DoctorView, look: &Look) -> String {
@@ -11,12 +11,24 @@ pub(crate) fn doctor(view: &DoctorView, look: &Look) -> String {
     pages.join("\n")
 }
 
+/// The name of a check on screen. JSON keeps the released names.
+fn title(name: &str) -> &str {
+    match name {
+        "apart" => "isolation",
+        "disk room" => "disk space",
+        "end of a process tree" => "process cleanup",
+        "keys" => "node keys",
+        "writes" => "write access",
+        other => other,
+    }
+}
+
 fn page(machine: &CheckedMachine, look: &Look) -> String {
     let mut text = format!("{}\n", look.bold(&plain(&machine.name)));
     if let Some(why) = &machine.silent {
         text.push_str(&format!("  it does not answer: {}\n", plain(why)));
     }
-    let names = machine.checks.iter().map(|check| check.name.len());
+    let names = machine.checks.iter().map(|check| title(&check.name).len());
     let width = names.max().unwrap_or_default();
     for check in &machine.checks {
         let mood = match check.state.as_str() {
@@ -24,15 +36,13 @@ fn page(machine: &CheckedMachine, look: &Look) -> String {
             "missing" => Mood::Bad,
             _ => Mood::Busy,
         };
-        let state = look.paint(mood, &format!("{:<7}", plain(&check.state)));
-        let name = plain(&check.name);
-        text.push_str(&format!(
-            "  {state} {name:<width$}  {}\n",
-            plain(&check.found)
-        ));
+        let state = format!("{:<7}", plain(&check.state));
+        let prefix = format!("  {state} {:<width$}  ", plain(title(&check.name)));
+        let line = wrapped(&prefix, &check.found, look.width);
+        text += &line.replacen(&state, &look.paint(mood, &state), 1);
         if !check.advice.is_empty() {
-            let margin = " ".repeat(width);
-            text.push_str(&format!("          {margin}  → {}\n", plain(&check.advice)));
+            let prefix = format!("          {:width$}  → ", "");
+            text += &wrapped(&prefix, &check.advice, look.width);
         }
     }
     text
@@ -74,7 +84,7 @@ mod tests {
         let text = doctor(&view, &Look::plain_at(0));
         let expected = "\
 gpu1
-  ok      keys       keys found
+  ok      node keys  keys found
   missing container  container found
                      → install it
 

@@ -1,13 +1,12 @@
 //! `muster show`: a page about one experiment.
 
 use api::{
-    AttemptView, CauseView, CheckpointView, ExperimentDetail, KeptView, RankView, ResourcesView,
-    SourceView,
+    AttemptView, CauseView, CheckpointView, ExperimentDetail, KeptView, RankView, SourceView,
 };
 use types::{Dollars, Policy};
 
 use super::amounts::{ago, bytes, command_line, plain, span};
-use super::look::{Look, Mood};
+use super::look::{Look, Mood, wrapped};
 use super::{facts, outputs};
 
 /// The page: what, where, why, its attempts, what the last of them used by `used`, and its history.
@@ -41,7 +40,7 @@ pub(crate) fn experiment_page(
         page.reported(detail, look);
         return page.text;
     }
-    page.field("needs", &needs(&detail.resources, &summary.resources));
+    page.field("needs", &summary.resources);
     page.given(detail);
     page.files(detail, look);
     page.field(
@@ -150,7 +149,8 @@ impl Page {
             self.heading("History", look);
             for entry in &detail.history {
                 let line = format!("{} by {}  {}", entry.action, entry.author, entry.detail);
-                self.field(&ago(look.now_ms, entry.at), line.trim_end());
+                let when = format!("  {:<13} ", ago(look.now_ms, entry.at));
+                self.text += &wrapped(&when, line.trim_end(), look.width);
             }
         }
     }
@@ -200,7 +200,7 @@ impl Page {
             format!(", records mirrored on {}", node.name)
         });
         self.field("where", &format!("{}{mirror}", nodes.join(", ")));
-        self.field("why there", &attempt.reason);
+        self.field("placement", &attempt.reason);
         self.field("placed", &ago(look.now_ms, attempt.placed_at));
         if let Some(started) = attempt.started_at {
             let ran = span(
@@ -361,23 +361,6 @@ fn records(attempt: &AttemptView) -> String {
         0 => String::new(),
         count => format!("{} in {count} sealed segments", bytes(attempt.record_bytes)),
     }
-}
-
-fn needs(resources: &ResourcesView, text: &str) -> String {
-    let mut parts = vec![text.to_owned()];
-    if let Some(disk) = resources.disk_bytes.filter(|&disk| disk > 0) {
-        parts.push(format!("{} disk", bytes(disk)));
-    }
-    if !resources.gpu_models.is_empty() {
-        parts.push(format!("gpu model {}", resources.gpu_models.join(" or ")));
-    }
-    parts.extend(
-        resources
-            .constraints
-            .iter()
-            .map(|label| format!("label {label}")),
-    );
-    parts.join(", ")
 }
 
 fn code(source: &SourceView) -> String {

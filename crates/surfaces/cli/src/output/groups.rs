@@ -16,7 +16,7 @@ const DIGITS: usize = 6;
 /// The table of groups.
 pub(crate) fn groups(groups: &Vec<GroupSummary>, look: &Look) -> String {
     if groups.is_empty() {
-        return "no groups (`muster run --sweep` makes one)\n".to_owned();
+        return "no groups (`muster run --sweep` creates one)\n".to_owned();
     }
     let heads = ["ID", "NAME", "USER", "SUBMITTED", "EXPERIMENTS", "SWEEP"];
     let mut sheet = Sheet::new(&heads, look);

@@ -1,5 +1,26 @@
 //! How text may look: width, colours, and what time it is.
 
+use super::amounts::plain;
+
+/// `text` after `prefix`, wrapped between words at `width`. Later lines are indented as far as the first.
+pub(crate) fn wrapped(prefix: &str, text: &str, width: Option<u16>) -> String {
+    let (indent, width) = (
+        prefix.chars().count(),
+        width.map_or(usize::MAX, usize::from),
+    );
+    let mut lines: Vec<String> = Vec::new();
+    for word in plain(text).split(' ') {
+        match lines.last_mut() {
+            Some(line) if line.chars().count() + word.chars().count() < width => {
+                line.extend([" ", word])
+            }
+            Some(_) => lines.push(" ".repeat(indent) + word),
+            None => lines.push(format!("{prefix}{word}")),
+        }
+    }
+    lines.join("\n") + "\n"
+}
+
 /// How text may look.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Look {

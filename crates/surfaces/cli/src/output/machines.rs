@@ -31,10 +31,10 @@ fn hosts(machines: &[MachineView], look: &Look) -> String {
         "CPUS BUSY",
         "LOAD",
         "MEMORY",
-        "WAITS",
+        "PRESSURE",
         "DISKS",
         "NETWORK",
-        "HOTTEST",
+        "MAX TEMP",
         "ATTEMPTS",
         "NOTES",
     ];
@@ -55,7 +55,7 @@ fn hosts(machines: &[MachineView], look: &Look) -> String {
             lines(&notes(machine)),
         ]);
     }
-    sheet.text()
+    sheet.text_with_notes(1)
 }
 
 fn attempts(node: &NodeView) -> Vec<String> {
@@ -164,7 +164,7 @@ fn details(machine: &MachineView) -> &[GpuDetail] {
 
 fn gpus(machines: &[MachineView], look: &Look) -> Option<String> {
     let heads = [
-        "MACHINE", "GPU", "MODEL", "BUSY", "VRAM", "BOOKED", "OTHERS", "POWER", "HEAT", "CLOCK",
+        "MACHINE", "GPU", "MODEL", "BUSY", "VRAM", "BOOKED", "OTHERS", "POWER", "TEMP", "CLOCK",
         "NOTES",
     ];
     let mut sheet = Sheet::new(&heads, look);
@@ -177,7 +177,7 @@ fn gpus(machines: &[MachineView], look: &Look) -> Option<String> {
             is_empty = false;
         }
     }
-    (!is_empty).then(|| sheet.text())
+    (!is_empty).then(|| sheet.text_with_notes(2))
 }
 
 fn gpu_row(machine: &str, gpu: &GpuView, detail: Option<&GpuDetail>) -> Vec<Cell> {

@@ -2,8 +2,8 @@
 
 use api::{GpuView, NodeView, NodesView};
 
-use super::amounts::{bytes_of, milli, plain};
-use super::look::{Look, Mood};
+use super::amounts::{bytes_of, milli};
+use super::look::{Look, Mood, wrapped};
 use super::sheet::{Sheet, cell, lines, word};
 
 /// The table of nodes.
@@ -37,11 +37,10 @@ pub(crate) fn nodes(view: &NodesView, look: &Look) -> String {
             lines(&notes(node)),
         ]);
     }
-    let mut text = sheet.text();
+    let mut text = sheet.text_with_notes(1);
     for warning in &view.warnings {
-        text.push_str(&look.paint(Mood::Busy, "warning: "));
-        text.push_str(&plain(warning));
-        text.push('\n');
+        let line = wrapped("warning: ", warning, look.width);
+        text += &line.replacen("warning: ", &look.paint(Mood::Busy, "warning: "), 1);
     }
     text
 }

@@ -3,11 +3,11 @@
 use api::PlanView;
 use capacity::text;
 
-use super::Look;
 use super::amounts::plain;
+use super::look::{Look, wrapped};
 use super::sheet::{Sheet, cell};
 
-const WIDTH: usize = 100;
+const WIDTH: u16 = 100;
 
 pub(crate) fn plan(view: &PlanView, look: &Look) -> String {
     let title = format!(
@@ -16,11 +16,14 @@ pub(crate) fn plan(view: &PlanView, look: &Look) -> String {
         text::summary(view)
     );
     let sentences = [view.recommendation.clone(), text::details(view)].concat();
-    let assumptions = view.assumptions.iter().map(|line| wrapped(line, "- "));
+    let assumptions = view
+        .assumptions
+        .iter()
+        .map(|line| wrapped("- ", line, Some(WIDTH)));
     let mut parts = vec![
         title,
         table(&text::options(view), look),
-        wrapped(&sentences.join(" "), ""),
+        wrapped("", &sentences.join(" "), Some(WIDTH)),
     ];
     parts.extend(text::waits(view).iter().map(|waits| table(waits, look)));
     parts.push(format!(
@@ -37,18 +40,4 @@ fn table(table: &text::Table, look: &Look) -> String {
         sheet.row(row.iter().map(cell).collect());
     }
     sheet.text()
-}
-
-fn wrapped(text: &str, bullet: &str) -> String {
-    let mut lines = vec![bullet.to_owned()];
-    for word in plain(text).split(' ') {
-        match lines.last_mut() {
-            Some(line) if line.len() == bullet.len() => line.push_str(word),
-            Some(line) if line.chars().count() + word.chars().count() < WIDTH => {
-                line.extend([" ", word])
-            }
-            _ => lines.push(" ".repeat(bullet.len()) + word),
-        }
-    }
-    lines.join("\n") + "\n"
 }

@@ -9,7 +9,14 @@ use super::sheet::{Sheet, cell};
 /// The table of queues.
 pub(crate) fn queues(queues: &[QueueView], look: &Look) -> String {
     let heads = [
-        "NAME", "PRIORITY", "WEIGHT", "WAITING", "ACTIVE", "AT ONCE", "STATE", "MADE BY",
+        "NAME",
+        "PRIORITY",
+        "WEIGHT",
+        "WAITING",
+        "ACTIVE",
+        "LIMITS",
+        "STATE",
+        "CREATED BY",
     ];
     let mut sheet = Sheet::new(&heads, look);
     for queue in queues {
@@ -91,7 +98,7 @@ mod tests {
         };
         let text = queues(&[queue], &Look::plain_at(0));
         let expected = "\
-NAME     PRIORITY  WEIGHT  WAITING  ACTIVE  AT ONCE           STATE  MADE BY
+NAME     PRIORITY  WEIGHT  WAITING  ACTIVE  LIMITS            STATE  CREATED BY
 default  0         1       12       3       each user 2 gpus  open   muster
 ";
         assert_eq!(text, expected, "\n{text}");

@@ -109,9 +109,9 @@ fn instances(instances: &[InstanceView], look: &Look) -> String {
         "STATE",
         "KIND",
         "PROVIDER",
-        "AN HOUR",
+        "PER HOUR",
         "COST",
-        "ASKED FOR",
+        "REQUESTED",
         "WHY",
     ];
     let mut sheet = Sheet::new(&heads, look);
@@ -199,7 +199,7 @@ pub(crate) fn scale_checks(checks: &[ProviderCheckView], look: &Look) -> String 
     if checks.is_empty() {
         return "no node has a provider: run `muster scale init ec2`, or add [providers] to its settings".to_owned();
     }
-    let mut sheet = Sheet::new(&["PROVIDER", "CHECK", "STATE", "WHAT WAS FOUND"], look);
+    let mut sheet = Sheet::new(&["PROVIDER", "CHECK", "STATE", "DETAILS"], look);
     for check in checks {
         sheet.row(vec![
             cell(&check.provider),
@@ -217,7 +217,7 @@ pub(crate) fn cost(cost: &CostView, look: &Look) -> String {
     let heads = [
         by.as_str(),
         "COST",
-        "OF IT WASTED",
+        "WASTED",
         "GPU IDLE",
         "ATTEMPTS",
         "TIME",

@@ -9,7 +9,7 @@ use super::sheet::{Sheet, cell};
 /// The table of secrets.
 pub(crate) fn secrets(secrets: &[SecretView], look: &Look) -> String {
     if secrets.is_empty() {
-        return "no secrets: `muster secret set NAME` keeps one\n".to_owned();
+        return "no secrets: `muster secret set NAME` stores one\n".to_owned();
     }
     let mut sheet = Sheet::new(&["SECRET", "FOR", "SET", "BY", "LAST USED"], look);
     for secret in secrets {

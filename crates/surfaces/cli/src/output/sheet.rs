@@ -3,7 +3,7 @@
 use comfy_table::{Attribute, Cell, Color, ColumnConstraint, ContentArrangement, Row, Table};
 
 use super::amounts::plain;
-use super::look::{Look, Mood};
+use super::look::{Look, Mood, wrapped};
 
 /// A table without lines: bold heads, two spaces between columns.
 pub(crate) struct Sheet {
@@ -86,6 +86,29 @@ impl Sheet {
         }
     }
 
+    /// Like [`Self::text`], for a table whose last column has sentences. On a terminal they follow the table, each after the first
+    /// `naming` cells of its row.
+    pub(crate) fn text_with_notes(mut self, naming: usize) -> String {
+        let Some(column) = self
+            .table
+            .column_iter_mut()
+            .last()
+            .filter(|_| self.look.width.is_some())
+        else {
+            return self.text();
+        };
+        column.set_constraint(ColumnConstraint::Hidden);
+        let mut notes = String::new();
+        for row in self.table.row_iter() {
+            let cells: Vec<_> = row.cell_iter().map(Cell::content).collect();
+            let name = format!("{}: ", cells[..naming].join(" "));
+            for note in cells.last().into_iter().flat_map(|cell| cell.lines()) {
+                notes += &wrapped(&name, note, self.look.width);
+            }
+        }
+        self.text() + &notes
+    }
+
     /// The text, each line ended, without spaces at the ends of lines.
     pub(crate) fn text(mut self) -> String {
         for column in self.table.column_iter_mut() {
@@ -103,5 +126,36 @@ impl Sheet {
             text.push('\n');
         }
         text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notes_follow_the_table_on_a_terminal_and_are_a_column_in_a_pipe() {
+        let text = |width| {
+            let look = Look {
+                width,
+                ..Look::plain_at(0)
+            };
+            let mut sheet = Sheet::new(&["NAME", "ROLE", "NOTES"], &look);
+            sheet.row(vec![
+                cell("a"),
+                cell("leader"),
+                cell("no driver (libnvidia-ml.so.1)"),
+            ]);
+            sheet.row(vec![cell("b"), cell("voter"), cell("")]);
+            sheet.text_with_notes(1)
+        };
+        assert_eq!(
+            text(Some(24)),
+            "NAME  ROLE\na     leader\nb     voter\na: no driver\n   (libnvidia-ml.so.1)\n"
+        );
+        assert_eq!(
+            text(None),
+            "NAME  ROLE    NOTES\na     leader  no driver (libnvidia-ml.so.1)\nb     voter\n"
+        );
     }
 }

@@ -24,13 +24,13 @@ pub(crate) fn caller(caller: &CallerView) -> String {
 /// The table of people's tokens.
 pub(crate) fn user_tokens(tokens: &[UserTokenView], look: &Look) -> String {
     if tokens.is_empty() {
-        return "no user tokens; `muster user add NAME` makes one".to_owned();
+        return "no user tokens; `muster user add NAME` creates one".to_owned();
     }
     let heads = [
         "USER",
         "ROLE",
         "TOKEN",
-        "MADE",
+        "CREATED",
         "BY",
         "EXPIRES",
         "LAST USED",
@@ -54,9 +54,9 @@ pub(crate) fn user_tokens(tokens: &[UserTokenView], look: &Look) -> String {
 /// The table of join tokens.
 pub(crate) fn join_tokens(tokens: &[JoinTokenView], look: &Look) -> String {
     if tokens.is_empty() {
-        return "no join tokens; `muster token new` makes one".to_owned();
+        return "no join tokens; `muster token new` creates one".to_owned();
     }
-    let heads = ["TOKEN", "STATE", "USES LEFT", "EXPIRES", "MADE BY"];
+    let heads = ["TOKEN", "STATE", "USES LEFT", "EXPIRES", "CREATED BY"];
     let mut sheet = Sheet::new(&heads, look);
     for token in tokens {
         sheet.row(vec![
@@ -105,7 +105,7 @@ mod tests {
         ];
         let text = user_tokens(&tokens, &Look::plain_at(7_200_000));
         let expected = "\
-USER  ROLE    TOKEN  MADE     BY      EXPIRES          LAST USED
+USER  ROLE    TOKEN  CREATED  BY      EXPIRES          LAST USED
 ada   member  t-1    2 h ago  root@a  in 2 h 0 min     1 h ago
 ada   member  t-2    2 h ago  root@a  expired 1 h ago  never
 ada   member  t-3    2 h ago  root@a  never            never

@@ -26,8 +26,8 @@ pub(crate) fn verification(seen: &Verification, look: &Look) -> String {
             "VERDICT",
             "POINTS",
             "LAST",
-            "THEN",
-            "GREATEST DIFFERENCE",
+            "REPEATED",
+            "MAX DIFFERENCE",
             "NOTE",
         ];
         let mut sheet = Sheet::new(&heads, look);
@@ -57,7 +57,7 @@ pub(crate) fn verification(seen: &Verification, look: &Look) -> String {
         text.push_str(&format!("\n{}", sheet.text()));
     }
     if !seen.differences.is_empty() {
-        let mut sheet = Sheet::new(&["ALSO NOT THE SAME", "ORIGINAL", "REPETITION"], look);
+        let mut sheet = Sheet::new(&["OTHER DIFFERENCE", "ORIGINAL", "REPETITION"], look);
         for one in &seen.differences {
             sheet.row(vec![
                 cell(&one.what),

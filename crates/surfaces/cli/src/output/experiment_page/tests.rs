@@ -94,9 +94,9 @@ fn detail() -> ExperimentDetail {
             spec: "00".into(),
             summary: "uv.lock, 3 packages, with hashes".into(),
         }),
-        resources: ResourcesView {
+        resources: api::ResourcesView {
             gpu_models: vec!["H100".into(), "A100".into()],
-            ..ResourcesView::default()
+            ..api::ResourcesView::default()
         },
         retries_node_lost: 3,
         retries_failed: 0,
@@ -139,7 +139,7 @@ digits  0a1b2c3d  queued
   why           needs 8 cpus, 4 are free
   command       python3 train.py --lr 0.05
   directory     examples/digits
-  needs         1 cpus, 1 GiB memory, gpu model H100 or A100
+  needs         1 cpus, 1 GiB memory
   code          commit 0123456789ab with changes of https://example.org/x.git, 12 files, 4 KiB
   packages      uv.lock, 3 packages, with hashes
   variables     SEED=1
@@ -152,7 +152,7 @@ digits  0a1b2c3d  queued
 
 Attempt 1
   where         n2, records mirrored on n3
-  why there     fewest left over
+  placement     fewest left over
   placed        3 min ago
   started       3 min ago, ran 1 min 0 s
   system        Debian GNU/Linux 12, kernel 6.1.0

@@ -69,14 +69,14 @@ within-tolerance: 1 of 2 metrics and outputs are within tolerance
 original    0a1b2c3d, attempt 1 on n1, started 1970-01-01T00:00:01.000Z, submitted by ana@n1
 repetition  9z8y7x6w, attempt 1 on n2, started 1970-01-01T00:00:01.000Z, submitted by ana@n1
 
-METRIC  VERDICT           POINTS  LAST  THEN       GREATEST DIFFERENCE  NOTE
+METRIC  VERDICT           POINTS  LAST  REPEATED   MAX DIFFERENCE       NOTE
 loss    within-tolerance  3       0.5   0.5000001  0.0000001 at step 2
 
 OUTPUT        VERDICT    ORIGINAL      REPETITION
 </script>.pt  identical  abababababab  abababababab
 
-ALSO NOT THE SAME  ORIGINAL  REPETITION
-machines           n1        n2
+OTHER DIFFERENCE  ORIGINAL  REPETITION
+machines          n1        n2
 ";
     let text: Vec<&str> = text.lines().map(str::trim_end).collect();
     let expected: Vec<&str> = expected.lines().collect();
