@@ -46,7 +46,9 @@ export function PlanResult({ plan }: { plan: Plan }): ReactNode {
       <Card
         title={`${plan.title}: ${count(plan.jobs, "job")}`}
         actions={
-          isLong && <Toggle label="Also options that are dearer and slower" checked={showsAll} onChange={setShowsAll} />
+          isLong && (
+            <Toggle label="Include options that cost more and are slower" checked={showsAll} onChange={setShowsAll} />
+          )
         }
       >
         <Table<Row>
