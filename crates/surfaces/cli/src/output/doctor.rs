@@ -41,8 +41,8 @@ fn page(machine: &CheckedMachine, look: &Look) -> String {
         let line = wrapped(&prefix, &check.found, look.width);
         text += &line.replacen(&state, &look.paint(mood, &state), 1);
         if !check.advice.is_empty() {
-            let prefix = format!("          {:width$}  → ", "");
-            text += &wrapped(&prefix, &check.advice, look.width);
+            // Not wrapped, because it may have a command to copy.
+            text += &format!("          {:width$}  → {}\n", "", plain(&check.advice));
         }
     }
     text

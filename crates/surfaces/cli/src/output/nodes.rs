@@ -2,8 +2,8 @@
 
 use api::{GpuView, NodeView, NodesView};
 
-use super::amounts::{bytes_of, milli};
-use super::look::{Look, Mood, wrapped};
+use super::amounts::{bytes_of, milli, plain};
+use super::look::{Look, Mood};
 use super::sheet::{Sheet, cell, lines, word};
 
 /// The table of nodes.
@@ -39,8 +39,9 @@ pub(crate) fn nodes(view: &NodesView, look: &Look) -> String {
     }
     let mut text = sheet.text_with_notes(1);
     for warning in &view.warnings {
-        let line = wrapped("warning: ", warning, look.width);
-        text += &line.replacen("warning: ", &look.paint(Mood::Busy, "warning: "), 1);
+        text.push_str(&look.paint(Mood::Busy, "warning: "));
+        text.push_str(&plain(warning));
+        text.push('\n');
     }
     text
 }
