@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use tokio::process::Command;
 use tokio::sync::Mutex;
 
+use super::index;
 use super::python::{self, Python};
 use crate::os::programs::on_path;
 use crate::os::remove_tree::remove_tree;
@@ -61,7 +62,8 @@ impl Tools {
                 let any = python::find("", variables).await;
                 let any =
                     any.map_err(|_none| "uv is not there, and cannot be installed".to_owned())?;
-                self.uv(&any, variables).await?
+                let settings = index::settings(&any, &index::of_node(), variables).await;
+                self.uv(&any, &[variables, &settings].concat()).await?
             }
         };
         let _installing = self.installing.lock().await;
@@ -193,25 +195,47 @@ async fn install(
     let text = |error: std::io::Error| error.to_string();
     remove_tree(&new).map_err(text)?;
     std::fs::create_dir_all(&new).map_err(text)?;
-    let run = Command::new(&python.executable)
-        .args(["-m", "pip", "install", "--disable-pip-version-check"])
+    let mut interpreter = PathBuf::from(&python.executable);
+    let bootstrap = new.join("bootstrap");
+    let mut has_pip = Command::new(&interpreter);
+    has_pip.args(["-m", "pip", "--version"]);
+    if run(&mut has_pip, variables).await.is_err() {
+        // Debian's python3-venv provides pip only inside virtual environments.
+        let mut venv = Command::new(&interpreter);
+        venv.args(["-m", "venv"]).arg(&bootstrap);
+        run(&mut venv, variables).await.map_err(|why| {
+            format!("Python has no pip, and its venv module failed; install python3-venv: {why}")
+        })?;
+        interpreter = bootstrap.join("bin/python");
+    }
+    let mut pip = Command::new(&interpreter);
+    pip.args(["-m", "pip", "install", "--disable-pip-version-check"])
         .args(["--no-input", "--no-deps", "--only-binary", ":all:"])
         .args(["--retries", "1", "--timeout", "15", "--quiet", "--target"])
         .arg(&new)
-        .arg("uv")
+        .arg("uv");
+    run(&mut pip, variables).await?;
+    remove_tree(&bootstrap).map_err(text)?;
+    std::fs::rename(&new, own).map_err(text)
+}
+
+/// Runs one step of the installation. The error is the last line of its standard error.
+async fn run(command: &mut Command, variables: &[(String, String)]) -> Result<(), String> {
+    let run = command
         .env_clear()
         .envs(variables.iter().map(|(name, value)| (name, value)))
+        .current_dir("/")
         .stdin(Stdio::null())
         .kill_on_drop(true)
         .output();
     let output = match tokio::time::timeout(PATIENCE, run).await {
-        Ok(run) => run.map_err(text)?,
-        Err(_late) => return Err(format!("pip took over {} s", PATIENCE.as_secs())),
+        Ok(run) => run.map_err(|error| error.to_string())?,
+        Err(_late) => return Err(format!("timed out after {} s", PATIENCE.as_secs())),
     };
-    if !output.status.success() {
-        let said = String::from_utf8_lossy(&output.stderr);
-        let line = said.lines().rfind(|line| !line.trim().is_empty());
-        return Err(line.unwrap_or("pip failed without a message").to_owned());
+    if output.status.success() {
+        return Ok(());
     }
-    std::fs::rename(&new, own).map_err(text)
+    let said = String::from_utf8_lossy(&output.stderr);
+    let line = said.lines().rfind(|line| !line.trim().is_empty());
+    Err(line.map_or_else(|| output.status.to_string(), str::to_owned))
 }
