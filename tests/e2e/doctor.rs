@@ -2,11 +2,13 @@
 
 use std::process::Command;
 
-use fake_nvml::World;
+use fake_nvml::{Fake, World};
 use service::view::{CheckView, DoctorView};
 
-use crate::gpus::{machine_with, wait_offered};
-use crate::harness::{Lab, Node, run};
+use crate::environments::Index;
+use crate::gpus::wait_offered;
+use crate::harness::skip::say_skipped;
+use crate::harness::{Lab, Node, cluster_of, run};
 
 /// The driver API as far as the GPU test uses it, on host memory. `cuInit` returns `$INIT`.
 const FAKE_CUDA: &str = r#"
@@ -41,7 +43,8 @@ fn test_jobs(node: &Node) -> Vec<(String, CheckView)> {
 #[test]
 fn a_job_runs_on_each_node_and_across_two_but_not_on_a_drained_one() {
     let lab = Lab::new();
-    let [a, _b, _c] = lab.three();
+    let index = Index::new(&lab);
+    let [a, _b, _c] = cluster_of(["a", "b", "c"].map(|name| index.told(lab.machine(name))));
     a.muster(&["node", "drain", "c"]).success();
     let checks = test_jobs(&a);
     let found: Vec<_> = checks
@@ -52,8 +55,10 @@ fn a_job_runs_on_each_node_and_across_two_but_not_on_a_drained_one() {
         found,
         [
             "a test job ok",
+            "a test environment missing",
             "a test on 2 nodes ok",
             "b test job ok",
+            "b test environment missing",
             "c test job weak"
         ],
         "{checks:#?}"
@@ -65,7 +70,20 @@ fn a_gpu_that_nvml_lists_but_cuda_cannot_use_is_reported_with_a_remedy() {
     let lab = Lab::new();
     let mut world = World::named("4xa10g").unwrap();
     world.gpus.truncate(1);
-    let (node, _fake) = machine_with(&lab, &world, &[]);
+    let index = Index::new(&lab);
+    let node = index.told(lab.machine("a"));
+    let driver = lab.path().join("driver");
+    std::fs::create_dir(&driver).unwrap();
+    let fake = Fake::new(&driver, &world).unwrap();
+    let file = node.data().join("muster.toml");
+    let settings = std::fs::read_to_string(&file).unwrap();
+    let library = fake.library();
+    std::fs::write(
+        file,
+        format!("{settings}nvml_path = \"{}\"\n", library.display()),
+    )
+    .unwrap();
+    node.up(&["--new"]);
     wait_offered(&node, 1);
     let checks = test_jobs(&node);
     let (_, gpu) = checks
@@ -105,4 +123,76 @@ fn the_gpu_test_passes_on_a_working_driver_and_explains_its_errors() {
     assert_eq!(probe("0", "2").success(), "CUDA works\n");
     assert!(probe("0", "3").failure(1).contains("sees 2 of 3"));
     assert!(probe("999", "2").failure(1).contains("nvidia-modprobe"));
+}
+
+/// Packs a uv program as a wheel in an index directory.
+const UV_WHEEL: &str = r"
+import os, sys, zipfile
+directory, program = sys.argv[1:]
+os.makedirs(directory)
+with zipfile.ZipFile(directory + '/uv-1-py3-none-any.whl', 'w') as wheel:
+    wheel.write(program, 'uv-1.data/scripts/uv')
+    wheel.writestr('uv-1.dist-info/METADATA', 'Metadata-Version: 2.1\nName: uv\nVersion: 1\n')
+    wheel.writestr('uv-1.dist-info/WHEEL', 'Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n')
+    wheel.writestr('uv-1.dist-info/RECORD', '')
+";
+
+/// A node as on Debian with python3-venv: its Python has no pip module, and uv is not installed.
+fn node_without_pip(lab: &Lab, index: &Index) -> Node {
+    let python = lab.path().join("python");
+    let mut venv = Command::new("/usr/bin/python3");
+    venv.args(["-m", "venv", "--without-pip"]).arg(&python);
+    run(&mut venv, "venv").success();
+    // The node uses an environment's base interpreter, so this one is made its own base.
+    let site = std::fs::read_dir(python.join("lib")).unwrap().next();
+    std::fs::write(
+        site.unwrap().unwrap().path().join("site-packages/base.pth"),
+        "import sys; sys._base_executable = sys._base_executable if 'venv' in sys.orig_argv else sys.executable\n",
+    )
+    .unwrap();
+    let mut node = index.told(lab.machine("a"));
+    let path = format!("{}/bin:/usr/bin:/bin", python.display());
+    node.variables.push(("PATH".to_owned(), path));
+    node.up(&["--new"]);
+    node
+}
+
+fn environment_check(node: &Node) -> CheckView {
+    let mut checks = test_jobs(node).into_iter().map(|(_, check)| check);
+    checks
+        .find(|check| check.name == "test environment")
+        .unwrap()
+}
+
+#[test]
+fn a_node_without_pip_installs_uv_and_builds_a_locked_project() {
+    let Ok(uv) = std::env::var("E2E_UV") else {
+        say_skipped("E2E_UV does not name a directory with uv");
+        return;
+    };
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let mut pack = Command::new("python3");
+    pack.args(["-c", UV_WHEEL])
+        .arg(lab.path().join("index/simple/uv"));
+    run(pack.arg(format!("{uv}/uv")), "python3").success();
+    let node = node_without_pip(&lab, &index);
+    let check = environment_check(&node);
+    assert!(
+        check.state == "missing" && check.found.contains("six"),
+        "{check:?}"
+    );
+    index.offer("six", "1.0");
+    let check = environment_check(&node);
+    assert_eq!(check.state, "ok", "{check:?}");
+}
+
+#[test]
+fn an_index_without_uv_is_reported_with_a_remedy() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let check = environment_check(&node_without_pip(&lab, &index));
+    assert_eq!(check.state, "missing");
+    assert!(check.found.contains("cannot install uv"), "{check:?}");
+    assert!(check.advice.contains("PIP_INDEX_URL"), "{check:?}");
 }

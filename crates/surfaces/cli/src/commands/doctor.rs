@@ -1,5 +1,6 @@
 //! `muster doctor`.
 
+mod environment;
 mod jobs;
 
 use std::process::ExitCode;
@@ -17,7 +18,7 @@ pub struct Arguments {
     /// Only these nodes: names, ids or prefixes
     #[arg(value_name = "NODE")]
     machines: Vec<String>,
-    /// Also run a tiny job on each node and on its free GPUs, and one across two nodes
+    /// Also test each node with real jobs: a plain one, a Python environment, its free GPUs, and one across two nodes
     #[arg(long)]
     run: bool,
     /// How long those jobs may take

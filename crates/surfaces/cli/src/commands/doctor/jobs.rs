@@ -9,14 +9,15 @@ use api::{
 use hyper::Method;
 use tokio::time::Instant;
 
-use super::Session;
+use super::{Session, environment};
 use crate::capture::{CaptureOptions, capture_plain};
 use crate::client::{Payload, Request, parse};
 use crate::error::Error;
 use crate::logs::{LogQuery, LogReader};
 use crate::upload::upload;
 
-const SCRIPTS: [(&str, &str); 3] = [
+const SCRIPTS: [(&str, &str); 4] = [
+    ("packages.py", environment::SCRIPT),
     ("job.sh", include_str!("job.sh")),
     ("gpu.py", include_str!("gpu.py")),
     ("gang.py", include_str!("gang.py")),
@@ -31,6 +32,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Plain,
+    Environment,
     Gpus(usize),
     Gang,
 }
@@ -55,9 +57,13 @@ pub(super) async fn add_checks(
     nodes.sort_by_key(|node| &node.name);
     let (probes, mut checks) = plan(&nodes);
     let source = upload_scripts(session).await?;
+    let packages = environment::store(session).await?;
     let mut submitted = Vec::new();
     for probe in probes {
-        let request = probe.request(&source, timeout);
+        let mut request = probe.request(&source, timeout);
+        if probe.kind == Kind::Environment {
+            request.environment.clone_from(&packages);
+        }
         let reply = session
             .change(|| Request::json("/experiments", &request).making_copies())
             .await?;
@@ -122,7 +128,11 @@ fn plan(nodes: &[&NodeView]) -> (Vec<Probe>, Vec<(String, CheckView)>) {
                 "not run: in use or not offered".to_owned(),
             );
         }
-        let kinds = [Some(Kind::Plain), (gpus > 0).then_some(Kind::Gpus(gpus))];
+        let kinds = [
+            Some(Kind::Plain),
+            Some(Kind::Environment),
+            (gpus > 0).then_some(Kind::Gpus(gpus)),
+        ];
         probes.extend(kinds.into_iter().flatten().map(|kind| Probe {
             kind,
             node: node.name.clone(),
@@ -171,6 +181,7 @@ impl Kind {
     fn check(self, state: &str, found: String, advice: &str) -> CheckView {
         let name = match self {
             Self::Plain => "test job".to_owned(),
+            Self::Environment => "test environment".to_owned(),
             Self::Gpus(1) => "test on 1 GPU".to_owned(),
             Self::Gpus(count) => format!("test on {count} GPUs"),
             Self::Gang => "test on 2 nodes".to_owned(),
@@ -194,6 +205,7 @@ impl Probe {
         };
         let (name, command) = match self.kind {
             Kind::Plain => ("job", "sh job.sh".to_owned()),
+            Kind::Environment => ("environment", environment::COMMAND.to_owned()),
             Kind::Gpus(count) => {
                 (resources.gpu_milli, resources.memory_bytes) =
                     (Some(count as u64 * 1_000), Some(GPU_JOB_MEMORY_BYTES));
@@ -256,6 +268,10 @@ impl Probe {
             if let Some((found, advice)) = lines.lines().find_map(|line| line.split_once(" => ")) {
                 return failed(format!("{id}: {found}"), advice);
             }
+            if self.kind == Kind::Environment {
+                let cause = build_failure(&lines, &detail);
+                return failed(format!("{id}: {cause}"), environment::ADVICE);
+            }
             let advice = detail
                 .cause
                 .and_then(|cause| cause.advice.into_iter().next());
@@ -280,6 +296,19 @@ impl Probe {
             .kind
             .check("ok", format!("{last} ({})", nodes.join(", ")), ""))
     }
+}
+
+/// Why uv could not be installed, or else the evidence of the job's end.
+fn build_failure(log: &str, detail: &ExperimentDetail) -> String {
+    let no_uv = log.lines().find_map(|line| {
+        let (_, rest) = line.split_once("no uv here (")?;
+        Some(format!("cannot install uv: {}", rest.rsplit_once(')')?.0))
+    });
+    no_uv.unwrap_or_else(|| {
+        let evidence = detail.cause.iter().flat_map(|cause| &cause.evidence);
+        let lines: Vec<_> = evidence.map(|line| line.trim()).collect();
+        format!("{} {}", detail.summary.reason, lines.join(" "))
+    })
 }
 
 const PORTS: &str = "open ports 7718 and 7719, TCP and UDP, between the nodes";
