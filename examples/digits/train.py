@@ -4,10 +4,12 @@
 The network has one hidden layer (64 pixels -> hidden units with ReLU -> 10 classes) and learns by
 stochastic gradient descent with momentum on mini-batches. The same seed gives the same numbers.
 Each epoch prints one line `metric: loss=... accuracy=... step=N`, which is what an experiment shows.
+The trained weights are written to `model.json`.
 """
 
 import argparse
 import csv
+import json
 import math
 import pathlib
 import random
@@ -129,6 +131,7 @@ def main():
         loss, right = train_epoch(network, train, velocities, args.lr)
         print(f"metric: loss={loss:.6f} accuracy={right:.4f} step={epoch}", flush=True)
     print(f"test accuracy {accuracy(network, test):.4f}", flush=True)
+    pathlib.Path("model.json").write_text(json.dumps({"first": network.first, "second": network.second}))
 
 
 if __name__ == "__main__":
