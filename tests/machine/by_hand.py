@@ -1,0 +1,32 @@
+"""Steps that run nodes in terminals of the ordinary account, before the service is started."""
+
+from __future__ import annotations
+
+from guest import expect
+from installation import JOIN_TOKEN
+from lab import Lab
+
+
+def demo(lab: Lab) -> None:
+    terminal = lab.gpu1.terminal("demo", lab.printed("muster demo"))
+    terminal.read("(?i)ctrl-c")
+    terminal.interrupt()
+    print(terminal.log.read_text())
+    assert not lab.gpu1.succeeds("pgrep --exact muster"), "the demo left a process"
+
+
+def cluster(lab: Lab) -> None:
+    """The second guest also plays gpu3 and the laptop, with their own directories and ports."""
+    terminals = [lab.gpu1.terminal("up-gpu1", lab.printed(r"gpu1\$"))]
+    token = terminals[0].read(JOIN_TOKEN + r"(?=\s)")
+    for name, port in (("gpu2", 0), ("gpu3", 7720), ("laptop", 7730)):
+        command = lab.printed(rf"{name}\$ muster up", {"TOKEN": token})
+        if port:
+            command = f"MUSTER_NAME={name} MUSTER_DATA_DIR=~/{name} MUSTER_PORT={port} MUSTER_LISTEN=0.0.0.0:{port + 1} {command}"
+        terminals.append(lab.gpu2.terminal(f"up-{name}", command))
+        terminals[-1].read("API http")
+    report = lab.gpu2.run("MUSTER_NODE=laptop " + lab.printed(r"laptop\$ muster doctor"))
+    for name in ("gpu1", "gpu2", "gpu3"):
+        expect(name, report)
+    for terminal in reversed(terminals):
+        terminal.interrupt()
