@@ -270,7 +270,7 @@ mod tests {
         let token = format!("muster1.{}", "1".repeat(250));
         let script = boot_script(&launch(&["up", "--join", &token]), &binary).unwrap();
         println!("{} bytes\n{script}", script.len());
-        assert!(script.len() <= 4 << 10, "{}", script.len());
+        assert!(script.len() <= 5 << 10, "{}", script.len());
         assert!(
             !script.contains("@S") && !script.contains("@V"),
             "a mark was left"

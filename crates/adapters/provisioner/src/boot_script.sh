@@ -17,6 +17,12 @@ done
 E
 cat >up <<'E'
 export HOME=/root MUSTER_SELF_END=@SECONDS@s MUSTER_SELF_END_FILE=/run/muster/end
+# The instance store of a Deep Learning image is faster than the system disk. A node stays on the disk where it began.
+s=/opt/dlami/nvme
+free() { df -Pk $1 | awk 'END { print $4 }'; }
+if [ ! -e /var/lib/muster/node.key ] && mountpoint -q $s; then
+  [ ! -d $s/muster ] && [ "$(free $s)" -lt "$(free /var/lib)" ] || export MUSTER_DATA_DIR=$s/muster
+fi
 @VARIABLES@
 # Started again from here, in the node's leaf: systemd before 254 cannot while attempts run.
 c=/sys/fs/cgroup$(sed -n 's/^0:://p' /proc/self/cgroup)
@@ -24,7 +30,7 @@ case $c in */muster-up.service) [ -d $c ] && mkdir -p $c/node && echo $$ >$c/nod
 trap 'kill $!; wait; exit 0' TERM
 until /usr/local/bin/muster @ARGUMENTS@ & wait $!; do sleep 2; done
 E
-# start NAME RESTART: now, and at each boot.
+# start NAME RESTART [WANTS AFTER]: now, and at each boot. It does not wait: those units may be waiting for cloud-init.
 start() {
   if [ ! -d /run/systemd/system ]; then
     setsid sh $l/"$1" </dev/null &
@@ -32,8 +38,8 @@ start() {
   fi
   cat >/etc/systemd/system/muster-"$1".service <<E
 [Unit]
-Wants=network-online.target
-After=network-online.target
+Wants=$3
+After=$3 $4
 StartLimitIntervalSec=0
 [Service]
 ExecStart=/bin/sh $l/$1
@@ -51,7 +57,7 @@ StandardError=journal+console
 WantedBy=multi-user.target
 E
   systemctl daemon-reload
-  systemctl enable --now muster-"$1"
+  systemctl enable --now --no-block muster-"$1"
 }
 start end always
 ok() { echo "$h  $1" | sha256sum -c >/dev/null 2>&1; }
@@ -71,4 +77,4 @@ done
 # Built for another architecture or a newer glibc: the console says which.
 $b --version || { shutdown -h now; exit 1; }
 echo "muster: starting the node"
-start up on-failure
+start up on-failure network-online.target 'nvidia-fabricmanager.service dlami-nvme.service'
