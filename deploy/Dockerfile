@@ -1,8 +1,11 @@
 # A node in a container. From the root of the repository:
 #
 #   docker build -f deploy/Dockerfile -t muster .
-#   docker run -d --name muster --init --network host --gpus all \
-#     -v muster:/var/lib/muster -v /run/muster:/run/muster muster --join TOKEN
+#   docker run -d --name muster --init --network host --gpus all --shm-size 8g \
+#     -v muster:/var/lib/muster muster --join TOKEN
+#   docker exec muster muster nodes
+#
+# Data loaders pass batches through /dev/shm, which has only 64 MB by default.
 #
 # It can rent machines of Amazon EC2: that program takes 8 GB of memory to build, and `--build-arg CLOUD=none` leaves it out.
 #
