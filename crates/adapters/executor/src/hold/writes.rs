@@ -3,11 +3,11 @@
 use std::io;
 
 use landlock::{
-    ABI, AccessFs, Ruleset, RulesetAttr as _, RulesetCreatedAttr as _, RulesetStatus,
-    path_beneath_rules,
+    ABI, AccessFs, CompatLevel, Compatible as _, Ruleset, RulesetAttr as _,
+    RulesetCreatedAttr as _, RulesetStatus, path_beneath_rules,
 };
 
-/// Rights of Linux 6.2; an older kernel holds to those that it knows, from 5.13 on.
+/// Rights of Linux 6.2; an older kernel holds to those that it knows, from 5.19 on.
 const RIGHTS: ABI = ABI::V3;
 /// Devices, among them GPUs, terminals and shared memory, and what a process says of itself.
 const ALWAYS: [&str; 2] = ["/dev", "/proc"];
@@ -16,7 +16,12 @@ const ALWAYS: [&str; 2] = ["/dev", "/proc"];
 pub(super) fn limit(directories: &[&str]) -> io::Result<()> {
     let access = AccessFs::from_write(RIGHTS);
     let places = ALWAYS.iter().chain(directories);
+    // ABI 1 cannot grant `Refer`, so it would deny every rename between directories.
     let status = Ruleset::default()
+        .set_compatibility(CompatLevel::HardRequirement)
+        .handle_access(AccessFs::Refer)
+        .map_err(|_unsupported| io::Error::other("this kernel lacks Landlock ABI 2 (Linux 5.19)"))?
+        .set_compatibility(CompatLevel::BestEffort)
         .handle_access(access)
         .and_then(Ruleset::create)
         .and_then(|rules| rules.add_rules(path_beneath_rules(places, access)))

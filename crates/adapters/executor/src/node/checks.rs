@@ -50,7 +50,7 @@ pub(crate) fn of_protection(protection: &Protection, config: &Config) -> Vec<Che
         (Err(why), false) => Check::weak(
             "writes",
             format!("experiments write wherever their user may, also where they --mount read-only: {why}"),
-            "use Linux 5.13 or later, with landlock among its security modules (lsm=)",
+            "use Linux 5.19 or later, with landlock among its security modules (lsm=)",
         ),
     });
     checks

@@ -51,12 +51,12 @@ impl Handle {
     /// What a person should know: jobs can read the node's keys, or are not held to what they asked for, and why.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
-        let keys = self.shared.protection.warning.clone();
+        let sandbox = self.shared.protection.warnings();
         let limits = match self.shared.config.use_cgroups {
             true => self.shared.cgroups.warning(),
             false => Some("experiments are not limited in their memory and cores here: `cgroups = false` in its settings".to_owned()),
         };
-        keys.into_iter().chain(limits).collect()
+        sandbox.chain(limits).collect()
     }
 
     /// Experiments of people who have an account on this machine run as them.

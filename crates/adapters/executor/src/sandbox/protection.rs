@@ -285,6 +285,19 @@ impl Protection {
         !self.allowed.is_empty() && self.choice != JobUser::Node && self.limits_writes.is_ok()
     }
 
+    /// Where jobs are less confined than the settings ask.
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+        let keys = self.warning.clone();
+        keys.into_iter().chain(self.unlimited_writes())
+    }
+
+    /// A warning if `mounts.allowed` asks for write limits that the kernel cannot enforce.
+    fn unlimited_writes(&self) -> Option<String> {
+        let why = self.limits_writes.as_ref().err()?;
+        (!self.allowed.is_empty())
+            .then(|| format!("mounts.allowed does not limit where experiments write: {why}"))
+    }
+
     fn writes(&self, wanted: &WantedAttempt, own: Option<&Account>) -> Vec<String> {
         let mounts = wanted.spec.sandbox.mounts.iter();
         let mounts = mounts.filter(|mount| !mount.read_only);
