@@ -21,7 +21,7 @@ use crate::attempt::protocol::StopReason;
 use crate::attempt::stored::{Ended, Order, OrderV1};
 use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::environments::Failure;
-use crate::os::accounts::closed_to;
+use crate::os::accounts::{closed_to, own_name};
 use crate::os::clock::{boottime_ms, wall_clock};
 use crate::os::durable_file;
 use crate::sandbox::containers::{ContainerKind, ContainerOrder};
@@ -303,6 +303,10 @@ fn order(
     let mut host = shared.host_variables.clone();
     if confinement.container.is_some() {
         host.retain(|(name, _)| applies_in_images(name));
+        // The image has no entry for this user, so Python's `getpass.getuser()` needs these.
+        let user = confinement.account.as_ref();
+        let user = user.map_or_else(own_name, |account| account.name.clone());
+        host.extend(["USER", "LOGNAME"].map(|name| (name.to_owned(), user.clone())));
     }
     if plan.cache.is_some() {
         host.push(("HOME".to_owned(), temporary.to_owned()));

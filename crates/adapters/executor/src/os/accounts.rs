@@ -62,6 +62,12 @@ fn passwd_entry(name: &str) -> Result<Account, String> {
     parse_passwd(&entry).ok_or_else(unknown)
 }
 
+/// The name of this process's user, or its number if it has no account.
+pub(crate) fn own_name() -> String {
+    let number = rustix::process::getuid().as_raw().to_string();
+    passwd_entry(&number).map_or(number, |account| account.name)
+}
+
 fn with_groups(mut account: Account) -> Result<Account, String> {
     let groups = answer("id", &["-G", &account.name])?.unwrap_or_default();
     let groups = groups.split_ascii_whitespace();

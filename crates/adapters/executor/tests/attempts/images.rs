@@ -260,7 +260,7 @@ async fn a_command_in_an_image_is_run_recorded_and_ended_as_any_other() {
         let lent = lab.private().with_file_name("lent");
         let mut node = node(&lab, &images, &lent).await;
         let script = format!(
-            "id -u; pwd; echo \"$WORD\"; echo made > out; cat {lent}/file; touch {lent}/new; echo loud >&2; cat /etc/passwd; exit 7",
+            "id -u; echo $USER $LOGNAME; pwd; echo \"$WORD\"; echo made > out; cat {lent}/file; touch {lent}/new; echo loud >&2; cat /etc/passwd; exit 7",
             lent = lent.display()
         );
         node.handle
@@ -272,7 +272,10 @@ async fn a_command_in_an_image_is_run_recorded_and_ended_as_any_other() {
         let out = console(&records, ConsoleStream::Stdout);
         let err = console(&records, ConsoleStream::Stderr);
         let work = lab.attempt(1).join("work");
-        let expected = format!("65534\n{}\na  'b' \"c\"\nlent\n", types::WORKSPACE_PATH);
+        let expected = format!(
+            "65534\nnobody nobody\n{}\na  'b' \"c\"\nlent\n",
+            types::WORKSPACE_PATH
+        );
         assert!(out.starts_with(&expected), "{kind:?} {out}{err}");
         assert_eq!(ended.cause.kind, CauseKind::ExitCode(7), "{ended:?} {err}");
         assert!(err.contains("loud\n") && err.contains("Read-only"), "{err}");
