@@ -445,6 +445,7 @@ fn code_without_a_list_has_the_packages_that_it_imports_here() {
 /// Does what `conda env update` does, with packages that it invents.
 const CONDA: &str = r#"#!/bin/sh
 set -e
+test "$1" != shell.posix || exit 0
 test "$1 $2 $3 $5" = "env update --prefix --file"
 test -e "$4/conda-meta/history"
 mkdir -p "$4/bin"
@@ -518,6 +519,13 @@ for version in versions:
     program = f"#!/bin/sh\necho solver {version} {build}\n".encode()
     paths = dict(paths_version=1, paths=[dict(_path="bin/solver", path_type="hardlink", size_in_bytes=len(program), sha256=hashlib.sha256(program).hexdigest())])
     files = {"bin/solver": program, "info/index.json": json.dumps(about).encode(), "info/paths.json": json.dumps(paths).encode(), "info/files": b"bin/solver\n"}
+    for path, content in {
+        "etc/conda/activate.d/solver.sh": b'[[ -d $CONDA_PREFIX ]] && export FROM_SCRIPT="$HOME/solver" CHOSEN=script\n',
+        "etc/conda/env_vars.d/solver.json": b'{"FROM_PACKAGE": "package"}',
+    }.items():
+        files[path] = content
+        paths["paths"].append(dict(_path=path, path_type="hardlink", size_in_bytes=len(content), sha256=hashlib.sha256(content).hexdigest()))
+    files["info/paths.json"] = json.dumps(paths).encode()
     written = io.BytesIO()
     with tarfile.open(fileobj=written, mode="w:bz2") as archive:
         for name, content in files.items():
@@ -581,4 +589,35 @@ fn a_repetition_has_the_packages_of_conda_that_the_original_had() {
     offer(&["2.0-b", "3.0-a"]);
     let said = says(&again(&second), "solver 2.0 b\n");
     assert!(said.contains("others of the same versions"), "{said}");
+}
+
+#[test]
+fn a_conda_environment_is_activated_and_explicit_variables_win() {
+    let has = |program: &&str| Command::new(program).arg("--version").output().is_ok();
+    if !["micromamba", "conda"].iter().any(has) {
+        say_skipped("neither micromamba nor conda is installed");
+        return;
+    }
+    let lab = Lab::new();
+    let channel = lab.path().join("channel");
+    let mut command = Command::new("python3");
+    command.args(["-c", CHANNEL]).arg(&channel).arg("1.0-a");
+    run(&mut command, "a channel").success();
+    let node = lab.machine("a");
+    node.up(&["--new"]);
+    let code = lab.path().join("conda-code");
+    fs::create_dir(&code).unwrap();
+    let text = format!(
+        "channels:\n  - file://{}\n  - nodefaults\ndependencies:\n  - solver\nvariables:\n  FROM_FILE: a b\n",
+        channel.display()
+    );
+    fs::write(code.join("environment.yml"), text).unwrap();
+    let script = r#"solver; echo "$FROM_FILE,$FROM_PACKAGE,${FROM_SCRIPT#"$HOME"},$CHOSEN""#;
+    let id = node.submit_code(&code, &["--env", "CHOSEN=job", "--", "sh", "-c", script]);
+    node.wait_end(&id);
+    let logs = node.muster(&["logs", &id]);
+    assert_eq!(
+        logs.out, "solver 1.0 a\na b,package,/solver,job\n",
+        "{logs:?}"
+    );
 }

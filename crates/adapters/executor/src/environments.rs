@@ -4,6 +4,7 @@
 //! it writes and nothing else, and ends with the node or when nobody waits for it any more. What is finished belongs to
 //! the node: jobs read it.
 
+pub(crate) mod activation;
 mod build;
 pub(crate) mod conda;
 mod flight;
@@ -394,6 +395,10 @@ fn cache_key(
     ));
     if let Some(source) = source {
         built_from.extend(codec::encode(&source.manifests()));
+    }
+    if spec.kind == types::EnvironmentKind::Conda {
+        // Environments that were built without recording their activation are not reused.
+        built_from.extend(b"activated");
     }
     blake3::hash(&built_from).to_hex()[..shelf::KEY_LENGTH].to_owned()
 }

@@ -307,7 +307,7 @@ pub(super) async fn run(
     let late = tokio::time::sleep(limit);
     tokio::pin!(late);
     let mut last = VecDeque::new();
-    let mut stopped = None;
+    let (mut stopped, mut hint) = (None, None);
     loop {
         tokio::select! {
             () = cancel.cancelled(), if stopped.is_none() => {
@@ -323,6 +323,7 @@ pub(super) async fn run(
             line = lines.recv() => match line {
                 Some(text) => {
                     keep_last(&mut last, &text);
+                    hint = hint.or_else(|| conda::terms_hint(&text));
                     journal.add(Line { stream: ConsoleStream::Build, text });
                 }
                 None => break,
@@ -331,6 +332,9 @@ pub(super) async fn run(
     }
     let status = child.wait().await.map_err(failed)?;
     drop(leash);
+    if let Some(hint) = hint {
+        keep_last(&mut last, hint);
+    }
     match stopped {
         Some(failure) => Err(failure),
         None if status.success() => Ok(()),

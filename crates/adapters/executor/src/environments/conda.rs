@@ -10,6 +10,8 @@ use crate::os::programs::find_conda;
 
 /// Settings of a person, among them the channels that a machine may reach.
 const SETTINGS: [&str; 2] = [".condarc", ".mambarc"];
+/// Where `conda tos accept` records a user's decisions, as `CHANNEL/VERSION.json`.
+const TERMS: [&str; 2] = [".conda/tos", ".config/conda/tos"];
 /// What makes a directory an environment for all of them, which the build may not make itself; and what they read versions
 /// from that packages must have.
 const PREPARE: &str = "mkdir \"$1/conda-meta\" && : > \"$1/conda-meta/history\" && cp \"$2\" \"$1/conda-meta/pinned\"";
@@ -104,7 +106,35 @@ pub(super) fn copy_settings(variables: &[(String, String)], home: &Path) -> io::
             Ok(_) | Err(_) => {} // Most people have none.
         }
     }
+    for name in TERMS {
+        match copy_terms(&Path::new(own).join(name), &home.join(name)) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            Ok(()) | Err(_) => {}
+        }
+    }
     Ok(())
+}
+
+/// Copies the records, because the build's account may not be able to read the node user's home.
+fn copy_terms(from: &Path, to: &Path) -> io::Result<()> {
+    for entry in std::fs::read_dir(from)? {
+        let entry = entry?;
+        let target = to.join(entry.file_name());
+        std::fs::create_dir_all(to)?;
+        if entry.file_type()?.is_dir() {
+            copy_terms(&entry.path(), &target)?;
+        } else {
+            std::fs::copy(entry.path(), target)?;
+        }
+    }
+    Ok(())
+}
+
+/// The remedy for a build that stopped at a channel's terms of service.
+pub(super) fn terms_hint(line: &str) -> Option<&'static str> {
+    line.contains("CondaToS").then_some(
+        "a channel's terms of service are not accepted: review them and run `conda tos accept` as the node's user, or use only the channels conda-forge and nodefaults",
+    )
 }
 
 /// Lays out the versions that an earlier run had: a line with a build is conda's, one without is pip's.
@@ -204,6 +234,19 @@ mod tests {
             assert_eq!(conda_label(path), Some(expected));
         }
         assert_eq!(find(&variables).unwrap(), tools.path().join("mamba"));
+    }
+
+    #[test]
+    fn a_build_gets_only_the_terms_that_the_nodes_user_accepted() {
+        let (user, build) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let variables = [("HOME".to_owned(), plan::text(user.path()))];
+        copy_settings(&variables, build.path()).unwrap();
+        assert_eq!(std::fs::read_dir(build.path()).unwrap().count(), 0);
+        let record = ".conda/tos/channel/1.json";
+        std::fs::create_dir_all(user.path().join(".conda/tos/channel")).unwrap();
+        std::fs::write(user.path().join(record), "{}").unwrap();
+        copy_settings(&variables, build.path()).unwrap();
+        assert_eq!(std::fs::read(build.path().join(record)).unwrap(), b"{}");
     }
 
     #[test]

@@ -8,7 +8,7 @@ use types::{EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1
 use super::installer::Installer;
 use super::project::has_project;
 use super::python::Python;
-use super::{conda, own};
+use super::{activation, conda, own};
 use crate::os::durable_file;
 
 /// Writes the dependencies of a `pyproject.toml` as requirements: pip reads no such file itself.
@@ -102,7 +102,8 @@ pub(super) fn steps(
         PACKAGES,
         &text(&places.packages_file()),
     ]);
-    if matches!(builder, Builder::Conda(_)) {
+    if let Builder::Conda(program) = builder {
+        steps.push(activation::step(program, &places.environment));
         list.push("conda".to_owned());
         list = conda::if_python(list);
     }

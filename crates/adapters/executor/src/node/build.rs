@@ -15,6 +15,7 @@ use super::prepare::{PrepareError, make_directories};
 use super::workspace::{self, Workspace};
 use super::{Event, Shared};
 use crate::attempt::protocol::Request;
+use crate::environments::activation::Activation;
 use crate::environments::project::{PREFIX_VARIABLE, has_project};
 use crate::environments::{Line, Provided, Source};
 use crate::os::accounts::open_path;
@@ -48,16 +49,25 @@ pub(super) struct Packages {
     import_paths: Vec<String>,
     /// It is an environment of conda.
     is_conda: bool,
+    /// What `conda activate` sets.
+    activation: Activation,
 }
 
 impl Packages {
     /// Makes them the ones that a command finds first.
     pub(super) fn add_to(&self, variables: &mut Vec<(String, String)>) {
+        let activated = self.activation.changes(variables);
+        let set = |name: &str| activated.iter().find(|(known, _)| known == name);
+        let mut import_paths = self.import_paths.clone();
+        import_paths.extend(set("PYTHONPATH").map(|(_, value)| value.clone()));
+        // Activation has already put the environment's programs in their place.
+        let own = set("PATH").is_none().then_some(&self.path);
+        variables.extend(activated);
         for (_, value) in variables.iter_mut().filter(|(name, _)| name == "PATH") {
             let programs = self
                 .project
                 .iter()
-                .chain([&self.path])
+                .chain(own)
                 .map(|prefix| format!("{prefix}/bin"));
             let directories = programs
                 .chain([value.clone()])
@@ -76,8 +86,8 @@ impl Packages {
         if self.is_conda {
             variables.push(("CONDA_PREFIX".to_owned(), self.path.clone()));
         }
-        if !self.import_paths.is_empty() {
-            variables.push(("PYTHONPATH".to_owned(), self.import_paths.join(":")));
+        if !import_paths.is_empty() {
+            variables.push(("PYTHONPATH".to_owned(), import_paths.join(":")));
         }
     }
 }
@@ -122,6 +132,11 @@ pub(super) async fn workspace_and_packages(
         let workspace = materialize().await?;
         let EnvironmentSpec::V1(spec) = spec;
         let mut packages = packages_in(attempt, spec, &provided, &workspace);
+        if packages.is_conda {
+            let path = provided.path.clone();
+            let read = move || Activation::read(&path).map_err(PrepareError::Directory);
+            packages.activation = blocking(read).await?;
+        }
         if has_project(spec) {
             let paths = workspace.project_paths(&attempt.directory);
             let install = async {
@@ -218,6 +233,7 @@ fn packages_in(
         installed: provided.built.packages.clone(),
         uv_directory: provided.uv_directory.as_deref().map(text),
         project: None,
+        activation: Activation::default(),
         is_conda: spec.kind == EnvironmentKind::Conda,
         import_paths: spec
             .import_paths
