@@ -341,6 +341,33 @@ fn a_machine_that_was_off_when_it_was_removed_hears_of_it_when_it_is_back() {
     );
 }
 
+/// The answer to a lease request or to a join request can carry the list of a removal that was committed meanwhile.
+#[test]
+fn a_node_that_already_has_the_member_list_without_itself_learns_of_its_removal() {
+    let lab = Lab::new();
+    let (a, mut b) = (lab.one(), lab.machine("b"));
+    b.variables = vec![("MUSTER_MAY_VOTE".to_owned(), "false".to_owned())];
+    b.up(&["--join", &a.first_token()]);
+    b.kill();
+    let stored_list = |members: usize| {
+        wait_until(PATIENCE, "the leader has stored the list", || {
+            let bytes = fs::read(a.data().join("members")).ok()?;
+            let signed: types::SignedMemberList = types::codec::decode(&bytes, 1 << 20).unwrap();
+            let list: types::MemberList = types::codec::decode(&signed.list, 1 << 20).unwrap();
+            (list.members.len() == members).then_some(bytes)
+        })
+    };
+    stored_list(2);
+    wait_until(PATIENCE, "it is removed", || {
+        let output = a.muster(&["node", "remove", "b", "--reason", "over budget"]);
+        (output.code == 0).then_some(())
+    });
+    fs::write(b.data().join("members"), stored_list(1)).unwrap();
+    b.spawn(&[]);
+    assert!(!b.wait_exit().success());
+    assert!(b.log().contains("over budget"), "{}", b.log());
+}
+
 #[test]
 fn a_leader_that_stops_in_order_hands_over_and_keeps_its_vote() {
     let lab = Lab::new();

@@ -231,7 +231,8 @@ impl Handle {
         futures::future::join_all(tell).await;
     }
 
-    /// A member says that this node was taken out: true only if the cluster's signature is under a newer list without it.
+    /// A member says that this node was taken out: true only if the cluster's signature is under a list without it that
+    /// is not older than its own. It may have that very list already: from the answer to a lease, or to its admission.
     pub(crate) fn take_removal(&self, signed: SignedMemberList, message: String) {
         let known = self.opened_members();
         let state = self.inner.consensus.state();
@@ -241,7 +242,7 @@ impl Handle {
         let position = |list: &MemberList| (list.incarnation, list.version);
         match network::open_member_list(&signed, pinned) {
             Ok(list)
-                if known.is_none_or(|known| position(&list) > position(&known))
+                if known.is_none_or(|known| position(&list) >= position(&known))
                     && !list
                         .members
                         .iter()

@@ -118,10 +118,12 @@ async fn newer_members(
         let Ok(list) = network::open_member_list(&members, pinned) else {
             continue;
         };
-        let newer = (list.incarnation, list.version) > (known.incarnation, known.version);
+        let age = (list.incarnation, list.version).cmp(&(known.incarnation, known.version));
+        // The list that proves a removal may have come before the notice of it.
+        let is_news = age.is_gt() || age.is_eq() && removed.is_some();
         let own = |member: &types::Member| member.node == *network.node_id();
         // That it was removed is proven by the cluster's signature under a list without it, never by a word.
-        if newer && removed.is_some() != list.members.iter().any(own) {
+        if is_news && removed.is_some() != list.members.iter().any(own) {
             return Some((members, removed));
         }
     }
