@@ -471,3 +471,101 @@ fn a_machine_that_votes_has_no_end() {
         seconds.is_ok_and(|seconds| seconds > 1 << 30).then_some(())
     });
 }
+
+#[test]
+fn a_voter_that_is_refused_without_a_notice_of_removal_gets_a_deadline_that_passes() {
+    let lab = Lab::new();
+    let end = lab.path().join("end");
+    let [a, b, mut c] = ["a", "b", "c"].map(|name| lab.machine(name));
+    c.variables = vec![
+        ("MUSTER_SELF_END".to_owned(), "5s".to_owned()),
+        ("MUSTER_SELF_END_FILE".to_owned(), end.display().to_string()),
+    ];
+    let [mut a, b, c] = crate::harness::cluster_of([a, b, c]);
+    let deadline = || read_lossy(&end).trim().parse::<f64>().unwrap_or(f64::MAX);
+    wait_until(PATIENCE, "it has no deadline", || {
+        (1e9..1e10).contains(&deadline()).then_some(())
+    });
+
+    // The same key at the same address, with no record of c.
+    let token: JoinTokenText = a.first_token().parse().unwrap();
+    let mut addresses = token.addresses.iter();
+    let (_, port) = addresses.find_map(|one| one.split_once("/tcp/")).unwrap();
+    a.listen = format!("127.0.0.1:{}", port.split('/').next().unwrap());
+    b.kill();
+    a.kill();
+    let former = a.home.join("former");
+    fs::rename(a.data(), &former).unwrap();
+    fs::create_dir(a.data()).unwrap();
+    for kept in ["node.key", "muster.toml"] {
+        fs::rename(former.join(kept), a.data().join(kept)).unwrap();
+    }
+    a.up(&["--new"]);
+    wait_until(PATIENCE, "its deadline passes", || {
+        let uptime = read_lossy(Path::new("/proc/uptime"));
+        let now: f64 = uptime.split(' ').next()?.parse().ok()?;
+        (now > deadline()).then_some(())
+    });
+    c.assert_alive();
+}
+
+#[test]
+fn an_instance_works_on_its_instance_store_unless_that_is_smaller_or_it_began_elsewhere() {
+    if !may_mount() {
+        return skip("no mounts of its own are permitted");
+    }
+    let store = |size| format!("mount -t tmpfs -o size={size} none /opt/dlami/nvme");
+    let began = |size, place| format!("{} && mkdir {place} && : >{place}/node.key", store(size));
+    for (disks, expected) in [
+        ("true".to_owned(), "default"),
+        (store("4m"), "/opt/dlami/nvme/muster"),
+        (store("1m"), "default"),
+        (began("4m", "/var/lib/muster"), "default"),
+        (
+            began("1m", "/opt/dlami/nvme/muster"),
+            "/opt/dlami/nvme/muster",
+        ),
+    ] {
+        let lab = Lab::new();
+        let said = lab.path().join("said");
+        let text = format!(
+            "[ $1 != up ] || echo ${{MUSTER_DATA_DIR:-default}} >{}",
+            said.display()
+        );
+        let program = crate::harness::cloud::script(&lab, "program", &text);
+        let sum = run(Command::new("sha256sum").arg(&program), "sha256sum").success();
+        let binary = BootBinary {
+            sha256: sum[..64].to_owned(),
+            sources: vec![BinarySource::Baked(program.into())],
+        };
+        let launch = Launch {
+            client_token: "one".to_owned(),
+            offer: String::new(),
+            zone: String::new(),
+            spot: false,
+            arguments: vec!["up".to_owned()],
+            variables: Vec::new(),
+            tags: Vec::new(),
+            end_after_ms: END_AFTER,
+        };
+        let script = lab.path().join("user-data");
+        fs::write(&script, boot_script(&launch, &binary).unwrap()).unwrap();
+        let inside = format!(
+            "mount -t tmpfs -o size=2m none /var/lib && mount -t tmpfs none /opt && mkdir -p /opt/dlami/nvme && {disks} && {INSIDE}"
+        );
+        let booted = lab
+            .machine("rented")
+            .with_environment(Command::new("unshare"))
+            .args(PRIVATE)
+            .args(["sh", "-c", &inside, "sh"])
+            .args([&lab.path().join("off"), &script])
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .status();
+        assert!(booted.unwrap().success(), "{disks}");
+        let directory = wait_until(PATIENCE, "the node starts", || {
+            Some(read_lossy(&said)).filter(|text| text.ends_with('\n'))
+        });
+        assert_eq!(directory.trim(), expected, "{disks}");
+    }
+}

@@ -19,7 +19,7 @@ const NOTICE_LOOK: Duration = Duration::from_secs(2);
 
 impl Handle {
     /// Keeps the machine alive, each time for `time` more, while a leader answers or an attempt runs under its lease. A machine
-    /// with a vote has no end: it is needed most when no leader answers. Until cancelled; the machine then ends in time.
+    /// with a vote has no end: it is needed most when no leader answers, unless the members refuse it. Until cancelled; the machine then ends in time.
     /// A node that is taken out of its cluster ends its machine at once: that needs no provider.
     pub async fn push_own_end(self, file: &Path, time: Duration, cancel: CancellationToken) {
         tokio::select! {
@@ -37,8 +37,14 @@ impl Handle {
 
     async fn keep_alive(&self, file: &Path, time: Duration) {
         let pause = (time / 10).min(MAX_PUSH_PAUSE);
+        let mut is_refused = false;
+        let mut may_be_endless = self.is_voter();
         loop {
-            let lives = self.own_life(time).await;
+            // Only contact with a member ends it: those that refused this node may be switched off later.
+            is_refused = self.is_isolated() && (is_refused || self.was_refused_lately());
+            let last_deadline = may_be_endless.then_some(Some(time));
+            let lives = self.own_life(time, is_refused).await.or(last_deadline);
+            may_be_endless = lives == Some(None);
             match lives {
                 Some(lives) => match push_end(file, lives) {
                     Ok(()) => tracing::debug!(?lives, "this machine lives on"),
@@ -56,8 +62,8 @@ impl Handle {
     }
 
     /// How long the machine is to live from now on, if that is to be changed; `Some(None)`: for ever.
-    async fn own_life(&self, time: Duration) -> Option<Option<Duration>> {
-        if self.is_replica() && self.inner.consensus.voters().contains(self.node_id()) {
+    async fn own_life(&self, time: Duration, is_refused: bool) -> Option<Option<Duration>> {
+        if self.is_voter() && !is_refused {
             return Some(None);
         }
         // An attempt whose lease ran out is ended by its holder: what runs has one.
@@ -65,10 +71,25 @@ impl Handle {
         let runs = running
             .iter()
             .any(|status| !matches!(status.phase, Phase::Ended(_)));
-        if runs || self.lease(&[]).await.is_ok() {
+        if runs || self.lease(&[]).await.is_ok() && self.is_listed() {
             return Some(Some(time));
         }
         None
+    }
+
+    fn is_voter(&self) -> bool {
+        self.is_replica() && self.inner.consensus.voters().contains(self.node_id())
+    }
+
+    fn is_isolated(&self) -> bool {
+        !self.is_leader() && !self.network().peers().iter().any(|peer| peer.connected)
+    }
+
+    /// A leader also answers a removed node whose request another member relays.
+    fn is_listed(&self) -> bool {
+        let is_own = |member: &types::Member| member.node == *self.node_id();
+        self.opened_members()
+            .is_none_or(|list| list.members.iter().any(is_own))
     }
 
     /// Drains this node when its cloud says that it takes the machine back: what runs here leaves a checkpoint and goes on
