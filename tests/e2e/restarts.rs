@@ -225,6 +225,9 @@ fn the_service_wrapper_restarts_its_node_after_a_crash_and_on_reload_and_stops_i
     let lab = Lab::new();
     let mut a = lab.machine("a");
     a.wrapper = vec![
+        // As systemd starts it. A shell cannot trap a signal that it inherits as ignored, as under `nohup`.
+        "env".to_owned(),
+        "--default-signal".to_owned(),
         fs::canonicalize("deploy/muster-supervise")
             .unwrap()
             .display()
