@@ -97,3 +97,43 @@ fn scale_init_adds_a_provider_to_a_running_node_and_the_next_job_is_rented() {
     let id = node.submit(&["--constraint", "provider=ec2", "--", "true"]);
     assert_eq!(node.wait_end(&id).summary.state, "finished");
 }
+
+#[test]
+fn scale_init_as_root_uses_only_credentials_that_the_user_of_the_node_has() {
+    use crate::harness::cloud::{cloud_of, offers, script};
+    use crate::secrets::{is_root, node_of_nobody};
+
+    if !is_root() {
+        return;
+    }
+    let lab = Lab::new();
+    let node = node_of_nobody(&lab);
+    let (muster, cloud) = (lab.path().join("muster"), cloud_of(&lab));
+    let (muster, offers) = (muster.display(), offers(&[("small", 10, false, 0)]));
+    // Like the real one, it takes credentials from variables or the home directory, and then writes its settings.
+    let provider = format!(
+        r#"[ -n "$AWS_ACCESS_KEY_ID" ] || [ -r "$HOME/.aws" ] || exit 1
+if [ "$1" = init ]; then id -u >"$3"; exit; fi
+exec {muster} provide-local {muster} {} '{offers}'"#,
+        cloud.display()
+    );
+    script(&lab, "stubs/provisioner-ec2", &provider);
+    node.up(&["--new"]);
+    let home_of_root = lab.path().join("root");
+    std::fs::create_dir_all(home_of_root.join(".aws")).unwrap();
+    let init = |variables: &[(&str, &str)]| {
+        let mut command = node.client(&["scale", "init", "ec2", "--yes", "--data-dir"]);
+        command.arg(node.data()).env("HOME", &home_of_root);
+        run(command.envs(variables.iter().copied()), "scale init")
+    };
+    let written = node.data().join("ec2.toml");
+
+    let said = init(&[]).failure(1);
+    assert!(said.contains("sudo --preserve-env="), "{said}");
+    assert!(!written.exists());
+
+    let output = init(&[("AWS_ACCESS_KEY_ID", "key"), ("AWS_SESSION_TOKEN", "token")]);
+    assert!(output.err.contains("are temporary"), "{}", output.err);
+    output.success();
+    assert_eq!(std::fs::read_to_string(written).unwrap(), "65534\n");
+}

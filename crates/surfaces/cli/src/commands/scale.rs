@@ -1,6 +1,7 @@
 //! `muster scale`.
 
 mod init;
+mod node_user;
 mod prices;
 
 use std::path::PathBuf;

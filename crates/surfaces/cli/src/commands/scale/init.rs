@@ -1,9 +1,8 @@
 //! `muster scale init`: the provider writes its own settings; this registers it with the node and sets a budget.
 
 use std::io::{self, Write as _};
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 use std::time::Duration;
 
 use api::{ProviderCheckView, ScalePolicyView, ScaleView};
@@ -12,6 +11,7 @@ use toml_edit::{Array, DocumentMut, InlineTable, Item, Table, value};
 use types::{Dollars, parse_dollars};
 
 use super::Session;
+use super::node_user::NodeUser;
 use crate::client::{Request, parse};
 use crate::error::Error;
 use crate::output;
@@ -22,6 +22,7 @@ const DAYS_PER_MONTH: u64 = 10;
 /// A node notices a changed settings file within seconds.
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const TEMPORARY_CREDENTIALS: &str = "the AWS credentials are temporary (AWS_SESSION_TOKEN). When they expire, muster can neither launch nor terminate instances. Use an access key or an instance role instead.";
 
 /// Options of `muster scale init`.
 #[derive(Debug, clap::Args)]
@@ -68,11 +69,24 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<Exit
     let policy =
         (scale.policy.max_instances.unwrap_or(0) == 0).then(|| small_policy(arguments.max_per_day));
 
+    if variables
+        .iter()
+        .any(|(name, _)| name == "AWS_SESSION_TOKEN")
+    {
+        terminal.warn(TEMPORARY_CREDENTIALS);
+    }
     terminal.note(&plan(&file, &variables, policy.as_ref()));
-    if !run_provider(arguments, (&program, &provider_file), &muster)? {
+    if !run_provider(arguments, (&program, &provider_file), &muster, &owner)? {
+        if !owner.is_caller()
+            && !variables
+                .iter()
+                .any(|(name, _)| name == "AWS_ACCESS_KEY_ID")
+        {
+            terminal.note(&credentials_advice(&owner.name));
+        }
         return Ok(ExitCode::FAILURE);
     }
-    replace(&file, &settings, owner).map_err(|source| Error::WriteFile {
+    replace(&file, &settings, owner.uid).map_err(|source| Error::WriteFile {
         path: file.clone(),
         source,
     })?;
@@ -117,6 +131,13 @@ fn setup(problem: String, hint: &str) -> Error {
     }
 }
 
+fn credentials_advice(user: &str) -> String {
+    format!(
+        "The node runs as {user}, and cannot read your ~/.aws. Unless this machine has an instance role, export an access key and run:\n  \
+         sudo --preserve-env=AWS_ACCESS_KEY_ID,AWS_SECRET_ACCESS_KEY muster scale init ec2 …"
+    )
+}
+
 fn small_policy(microdollars_per_day: u64) -> ScalePolicyView {
     ScalePolicyView {
         max_instances: Some(1),
@@ -136,11 +157,6 @@ fn plan(file: &Path, variables: &[(String, String)], policy: Option<&ScalePolicy
             names.join(", ")
         ));
     }
-    if names.contains(&"AWS_SESSION_TOKEN") {
-        text.push_str(
-            "\n    (these credentials expire; replace them with a role or an access key)",
-        );
-    }
     if let Some(policy) = policy {
         let dollars = |amount: Option<u64>| Dollars(amount.unwrap_or(0));
         let (day, month) = (
@@ -154,8 +170,8 @@ fn plan(file: &Path, variables: &[(String, String)], policy: Option<&ScalePolicy
     text
 }
 
-/// The node's settings file, and the id of its user.
-fn settings_file(arguments: &Arguments) -> Result<(PathBuf, u32), Error> {
+/// The node's settings file, and its user.
+fn settings_file(arguments: &Arguments) -> Result<(PathBuf, NodeUser), Error> {
     let directory = arguments
         .data_dir
         .clone()
@@ -165,10 +181,7 @@ fn settings_file(arguments: &Arguments) -> Result<(PathBuf, u32), Error> {
         .config
         .clone()
         .unwrap_or_else(|| directory.join("muster.toml"));
-    let found = directory
-        .join("node.key")
-        .metadata()
-        .and_then(|key| Ok((std::path::absolute(file)?, key.uid())));
+    let found = NodeUser::of(&directory).and_then(|user| Ok((std::path::absolute(file)?, user)));
     found.map_err(|error| {
         let hint = "run this on a node, as its user or with sudo, and with the --data-dir of its `muster up`";
         setup(format!("cannot find a node in {}: {error}", directory.display()), hint)
@@ -184,12 +197,21 @@ fn provider_program(name: &str, muster: &Path) -> PathBuf {
 }
 
 /// Whether it succeeded. It reports its own errors.
+///
+/// It runs as the node's user, and reads the account before it creates anything. Credentials that only the caller can read
+/// therefore fail in time.
 fn run_provider(
     arguments: &Arguments,
     (program, settings): (&Path, &Path),
     muster: &Path,
+    user: &NodeUser,
 ) -> Result<bool, Error> {
-    let mut command = Command::new(program);
+    let unwritable = |source| Error::WriteFile {
+        path: settings.to_owned(),
+        source,
+    };
+    let is_placeholder = user.allow_writing(settings).map_err(unwritable)?;
+    let mut command = user.command(program);
     command
         .arg("init")
         .arg("--settings")
@@ -212,9 +234,13 @@ fn run_provider(
         command.args(value.iter().flat_map(|value| [flag, value]));
     }
     let status = command.args(arguments.yes.then_some("--yes")).status();
-    status.map(|status| status.success()).map_err(|error| {
+    let succeeded = status.map(|status| status.success());
+    if is_placeholder && !matches!(succeeded, Ok(true)) {
+        std::fs::remove_file(settings).map_err(unwritable)?;
+    }
+    succeeded.map_err(|error| {
         setup(
-            format!("cannot run {}: {error}", program.display()),
+            format!("cannot run {} as {}: {error}", program.display(), user.name),
             "the packages include it; deploy/README.md says how to build it",
         )
     })
