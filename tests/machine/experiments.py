@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from guest import expect, wait_for
+from guest import expect
 from lab import Lab
 
 
@@ -72,5 +72,6 @@ def tracking(lab: Lab) -> None:
     search = "$MLFLOW_TRACKING_URI/api/2.0/mlflow/experiments/search?max_results=9"
     shell.append(f'curl -fsS -H "Authorization: Bearer $MLFLOW_TRACKING_TOKEN" "{search}"')
     expect('"experiments"', gpu1.run("\n".join(shell)))
-    # Of the sweep's four rates, 0.001 and 0.01 are near this limit. Only 0.001 is below it, and it does not reach 0.9.
-    wait_for("the search", lambda: in_project(lab, "muster ls --where"))
+    # Below a rate of 0.01, only the sweep's run with 0.001 and batches of 64 learns fast enough.
+    [found] = gpu1.json(lab.printed("muster ls --where"))["experiments"]
+    expect("--lr 0.001 --batch 64", " ".join(gpu1.json(f"muster show {found['id']}")["filled_command"]))

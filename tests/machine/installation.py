@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import mirror
-from guest import Guest, expect
+from guest import Guest, expect, wait_for
 from lab import Lab
 
-JOIN_TOKEN = r"muster1\w+"
+JOIN_TOKEN = r"muster1\.\S+"
 
 
 def install_package(lab: Lab, guest: Guest, package: str) -> None:
@@ -17,7 +17,7 @@ def install_package(lab: Lab, guest: Guest, package: str) -> None:
 def install(lab: Lab) -> None:
     for guest, package in ((lab.gpu1, "current"), (lab.gpu2, "previous")):
         guest.wait_for_boot()
-        guest.run('echo "127.0.1.1 $(uname -n)" | sudo tee -a /etc/hosts; sudo apt-get update -q')
+        guest.run("sudo apt-get update -qq")
         install_package(lab, guest, package)
         assert not guest.succeeds("systemctl is-active muster"), "the first start is left to the administrator"
     gpu1 = lab.gpu1
@@ -39,8 +39,9 @@ def service(lab: Lab) -> None:
     token = expect(JOIN_TOKEN, lab.gpu1.run(f"{start}\n{lab.printed('sudo muster token new')}"))
     lab.gpu2.run(f"{lab.printed('echo MUSTER_JOIN', {'TOKEN': token})}\n{start}")
     expect("^600$", lab.gpu2.run("stat -c %a /etc/default/muster"))
-    for guest in (lab.gpu1, lab.gpu2):
-        guest.run(f"test -S /run/muster/{guest.name}.sock")
+    lab.gpu1.run("test -S /run/muster/gpu1.sock")
+    # The unit of an older package does not wait for its node.
+    wait_for("gpu2 to join", lambda: lab.gpu2.succeeds("sudo muster --node /run/muster/gpu2.sock nodes"))
 
 
 def access(lab: Lab) -> None:

@@ -16,7 +16,7 @@ def node_pid(guest: Guest) -> str:
 def isolation(lab: Lab) -> None:
     gpu1 = lab.gpu1
     expect("^muster ", gpu1.run("sudo grep muster /sys/kernel/security/apparmor/profiles"))
-    run = "muster run -f --no-source --constraint machine=gpu1 --memory 128MiB"
+    run = "muster run -f --no-source --constraint node=gpu1 --memory 128MiB"
     job = gpu1.run(f"{run} -- sh -c 'cat /proc/self/attr/current; id -Gn; ls /var/lib/muster'")
     expect(r"^muster \(unconfined\)", job)
     assert "node.key" not in job
@@ -37,7 +37,7 @@ def upgrade(lab: Lab) -> None:
         wait_for("more lines", lambda: len(lines()) > before + 20)
 
     gpu2.run("sudo touch /srv/hold")
-    gpu1.run(f"muster run --no-source --name counting --constraint machine=gpu2 -- sh -c '{COUNT}'")
+    gpu1.run(f"muster run --no-source --name counting --constraint node=gpu2 -- sh -c '{COUNT}'")
     wait_for_more_lines()
     old = node_pid(gpu2)
     install_package(lab, gpu2, "current")
@@ -59,14 +59,14 @@ def reboot(lab: Lab) -> None:
     """The only voter reboots under a job, which then runs again."""
     gpu1 = lab.gpu1
     gpu1.run("sudo touch /srv/hold")
-    gpu1.run(f"muster run --no-source --name interrupted --constraint machine=gpu1 -- sh -c '{COUNT}'")
+    gpu1.run(f"muster run --no-source --name interrupted --constraint node=gpu1 -- sh -c '{COUNT}'")
     lab.wait_for_state("interrupted", "running")
     gpu1.reboot()
     wait_for("a second attempt", lambda: len(gpu1.json("muster show interrupted")["attempts"]) == 2)
     gpu1.run("sudo rm /srv/hold")
     lab.wait_for_state("interrupted", "finished")
     expect(r"^muster \(unconfined\)", gpu1.run(f"sudo cat /proc/{node_pid(gpu1)}/attr/current"))
-    expect("^gpu2", gpu1.run("muster run -f --no-source --constraint machine=gpu2 -- uname -n"))
+    expect("^gpu2", gpu1.run("muster run -f --no-source --constraint node=gpu2 -- uname -n"))
 
 
 def removal(lab: Lab) -> None:

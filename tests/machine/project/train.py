@@ -11,7 +11,7 @@ arguments = parser.parse_args()
 
 weight = 0.0
 for step in range(1, 4):
-    for _ in range(arguments.batch * 10):
+    for _ in range(arguments.batch * 20):
         weight += arguments.lr * (1 - weight)
     print(f"metric: loss={1 - weight:.6f} accuracy={weight:.6f} step={step}", flush=True)
 while Path("/srv/hold").exists():
