@@ -87,7 +87,8 @@ def instance(lab: Lab) -> None:
     cloud.serve()
     gpu1.run("sudo -u muster tee -a /var/lib/muster/muster.toml", typed=SETTINGS)
     gpu1.run("sudo muster scale policy --max-instances 1 --max-per-day 10")
-    gpu1.run("muster run --no-source --name rented --constraint provider=ec2 -- sh -c 'uname -n; cat /run/cloud-init/cloud-id'")
+    job = "sh -c 'uname -n; cat /run/cloud-init/cloud-id'"
+    gpu1.run(f"muster run --no-source --name rented --lease 10m --constraint provider=ec2 -- {job}")
     guest = wait_for("a launch", lambda: cloud.guest)
     lab.wait_for_state("rented", "finished")
     expect(r"^ip-10-77-0-13\naws$", gpu1.run("muster logs rented"))

@@ -66,7 +66,7 @@ class Guest:
         self.profile: list[str] = []
         disk = work / f"{name}.qcow2"
         subprocess.run(["qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw", "-b", image / "disk.raw", disk], check=True)
-        kernel = "root=/dev/vda rw console=ttyS0 quiet mitigations=off"
+        kernel = "root=/dev/vda rw console=ttyS0 quiet mitigations=off no_timer_check"
         if not smbios:
             kernel += f" cloud-init=disabled systemd.hostname={name}.lab.test"
         qemu = ["qemu-system-x86_64", "-accel", "tcg", "-cpu", "Nehalem", "-smp", "2", "-m", "4096", "-nodefaults"]

@@ -37,7 +37,8 @@ def upgrade(lab: Lab) -> None:
         wait_for("more lines", lambda: len(lines()) > before + 20)
 
     gpu2.run("sudo touch /srv/hold")
-    gpu1.run(f"muster run --no-source --name counting --constraint node=gpu2 -- sh -c '{COUNT}'")
+    # An emulated node can miss the 5 s lease of a new job.
+    gpu1.run(f"muster run --no-source --name counting --lease 10m --constraint node=gpu2 -- sh -c '{COUNT}'")
     wait_for_more_lines()
     old = node_pid(gpu2)
     install_package(lab, gpu2, "current")
@@ -66,7 +67,7 @@ def reboot(lab: Lab) -> None:
     gpu1.run("sudo rm /srv/hold")
     lab.wait_for_state("interrupted", "finished")
     expect(r"^muster \(unconfined\)", gpu1.run(f"sudo cat /proc/{node_pid(gpu1)}/attr/current"))
-    expect("^gpu2", gpu1.run("muster run -f --no-source --constraint node=gpu2 -- uname -n"))
+    expect("^gpu2", gpu1.run("muster run -f --no-source --lease 10m --constraint node=gpu2 -- uname -n"))
 
 
 def removal(lab: Lab) -> None:
