@@ -13,6 +13,9 @@ use crate::settings::Settings;
 
 /// The version of a launch template that its owner has chosen.
 const VERSION: &str = "$Default";
+/// What every gp3 volume includes, and the IOPS that each MiB/s of throughput requires (Amazon EBS User Guide).
+const GP3_INCLUDED_IOPS: i32 = 3_000;
+const GP3_IOPS_PER_MIB: i32 = 4;
 
 /// Both, as EC2 describes them now.
 #[derive(Debug)]
@@ -48,11 +51,20 @@ impl Cloud {
         let image = images.map_err(|e| failure(&e))?.images().first().cloned();
         let image = image
             .ok_or_else(|| invalid(format!("there is no image {id} in {}", settings.region)))?;
-        Ok(Blueprint {
+        let blueprint = Blueprint {
             settings,
             image,
             template,
-        })
+        };
+        let root = blueprint.root();
+        if settings.root_mib_per_second.is_some()
+            && blueprint.template_disks().any(|(name, _)| name == root)
+        {
+            return Err(invalid(format!(
+                "the launch template defines {root}: set the throughput there, and remove root_mib_per_second"
+            )));
+        }
+        Ok(blueprint)
     }
 
     async fn template_data(&self, named: &str) -> Result<ResponseLaunchTemplateData, Failure> {
@@ -121,8 +133,12 @@ impl Blueprint<'_> {
             .map(|(name, disk)| (name, deleted().set_volume_size(disk.volume_size())))
             .collect();
         if self.settings.root_gib > 0 {
+            let throughput = self.settings.root_mib_per_second;
+            let iops = throughput.map(|rate| (rate * GP3_IOPS_PER_MIB).max(GP3_INCLUDED_IOPS));
             let root = deleted()
                 .volume_size(self.settings.root_gib)
+                .set_throughput(throughput)
+                .set_iops(iops)
                 .volume_type(VolumeType::Gp3);
             disks.retain(|(name, _)| *name != self.root());
             disks.insert(0, (self.root(), root));

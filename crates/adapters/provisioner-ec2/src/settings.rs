@@ -28,6 +28,8 @@ pub(crate) struct Settings {
     /// 0: as large as the image says.
     #[serde(default)]
     pub(crate) root_gib: i32,
+    /// Throughput of the system disk. None: the 125 that gp3 includes.
+    pub(crate) root_mib_per_second: Option<i32>,
     #[serde(default = "yes")]
     pub(crate) spot: bool,
     #[serde(default = "yes")]
@@ -98,6 +100,13 @@ impl Settings {
             Some("image or launch_template says what machines boot from")
         } else if !self.spot && !self.on_demand {
             Some("spot and on_demand are both off: nothing is left to offer")
+        } else if self.root_mib_per_second.is_some() && self.root_gib <= 0 {
+            Some("root_mib_per_second needs root_gib")
+        } else if self
+            .root_mib_per_second
+            .is_some_and(|rate| !(125..=2_000).contains(&rate))
+        {
+            Some("root_mib_per_second must be between 125 and 2000, the limits of gp3")
         } else if self.binary.program.is_some() != self.binary.bucket.is_some() {
             Some("[binary] needs both program and bucket, or neither")
         } else if self.upload().is_none()

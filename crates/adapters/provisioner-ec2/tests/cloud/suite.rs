@@ -391,6 +391,14 @@ async fn a_launch_template_is_checked_and_launched_with_its_image_disks_and_inte
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_system_disk_gets_its_throughput_and_the_iops_for_it() {
+    let lab = Lab::new();
+    let provider = provider(&lab.settings(&[], "root_mib_per_second = 1000"), "test");
+    provider.launch(ORDER, launch("i-1", false)).await.unwrap();
+    lab.assert_sent(&["Ebs.Throughput=1000", "Ebs.Iops=4000"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn each_zone_has_its_offers_and_a_type_that_the_region_lacks_takes_none_away() {
     let lab = Lab::new();
     let subnets = ["us-east-1a", "us-east-1b"].map(|zone| lab.moto.subnet(zone));
