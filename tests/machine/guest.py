@@ -67,6 +67,7 @@ class Guest:
         disk = work / f"{name}.qcow2"
         subprocess.run(["qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw", "-b", image / "disk.raw", disk], check=True)
         kernel = "root=/dev/vda rw console=ttyS0 quiet mitigations=off no_timer_check"
+        kernel += f" systemd.default_device_timeout_sec={TIMEOUT_SECONDS} systemd.mask=serial-getty@ttyS0.service"
         if not smbios:
             kernel += f" cloud-init=disabled systemd.hostname={name}.lab.test"
         qemu = ["qemu-system-x86_64", "-accel", "tcg", "-cpu", "Nehalem", "-smp", "2", "-m", "4096", "-nodefaults"]
