@@ -3,8 +3,8 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-/// Where the sockets of a node lie that root started.
-const ROOT_SOCKET_DIRECTORY: &str = "/run/muster";
+/// Where the socket of the system service, or of a node that root started, lies.
+pub(crate) const ROOT_SOCKET_DIRECTORY: &str = "/run/muster";
 
 /// Who runs the process and where things lie for them. The only reader of environment variables in this crate,
 /// but for clap's own.

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use crate::error::Error;
 use crate::secret_file::read_secret_file;
-use crate::surroundings::Surroundings;
+use crate::surroundings::{ROOT_SOCKET_DIRECTORY, Surroundings};
 
 /// Where a node listens.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -103,7 +103,7 @@ fn sockets(directory: &Path, uid: u32) -> Result<Vec<PathBuf>, Error> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) => return Err(failed(error)),
     };
-    if owner != uid && owner != 0 {
+    if !is_trusted(directory, owner, uid) {
         return Err(Error::ForeignDirectory {
             path: directory.to_owned(),
             owner,
@@ -121,6 +121,12 @@ fn sockets(directory: &Path, uid: u32) -> Result<Vec<PathBuf>, Error> {
     }
     sockets.sort();
     Ok(sockets)
+}
+
+/// Any user could create another user's directory below `/tmp`. Only root can create the system directory, and systemd
+/// gives it to the service's account.
+fn is_trusted(directory: &Path, owner: u32, uid: u32) -> bool {
+    owner == uid || owner == 0 || directory == Path::new(ROOT_SOCKET_DIRECTORY)
 }
 
 /// Nobody listens: the node was killed before it could remove its socket.
@@ -255,6 +261,14 @@ mod tests {
                 result,
                 Err(Error::ForeignDirectory { owner: 12_345, .. })
             ));
+        }
+    }
+
+    #[test]
+    fn the_system_directory_is_trusted_when_the_service_account_owns_it() {
+        for caller in [0, 1_000] {
+            assert!(is_trusted(Path::new("/run/muster"), 101, caller));
+            assert!(!is_trusted(Path::new("/tmp/muster-1000"), 101, caller));
         }
     }
 
