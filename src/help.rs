@@ -39,13 +39,21 @@ pub(crate) const GROUPS: [(&str, &[&str]); 7] = [
             "backup",
             "restore",
             "recover",
+            "test-webhook",
             "completions",
         ],
     ),
 ];
 
 /// Commands that talk to no running node, and so have no use for the global options.
-const OFFLINE: [&str; 5] = ["up", "demo", "restore", "recover", "completions"];
+const OFFLINE: [&str; 6] = [
+    "up",
+    "demo",
+    "restore",
+    "recover",
+    "test-webhook",
+    "completions",
+];
 
 /// Replaces the flat list of subcommands in the help of `command`, and hides the global options where they do nothing.
 pub(crate) fn grouped(mut command: clap::Command) -> clap::Command {
@@ -65,7 +73,7 @@ pub(crate) fn grouped(mut command: clap::Command) -> clap::Command {
             .filter_map(|name| command.find_subcommand(name))
         {
             let about = subcommand.get_about().cloned().unwrap_or_default();
-            writeln!(list, "  {:<11} {about}", subcommand.get_name())
+            writeln!(list, "  {:<12} {about}", subcommand.get_name())
                 .expect("a string takes any text");
         }
     }

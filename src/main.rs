@@ -50,6 +50,11 @@ enum Command {
     Recover(offline::RecoverFlags),
     /// Start a three-node demo cluster on this machine
     Demo(demo::DemoFlags),
+    /// Post a test message to a webhook
+    TestWebhook {
+        /// The address, as in the settings `webhook` and `experiment_webhook`
+        url: String,
+    },
     /// Print a shell completion script
     Completions {
         /// The shell
@@ -117,6 +122,7 @@ fn main() -> ExitCode {
         Command::Demo(flags) => runtime
             .block_on(demo::run(&flags))
             .unwrap_or_else(|error| fail(&error)),
+        Command::TestWebhook { url } => report(runtime.block_on(loops::webhooks::send_test(&url))),
         Command::Openapi => report(
             serde_json::to_writer(std::io::stdout(), &rest::openapi_with_bounds())
                 .map_err(Into::into),

@@ -1,8 +1,12 @@
 //! Posts alerts and ended experiments to the addresses in the settings.
 
+mod payload;
+
 use std::collections::BTreeSet;
+use std::io::Write as _;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use serde_json::{Value, json};
 use service::Handle;
 use service::view::ExperimentSummary;
@@ -15,6 +19,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// The delay before a retry doubles from the first to the longest.
 const FIRST_DELAY: Duration = Duration::from_secs(1);
 const LONGEST_DELAY: Duration = Duration::from_secs(300);
+/// How much of a rejection is shown.
+const MAX_QUOTED_CHARACTERS: usize = 500;
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// A new leader repeats what ended this long before, in case its predecessor did not post it.
 const OVERLAP: DurationMs = DurationMs::from_secs(10);
@@ -106,12 +112,36 @@ fn message(experiment: &ExperimentSummary) -> Value {
     json!({"kind": format!("experiment-{state}"), "text": text, "experiment": experiment})
 }
 
+/// `muster test-webhook`: posts one message, and reports the receiver's answer.
+pub(crate) async fn send_test(url: &str) -> anyhow::Result<()> {
+    let message = json!({"kind": "test", "text": "This is a test message from muster."});
+    let request = reqwest::Client::new().post(url).timeout(TIMEOUT);
+    let sent = request
+        .json(&payload::for_receiver(url, message))
+        .send()
+        .await;
+    let response = sent
+        .map_err(reqwest::Error::without_url)
+        .context("the test message was not delivered")?;
+    let status = response.status();
+    if !status.is_success() {
+        let answer = response.text().await.unwrap_or_default();
+        let answer: String = answer.chars().take(MAX_QUOTED_CHARACTERS).collect();
+        anyhow::bail!("the receiver answered {status}: {answer:?}");
+    }
+    Ok(writeln!(
+        std::io::stdout(),
+        "the receiver answered {status}; check that the message appeared there"
+    )?)
+}
+
 /// Retries until the message is delivered or rejected for good. Later messages wait.
 async fn post(client: &reqwest::Client, url: &str, body: &Value) {
+    let body = payload::for_receiver(url, body.clone());
     let mut delay = FIRST_DELAY;
     loop {
         let mut asked = None;
-        match client.post(url).timeout(TIMEOUT).json(body).send().await {
+        match client.post(url).timeout(TIMEOUT).json(&body).send().await {
             Ok(response) if response.status().is_success() => return,
             Ok(response) => {
                 let status = response.status();

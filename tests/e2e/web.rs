@@ -117,6 +117,28 @@ fn metrics_pass_promtool_and_readiness_follows_the_quorum() {
 }
 
 #[test]
+fn a_test_message_reaches_a_webhook_and_a_failure_is_reported() {
+    let lab = Lab::new();
+    let node = lab.machine("a");
+    let hooks = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}/", hooks.local_addr().unwrap());
+    let send = || {
+        run(
+            Command::new(&node.binary).args(["test-webhook", &url]),
+            "test-webhook",
+        )
+    };
+    std::thread::scope(|scope| {
+        let receiver = scope.spawn(|| hear(&hooks));
+        assert!(send().success().contains("answered 2"));
+        assert!(receiver.join().unwrap().contains(r#""kind":"test""#));
+    });
+    let mut no_url = Command::new(&node.binary);
+    let refused = run(no_url.args(["test-webhook", "chat"]), "test-webhook");
+    assert!(refused.failure(1).contains("not delivered"));
+}
+
+#[test]
 fn a_webhook_hears_of_finished_and_failed_experiments_once_each() {
     let lab = Lab::new();
     let hooks = TcpListener::bind("127.0.0.1:0").unwrap();
