@@ -202,7 +202,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("object_store", &["far-store"]),
     ("sysinfo", &["telemetry"]),
     ("nvml-wrapper", &["telemetry"]),
-    ("nvml-wrapper-sys", &["fake-nvml"]),
+    ("nvml-wrapper-sys", &["telemetry", "fake-nvml"]),
     ("tun-rs", &["tap-switch"]),
     // what a job is kept from
     ("sys-mount", &["executor"]),

@@ -9,7 +9,7 @@ use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
 /// Documents that name tests, each as `` `a_name_with_underscores` ``.
 const NAMING_TESTS: [&str; 2] = ["docs/faults.md", "ARCHITECTURE.md"];
 /// Rows of the table of faults.
-const FAULTS: usize = 71;
+const FAULTS: usize = 72;
 /// Directories without sources of ours.
 const SKIPPED: [&str; 5] = ["target", ".git", "corpus", "node_modules", "test-results"];
 

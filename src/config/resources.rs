@@ -14,7 +14,16 @@ pub(super) struct RawResources {
     pub(super) memory: Option<String>,
     pub(super) gpus: Option<Vec<RawGpu>>,
     pub(super) vram: Option<String>,
+    pub(super) exclude_gpus: Option<Vec<GpuName>>,
     pub(super) nvml_path: Option<PathBuf>,
+}
+
+/// A GPU's number, UUID or model.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(untagged, expecting = "a GPU's number, UUID or model")]
+pub(super) enum GpuName {
+    Number(u32),
+    Text(String),
 }
 
 /// A declared GPU.
@@ -39,7 +48,15 @@ impl RawResources {
                 .map(gpu)
                 .collect::<Result<Vec<_>, types::ParseResourceError>>()
         });
+        let name = |name: &GpuName| match name {
+            GpuName::Number(number) => number.to_string(),
+            GpuName::Text(text) => text.trim().to_owned(),
+        };
         Ok(telemetry::Declared {
+            exclude_gpus: self
+                .exclude_gpus
+                .as_ref()
+                .map(|names| names.iter().map(name).collect()),
             cpu_milli: self
                 .cpus
                 .as_ref()

@@ -44,6 +44,7 @@ mod far;
 #[cfg(test)]
 mod gangs;
 #[cfg(test)]
+mod gpu_machines;
 mod gpu_sharing;
 #[cfg(test)]
 mod gpus;

@@ -73,6 +73,8 @@ pub struct Declared {
     pub gpus: Option<Vec<DeclaredGpu>>,
     /// Bytes of memory of every GPU.
     pub vram_bytes: Option<u64>,
+    /// GPUs that are never offered, by number, UUID or model. None: display cards, unless GPUs are declared.
+    pub exclude_gpus: Option<Vec<String>>,
 }
 
 /// One declared GPU.

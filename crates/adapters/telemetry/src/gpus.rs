@@ -1,6 +1,7 @@
 //! The last known GPUs, kept by a thread of their own, so that a driver that hangs blocks nobody.
 
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -62,6 +63,7 @@ struct Shared {
     latest: Mutex<Latest>,
     versions: Mutex<Versions>,
     trees: Mutex<Arc<[OwnTree]>>,
+    is_probe_requested: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -99,6 +101,7 @@ impl Gpus {
             latest: Mutex::new(latest),
             versions: Mutex::default(),
             trees: Mutex::new(Arc::from([])),
+            is_probe_requested: AtomicBool::new(false),
         });
         let (stop, stopped) = sync_channel(1);
         let (first, answered) = sync_channel(1);
@@ -163,6 +166,13 @@ impl Gpus {
     /// Of the driver that was opened last.
     pub(crate) fn versions(&self) -> Versions {
         lock(&self.shared.versions).clone()
+    }
+
+    /// Requests a probe of CUDA with the next sample.
+    pub(crate) fn probe_cuda(&self) {
+        self.shared
+            .is_probe_requested
+            .store(true, Ordering::Relaxed);
     }
 
     /// Whose processes are no strangers, from the next sample on.
@@ -267,6 +277,13 @@ impl Thread {
         loop {
             let begun = Instant::now();
             let trees = Arc::clone(&lock(&self.shared.trees));
+            if self
+                .shared
+                .is_probe_requested
+                .swap(false, Ordering::Relaxed)
+            {
+                driver.probe_cuda();
+            }
             let mut sample = match driver.sample(&trees) {
                 Ok(sample) => sample,
                 Err(error) => return End::Failed(error),

@@ -6,9 +6,11 @@
 mod boot;
 mod config;
 mod error;
+mod exclusion;
 mod facts;
 mod gpus;
 mod host;
+mod notes;
 mod numbers;
 mod nvml;
 mod offered;
@@ -23,6 +25,7 @@ pub use config::{Config, Declared, DeclaredGpu};
 pub use error::Error;
 pub use facts::MachineFacts;
 pub use host::interface_with;
+pub use nvml::fabric::PROBING;
 pub use sample::{
     AttemptGpus, DiskDetail, GpuDetail, GpuHealth, GpuLook, GpuProcess, HostDetail,
     InterfaceDetail, MachineSample, OwnTree, Pressure, Temperature,

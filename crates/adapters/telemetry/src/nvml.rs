@@ -1,7 +1,9 @@
 //! NVIDIA's management library, opened at run time.
 
 mod card;
+mod desktop;
 mod events;
+pub(crate) mod fabric;
 mod health;
 mod lineage;
 mod mig;
@@ -36,6 +38,7 @@ pub(crate) struct Memory {
     places: Places,
     /// By uuid of the card.
     xids: BTreeMap<String, XidLog>,
+    cuda: fabric::CudaProbe,
 }
 
 impl Memory {
@@ -50,6 +53,7 @@ impl Memory {
     /// The driver was gone: what it said of broken cards was of its last life.
     pub(crate) fn forget_xids(&mut self) {
         self.xids.clear();
+        self.cuda = fabric::CudaProbe::default();
     }
 }
 
@@ -127,6 +131,11 @@ impl<'nvml> Driver<'nvml> {
         }
     }
 
+    /// Withholds the GPUs until CUDA has initialized once more.
+    pub(crate) fn probe_cuda(&mut self) {
+        self.memory.cuda.restart();
+    }
+
     /// To hand on to the next driver.
     pub(crate) fn into_memory(self) -> Memory {
         let mut memory = self.memory;
@@ -153,6 +162,7 @@ impl<'nvml> Driver<'nvml> {
         }
         let has_lost = seen.iter().any(|seen| matches!(seen, Seen::Failed { .. }));
         let mut details = self.memory.places.arrange(seen);
+        self.memory.cuda.withhold_until_ready(&mut details);
         let cards = || self.cards.iter().flatten();
         let links = cards().map(|card| (card.uuid.as_str(), card.links()));
         topology::join(&mut details, &links.collect());
@@ -252,9 +262,9 @@ fn warnings(details: &[GpuDetail], worries: &BTreeMap<&str, Option<String>>) -> 
         let size = has_no_size.then_some(size);
         let said = [detail.problem.as_deref(), size, worry];
         let said = said.into_iter().flatten();
-        warnings.extend(said.map(|text| format!("GPU {place} ({}): {text}", detail.model)));
+        warnings.extend(said.map(|text| (place, detail.model.as_str(), text)));
     }
-    warnings
+    crate::notes::grouped(warnings)
 }
 
 /// Whether it is not about one card.

@@ -4,13 +4,31 @@ use types::GpuReport;
 
 use crate::GpuDetail;
 
+/// A desktop's memory is set aside in steps of this size, so that the offered total seldom changes.
+const DESKTOP_STEP_BYTES: u64 = 256 << 20;
+/// An idle display server keeps a few MiB on every GPU. That is within what the scheduler tolerates.
+const NEGLIGIBLE_DESKTOP_BYTES: u64 = 64 << 20;
+
 /// The GPUs as gossip has them. One with a problem is still counted, so that the numbers of the others stay, but nothing
 /// fits on it.
 pub(crate) fn offered(details: &[GpuDetail]) -> Vec<GpuReport> {
     details.iter().map(offer).collect()
 }
 
+/// The desktop's memory that is taken off the total. Graphics that fill over half of the GPU, such as a game or a
+/// renderer, occupy it like any other outside process.
+fn desktop_bytes(detail: &GpuDetail) -> u64 {
+    let ordinary = NEGLIGIBLE_DESKTOP_BYTES..=detail.vram_total_bytes / 2;
+    Some(detail.vram_desktop_bytes)
+        .filter(|bytes| ordinary.contains(bytes))
+        .unwrap_or(0)
+}
+
 fn offer(detail: &GpuDetail) -> GpuReport {
+    let (reserved, desktop) = (detail.vram_reserved_bytes, desktop_bytes(detail));
+    let total = detail
+        .vram_total_bytes
+        .saturating_sub(reserved + desktop.next_multiple_of(DESKTOP_STEP_BYTES));
     let is_whole = detail.problem.is_none();
     let if_whole = |bytes: u64| if is_whole { bytes } else { 0 };
     // A number past 255 is not told.
@@ -19,9 +37,14 @@ fn offer(detail: &GpuDetail) -> GpuReport {
     GpuReport {
         uuid: detail.uuid.clone(),
         model: detail.model.clone(),
-        vram_total_bytes: if_whole(detail.vram_total_bytes),
-        vram_used_bytes: if_whole(detail.vram_used_bytes),
-        vram_foreign_bytes: if_whole(detail.vram_foreign_bytes.min(detail.vram_total_bytes)),
+        vram_total_bytes: if_whole(total),
+        vram_used_bytes: if_whole(
+            detail
+                .vram_used_bytes
+                .saturating_sub(reserved + desktop)
+                .min(total),
+        ),
+        vram_foreign_bytes: if_whole(detail.vram_foreign_bytes.saturating_sub(desktop).min(total)),
         utilisation_percent: detail.utilisation_percent.filter(|_| is_whole).unwrap_or(0),
         foreign_busy_percent: detail.foreign_busy_percent,
         // Places past the mask have no bit.

@@ -58,6 +58,11 @@ impl Reporter {
         let mut offered = offered_gpus(declared, gpus);
         let (shared_bytes, shared_used_bytes) =
             crate::unified::divide(&mut offered, &gpus.details, host.memory_bytes);
+        warnings.extend(crate::exclusion::apply(
+            declared,
+            &gpus.details,
+            &mut offered,
+        ));
         let memory_used_bytes = host.memory_used_bytes.saturating_sub(shared_used_bytes);
         self.sequence += 1;
         NodeReport {
@@ -218,6 +223,7 @@ mod tests {
                 2
             ]),
             vram_bytes: Some(10 << 30),
+            exclude_gpus: None,
         };
         let gpus = GpuSample {
             reports: vec![gpu("GPU-a")],

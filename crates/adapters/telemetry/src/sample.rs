@@ -8,6 +8,8 @@ pub use api::{
     Temperature,
 };
 
+use crate::nvml::{DRAINING, fabric};
+
 /// A tree of processes that muster started: what uses a GPU below its root is not foreign.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OwnTree {
@@ -60,6 +62,6 @@ impl GpuHealth {
     pub fn fatal_problem(&self) -> Option<&str> {
         self.problem
             .as_deref()
-            .filter(|problem| *problem != crate::nvml::DRAINING)
+            .filter(|problem| ![DRAINING, fabric::NOT_READY, fabric::PROBING].contains(problem))
     }
 }

@@ -79,6 +79,11 @@ impl Handle {
         }
     }
 
+    /// Withholds the GPUs from the next sample on, until CUDA initializes without error 802.
+    pub fn probe_cuda(&self) {
+        self.gpus.probe_cuda();
+    }
+
     /// Takes a sample now and tells it, changed or not.
     pub fn speak_up(&self) {
         self.urgent.notify_one();

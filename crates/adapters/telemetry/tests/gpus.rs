@@ -145,6 +145,7 @@ async fn eight_gpus_tell_their_figures_and_links() {
         vram_total_bytes: 85_520_809_984,
         // With what the driver keeps for itself.
         vram_used_bytes: 20 * GIB + 557_842_432,
+        vram_reserved_bytes: 557_842_432,
         utilisation_percent: Some(90),
         memory_utilisation_percent: Some(0),
         power_milliwatts: Some(71_300),
@@ -208,6 +209,7 @@ async fn process_below_the_root_of_an_attempt_is_its_own() {
         vram_bytes: Some(20 * GIB),
         utilisation_percent: Some(88),
         attempt: Some("training".to_owned()),
+        desktop: false,
     };
     assert_eq!(*process, expected);
     assert!(process.user.is_some());

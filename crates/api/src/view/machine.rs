@@ -131,6 +131,12 @@ pub struct GpuDetail {
     pub vram_used_bytes: u64,
     /// Bytes in use by processes that belong to no attempt of this node.
     pub vram_foreign_bytes: u64,
+    /// The part of the used bytes that the driver reserves. Never sent: nodes exchange this type in a released layout.
+    #[serde(skip)]
+    pub vram_reserved_bytes: u64,
+    /// The part of the foreign bytes that a desktop uses. Never sent.
+    #[serde(skip)]
+    pub vram_desktop_bytes: u64,
     /// Percent of the last period in which a kernel ran.
     pub utilisation_percent: Option<u8>,
     /// Percent of it in which processes that belong to no attempt of this node computed; 0 also where nobody knows.
@@ -189,4 +195,7 @@ pub struct GpuProcess {
     pub utilisation_percent: Option<u8>,
     /// The attempt that it belongs to; none for what others run.
     pub attempt: Option<String>,
+    /// It is part of a desktop, such as a display server or a browser, and does not occupy the GPU. Never sent.
+    #[serde(skip)]
+    pub desktop: bool,
 }

@@ -23,9 +23,9 @@ pub struct GpuView {
     pub uuid: String,
     /// Model.
     pub model: String,
-    /// Bytes.
+    /// Bytes that jobs can have: without the driver's reserve and a desktop's memory. 0 if it is not offered.
     pub vram_total_bytes: u64,
-    /// Bytes in use by anybody.
+    /// How many of them are in use.
     pub vram_used_bytes: u64,
     /// Bytes in use by processes that muster did not start.
     pub vram_foreign_bytes: u64,
@@ -38,6 +38,9 @@ pub struct GpuView {
     /// Attempts that it is allocated to, as `id#number`.
     #[serde(default)]
     pub attempts: Vec<String>,
+    /// It has failed, is not ready or excluded, or processes outside muster occupy it. The node's warnings say why.
+    #[serde(default)]
+    pub withheld: bool,
     /// Attempts that hold more of its memory than they were given.
     pub warnings: Vec<String>,
 }

@@ -8,6 +8,7 @@ use crate::xid::xid_meaning;
 
 /// Holders of a GPU that are told: more would crowd out the rest.
 const MAX_HOLDERS: usize = 3;
+const UNREADY_FABRIC: &str = "CUDA error 802: the NVSwitch fabric is not ready; see `systemctl status nvidia-fabricmanager` on that node";
 
 /// Whether what the driver tells can say more of this end: of one that muster made, that went well, or that names something
 /// else, it changes nothing.
@@ -23,6 +24,20 @@ pub fn may_be_of_gpus(cause: &Cause) -> bool {
     )
 }
 
+/// Whether the job failed with CUDA error 802, in the words of the runtime or the driver API.
+#[must_use]
+pub fn met_unready_fabric(cause: &Cause) -> bool {
+    let words = [
+        "system not yet initialized",
+        "CUDA_ERROR_SYSTEM_NOT_READY",
+        "cudaErrorSystemNotReady",
+    ];
+    cause
+        .evidence
+        .iter()
+        .any(|line| words.iter().any(|words| line.contains(words)))
+}
+
 /// The cause with what the node knows of the attempt's GPUs: one that failed, or an error that its driver reported, is why
 /// it ended, if [`may_be_of_gpus`].
 #[must_use]
@@ -30,7 +45,11 @@ pub fn with_gpus(cause: Cause, gpus: &[GpuFacts]) -> Cause {
     if !may_be_of_gpus(&cause) {
         return cause;
     }
-    if let Some((gpu, problem)) = gpus.iter().find_map(broken) {
+    let unready = gpus
+        .first()
+        .filter(|_| met_unready_fabric(&cause))
+        .map(|gpu| (gpu, UNREADY_FABRIC.to_owned()));
+    if let Some((gpu, problem)) = unready.or_else(|| gpus.iter().find_map(broken)) {
         let line = format!("{}: {problem}", named(gpu));
         let kind = CauseKind::GpuFailed {
             gpu: gpu.number,

@@ -24,6 +24,6 @@ pub use course::Course;
 pub use diagnose::diagnose;
 pub use facts::{Disk, Exit, Facts, GpuFacts, LaunchFailure, Memory, Request, Said};
 pub use findings::{findings, gpu_idle_percent, idle_for, is_without_progress};
-pub use gpus::{may_be_of_gpus, with_gpus};
+pub use gpus::{may_be_of_gpus, met_unready_fabric, with_gpus};
 pub use loss::LossWatch;
 pub use xid::{XidMeaning, xid_meaning};

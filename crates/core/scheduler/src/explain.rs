@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use membership::{Health, Suspicion, View};
 use state_machine::{ClusterState, Consumer, Experiment, ExperimentPhase, class};
-use types::{NodeId, Resources, Timestamp};
+use types::{NodeId, NodeReport, ResourceRequest, Resources, Timestamp};
 
 use crate::backfill::{Ends, NEVER, shadow_of_rank};
 use crate::company::circle;
@@ -16,6 +16,7 @@ use crate::place::SchedulerConfig;
 use crate::round::Round;
 use crate::shares::Shares;
 use crate::shortfall::Shortfall;
+use crate::withheld::{occupied_gpu_notes, recoverable, reported_gpu_notes};
 
 /// Attempts that are named as holders of a node; the rest is counted.
 const MAX_NAMED_HOLDERS: usize = 3;
@@ -96,7 +97,13 @@ pub fn explain(
     let by_gpu = by_gpu.filter(|_| waits && over.is_none());
     let node = |(at, offer): (usize, &NodeOffer)| {
         let suspicion = view.suspicion(&offer.node, now);
-        node_explanation(state, &round, (at, suspicion), experiment, by_gpu.as_ref())
+        let node = node_explanation(state, &round, (at, suspicion), experiment, by_gpu.as_ref());
+        match view.get(&offer.node) {
+            Some(observed) => {
+                with_withheld_gpus(node, state, &observed.report, &experiment.spec.resources)
+            }
+            None => node,
+        }
     };
     let offers = round.packing.offers().iter().enumerate();
     let nodes: Vec<_> = offers.map(node).collect();
@@ -163,6 +170,41 @@ fn node_explanation(
         verdict: verdict(state, offer, &short, suspicion),
         short,
     }
+}
+
+/// Adds why GPUs are withheld, where GPUs are short. A node whose withheld GPUs would suffice could run the job later.
+fn with_withheld_gpus(
+    mut node: NodeExplanation,
+    state: &ClusterState,
+    report: &NodeReport,
+    request: &ResourceRequest,
+) -> NodeExplanation {
+    let gpus = node.short.iter().find_map(|short| match short {
+        Shortfall::Gpu(gpus) => Some(gpus),
+        _ => None,
+    });
+    let (Some(gpus), Verdict::Short(reasons) | Verdict::Impossible(reasons)) =
+        (gpus, &node.verdict)
+    else {
+        return node;
+    };
+    let mut reasons = reasons.clone();
+    reasons.extend(reported_gpu_notes(report).cloned());
+    if request.vram_bytes == 0 {
+        reasons.extend(occupied_gpu_notes(report, &state.booking(&node.node)));
+    }
+    let later = recoverable(report)
+        .filter(|model| request.accepts_model(model))
+        .count();
+    let is_lasting = node.short.iter().any(|short| match short {
+        Shortfall::Gpu(_) => gpus.suitable + later < gpus.need,
+        _ => short.is_lasting(),
+    });
+    node.verdict = match is_lasting {
+        true => Verdict::Impossible(reasons),
+        false => Verdict::Short(reasons),
+    };
+    node
 }
 
 fn who<'a>(round: &Round<'_>, experiment: &'a Experiment) -> Who<'a> {

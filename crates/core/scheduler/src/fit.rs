@@ -1,5 +1,6 @@
 //! Whether a request fits a node, and what it would book.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
@@ -67,7 +68,9 @@ fn each_shortfall(offer: &NodeOffer, who: Who<'_>, tell: Listener<'_>) -> Contro
     if wants_gpus(request) {
         let want = Want::of(request);
         let free = suitable(offer, request).filter(|gpu| want.fits(gpu, request));
-        if free.take(want.count).count() < want.count {
+        if free.take(want.count).count() < want.count
+            || want.count > 1 && is_mixed(offer) && choices(offer, request).is_empty()
+        {
             tell(&|| Shortfall::Gpu(gpu_shortfall(offer, request)))?;
         }
     }
@@ -309,13 +312,17 @@ fn choices(offer: &NodeOffer, request: &ResourceRequest) -> Vec<Vec<GpuShare>> {
         vram_bytes: want.vram_on(gpu, request),
     };
     if want.count != 1 {
-        let closest = closest(&found, want.count);
-        return vec![closest.into_iter().map(share).collect()];
+        let pool = of_one_model(offer, request, found, want.count);
+        let closest = pool.map(|pool| closest(&pool, want.count).into_iter().map(share).collect());
+        return closest.into_iter().collect();
     }
     let key = |gpu: &GpuOffer| {
+        // The smallest model, and of that the card that loses least to a desktop.
+        let same_model = found.iter().filter(|other| other.model == gpu.model);
         (
             gpu.free().milli,
-            gpu.vram_total_bytes,
+            same_model.map(|other| other.vram_total_bytes).max(),
+            Reverse(gpu.vram_total_bytes),
             company(gpu, &found),
             gpu.index,
         )
@@ -330,6 +337,39 @@ fn choices(offer: &NodeOffer, request: &ResourceRequest) -> Vec<Vec<GpuShare>> {
         }
     }
     choices
+}
+
+fn is_mixed(offer: &NodeOffer) -> bool {
+    offer
+        .gpus
+        .windows(2)
+        .any(|pair| pair[0].model != pair[1].model)
+}
+
+/// The free GPUs from which a job gets `count`: those of the smallest model that has enough free, because data-parallel
+/// training runs at the pace of its slowest GPU. Models are mixed only where the node has too few of each.
+fn of_one_model<'a>(
+    offer: &NodeOffer,
+    request: &ResourceRequest,
+    free: Vec<&'a GpuOffer>,
+    count: usize,
+) -> Option<Vec<&'a GpuOffer>> {
+    let has_enough = |gpu: &GpuOffer| {
+        suitable(offer, request)
+            .filter(|other| other.model == gpu.model)
+            .count()
+            >= count
+    };
+    if !is_mixed(offer) || !suitable(offer, request).any(has_enough) {
+        return Some(free);
+    }
+    let pools = free.iter().map(|gpu| {
+        let same_model = free.iter().filter(|other| other.model == gpu.model);
+        same_model.copied().collect::<Vec<_>>()
+    });
+    pools
+        .filter(|pool| pool.len() >= count)
+        .min_by_key(|pool| pool[0].vram_total_bytes)
 }
 
 fn gpu_shortfall(offer: &NodeOffer, request: &ResourceRequest) -> GpuShortfall {

@@ -31,6 +31,7 @@ mod shares;
 mod shortfall;
 mod skips;
 mod unplaced;
+mod withheld;
 
 pub use company::{Company, most_together};
 pub use experience::{Accepted, Experience, Profile, Room};
@@ -52,3 +53,4 @@ pub use rented::{
 };
 pub use shortfall::{Amounts, GpuShortfall, Shortfall};
 pub use unplaced::{Waits, unplaced};
+pub use withheld::{is_withheld, occupied_gpu_notes, reported_gpu_notes};

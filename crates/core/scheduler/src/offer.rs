@@ -57,8 +57,8 @@ impl GpuOffer {
         beyond.max(self.vram_foreign_bytes)
     }
 
-    /// What a driver and a display may use while the GPU still counts as free for requests that name no amount: up to 3 %
-    /// of the smallest cards.
+    /// What may be in use unbooked while the GPU still counts as free for requests that name no amount. The node has
+    /// already taken the driver's reserve and the desktop's memory off the total.
     pub(crate) fn tolerated_vram_bytes(&self) -> u64 {
         self.vram_total_bytes / 100 * TOLERATED_VRAM_PERCENT
     }
@@ -364,7 +364,7 @@ fn add_claims(state: &ClusterState, offer: &mut NodeOffer, booking: &Booking) {
     });
 }
 
-fn gpu_offers(report: &NodeReport, booking: &Booking) -> Vec<GpuOffer> {
+pub(crate) fn gpu_offers(report: &NodeReport, booking: &Booking) -> Vec<GpuOffer> {
     let offer = |(index, gpu): (u32, &types::GpuReport)| {
         let (milli, vram) = booking.gpus.get(&index).copied().unwrap_or_default();
         GpuOffer {

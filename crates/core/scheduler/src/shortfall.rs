@@ -242,6 +242,9 @@ impl fmt::Display for GpuShortfall {
             return Ok(());
         }
         write!(f, ", has {} of {} free", self.free, self.suitable)?;
+        if self.free >= self.need {
+            return f.write_str(", but waits for that many of one model");
+        }
         if self.foreign_busy_percent > 0 {
             let busy = self.foreign_busy_percent;
             return write!(f, " (processes outside muster keep it busy: {busy} %)");

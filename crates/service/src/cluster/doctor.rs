@@ -48,10 +48,11 @@ impl Handle {
     }
 
     async fn checked(&self, node: NodeView) -> CheckedMachine {
-        let (checks, silent) = match self.checks_of(&node.id).await {
+        let (mut checks, silent) = match self.checks_of(&node.id).await {
             Ok(checks) => (checks, None),
             Err(why) => (Vec::new(), Some(why)),
         };
+        add_withheld_gpus(&mut checks, &node);
         CheckedMachine {
             name: node.name,
             id: node.id,
@@ -102,9 +103,20 @@ impl Handle {
         let count = machine.gpus.len();
         let said = machine.gpu_warnings.join("; ");
         if facts.driver.is_empty() && count == 0 {
-            return check("gpus", CheckState::Ok, &said, "");
+            // A machine without the driver is a CPU node; one whose driver fails is not.
+            let state = if said.starts_with("the NVIDIA driver") {
+                CheckState::Weak
+            } else {
+                CheckState::Ok
+            };
+            return check("gpus", state, &said, "");
         }
-        let found = format!("{count} GPUs, driver {}, CUDA {}", facts.driver, facts.cuda);
+        let found = format!(
+            "{count} GPU{}, driver {}, CUDA {}",
+            if count == 1 { "" } else { "s" },
+            facts.driver,
+            facts.cuda
+        );
         match said.is_empty() {
             true => check("gpus", CheckState::Ok, &found, ""),
             false => check(
@@ -128,6 +140,26 @@ impl Handle {
                 &format!("{found}, less than disk_reserve: it takes no experiments"),
                 "free disk space, or move the data directory to another disk",
             ),
+        }
+    }
+}
+
+/// Adds the node's warnings about GPUs that its own check lacks: exclusions, and outside processes.
+fn add_withheld_gpus(checks: &mut [CheckView], node: &NodeView) {
+    let Some(own) = checks.iter_mut().find(|check| check.name == "gpus") else {
+        return;
+    };
+    for warning in node
+        .warnings
+        .iter()
+        .filter(|warning| warning.starts_with("GPU"))
+    {
+        if own.found.contains(warning.as_str()) {
+            continue;
+        }
+        own.found = format!("{}; {warning}", own.found);
+        if !warning.contains("): excluded ") {
+            "weak".clone_into(&mut own.state);
         }
     }
 }

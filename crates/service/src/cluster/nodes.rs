@@ -91,9 +91,6 @@ impl Handle {
         let peers = self.inner.network.peers();
         let peer = peers.iter().find(|peer| peer.node == *node);
         let round_trip = peer.and_then(|peer| peer.round_trip);
-        let gpus = report
-            .map(|report| report.gpus.as_slice())
-            .unwrap_or_default();
         let standing = state.standing(node);
         let member = members.iter().find(|member| member.node == *node);
         let role = member.map_or(
@@ -106,6 +103,11 @@ impl Handle {
         let mut warnings = report
             .map(|report| report.warnings.clone())
             .unwrap_or_default();
+        warnings.extend(
+            report
+                .iter()
+                .flat_map(|report| scheduler::occupied_gpu_notes(report, &booking)),
+        );
         warnings.extend(slow_link(state, round_trip));
         NodeView {
             id: node.to_string(),
@@ -134,7 +136,7 @@ impl Handle {
             memory_booked_bytes: booking.memory_bytes,
             memory_used_bytes: report.map_or(0, |report| report.memory_used_bytes),
             disk_free_bytes: report.map_or(0, |report| report.disk_free_bytes),
-            gpus: gpu_views(state, node, gpus, &booking),
+            gpus: report.map_or_else(Vec::new, |report| gpu_views(state, report, &booking)),
             declared: report
                 .map(|report| report.declared.clone())
                 .unwrap_or_default(),
@@ -168,12 +170,8 @@ impl Handle {
     }
 }
 
-fn gpu_views(
-    state: &ClusterState,
-    node: &NodeId,
-    gpus: &[types::GpuReport],
-    booking: &Booking,
-) -> Vec<GpuView> {
+fn gpu_views(state: &ClusterState, report: &types::NodeReport, booking: &Booking) -> Vec<GpuView> {
+    let (node, withheld) = (&report.node, scheduler::is_withheld(report, booking));
     let view = |(index, gpu): (u32, &types::GpuReport)| {
         let (booked_milli, booked_vram_bytes) =
             booking.gpus.get(&index).copied().unwrap_or_default();
@@ -188,10 +186,11 @@ fn gpu_views(
             booked_milli,
             booked_vram_bytes,
             attempts: attempts_on(state, node, GpuIndex(index)),
+            withheld: withheld[index as usize],
             warnings: overuse::of_gpu(state, node, GpuIndex(index)),
         }
     };
-    (0..).zip(gpus).map(view).collect()
+    (0..).zip(&report.gpus).map(view).collect()
 }
 
 fn attempts_on(state: &ClusterState, node: &NodeId, gpu: GpuIndex) -> Vec<String> {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use diagnosis::{GpuFacts, may_be_of_gpus, with_gpus, xid_meaning};
+use diagnosis::{GpuFacts, may_be_of_gpus, met_unready_fabric, with_gpus, xid_meaning};
 use executor::{BookedGpu, GpuTenant};
 use telemetry::{GpuDetail, GpuProcess};
 use tokio::time::{interval, timeout};
@@ -37,6 +37,10 @@ impl Handle {
         let first = telemetry.gpu_look();
         if terms.gpus.is_empty() || !may_be_of_gpus(&cause) || first.age.is_none() {
             return cause;
+        }
+        if met_unready_fabric(&cause) {
+            // Before the end is reported, so that the retry is not placed on the same GPUs.
+            telemetry.probe_cuda();
         }
         let new_answers = async {
             let mut looks = interval(LOOK_INTERVAL);
@@ -92,7 +96,10 @@ fn facts(token: AttemptToken, since: Timestamp, share: &GpuShare, gpu: &GpuDetai
         model: gpu.model.clone(),
         uuid: gpu.uuid.clone(),
         xids: numbers.filter(|xid| is_alone || is_broken(*xid)).collect(),
-        problem: gpu.problem.clone(),
+        problem: gpu
+            .problem
+            .clone()
+            .filter(|problem| problem != telemetry::PROBING),
         vram_total_bytes: gpu.vram_total_bytes,
         vram_used_bytes: gpu.vram_used_bytes,
         holders: others.filter_map(holder).collect(),

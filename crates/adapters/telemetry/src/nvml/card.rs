@@ -9,7 +9,7 @@ use nvml_wrapper::{Device, Nvml};
 use super::health::Health;
 use super::lineage::Lineage;
 use super::xid::{XidLog, apart};
-use super::{events, mig, processes, told, topology};
+use super::{desktop, events, fabric, mig, processes, told, topology};
 use crate::GpuDetail;
 use crate::sampler::now;
 
@@ -55,6 +55,7 @@ struct Seldom {
     /// PCI addresses of the other ends.
     links: Vec<String>,
     health: Health,
+    is_fabric_pending: bool,
 }
 
 impl<'nvml> Card<'nvml> {
@@ -102,6 +103,10 @@ impl<'nvml> Card<'nvml> {
         if is_due || self.heard || self.is_lost {
             self.seldom = Seldom::read(device)?;
             self.heard = false;
+        } else if self.seldom.is_fabric_pending {
+            self.seldom.is_fabric_pending = fabric::is_pending(device);
+            // Its links come up with the fabric.
+            self.heard = !self.seldom.is_fabric_pending;
         }
         let mut detail = self.known(log);
         if mig::is_split(device)? {
@@ -135,7 +140,14 @@ impl<'nvml> Card<'nvml> {
             retired_pages: seldom.health.retired,
             xids,
             xids_at,
-            problem: log.problem().or_else(|| seldom.health.problem()),
+            problem: log
+                .problem()
+                .or_else(|| seldom.health.problem())
+                .or_else(|| {
+                    seldom
+                        .is_fabric_pending
+                        .then(|| fabric::NOT_READY.to_owned())
+                }),
             ..GpuDetail::default()
         }
     }
@@ -152,6 +164,7 @@ impl Seldom {
             sm_clock_max_mhz: told(device.max_clock_info(Clock::SM))?,
             links: topology::nvlinks(device)?,
             health: Health::read(device)?,
+            is_fabric_pending: fabric::is_pending(device),
         })
     }
 }
@@ -190,7 +203,12 @@ pub(super) fn memory(
     // NVML counts what the driver keeps for itself apart; nobody else can have it either.
     let used = memory.used.saturating_add(memory.reserved);
     detail.vram_used_bytes = used.min(memory.total);
-    detail.vram_foreign_bytes = processes::foreign_bytes(&detail.processes, memory.used);
+    detail.vram_reserved_bytes = memory.reserved;
+    let has_display = detail.processes.iter().any(|process| process.desktop)
+        && told(device.is_display_active())?.unwrap_or(false);
+    detail.vram_desktop_bytes = desktop::bytes(&detail.processes, memory.used, has_display);
+    detail.vram_foreign_bytes =
+        processes::foreign_bytes(&detail.processes, memory.used, detail.vram_desktop_bytes);
     Ok(())
 }
 

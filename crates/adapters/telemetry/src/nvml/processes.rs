@@ -9,7 +9,7 @@ use nvml_wrapper::error::NvmlError;
 use nvml_wrapper::struct_wrappers::device::ProcessInfo;
 
 use super::lineage::Lineage;
-use super::told;
+use super::{desktop, told};
 use crate::{AttemptGpus, GpuDetail, GpuProcess, OwnTree};
 
 /// Samples of utilisation up to this old count: the driver takes one in 1/6 to 1 s (`nvmlDeviceGetUtilizationRates`).
@@ -24,13 +24,11 @@ pub(super) fn read(
     lineage: &mut Lineage<'_>,
 ) -> Result<Vec<GpuProcess>, NvmlError> {
     // One that computes and draws is in two lists, with the same memory in both.
-    let lists = [
-        list(|| device.running_compute_processes())?,
-        list(|| device.running_graphics_processes())?,
-        list(|| device.mps_running_compute_processes())?,
-    ];
+    let mut computing = list(|| device.running_compute_processes())?;
+    computing.extend(list(|| device.mps_running_compute_processes())?);
+    let drawing = list(|| device.running_graphics_processes())?;
     let mut memory: BTreeMap<u32, Option<u64>> = BTreeMap::new();
-    for process in lists.into_iter().flatten() {
+    for process in computing.iter().chain(&drawing) {
         let bytes = match process.used_gpu_memory {
             UsedGpuMemory::Used(bytes) => Some(bytes),
             UsedGpuMemory::Unavailable => None,
@@ -52,8 +50,14 @@ pub(super) fn read(
             .as_ref()
             .map(|busy| busy.get(&pid).copied().unwrap_or(0)),
         attempt: lineage.attempt(pid).map(ToOwned::to_owned),
+        desktop: false,
     };
-    Ok(memory.into_iter().map(process).collect())
+    let mut processes: Vec<_> = memory.into_iter().map(process).collect();
+    for process in &mut processes {
+        let is_in = |list: &[ProcessInfo]| list.iter().any(|listed| listed.pid == process.pid);
+        process.desktop = is_in(&drawing) && desktop::includes(process, is_in(&computing));
+    }
+    Ok(processes)
 }
 
 /// A list that NVML first tells the length of: more may have come since.
@@ -92,24 +96,26 @@ fn busy(device: &Device<'_>) -> Result<Option<BTreeMap<u32, u8>>, NvmlError> {
 
 /// Bytes of those that belong to no attempt. Where the driver tells it of none or only some of them, all that is used
 /// and not known to be an attempt's counts.
-pub(super) fn foreign_bytes(processes: &[GpuProcess], used_bytes: u64) -> u64 {
+pub(super) fn foreign_bytes(processes: &[GpuProcess], used_bytes: u64, desktop_bytes: u64) -> u64 {
     let (own, foreign): (Vec<_>, Vec<_>) = processes
         .iter()
+        .filter(|process| !process.desktop)
         .partition(|process| process.attempt.is_some());
     let bytes = |process: &&GpuProcess| process.vram_bytes;
     let known: Option<u64> = foreign.iter().map(bytes).sum();
-    known.unwrap_or_else(|| {
+    known.map(|bytes| bytes + desktop_bytes).unwrap_or_else(|| {
         let own: u64 = own.iter().filter_map(bytes).sum();
         used_bytes.saturating_sub(own)
     })
 }
 
-/// Utilisation by those that belong to no attempt. Where the driver does not tell it of processes, the card's is theirs if
+/// Utilisation by those that belong to neither an attempt nor the desktop. Where the driver does not tell it of processes, the card's is theirs if
 /// no attempt is there.
 pub(super) fn foreign_percent(detail: &GpuDetail) -> u8 {
     let (own, foreign): (Vec<_>, Vec<_>) = detail
         .processes
         .iter()
+        .filter(|process| !process.desktop)
         .partition(|process| process.attempt.is_some());
     let known = foreign.iter().try_fold(0_u8, |sum, process| {
         Some(sum.saturating_add(process.utilisation_percent?))
@@ -126,7 +132,7 @@ pub(super) fn without_dips(
 ) -> BTreeMap<String, u8> {
     let mut told = BTreeMap::new();
     for detail in details {
-        let is_foreign = |process: &GpuProcess| process.attempt.is_none();
+        let is_foreign = |process: &GpuProcess| process.attempt.is_none() && !process.desktop;
         let last = before.get(&detail.uuid).copied().unwrap_or(0);
         if detail.processes.iter().any(is_foreign) {
             detail.foreign_busy_percent = detail.foreign_busy_percent.max(last.saturating_sub(1));
@@ -194,10 +200,10 @@ mod tests {
         let own = process(Some("a"), Some(10), None);
         let other = process(None, Some(3), None);
         let untold = process(None, None, None);
-        assert_eq!(foreign_bytes(&[], 100), 0);
-        assert_eq!(foreign_bytes(std::slice::from_ref(&own), 100), 0);
-        assert_eq!(foreign_bytes(&[own.clone(), other.clone()], 100), 3);
-        assert_eq!(foreign_bytes(&[own, other, untold], 100), 90);
+        assert_eq!(foreign_bytes(&[], 100, 0), 0);
+        assert_eq!(foreign_bytes(std::slice::from_ref(&own), 100, 0), 0);
+        assert_eq!(foreign_bytes(&[own.clone(), other.clone()], 100, 0), 3);
+        assert_eq!(foreign_bytes(&[own, other, untold], 100, 0), 90);
     }
 
     #[test]

@@ -52,6 +52,9 @@ fn gpus(gpus: &[GpuView]) -> Vec<String> {
         return vec!["-".to_owned()];
     }
     let line = |gpu: &GpuView| {
+        if gpu.withheld && gpu.booked_milli == 0 {
+            return format!("{} (withheld)", gpu.model);
+        }
         let vram = bytes_of(gpu.booked_vram_bytes, gpu.vram_total_bytes);
         format!("{}/1 {} {vram}", milli(gpu.booked_milli), gpu.model)
     };
@@ -137,6 +140,7 @@ mod tests {
             vram_total_bytes: 80 << 30,
             vram_used_bytes: 0,
             vram_foreign_bytes: 0,
+            withheld: false,
             utilisation_percent: 0,
             booked_milli: 500,
             booked_vram_bytes: 40 << 30,

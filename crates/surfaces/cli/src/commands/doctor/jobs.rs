@@ -117,15 +117,18 @@ fn plan(nodes: &[&NodeView]) -> (Vec<Probe>, Vec<(String, CheckView)>) {
             );
             continue;
         }
-        let is_free = |gpu: &&GpuView| {
-            gpu.booked_milli == 0 && gpu.vram_foreign_bytes * 20 < gpu.vram_total_bytes
-        };
-        let gpus = node.gpus.iter().filter(is_free).count();
-        if gpus < node.gpus.len() {
+        // The check `gpus` explains those that are not offered.
+        let offered: Vec<_> = node
+            .gpus
+            .iter()
+            .filter(|gpu| gpu.vram_total_bytes > 0)
+            .collect();
+        let gpus = testable(&offered);
+        if gpus < offered.len() {
             skip(
-                Kind::Gpus(node.gpus.len() - gpus),
+                Kind::Gpus(offered.len() - gpus),
                 "weak",
-                "not run: in use or not offered".to_owned(),
+                "not run: in use".to_owned(),
             );
         }
         let kinds = [
@@ -146,6 +149,22 @@ fn plan(nodes: &[&NodeView]) -> (Vec<Probe>, Vec<(String, CheckView)>) {
         });
     }
     (probes, skipped)
+}
+
+/// The most GPUs that one job would get now. The scheduler mixes models only for more GPUs than any model has.
+fn testable(offered: &[&GpuView]) -> usize {
+    let is_free = |gpu: &&GpuView| gpu.booked_milli == 0 && !gpu.withheld;
+    let free: Vec<_> = offered.iter().copied().filter(is_free).collect();
+    let most_of_one_model = |gpus: &[&GpuView]| {
+        let counts = gpus
+            .iter()
+            .map(|gpu| gpus.iter().filter(|other| other.model == gpu.model).count());
+        counts.max().unwrap_or(0)
+    };
+    match free.len() > most_of_one_model(offered) {
+        true => free.len(),
+        false => most_of_one_model(&free),
+    }
 }
 
 async fn upload_scripts(session: &Session) -> Result<SourceView, Error> {

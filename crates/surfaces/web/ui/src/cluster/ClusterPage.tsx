@@ -137,7 +137,8 @@ function NodeCard({ node, active }: { node: Node; active?: Map<string, Summary> 
             {gpu.vram_foreign_bytes > 0 && (
               <span className="muted">{bytes(gpu.vram_foreign_bytes)} used outside muster</span>
             )}
-            {gpu.booked_milli === 0 && gpu.vram_foreign_bytes === 0 && <span className="muted">Free</span>}
+            {gpu.withheld && <span className="muted">Withheld: see this node&apos;s warnings</span>}
+            {gpu.booked_milli === 0 && !gpu.withheld && <span className="muted">Free</span>}
             <Warnings texts={gpu.warnings} />
           </div>
         ))}
