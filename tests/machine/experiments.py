@@ -33,11 +33,12 @@ def first_experiment(lab: Lab) -> None:
     follower = gpu1.terminal("logs", lab.printed("muster logs"))
     follower.read("step=3")
     expect("running", in_project(lab, "muster why"))
-    shell = gpu1.run(lab.printed("muster exec"), typed="echo gpus=$CUDA_VISIBLE_DEVICES; exit\n")
-    expect(r"gpus=(0|GPU-)", shell)
+    shell = gpu1.terminal("exec", lab.printed("muster exec"))
+    shell.read(r"\$ ")
+    assert shell.finish("echo gpus=$CUDA_VISIBLE_DEVICES; exit\n") == 0
+    shell.read("gpus=(0|GPU-)")
     gpu1.run("sudo rm /srv/hold")
-    follower.process.communicate()
-    assert follower.process.returncode == 0
+    assert follower.finish() == 0
     lab.wait_for_state("train", "finished")
     expect("loss", in_project(lab, "muster metrics"))
     expect("^1.000$", gpu1.run(f"cd $(mktemp -d); {lab.printed('muster get')}; cat */model.pt"))

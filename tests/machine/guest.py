@@ -53,8 +53,13 @@ class Terminal:
 
         return wait_for(f"{pattern!r} in {self.log}", probe)[0]
 
+    def finish(self, typed: str = "") -> int:
+        """Types the last input, and returns the exit code."""
+        self.process.communicate(typed.encode(), timeout=TIMEOUT_SECONDS)
+        return self.process.returncode
+
     def interrupt(self) -> None:
-        self.process.communicate(b"\x03", timeout=TIMEOUT_SECONDS)
+        self.finish("\x03")
 
 
 class Guest:
