@@ -34,7 +34,15 @@ const PASSED: [&str; 23] = [
     "NO_PROXY",
 ];
 /// Longest time for pip to print its settings.
-const PATIENCE: Duration = Duration::from_secs(30);
+const PATIENCE: Duration = Duration::from_secs(180);
+
+/// The command that runs pip with this Python, whether or not pip is installed in it.
+pub(super) fn pip(python: &Python) -> Command {
+    let mut command = Command::new(&python.executable);
+    command.args(["-c", include_str!("run_pip.py")]);
+    command.arg("--disable-pip-version-check").current_dir("/");
+    command
+}
 
 /// The settings of the node's process.
 pub(crate) fn of_node() -> Vec<(String, String)> {
@@ -48,8 +56,8 @@ pub(super) async fn settings(
     node: &[(String, String)],
     host: &[(String, String)],
 ) -> Vec<(String, String)> {
-    let listed = Command::new(&python.executable)
-        .args(["-m", "pip", "--disable-pip-version-check", "config", "list"])
+    let listed = pip(python)
+        .args(["config", "list"])
         .env_clear()
         .envs(host.iter().map(|(name, value)| (name, value)))
         .stdin(Stdio::null())

@@ -198,7 +198,7 @@ fn with_pip(
     places: &Places,
 ) -> Result<Vec<Vec<String>>, String> {
     if spec.kind == EnvironmentKind::UvLock {
-        return Err("uv.lock needs uv, which is not on this machine: install it there, or submit with the output of `uv export --frozen > requirements.txt` and --env-file requirements.txt".to_owned());
+        return Err("uv.lock needs uv, which is not on this machine and could not be installed from its package index: install it there, or submit with the output of `uv export --frozen > requirements.txt` and --env-file requirements.txt".to_owned());
     }
     let mut steps = vec![words(&[
         &python.executable,

@@ -195,31 +195,17 @@ async fn install(
     let text = |error: std::io::Error| error.to_string();
     remove_tree(&new).map_err(text)?;
     std::fs::create_dir_all(&new).map_err(text)?;
-    let mut interpreter = PathBuf::from(&python.executable);
-    let bootstrap = new.join("bootstrap");
-    let mut has_pip = Command::new(&interpreter);
-    has_pip.args(["-m", "pip", "--version"]);
-    if run(&mut has_pip, variables).await.is_err() {
-        // Debian's python3-venv provides pip only inside virtual environments.
-        let mut venv = Command::new(&interpreter);
-        venv.args(["-m", "venv"]).arg(&bootstrap);
-        run(&mut venv, variables).await.map_err(|why| {
-            format!("Python has no pip, and its venv module failed; install python3-venv: {why}")
-        })?;
-        interpreter = bootstrap.join("bin/python");
-    }
-    let mut pip = Command::new(&interpreter);
-    pip.args(["-m", "pip", "install", "--disable-pip-version-check"])
+    let mut pip = index::pip(python);
+    pip.arg("install")
         .args(["--no-input", "--no-deps", "--only-binary", ":all:"])
         .args(["--retries", "1", "--timeout", "15", "--quiet", "--target"])
         .arg(&new)
         .arg("uv");
     run(&mut pip, variables).await?;
-    remove_tree(&bootstrap).map_err(text)?;
     std::fs::rename(&new, own).map_err(text)
 }
 
-/// Runs one step of the installation. The error is the last line of its standard error.
+/// Runs the installation. The error is the last line of its standard error.
 async fn run(command: &mut Command, variables: &[(String, String)]) -> Result<(), String> {
     let run = command
         .env_clear()
