@@ -53,7 +53,7 @@ pub(crate) async fn run(handle: Handle, webhooks: Webhooks, cancel: Cancellation
 }
 
 async fn post_alerts(handle: &Handle, url: &str) {
-    let (mut alerts, client) = (handle.alerts(), reqwest::Client::new());
+    let (mut alerts, client) = (handle.alerts(), client());
     loop {
         match alerts.recv().await {
             Ok(alert) => post(&client, url, &json!(alert)).await,
@@ -64,7 +64,7 @@ async fn post_alerts(handle: &Handle, url: &str) {
 }
 
 async fn post_endings(handle: &Handle, url: &str) {
-    let client = reqwest::Client::new();
+    let client = client();
     let before = |length: DurationMs| Timestamp(service::now().0.saturating_sub(length.0));
     let (mut since, mut posted) = (service::now(), BTreeSet::new());
     loop {
@@ -112,10 +112,26 @@ fn message(experiment: &ExperimentSummary) -> Value {
     json!({"kind": format!("experiment-{state}"), "text": text, "experiment": experiment})
 }
 
+/// Follows only the redirects that repeat the POST. After the others, a GET without the message would look like a delivery.
+fn client() -> reqwest::Client {
+    let policy = reqwest::redirect::Policy::custom(|attempt| match attempt.status().as_u16() {
+        307 | 308 => reqwest::redirect::Policy::default().redirect(attempt),
+        _ => attempt.stop(),
+    });
+    reqwest::Client::builder()
+        .redirect(policy)
+        .build()
+        .expect("only the redirect policy differs from the default client")
+}
+
 /// `muster test-webhook`: posts one message, and reports the receiver's answer.
 pub(crate) async fn send_test(url: &str) -> anyhow::Result<()> {
+    anyhow::ensure!(
+        url.starts_with("http://") || url.starts_with("https://"),
+        "the test message was not delivered: the address must begin with https:// or http://"
+    );
     let message = json!({"kind": "test", "text": "This is a test message from muster."});
-    let request = reqwest::Client::new().post(url).timeout(TIMEOUT);
+    let request = client().post(url).timeout(TIMEOUT);
     let sent = request
         .json(&payload::for_receiver(url, message))
         .send()
@@ -203,6 +219,20 @@ mod tests {
         ])
         .await;
         assert!(times[1] - times[0] >= Duration::from_secs(2));
+    }
+
+    #[tokio::test]
+    async fn a_redirect_that_would_drop_the_message_is_no_delivery() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let serve = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            while stream.read_u8().await.unwrap() != b'}' {}
+            let response = "HTTP/1.1 302 Found\r\nLocation: /login\r\nContent-Length: 0\r\n\r\n";
+            stream.write_all(response.as_bytes()).await.unwrap();
+        };
+        let error = tokio::join!(serve, send_test(&url)).1.unwrap_err();
+        assert!(error.to_string().contains("302 Found"), "{error:#}");
     }
 
     #[tokio::test]
