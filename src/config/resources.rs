@@ -20,7 +20,7 @@ pub(super) struct RawResources {
 
 /// A GPU's number, UUID or model.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(untagged, expecting = "a GPU's number, UUID or model")]
+#[serde(untagged, expecting = "expected a GPU's number, UUID or model")]
 pub(super) enum GpuName {
     Number(u32),
     Text(String),

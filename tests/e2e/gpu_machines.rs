@@ -65,7 +65,10 @@ fn a_desktop_reduces_the_memory_of_its_gpu_but_does_not_occupy_it() {
         (8_524, 0, false)
     );
     let too_large = node.submit(&["--vram", "9GiB", "--", "true"]);
-    assert_eq!(node.ask::<WhyView>(&["why", &too_large]).state, "queued");
+    assert_eq!(
+        wait_explained(&node, &too_large, "a desktop keeps 1.5 GiB").state,
+        "queued"
+    );
 }
 
 #[test]
@@ -152,6 +155,7 @@ fn gpus_are_withheld_until_their_fabric_is_ready() {
         "GPUs 0, 1, 2, 3, 4, 5, 6, 7 (NVIDIA H100 80GB HBM3): the NVSwitch fabric is not ready";
     let why = wait_explained(&node, &id, explanation);
     assert!(why.state == "queued" && why.possible_ever, "{why:?}");
+    node.submit(&["--gpus", "1", "--fail-if-impossible", "--", "true"]);
     for gpu in &mut world.gpus {
         (gpu.fabric_state, gpu.fabric_status) = (Some(3), 0);
     }

@@ -65,6 +65,7 @@ fn driver(directory: &Path, attempts: &[Attempt]) -> std::io::Result<Fake> {
             vram_bytes: Some(4 << 30),
             sm_percent: 30,
             draws: false,
+            also_computes: false,
         });
         gpu.vram_used_bytes += 4 << 30;
     }

@@ -1,13 +1,15 @@
-//! GPUs that work but are not offered: those that the settings name, or else display cards.
+//! GPUs that work but are not offered: display cards, and those that the settings name.
 
 use types::GpuReport;
 
 use crate::GpuDetail;
 use crate::config::Declared;
+use crate::offered::desktop_bytes;
 
-/// A card of at most this size is a display card if the machine has one that is [`DISPLAY_RATIO`] times as large.
+/// Beside a card with twice the memory, a card up to this size is a display card while it drives a desktop.
 const MAX_DISPLAY_BYTES: u64 = 8 << 30;
-const DISPLAY_RATIO: u64 = 4;
+/// Up to this size it is one even without a desktop.
+const MAX_IDLE_DISPLAY_BYTES: u64 = 4 << 30;
 
 const BY_SETTING: &str = "excluded by `exclude_gpus` under [resources]";
 const AS_DISPLAY: &str =
@@ -19,31 +21,37 @@ pub(crate) fn apply(
     details: &[GpuDetail],
     gpus: &mut [GpuReport],
 ) -> Vec<String> {
-    let entries = declared.exclude_gpus.as_deref();
-    let reason = |number: usize, gpu: &GpuReport| match entries {
-        Some(entries) => entries
-            .iter()
-            .any(|entry| names(entry, number, gpu))
-            .then_some(BY_SETTING),
-        None if declared.gpus.is_some() => None,
-        None => is_display_card(details.get(number)?, details).then_some(AS_DISPLAY),
+    let entries = declared.exclude_gpus.as_deref().unwrap_or_default();
+    let offers_all =
+        declared.exclude_gpus.as_ref().is_some_and(Vec::is_empty) || declared.gpus.is_some();
+    let names = |entry: &str, number: usize| {
+        let (gpu, card) = (
+            &gpus[number],
+            details.get(number).and_then(|gpu| gpu.part_of.as_ref()),
+        );
+        entry.parse() == Ok(number)
+            || card
+                .into_iter()
+                .chain([&gpu.uuid])
+                .any(|uuid| uuid.eq_ignore_ascii_case(entry))
+            || names_model(entry, &gpu.model)
     };
-    let excluded: Vec<_> = gpus
-        .iter()
-        .enumerate()
-        .filter_map(|(number, gpu)| Some((number, gpu.model.as_str(), reason(number, gpu)?)))
+    let reason = |number: usize| {
+        if entries.iter().any(|entry| names(entry, number)) {
+            return Some(BY_SETTING);
+        }
+        (!offers_all && is_display_card(details.get(number)?, details)).then_some(AS_DISPLAY)
+    };
+    let excluded: Vec<_> = (0..gpus.len())
+        .filter_map(|number| Some((number, gpus[number].model.as_str(), reason(number)?)))
         .collect();
     let numbers: Vec<_> = excluded.iter().map(|(number, ..)| *number).collect();
     let mut warnings = crate::notes::grouped(excluded);
 
     // While the driver starts, no GPU is known.
-    for entry in entries.into_iter().flatten().filter(|_| !gpus.is_empty()) {
-        if !gpus
-            .iter()
-            .enumerate()
-            .any(|(number, gpu)| names(entry, number, gpu))
-        {
-            warnings.push(format!("GPU {entry:?} in `exclude_gpus` does not exist: use a number, UUID or whole model name from `nvidia-smi -L`"));
+    for entry in entries.iter().filter(|_| !gpus.is_empty()) {
+        if !(0..gpus.len()).any(|number| names(entry, number)) {
+            warnings.push(format!("GPU {entry:?} in `exclude_gpus` does not exist: use a number or model from `muster top`, or a UUID"));
         }
     }
     for number in numbers {
@@ -57,67 +65,86 @@ pub(crate) fn apply(
     warnings
 }
 
-fn names(entry: &str, number: usize, gpu: &GpuReport) -> bool {
-    entry.parse() == Ok(number)
-        || [&gpu.uuid, &gpu.model]
-            .iter()
-            .any(|name| name.eq_ignore_ascii_case(entry))
+/// Whether every word of the entry is a word of the model: `T400` names `NVIDIA T400 4GB`, but `A10` names no A100.
+fn names_model(entry: &str, model: &str) -> bool {
+    let has = |word: &str| {
+        model
+            .split([' ', '-'])
+            .any(|own| own.eq_ignore_ascii_case(word))
+    };
+    !entry.is_empty() && entry.split([' ', '-']).all(has)
 }
 
 fn is_display_card(gpu: &GpuDetail, all: &[GpuDetail]) -> bool {
     let bytes = gpu.vram_total_bytes;
-    let is_small = gpu.part_of.is_none() && (1..=MAX_DISPLAY_BYTES).contains(&bytes);
+    let limit = match desktop_bytes(gpu) {
+        0 => MAX_IDLE_DISPLAY_BYTES,
+        _ => MAX_DISPLAY_BYTES,
+    };
+    let is_small = gpu.part_of.is_none() && (1..=limit).contains(&bytes);
     gpu.model.ends_with("DGX Display")
-        || is_small
-            && all
-                .iter()
-                .any(|other| other.vram_total_bytes >= bytes * DISPLAY_RATIO)
+        || is_small && all.iter().any(|other| other.vram_total_bytes >= bytes * 2)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The numbers that stay offered, and the warnings.
-    fn offered(sizes_gib: &[u64], exclude: Option<&[&str]>) -> (Vec<usize>, Vec<String>) {
-        let detail = |(number, size): (usize, &u64)| GpuDetail {
+    fn cards(sizes_gib: &[u64]) -> Vec<GpuDetail> {
+        let card = |(number, size): (usize, &u64)| GpuDetail {
             uuid: format!("GPU-{number}"),
-            model: format!("Card {size}"),
+            model: format!("NVIDIA C{size} {size}GB"),
             vram_total_bytes: size << 30,
             ..GpuDetail::default()
         };
-        let details: Vec<_> = sizes_gib.iter().enumerate().map(detail).collect();
+        sizes_gib.iter().enumerate().map(card).collect()
+    }
+
+    /// The numbers that stay offered, and the warnings.
+    fn offered(details: &[GpuDetail], exclude: Option<&[&str]>) -> (Vec<usize>, Vec<String>) {
         let declared = Declared {
             exclude_gpus: exclude
                 .map(|entries| entries.iter().map(|&entry| entry.to_owned()).collect()),
             ..Declared::default()
         };
-        let mut gpus = crate::offered::offered(&details);
-        let warnings = apply(&declared, &details, &mut gpus);
+        let mut gpus = crate::offered::offered(details);
+        let warnings = apply(&declared, details, &mut gpus);
         let numbers = (0..gpus.len()).filter(|number| gpus[*number].vram_total_bytes > 0);
         (numbers.collect(), warnings)
     }
 
     #[test]
-    fn a_small_card_is_excluded_only_beside_a_much_larger_one() {
-        assert_eq!(offered(&[4, 48, 48], None).0, [1, 2]);
-        assert_eq!(offered(&[4], None).0, [0]);
-        assert_eq!(offered(&[8, 24], None).0, [0, 1]);
-        assert_eq!(offered(&[16, 80], None).0, [0, 1]);
+    fn a_small_card_is_excluded_only_beside_a_larger_one() {
+        assert_eq!(offered(&cards(&[4, 12]), None).0, [1]);
+        assert_eq!(offered(&cards(&[4]), None).0, [0]);
+        let mut workstation = cards(&[8, 48]);
+        assert_eq!(offered(&workstation, None).0, [0, 1]);
+        workstation[0].vram_desktop_bytes = 300 << 20;
+        assert_eq!(offered(&workstation, None).0, [1]);
+        assert_eq!(offered(&workstation, Some(&[])), (vec![0, 1], vec![]));
     }
 
     #[test]
-    fn the_setting_replaces_the_default_and_an_unknown_entry_is_reported() {
-        assert_eq!(offered(&[4, 48], Some(&[])), (vec![0, 1], vec![]));
-        let (numbers, warnings) = offered(&[4, 48, 48, 24], Some(&["1", "gpu-2", "Card 24", "7"]));
-        assert_eq!(numbers, [0]);
+    fn the_setting_excludes_more_and_an_unknown_entry_is_reported() {
+        let entries = ["1", "gpu-2", "nvidia c24", "C1"];
+        let (numbers, warnings) = offered(&cards(&[4, 48, 48, 24, 16]), Some(&entries));
+        assert_eq!(numbers, [4]);
         assert!(
-            warnings[0].starts_with("GPUs 1, 2 (Card 48): excluded by"),
+            warnings[1].starts_with("GPUs 1, 2 (NVIDIA C48 48GB): excluded by"),
             "{warnings:?}"
         );
         assert!(
-            warnings[2].contains("\"7\" in `exclude_gpus` does not exist"),
+            warnings[3].contains("\"C1\" in `exclude_gpus` does not exist"),
             "{warnings:?}"
         );
+    }
+
+    #[test]
+    fn the_uuid_of_a_card_excludes_its_mig_instances() {
+        let mut gpus = cards(&[20, 10, 40]);
+        for instance in &mut gpus[..2] {
+            instance.part_of = Some("GPU-split".to_owned());
+        }
+        assert_eq!(offered(&gpus, Some(&["GPU-split"])).0, [2]);
     }
 }

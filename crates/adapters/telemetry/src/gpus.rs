@@ -245,7 +245,11 @@ impl Thread {
                     if matches!(error, NvmlError::DriverNotLoaded) {
                         memory.forget_xids();
                     }
-                    self.publish_failure(&describe(&error));
+                    let mut problem = describe(&error);
+                    if let (Some(path), NvmlError::LibloadingError(_)) = (&self.library, &error) {
+                        problem += &format!("; `nvml_path` {} cannot be loaded", path.display());
+                    }
+                    self.publish_failure(&problem);
                     if self.wait(self.retry) {
                         return;
                     }

@@ -17,11 +17,31 @@ pub(crate) fn offered(details: &[GpuDetail]) -> Vec<GpuReport> {
 
 /// The desktop's memory that is taken off the total. Graphics that fill over half of the GPU, such as a game or a
 /// renderer, occupy it like any other outside process.
-fn desktop_bytes(detail: &GpuDetail) -> u64 {
+pub(crate) fn desktop_bytes(detail: &GpuDetail) -> u64 {
     let ordinary = NEGLIGIBLE_DESKTOP_BYTES..=detail.vram_total_bytes / 2;
     Some(detail.vram_desktop_bytes)
         .filter(|bytes| ordinary.contains(bytes))
         .unwrap_or(0)
+}
+
+/// Says which offered GPUs lose memory to a desktop, and how much.
+pub(crate) fn desktop_notes(details: &[GpuDetail], gpus: &[GpuReport]) -> Vec<String> {
+    let note = |(number, (detail, gpu)): (usize, (&GpuDetail, &GpuReport))| {
+        let kept = desktop_bytes(detail).next_multiple_of(DESKTOP_STEP_BYTES);
+        (kept > 0 && gpu.vram_total_bytes > 0).then(|| {
+            format!(
+                "GPU {number} ({}): a desktop keeps {} from jobs; closing its programs frees that",
+                gpu.model,
+                types::Bytes(kept)
+            )
+        })
+    };
+    details
+        .iter()
+        .zip(gpus)
+        .enumerate()
+        .filter_map(note)
+        .collect()
 }
 
 fn offer(detail: &GpuDetail) -> GpuReport {

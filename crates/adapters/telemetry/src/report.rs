@@ -63,6 +63,7 @@ impl Reporter {
             &gpus.details,
             &mut offered,
         ));
+        warnings.extend(crate::offered::desktop_notes(&gpus.details, &offered));
         let memory_used_bytes = host.memory_used_bytes.saturating_sub(shared_used_bytes);
         self.sequence += 1;
         NodeReport {

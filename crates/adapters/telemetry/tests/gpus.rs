@@ -182,6 +182,7 @@ async fn process_below_the_root_of_an_attempt_is_its_own() {
             vram_bytes: Some(20 * GIB),
             sm_percent: 88,
             draws: false,
+            also_computes: false,
         }];
     }
     let machine = Machine::start(&world);

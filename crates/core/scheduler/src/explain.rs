@@ -16,7 +16,7 @@ use crate::place::SchedulerConfig;
 use crate::round::Round;
 use crate::shares::Shares;
 use crate::shortfall::Shortfall;
-use crate::withheld::{occupied_gpu_notes, recoverable, reported_gpu_notes};
+use crate::withheld::{occupied_gpu_notes, recoverable_gpus, reported_gpu_notes};
 
 /// Attempts that are named as holders of a node; the rest is counted.
 const MAX_NAMED_HOLDERS: usize = 3;
@@ -193,8 +193,8 @@ fn with_withheld_gpus(
     if request.vram_bytes == 0 {
         reasons.extend(occupied_gpu_notes(report, &state.booking(&node.node)));
     }
-    let later = recoverable(report)
-        .filter(|model| request.accepts_model(model))
+    let later = recoverable_gpus(report)
+        .filter(|(_, model)| request.accepts_model(model))
         .count();
     let is_lasting = node.short.iter().any(|short| match short {
         Shortfall::Gpu(_) => gpus.suitable + later < gpus.need,

@@ -53,4 +53,4 @@ pub use rented::{
 };
 pub use shortfall::{Amounts, GpuShortfall, Shortfall};
 pub use unplaced::{Waits, unplaced};
-pub use withheld::{is_withheld, occupied_gpu_notes, reported_gpu_notes};
+pub use withheld::{is_withheld, occupied_gpu_notes, recoverable_gpus, reported_gpu_notes};

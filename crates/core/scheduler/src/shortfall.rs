@@ -220,7 +220,10 @@ impl Amounts {
 impl fmt::Display for GpuShortfall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let plural = if self.need_milli == 1_000 { "" } else { "s" };
-        write!(f, "needs {} gpu{plural}", whole(self.need_milli))?;
+        match self.need_milli {
+            0 => f.write_str("needs a gpu")?,
+            milli => write!(f, "needs {} gpu{plural}", whole(milli))?,
+        }
         if self.need_vram_bytes > 0 {
             write!(f, " with {} vram", bytes(self.need_vram_bytes))?;
         }

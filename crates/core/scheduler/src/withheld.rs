@@ -57,8 +57,8 @@ fn occupation(gpu: &GpuOffer) -> Option<String> {
         .then(|| format!("keep it {}% busy", gpu.foreign_busy_percent))
 }
 
-/// The models of the GPUs that the node may offer later: those without memory, except for the ones that it says are excluded.
-pub(crate) fn recoverable(report: &NodeReport) -> impl Iterator<Item = &str> {
+/// The numbers and models of the GPUs that the node may offer later: those without memory, except for the ones that it says are excluded.
+pub fn recoverable_gpus(report: &NodeReport) -> impl Iterator<Item = (usize, &str)> {
     let is_excluded = move |number: usize| {
         reported_gpu_notes(report)
             .filter(|note| note.contains("): excluded "))
@@ -71,5 +71,5 @@ pub(crate) fn recoverable(report: &NodeReport) -> impl Iterator<Item = &str> {
     };
     let gpus = report.gpus.iter().enumerate();
     gpus.filter(move |(number, gpu)| gpu.vram_total_bytes == 0 && !is_excluded(*number))
-        .map(|(_, gpu)| gpu.model.as_str())
+        .map(|(number, gpu)| (number, gpu.model.as_str()))
 }

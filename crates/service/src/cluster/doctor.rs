@@ -144,7 +144,7 @@ impl Handle {
     }
 }
 
-/// Adds the node's warnings about GPUs that its own check lacks: exclusions, and outside processes.
+/// Adds the node's warnings about GPUs that its own check lacks: exclusions, desktops and outside processes.
 fn add_withheld_gpus(checks: &mut [CheckView], node: &NodeView) {
     let Some(own) = checks.iter_mut().find(|check| check.name == "gpus") else {
         return;
@@ -158,7 +158,8 @@ fn add_withheld_gpus(checks: &mut [CheckView], node: &NodeView) {
             continue;
         }
         own.found = format!("{}; {warning}", own.found);
-        if !warning.contains("): excluded ") {
+        let is_expected = warning.contains("): excluded ") || warning.contains("): a desktop ");
+        if !is_expected {
             "weak".clone_into(&mut own.state);
         }
     }

@@ -94,7 +94,17 @@ impl Handle {
         state: &ClusterState,
         request: &ResourceRequest,
     ) -> Result<(), String> {
-        let offers = scheduler::offers(state, &self.view(), view_now());
+        let view = self.view();
+        let mut offers = scheduler::offers(state, &view, view_now());
+        // A GPU that is withheld for now may be large enough.
+        for offer in &mut offers {
+            let observed = view.get(&offer.node).into_iter();
+            for (number, _model) in
+                observed.flat_map(|observed| scheduler::recoverable_gpus(&observed.report))
+            {
+                offer.gpus[number].vram_total_bytes = u64::MAX;
+            }
+        }
         if offers.is_empty() || scheduler::could_ever_run(&offers, request) {
             return Ok(());
         }

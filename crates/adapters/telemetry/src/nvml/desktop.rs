@@ -2,18 +2,27 @@
 
 use crate::GpuProcess;
 
-/// Browsers and remote desktops open a compute context too. A process that draws and computes counts as desktop below
-/// these limits; above them it is more likely a simulator or a training job that renders.
+/// Browsers and remote desktops open a compute context too. Processes that draw and compute count as desktop while they
+/// stay below these limits together; above them they are more likely simulators, or training jobs that render.
 const MAX_MIXED_BYTES: u64 = 1 << 30;
-const MAX_MIXED_PERCENT: u8 = 20;
+const MAX_MIXED_PERCENT: u32 = 20;
 
-/// Whether a process in NVML's graphics list belongs to the desktop.
-pub(super) fn includes(process: &GpuProcess, computes: bool) -> bool {
-    let is_light = process
-        .vram_bytes
-        .is_some_and(|bytes| bytes <= MAX_MIXED_BYTES)
-        && process.utilisation_percent.unwrap_or(0) < MAX_MIXED_PERCENT;
-    process.attempt.is_none() && (!computes || is_light)
+/// Marks the desktop's processes, given the ids in NVML's graphics and compute lists.
+pub(super) fn mark(processes: &mut [GpuProcess], drawing: &[u32], computing: &[u32]) {
+    let draws = |process: &GpuProcess| process.attempt.is_none() && drawing.contains(&process.pid);
+    let mixed = processes
+        .iter()
+        .filter(|process| draws(process) && computing.contains(&process.pid));
+    let bytes: Option<u64> = mixed.clone().map(|process| process.vram_bytes).sum();
+    let percent: u32 = mixed
+        .filter_map(|process| process.utilisation_percent)
+        .map(u32::from)
+        .sum();
+    let are_light =
+        bytes.is_some_and(|bytes| bytes <= MAX_MIXED_BYTES) && percent < MAX_MIXED_PERCENT;
+    for process in processes {
+        process.desktop = draws(process) && (are_light || !computing.contains(&process.pid));
+    }
 }
 
 /// The desktop's part of `used_bytes`. Its processes' figures only approximate it: they count shared buffers twice, and
@@ -63,9 +72,17 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_also_computes_is_desktop_only_while_it_is_light() {
-        assert!(includes(&process(false, Some(200 << 20)), true));
-        assert!(!includes(&process(false, Some(4 << 30)), true));
-        assert!(includes(&process(false, Some(4 << 30)), false));
+    fn processes_that_also_compute_are_desktop_only_while_they_are_light_together() {
+        let sized = |pid| GpuProcess {
+            pid,
+            ..process(false, Some(900 << 20))
+        };
+        let marked = |computing: &[u32]| {
+            let mut processes = [1, 2, 3].map(sized);
+            mark(&mut processes, &[1, 2, 3], computing);
+            processes.map(|process| process.desktop)
+        };
+        assert_eq!(marked(&[2]), [true, true, true]);
+        assert_eq!(marked(&[2, 3]), [true, false, false]);
     }
 }

@@ -53,10 +53,8 @@ pub(super) fn read(
         desktop: false,
     };
     let mut processes: Vec<_> = memory.into_iter().map(process).collect();
-    for process in &mut processes {
-        let is_in = |list: &[ProcessInfo]| list.iter().any(|listed| listed.pid == process.pid);
-        process.desktop = is_in(&drawing) && desktop::includes(process, is_in(&computing));
-    }
+    let ids = |list: &[ProcessInfo]| list.iter().map(|process| process.pid).collect::<Vec<_>>();
+    desktop::mark(&mut processes, &ids(&drawing), &ids(&computing));
     Ok(processes)
 }
 
@@ -103,7 +101,8 @@ pub(super) fn foreign_bytes(processes: &[GpuProcess], used_bytes: u64, desktop_b
         .partition(|process| process.attempt.is_some());
     let bytes = |process: &&GpuProcess| process.vram_bytes;
     let known: Option<u64> = foreign.iter().map(bytes).sum();
-    known.map(|bytes| bytes + desktop_bytes).unwrap_or_else(|| {
+    let known = known.map(|bytes| bytes + desktop_bytes);
+    known.unwrap_or_else(|| {
         let own: u64 = own.iter().filter_map(bytes).sum();
         used_bytes.saturating_sub(own)
     })
