@@ -254,6 +254,7 @@ async fn process_of_somebody_else_takes_its_memory_from_what_is_offered() {
     // A driver that does not tell bytes of processes: all that is in use is foreign.
     world.gpus[1].processes[0].vram_bytes = None;
     world.gpus[1].processes[0].draws = true;
+    world.gpus[1].processes[0].also_computes = true;
     world.gpus[1].vram_used_bytes = 12 * GIB;
     machine.set(&world);
     machine
@@ -294,7 +295,7 @@ async fn in_a_container_nobody_is_taken_for_a_stranger() {
     assert!(reports.iter().all(|gpu| gpu.vram_foreign_bytes == 0));
     assert!(reports.iter().all(|gpu| gpu.foreign_busy_percent == 0));
     assert!(
-        reports[1].vram_used_bytes > 9 * GIB,
+        reports[1].vram_used_bytes == 9 * GIB,
         "placement counts it as used beyond what is booked"
     );
     let seen = machine.until(|seen| seen.gpus.len() == 4).await;
@@ -317,6 +318,13 @@ async fn in_a_container_nobody_is_taken_for_a_stranger() {
 async fn instances_stand_in_the_place_of_their_card() {
     let mut world = world("mig");
     let machine = Machine::start(&world);
+    // After the probe of CUDA.
+    machine
+        .told(|gpus| gpus.len() == 4 && gpus[3].vram_total_bytes > 0)
+        .await;
+    machine
+        .until(|seen| seen.gpus.len() == 4 && seen.gpus[3].problem.is_none())
+        .await;
     let seen = machine.until(|seen| !seen.gpus.is_empty()).await;
     let [first, _, third] = world.gpus[0].instances.as_slice() else {
         panic!("three instances")
@@ -366,7 +374,7 @@ async fn gpu_that_is_lost_keeps_its_number_and_is_found_again() {
     let problem = seen.gpus[2].problem.as_ref().unwrap();
     assert!(problem.contains("fallen off the bus"), "{problem}");
     assert_eq!(
-        seen.gpus[2].vram_total_bytes, before[2].vram_total_bytes,
+        seen.gpus[2].vram_total_bytes, whole.gpus[2].vram_total_bytes,
         "still known"
     );
     assert_eq!(seen.gpu_warnings.len(), 1, "{:?}", seen.gpu_warnings);

@@ -388,7 +388,8 @@ fn a_gpu_that_is_not_offered_is_given_to_nobody() {
     let booking = leader.state.booking(&id("a"));
     assert_eq!(booking.gpus.keys().collect::<Vec<_>>(), [&1]);
     assert_eq!((leader.home(two), leader.home(share)), (None, None));
-    let Verdict::Impossible(lines) = leader.explain(two).nodes.swap_remove(0).verdict else {
+    // The GPU may be offered again.
+    let Verdict::Short(lines) = leader.explain(two).nodes.swap_remove(0).verdict else {
         unreachable!()
     };
     assert!(lines[0].contains("2 gpus"), "{lines:?}");
