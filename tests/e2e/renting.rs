@@ -607,7 +607,7 @@ done"#,
     // Budgets count UTC days, so an hour that is billed across midnight is split.
     let minute_of_day = service::now().0 / 60_000 % (24 * 60);
     if minute_of_day >= 22 * 60 + 55 {
-        return crate::harness::say_skipped("the billed hour would cross midnight UTC");
+        return skip::say_skipped("the billed hour would cross midnight UTC");
     }
     submit(&a, &[], &["true"]);
     let heard = hear(&hooks);
