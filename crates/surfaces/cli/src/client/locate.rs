@@ -215,6 +215,10 @@ mod tests {
         let directories = [directory.path().join("absent"), directory.path().to_owned()];
         let (dead, dead_path) = listener(directory.path(), "dead.sock");
         drop(dead);
+        // A child that another test has just forked keeps the listener open until it executes its program.
+        while UnixStream::connect(&dead_path).is_ok() {
+            std::thread::yield_now();
+        }
         std::fs::write(directory.path().join("notes.txt"), "x").unwrap();
         let error = among(None, &directories, own_uid()).unwrap_err();
         assert!(
