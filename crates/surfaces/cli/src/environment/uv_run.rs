@@ -11,39 +11,18 @@ use crate::error::Error;
 
 const APPLIED: [&str; 4] = ["--extra", "--group", "--project", "--directory"];
 const APPLIED_FLAGS: [&str; 2] = ["--all-extras", "--all-groups"];
-/// They choose packages or a Python, and have no equivalent here.
-const UNSUPPORTED: [&str; 7] = [
-    "--package",
-    "--only-group",
-    "--no-group",
-    "--no-extra",
-    "--python",
-    "-p",
-    "--upgrade-package",
-];
-const UNSUPPORTED_FLAGS: [&str; 6] = [
-    "--all-packages",
-    "--no-dev",
-    "--only-dev",
-    "--no-default-groups",
-    "--upgrade",
-    "-U",
-];
-/// Other options that take a value, which must not be mistaken for the program.
-const WITH_VALUE: [&str; 12] = [
-    "--with",
-    "-w",
-    "--with-editable",
-    "--with-requirements",
-    "--env-file",
-    "--index",
-    "--default-index",
-    "--index-url",
-    "--extra-index-url",
-    "--config-file",
-    "--cache-dir",
-    "--color",
-];
+/// Options that leave the choice of packages as it is. Every option that is neither here nor applied is reported.
+const HARMLESS: &str = "--with -w --with-editable --with-requirements --env-file --index --default-index --index-url -i \
+    --extra-index-url --find-links -f --index-strategy --keyring-provider --config-file --cache-dir --color --link-mode \
+    --allow-insecure-host --refresh-package --reinstall-package";
+const HARMLESS_FLAGS: &str = "--module -m --script -s --gui-script --no-env-file --active --no-sync --locked --frozen --exact \
+    --inexact --no-index --reinstall --refresh --compile-bytecode --no-cache -n --offline --quiet -q -qq --verbose -v -vv -vvv \
+    --no-progress --no-config --native-tls --system-certs --no-python-downloads --preview --help -h";
+/// Reported options whose value must not be mistaken for the program.
+const UNSUPPORTED: &str = "--package --only-group --no-group --no-extra --python -p --python-platform --upgrade-package -P \
+    --upgrade-group --resolution --prerelease --prerelease-package --fork-strategy --exclude-newer --exclude-newer-package \
+    --no-sources-package --no-editable-package --config-setting -C --config-settings-package --no-build-isolation-package \
+    --no-build-package --no-binary-package --no-install-package";
 const REMEDY: &str = "choose the packages with --env-file and --env-extra";
 
 /// Finds the packages as the command's `uv run` would, and warns about what it cannot follow.
@@ -79,7 +58,7 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
     Ok(found)
 }
 
-/// The options of a leading `uv run` or `uv sync` that choose packages, with their values.
+/// The options of a leading `uv run` or `uv sync` that may choose packages, with their values.
 fn package_options(words: &[String]) -> Vec<(&str, &str)> {
     let mut words = words.iter().map(String::as_str);
     if words.next().and_then(|word| word.rsplit('/').next()) != Some("uv") {
@@ -97,12 +76,11 @@ fn package_options(words: &[String]) -> Vec<(&str, &str)> {
         let (name, attached) = word
             .split_once('=')
             .map_or((word, None), |(name, value)| (name, Some(value)));
-        let chooses = APPLIED.contains(&name) || UNSUPPORTED.contains(&name);
-        if chooses || WITH_VALUE.contains(&name) {
-            let value = attached.or_else(|| words.next()).unwrap_or_default();
-            found.extend(chooses.then_some((name, value)));
-        } else if APPLIED_FLAGS.contains(&name) || UNSUPPORTED_FLAGS.contains(&name) {
-            found.push((name, ""));
+        let is_in = |list: &str| list.split(' ').any(|listed| listed == name);
+        let takes_value = APPLIED.contains(&name) || is_in(HARMLESS) || is_in(UNSUPPORTED);
+        let value = attached.or_else(|| takes_value.then(|| words.next())?);
+        if !is_in(HARMLESS) && !is_in(HARMLESS_FLAGS) {
+            found.push((name, value.unwrap_or_default()));
         }
     }
     if has_verb { found } else { Vec::new() }
@@ -212,6 +190,12 @@ mod tests {
                 "dev",
             ),
             (
+                "uv run -q --link-mode copy -f wheels --frozen --extra cpu -m train",
+                "uv.lock",
+                "cpu",
+                "",
+            ),
+            (
                 "uv run --all-extras --all-groups train.py",
                 "uv.lock",
                 "cpu,dev",
@@ -246,6 +230,9 @@ mod tests {
     fn what_cannot_be_applied_is_reported() {
         for (line, ignored) in [
             ("uv run -p 3.9 train.py", "ignores -p 3.9:"),
+            ("uv run -p3.9 --no-dev train.py", "ignores -p3.9, --no-dev:"),
+            ("uv run --resolution lowest x.py", "--resolution lowest:"),
+            ("uv run --unknown 1 --extra cpu x.py", "ignores --unknown:"),
             ("uv run --extra gpu train.py", "no extra or group \"gpu\""),
             (
                 "sh -c 'cd baseline && uv run train.py'",
