@@ -245,16 +245,14 @@ impl<'nvml> Driver<'nvml> {
     }
 }
 
-/// What a person should know: why a card is not offered, and what worries about one that is. Once for each card.
+/// What a person should know: why a card is not offered, and what worries about one that is. MIG instances do not
+/// repeat a text of their card.
 fn warnings(details: &[GpuDetail], worries: &BTreeMap<&str, Option<String>>) -> Vec<String> {
     let mut told = BTreeSet::new();
     let mut warnings = Vec::new();
     for (place, detail) in details.iter().enumerate() {
         let card = detail.part_of.as_deref().unwrap_or(&detail.uuid);
         let worry = worries.get(card).and_then(Option::as_deref);
-        if !told.insert(card) {
-            continue;
-        }
         let has_no_size = detail.problem.is_none()
             && detail.vram_total_bytes == 0
             && !crate::unified::is_unified(detail);
@@ -262,6 +260,7 @@ fn warnings(details: &[GpuDetail], worries: &BTreeMap<&str, Option<String>>) -> 
         let size = has_no_size.then_some(size);
         let said = [detail.problem.as_deref(), size, worry];
         let said = said.into_iter().flatten();
+        let said = said.filter(|text| told.insert((card, *text)));
         warnings.extend(said.map(|text| (place, detail.model.as_str(), text)));
     }
     crate::notes::grouped(warnings)

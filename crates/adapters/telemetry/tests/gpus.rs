@@ -347,6 +347,10 @@ async fn instances_stand_in_the_place_of_their_card() {
     machine.set(&world);
     let reports = machine.told(|gpus| gpus[1].vram_total_bytes == 0).await;
     assert_eq!((&reports[2].uuid, &reports[3].uuid), (&third.uuid, &whole));
+    let is_explained = |text: &String| text.starts_with("GPU 1 (") && text.contains("was removed");
+    machine
+        .until(|seen| seen.gpu_warnings.iter().any(is_explained))
+        .await;
     // MIG is turned off: the card takes a place of its instances.
     world.gpus[0].mig = Some(false);
     world.gpus[0].instances.clear();

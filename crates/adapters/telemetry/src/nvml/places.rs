@@ -6,9 +6,8 @@ use crate::GpuDetail;
 
 /// Begins the name of a card that never told its uuid.
 const NAMELESS: &str = "lost-";
-const VANISHED: &str =
-    "the driver does not know this GPU any more; `nvidia-smi` and `dmesg` may show why";
-const REMOVED: &str = "this MIG instance was removed";
+const VANISHED: &str = "the driver does not know this GPU any more; `nvidia-smi` and `dmesg` may show why, and it is listed until the machine restarts";
+const REMOVED: &str = "this MIG instance was removed; it is listed until a new instance takes its number or the machine restarts";
 
 /// What is known of each place.
 #[derive(Debug, Default)]
