@@ -18,7 +18,7 @@ use client::Client;
 use steps::Cluster;
 
 /// Longest time for the whole demonstration with `--exit`.
-const PATIENCE: Duration = Duration::from_secs(900);
+const TIMEOUT: Duration = Duration::from_secs(900);
 /// Flags of `muster demo`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct DemoFlags {
@@ -57,8 +57,8 @@ pub(crate) async fn run(flags: &DemoFlags) -> anyhow::Result<ExitCode> {
         showcase::show_link(&cluster).await
     };
     let shown = tokio::select! {
-        shown = tokio::time::timeout(PATIENCE, steps) => {
-            shown.unwrap_or_else(|_late| Err(anyhow::anyhow!("the demo took over {} s", PATIENCE.as_secs())))
+        shown = tokio::time::timeout(TIMEOUT, steps) => {
+            shown.unwrap_or_else(|_late| Err(anyhow::anyhow!("the demo took over {} s", TIMEOUT.as_secs())))
         }
         _ = interrupt.recv() => Err(anyhow::anyhow!("interrupted")),
         _ = terminate.recv() => Err(anyhow::anyhow!("told to end")),

@@ -14,12 +14,12 @@ use crate::os::programs::on_path;
 use crate::os::remove_tree::remove_tree;
 
 /// Longest time for its download: 20 MB.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TOOL_TIMEOUT: Duration = Duration::from_secs(300);
 /// After a failure it is not tried again for so long: pip and venv do as well.
 const REST: Duration = Duration::from_secs(600);
 
 /// Longest time for the download of a Python: 40 MB.
-const PYTHON_PATIENCE: Duration = Duration::from_secs(600);
+const PYTHON_INSTALL_TIMEOUT: Duration = Duration::from_secs(600);
 /// Variables of the node by which uv reaches where Pythons are: what their names begin or end with.
 const REACH: [&str; 4] = ["UV_PYTHON_", "SSL_CERT_", "_PROXY", "_proxy"];
 
@@ -112,9 +112,14 @@ impl Tools {
             .stdin(Stdio::null())
             .kill_on_drop(true)
             .output();
-        let output = match tokio::time::timeout(PYTHON_PATIENCE, run).await {
+        let output = match tokio::time::timeout(PYTHON_INSTALL_TIMEOUT, run).await {
             Ok(run) => run.map_err(|error| format!("{}: {error}", uv.display()))?,
-            Err(_late) => return Err(format!("uv took over {} s", PYTHON_PATIENCE.as_secs())),
+            Err(_late) => {
+                return Err(format!(
+                    "uv took over {} s",
+                    PYTHON_INSTALL_TIMEOUT.as_secs()
+                ));
+            }
         };
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
@@ -215,9 +220,9 @@ async fn run(command: &mut Command, variables: &[(String, String)]) -> Result<()
         .stdin(Stdio::null())
         .kill_on_drop(true)
         .output();
-    let output = match tokio::time::timeout(PATIENCE, run).await {
+    let output = match tokio::time::timeout(TOOL_TIMEOUT, run).await {
         Ok(run) => run.map_err(|error| error.to_string())?,
-        Err(_late) => return Err(format!("timed out after {} s", PATIENCE.as_secs())),
+        Err(_late) => return Err(format!("timed out after {} s", TOOL_TIMEOUT.as_secs())),
     };
     if output.status.success() {
         return Ok(());
