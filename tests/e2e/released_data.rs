@@ -1,5 +1,7 @@
 //! What release 0.1.0 stored opens whole. See `tests/fixtures/level-7/README.md`.
 
+mod level_8;
+
 use std::fs;
 use std::process::Command;
 
@@ -12,16 +14,12 @@ use crate::upgrade::wait_upgraded;
 
 const MODEL: &str = "1,2,3\nlr=0.1\n";
 
-/// A machine whose home holds the fixture.
-fn unpacked(lab: &Lab) -> Node {
+/// A machine whose home holds the fixture of a data level.
+fn unpacked(lab: &Lab, level: u32) -> Node {
     let node = lab.machine("a");
+    let archive = format!("tests/fixtures/level-{level}/node.tar.xz");
     let mut tar = Command::new("tar");
-    tar.args([
-        "--no-same-owner",
-        "-xf",
-        "tests/fixtures/level-7/node.tar.xz",
-        "-C",
-    ]);
+    tar.args(["--no-same-owner", "-xf", &archive, "-C"]);
     run(tar.arg(&node.home), "tar").success();
     node
 }
@@ -100,7 +98,7 @@ fn check_archived(node: &Node, home: &Node) {
 #[test]
 fn a_released_data_directory_opens_whole() {
     let lab = Lab::new();
-    let a = unpacked(&lab);
+    let a = unpacked(&lab, 7);
     a.up(&[]);
     for name in ["archived", "resumable", "snapshotted", "logged", "waiting"] {
         // The release omitted archived history.
@@ -130,11 +128,15 @@ fn a_released_data_directory_opens_whole() {
     a.kill();
     a.up(&[]);
 
-    // The hash of this record covers all before it, including those that this build replayed from the log.
-    let export = path(&a, "now.jsonl");
+    check_audit_log(&a);
+}
+
+/// The hash of the last released record covers all before it, including those that this build replayed from the log.
+fn check_audit_log(a: &Node) {
+    let export = path(a, "now.jsonl");
     a.muster(&["audit", "export", &export]).success();
     a.muster(&["audit", "verify", &export]).success();
-    let last = expected(&a, "last-record");
+    let last = expected(a, "last-record");
     assert!(
         fs::read_to_string(export)
             .unwrap()
@@ -142,14 +144,10 @@ fn a_released_data_directory_opens_whole() {
     );
 }
 
-#[test]
-fn a_released_backup_restores_whole() {
-    let lab = Lab::new();
-    let (home, b) = (unpacked(&lab), lab.machine("b"));
-    let (backup, key) = (
-        path(&home, "cluster.backup"),
-        path(&home, "data/cluster.key"),
-    );
+/// A new node that runs on the fixture's backup.
+fn restored(lab: &Lab, home: &Node) -> Node {
+    let b = lab.machine("b");
+    let (backup, key) = (path(home, "cluster.backup"), path(home, "data/cluster.key"));
     b.muster(&["backup", "verify", &backup]).success();
     b.muster(&[
         "restore",
@@ -163,6 +161,14 @@ fn a_released_backup_restores_whole() {
     ])
     .success();
     b.up(&[]);
+    b
+}
+
+#[test]
+fn a_released_backup_restores_whole() {
+    let lab = Lab::new();
+    let home = unpacked(&lab, 7);
+    let b = restored(&lab, &home);
     assert_eq!(output(&b, "snapshotted", "model.txt"), MODEL);
     check_archived(&b, &home);
     b.muster(&["audit", "verify"]).success();
@@ -171,20 +177,24 @@ fn a_released_backup_restores_whole() {
 #[test]
 fn released_signed_exports_verify_and_edits_are_detected() {
     let lab = Lab::new();
-    let a = unpacked(&lab);
+    check_signed_exports(&unpacked(&lab, 7), "archived");
+}
+
+/// Each export verifies, and no longer does once the name of `experiment` in it is changed.
+fn check_signed_exports(a: &Node, experiment: &str) {
     for (command, file) in [
         (["audit", "verify"], "audit.jsonl"),
         (["verify", "--check"], "verification.json"),
         (["verify", "--check"], "verification.html"),
     ] {
-        let file = path(&a, file);
+        let file = path(a, file);
         let check = || a.muster(&[command[0], command[1], &file]);
         check().success();
         fs::write(
             &file,
             fs::read_to_string(&file)
                 .unwrap()
-                .replace("archived", "tampered"),
+                .replace(experiment, "tampered"),
         )
         .unwrap();
         assert_ne!(check().code, 0, "{file}");
@@ -194,7 +204,7 @@ fn released_signed_exports_verify_and_edits_are_detected() {
 #[test]
 fn released_archives_are_searched_and_can_be_erased_from() {
     let lab = Lab::new();
-    let a = unpacked(&lab);
+    let a = unpacked(&lab, 7);
     a.up(&[]);
     let archived = id(&a, "archived");
     let all = a.muster(&["ls", "--all", "--csv"]).success();

@@ -28,12 +28,12 @@ fn configure(node: &Node, settings: &str) {
     .unwrap();
 }
 
-fn names(node: &Node, arguments: &[&str]) -> Vec<String> {
+pub(crate) fn names(node: &Node, arguments: &[&str]) -> Vec<String> {
     let list: ExperimentList = node.ask(&[&["ls"], arguments].concat());
     list.experiments.into_iter().map(|one| one.name).collect()
 }
 
-fn steps(node: &Node, id: &str, metric: &str) -> Vec<i64> {
+pub(crate) fn steps(node: &Node, id: &str, metric: &str) -> Vec<i64> {
     let series: SeriesView = node.ask(&["metrics", id, metric, "--points", "2000"]);
     let steps = series
         .points
@@ -43,20 +43,20 @@ fn steps(node: &Node, id: &str, metric: &str) -> Vec<i64> {
 }
 
 /// Plain HTTP calls of a tracking client.
-struct Client<'a> {
+pub(crate) struct Client<'a> {
     node: &'a Node,
     token: String,
 }
 
 impl<'a> Client<'a> {
-    fn of(node: &'a Node) -> Self {
+    pub(crate) fn of(node: &'a Node) -> Self {
         Self {
             node,
             token: variables(node)["MLFLOW_TRACKING_TOKEN"].clone(),
         }
     }
 
-    fn at(&self, node: &'a Node) -> Self {
+    pub(crate) fn at(&self, node: &'a Node) -> Self {
         Self {
             node,
             token: self.token.clone(),
@@ -64,7 +64,7 @@ impl<'a> Client<'a> {
     }
 
     /// Repeats a call that got 503, as the real clients do.
-    fn send(&self, method: &str, path: &str, body: &str) -> (u16, String) {
+    pub(crate) fn send(&self, method: &str, path: &str, body: &str) -> (u16, String) {
         let bearer = format!("Bearer {}", self.token);
         wait_until(PATIENCE, "the node answers", || {
             Some(
@@ -75,17 +75,17 @@ impl<'a> Client<'a> {
         })
     }
 
-    fn post(&self, path: &str, body: &Value) -> Value {
+    pub(crate) fn post(&self, path: &str, body: &Value) -> Value {
         let (status, answer) = self.send("POST", path, &body.to_string());
         assert_eq!(status, 200, "{path}: {answer}");
         serde_json::from_str(&answer).unwrap()
     }
 
-    fn mlflow(&self, endpoint: &str, body: &Value) -> Value {
+    pub(crate) fn mlflow(&self, endpoint: &str, body: &Value) -> Value {
         self.post(&format!("/api/2.0/mlflow/{endpoint}"), body)
     }
 
-    fn start(&self, name: &str) -> String {
+    pub(crate) fn start(&self, name: &str) -> String {
         let answer = self.mlflow(
             "runs/create",
             &json!({"experiment_id": "0", "run_name": name}),
@@ -93,7 +93,7 @@ impl<'a> Client<'a> {
         answer["run"]["info"]["run_id"].as_str().unwrap().to_owned()
     }
 
-    fn log(&self, id: &str, step: i64, loss: f64) {
+    pub(crate) fn log(&self, id: &str, step: i64, loss: f64) {
         self.mlflow("runs/log-metric", &json!({"run_id": id, "key": "loss", "value": loss, "step": step, "timestamp": 1_000 + step}));
     }
 
@@ -113,7 +113,7 @@ impl<'a> Client<'a> {
         .0
     }
 
-    fn finish(&self, id: &str) {
+    pub(crate) fn finish(&self, id: &str) {
         self.mlflow(
             "runs/update",
             &json!({"run_id": id, "status": "FINISHED", "end_time": 2_000}),

@@ -2,4 +2,6 @@
 
 pub(crate) mod bulk;
 pub(crate) mod control;
+#[cfg(test)]
+mod golden;
 pub(crate) mod requests;
