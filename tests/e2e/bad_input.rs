@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
 use service::view::WhyView;
@@ -253,6 +254,28 @@ fn a_node_starts_without_a_name_server() {
     node.up(&["--new"]);
     let id = node.submit(&["--", "true"]);
     assert_eq!(node.wait_end(&id).summary.state, "finished");
+}
+
+#[test]
+fn jobs_start_on_a_root_node_with_a_strict_umask() {
+    if !crate::secrets::is_root() {
+        return;
+    }
+    let lab = Lab::new();
+    fs::set_permissions(lab.path(), fs::Permissions::from_mode(0o755)).unwrap();
+    let mut node = lab.machine("a");
+    crate::secrets::leave_out_job_user(&node);
+    let wrapper = ["sh", "-ec", "umask 077; exec \"$@\"", "sh"];
+    node.wrapper = wrapper.map(str::to_owned).to_vec();
+    node.up(&["--new"]);
+    let code = lab.path().join("code");
+    fs::create_dir(&code).unwrap();
+    fs::write(code.join("job.sh"), "id -u").unwrap();
+    let id = node.submit_code(&code, &["--", "sh", "job.sh"]);
+    assert_eq!(node.wait_end(&id).summary.state, "finished");
+    assert_ne!(node.logs(&id), "0\n");
+    let key = fs::metadata(node.data().join("node.key")).unwrap();
+    assert_eq!(key.permissions().mode() & 0o777, 0o600);
 }
 
 #[test]

@@ -308,6 +308,8 @@ fn protect(config: &Config) -> Result<Protection, Error> {
     };
     let protection = Protection::find(&wish, private, &config.directory, &holder)?;
     if protection.others_pass() {
+        // Jobs of other accounts must read the code and tools that the node writes. Private files set their own modes.
+        rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
         make_passable(&config.directory)
             .and_then(|()| private.map_or(Ok(()), make_passable))
             .map_err(|source| directory_error(config, source))?;
