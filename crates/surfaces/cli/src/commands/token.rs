@@ -52,8 +52,12 @@ pub(super) async fn run(command: &Command, session: &Session) -> Result<(), Erro
             })?;
             if !session.terminal.json {
                 let token: TokenCreated = parse(&bytes, "a token")?;
+                let machines = match uses.unwrap_or(1) {
+                    1 => "one machine".to_owned(),
+                    count => format!("up to {count} machines"),
+                };
                 session.terminal.note(&format!(
-                    "join a machine with `muster up --join` and this token; {}; id {}",
+                    "join {machines} with `muster up --join` and this token; {}; id {}",
                     life(&token),
                     plain(&token.id)
                 ));

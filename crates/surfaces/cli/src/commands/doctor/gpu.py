@@ -41,7 +41,7 @@ def main(allocated: int) -> None:
     try:
         cuda = ctypes.CDLL("libcuda.so.1")
     except OSError as error:
-        sys.exit(f"{error} => install the driver's CUDA library (libcuda1 or libnvidia-compute)")
+        sys.exit(f"{error} => install the driver's CUDA library (libcuda1 or libnvidia-compute), or list it in ld.so.conf")
     count = ctypes.c_int()
     call(cuda, "cuInit", 0)
     call(cuda, "cuDeviceGetCount", ctypes.byref(count))
