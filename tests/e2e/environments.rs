@@ -15,14 +15,14 @@ use crate::secrets::{is_root, leave_out_job_user, node_of_nobody};
 /// Makes a wheel of a package `name` whose module says its version, and the page of the index that links to it.
 const MAKE_WHEEL: &str = r"
 import hashlib, os, sys, zipfile
-root, name, version = sys.argv[1:4]
+root, name, version, module_version, dependency = sys.argv[1:]
 directory = os.path.join(root, 'simple', name)
 os.makedirs(directory, exist_ok=True)
 wheel = f'{name}-{version}-py3-none-any.whl'
 info = f'{name}-{version}.dist-info'
 files = {
-    f'{name}.py': f'version = {version!r}\n',
-    f'{info}/METADATA': f'Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n',
+    f'{name}.py': f'version = {module_version!r}\n',
+    f'{info}/METADATA': f'Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n' + (dependency and f'Requires-Dist: {dependency}\n'),
     f'{info}/WHEEL': 'Wheel-Version: 1.0\nGenerator: test\nRoot-Is-Purelib: true\nTag: py3-none-any\n',
 }
 record = ''.join(f'{path},,\n' for path in [*files, f'{info}/RECORD'])
@@ -135,7 +135,21 @@ fn run_script(script: &str, root: &Path, arguments: &[&str]) -> String {
 
 /// Makes `simple/NAME/NAME-VERSION-py3-none-any.whl` below `root`; its SHA-256.
 pub(crate) fn make_wheel(root: &Path, name: &str, version: &str) -> String {
-    run_script(MAKE_WHEEL, root, &[name, version])
+    make_wheel_with(root, name, version, [version, ""])
+}
+
+/// The same, with the `version` that its module has and a dependency, which may be empty.
+pub(crate) fn make_wheel_with(
+    root: &Path,
+    name: &str,
+    version: &str,
+    [module_version, dependency]: [&str; 2],
+) -> String {
+    run_script(
+        MAKE_WHEEL,
+        root,
+        &[name, version, module_version, dependency],
+    )
 }
 
 impl Drop for Index {

@@ -4,6 +4,7 @@ mod checkout;
 mod flaky_index;
 mod frameworks;
 mod launchers;
+mod locks;
 mod metrics;
 mod prerequisites;
 mod projects;

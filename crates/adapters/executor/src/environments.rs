@@ -20,6 +20,7 @@ mod shelf;
 mod source;
 mod tools;
 mod upstream;
+mod uv_lock;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -399,6 +400,10 @@ fn cache_key(
     if spec.kind == types::EnvironmentKind::Conda {
         // Environments that were built without recording their activation are not reused.
         built_from.extend(b"activated");
+    }
+    if spec.kind == types::EnvironmentKind::UvLock {
+        // Environments that resolved a lock's dependencies again may have other packages, and are not reused.
+        built_from.extend(b"exact");
     }
     blake3::hash(&built_from).to_hex()[..shelf::KEY_LENGTH].to_owned()
 }

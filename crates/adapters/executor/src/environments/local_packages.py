@@ -7,13 +7,12 @@ Each attempt installs the listed packages again from its own code, into a prefix
 from __future__ import annotations
 
 import json
-import shlex
 import subprocess
 import sys
 import sysconfig
 from collections.abc import Iterator
 from pathlib import Path
-from urllib.parse import unquote, urlsplit
+from urllib.parse import quote, unquote, urlsplit
 
 HOOK = "".join(
     "import os, site, sys; prefix = os.environ.get('MUSTER_PROJECT_PREFIX'); "
@@ -43,7 +42,10 @@ def main(root: Path, listing: Path, uninstall: list[str]) -> None:
         if path == root or root in path.parents:
             names.append(name)
             relative = f"./{path.relative_to(root)}"
-            lines.append(f"-e {shlex.quote(relative)}\n" if editable else f"{relative}\n")
+            if editable and quote(relative) != relative:
+                # pip and uv agree on no way to quote a path, but both take a URL.
+                relative = f"file:{quote(relative)}"
+            lines.append(f"-e {relative}\n" if editable else f"{relative}\n")
     listing.write_text("".join(lines), encoding="utf-8")
     (site / "muster-project.pth").write_text(HOOK, encoding="utf-8")
     if names:

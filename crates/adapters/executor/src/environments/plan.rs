@@ -8,15 +8,13 @@ use types::{EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1
 use super::installer::Installer;
 use super::project::has_project;
 use super::python::Python;
-use super::{activation, conda, own};
+use super::{activation, conda, own, uv_lock};
 use crate::os::durable_file;
 
 /// Writes the dependencies of a `pyproject.toml` as requirements: pip reads no such file itself.
 const PROJECT_DEPENDENCIES: &str = "import sys, tomllib; project = tomllib.load(open(sys.argv[1], 'rb')).get('project', {}); open(sys.argv[2], 'w').write('\\n'.join(project.get('dependencies', [])) + '\\n')";
 /// Writes what is installed as lines of name and version, but for what an installer of the further names brought.
 const PACKAGES: &str = "import importlib.metadata as m, sys; open(sys.argv[1], 'w').write('\\n'.join(sorted({d.metadata['Name'] + ' ' + d.version for d in m.distributions() if d.metadata['Name'] and (d.read_text('INSTALLER') or '').strip() not in sys.argv[2:]})))";
-const LOCK: &str = "uv.lock";
-const PROJECT: &str = "pyproject.toml";
 /// The file with the packages.
 const PACKAGES_FILE: &str = "packages";
 /// Ten thousand of them.
@@ -49,7 +47,7 @@ impl Places {
         self.scratch.join(PACKAGES_FILE)
     }
 
-    fn interpreter(&self) -> String {
+    pub(super) fn interpreter(&self) -> String {
         text(&self.environment.join("bin/python"))
     }
 }
@@ -125,51 +123,20 @@ fn with_uv(
         &python.executable,
         &environment,
     ])];
-    let mut requirements = given(spec, places);
-    let mut hashed = all_hashed(spec);
-    if spec.kind == EnvironmentKind::UvLock {
-        // Not `uv sync`: it would go to the addresses in the lock instead of this machine's own index.
-        let exported = text(&places.scratch.join("exported.txt"));
-        let project = project_directory(spec, places);
-        let mut export = words(&[
-            uv,
-            "export",
-            "--frozen",
-            "--quiet",
-            "--no-emit-workspace",
-            "--python",
-            &places.interpreter(),
-            "--project",
-            &project,
-            "--output-file",
-            &exported,
-        ]);
-        for extra in &spec.extras {
-            export.extend(["--extra".to_owned(), extra.clone()]);
-        }
-        for group in &spec.groups {
-            export.extend(["--group".to_owned(), group.clone()]);
-        }
-        for package in local_packages(spec) {
-            // Each attempt installs them from its own code.
-            export.extend(["--no-emit-package".to_owned(), package]);
-        }
-        steps.push(export);
-        // The rest names indexes.
-        requirements.retain(|file| !file.ends_with(LOCK) && !file.ends_with(PROJECT));
-        requirements.push(exported);
-        hashed = false; // uv writes and checks those that the lock has
-    }
     let mut install = words(&[uv, "pip", "install", "--python", &environment]);
     install.push("--compile-bytecode".to_owned());
     // As pip does it: of several indexes the one that has the version, and not the first that has the name.
     install.extend(["--index-strategy", "unsafe-best-match"].map(str::to_owned));
-    if hashed {
+    if spec.kind == EnvironmentKind::UvLock {
+        steps.extend(uv_lock::steps(spec, uv, install, places));
+        return steps;
+    }
+    if all_hashed(spec) {
         install.push("--require-hashes".to_owned());
     } else if let Some(pins) = pins(spec, places) {
         install.extend(["--constraints".to_owned(), pins]);
     }
-    for file in requirements {
+    for file in given(spec, places) {
         install.extend(["--requirements".to_owned(), file]);
     }
     steps.push(with_local(
@@ -279,39 +246,11 @@ fn given(spec: &EnvironmentSpecV1, places: &Places) -> Vec<String> {
     spec.requirements.iter().map(path).collect()
 }
 
-/// Names of the packages that a lock of uv takes from directories.
-fn local_packages(spec: &EnvironmentSpecV1) -> Vec<String> {
-    let lock = spec.files.iter().find(|file| file.path.ends_with(LOCK));
-    let text = lock.map_or_else(String::new, |lock| {
-        String::from_utf8_lossy(&lock.content).into_owned()
-    });
-    let (mut name, mut local) = ("", Vec::new());
-    for line in text.lines().map(str::trim) {
-        if let Some(named) = line.strip_prefix("name = \"") {
-            name = named.trim_end_matches('"');
-        }
-        let source = line.strip_prefix("source = { ").unwrap_or_default();
-        if source.starts_with("editable") || source.starts_with("directory") {
-            local.push(name.to_owned());
-        }
-    }
-    local
-}
-
-/// The file with the versions that an earlier run had. A lock says them itself.
+/// The file with the versions that an earlier run had.
 fn pins(spec: &EnvironmentSpecV1, places: &Places) -> Option<String> {
-    let is_lock = spec.kind == EnvironmentKind::UvLock;
-    let mut files = spec.files.iter().filter(|_| !is_lock);
+    let mut files = spec.files.iter();
     let pins = files.find(|file| file.path == EnvironmentSpec::PINS)?;
     Some(text(&places.files().join(&pins.path)))
-}
-
-/// Of a workspace the lock is that of its root, and the project the one that is named.
-fn project_directory(spec: &EnvironmentSpecV1, places: &Places) -> String {
-    let mut named = spec.requirements.iter().map(Path::new);
-    let project = named.find(|path| path.ends_with(LOCK) || path.ends_with(PROJECT));
-    let directory = project.and_then(Path::parent);
-    text(&places.files().join(directory.unwrap_or(Path::new(""))))
 }
 
 /// Every requirement has its hash: then nothing without one may come in as a dependency.

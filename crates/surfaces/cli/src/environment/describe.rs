@@ -249,6 +249,7 @@ impl Listing<'_> {
                 "{LOCK} does not match {PROJECT}: the job gets the locked packages unless you run `uv lock`"
             ));
         }
+        self.files.needs_code |= lock.has_local_archives();
         for local in lock.needed_by(inside) {
             self.files
                 .editable

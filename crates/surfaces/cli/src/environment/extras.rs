@@ -9,7 +9,14 @@ use crate::error::Error;
 /// Marks a group that has the name of an extra.
 pub(super) const GROUP_PREFIX: &str = "group:";
 
-/// The names of a project's extras, and of its groups.
+/// The form in which the names of projects, extras and groups are compared (PEP 503, 685 and 735).
+pub(super) fn normalized(name: &str) -> String {
+    let parts = name.trim().split(['-', '_', '.']);
+    let parts: Vec<_> = parts.filter(|part| !part.is_empty()).collect();
+    parts.join("-").to_lowercase()
+}
+
+/// The normalized names of a project's extras, and of its groups.
 pub(super) fn names(project: &str) -> (Vec<String>, Vec<String>) {
     let tables = Tables::read(project);
     let keys = |table: &Table| table.keys().cloned().collect();
@@ -32,9 +39,10 @@ impl Extras {
         let tables = Tables::read(project);
         let mut found = Self::default();
         for name in names {
-            let group = name.strip_prefix(GROUP_PREFIX).unwrap_or(name);
-            if tables.extras.contains_key(name) {
-                found.extras.push(name.clone());
+            let extra = normalized(name);
+            let group = extra.strip_prefix(GROUP_PREFIX).unwrap_or(&extra);
+            if tables.extras.contains_key(&extra) {
+                found.extras.push(extra);
             } else if tables.groups.contains_key(group) {
                 found.groups.push(group.to_owned());
             } else {
@@ -79,7 +87,7 @@ impl Extras {
             let parts = table.get(&name).and_then(Value::as_array);
             let included = parts.into_iter().flatten();
             let included = included.filter_map(|part| part.get("include-group")?.as_str());
-            groups.extend(included.map(str::to_owned));
+            groups.extend(included.map(normalized));
             seen.push((is_extra, name));
         }
     }
@@ -87,10 +95,9 @@ impl Extras {
 
 /// The extras that a requirement wants of the project itself; none: it is another package.
 fn extras_of(project: &str, line: &str) -> Option<Vec<String>> {
-    let plain = |name: &str| name.trim().to_lowercase().replace(['_', '.'], "-");
     let end = line.find(|c: char| !c.is_alphanumeric() && !"-_.".contains(c));
     let (name, rest) = line.split_at(end.unwrap_or(line.len()));
-    if project.is_empty() || plain(name) != plain(project) {
+    if project.is_empty() || normalized(name) != normalized(project) {
         return None;
     }
     let inside = rest
@@ -98,7 +105,7 @@ fn extras_of(project: &str, line: &str) -> Option<Vec<String>> {
         .strip_prefix('[')
         .and_then(|rest| rest.split_once(']'));
     let extras = inside.map_or("", |(extras, _)| extras).split(',');
-    let extras = extras.map(|extra| extra.trim().to_owned());
+    let extras = extras.map(normalized);
     Some(extras.filter(|extra| !extra.is_empty()).collect())
 }
 
@@ -114,14 +121,19 @@ impl Tables {
     /// Nothing of a file that cannot be read: whoever builds with it says why.
     fn read(project: &str) -> Self {
         let project = project.parse::<Table>().unwrap_or_default();
-        let table = |value: Option<&Value>| value.and_then(Value::as_table).cloned();
+        let table = |value: Option<&Value>| {
+            let entries = value.and_then(Value::as_table).into_iter().flatten();
+            entries
+                .map(|(name, list)| (normalized(name), list.clone()))
+                .collect()
+        };
         let own = project.get("project");
         let extras = own.and_then(|own| own.get("optional-dependencies"));
         let name = own.and_then(|own| own.get("name")?.as_str());
         Self {
             name: name.unwrap_or_default().to_owned(),
-            extras: table(extras).unwrap_or_default(),
-            groups: table(project.get("dependency-groups")).unwrap_or_default(),
+            extras: table(extras),
+            groups: table(project.get("dependency-groups")),
         }
     }
 }

@@ -115,7 +115,11 @@ impl Local {
     pub(super) fn line(&self) -> String {
         let Self { path, suffix, .. } = self;
         match self.is_editable {
-            true if path.contains(' ') => format!("-e \"./{path}{suffix}\"\n"),
+            // pip and uv agree on no way to quote a path, but both take a URL.
+            true if path.contains(' ') => {
+                let path = path.replace('%', "%25").replace(' ', "%20");
+                format!("-e file:./{path}{suffix}\n")
+            }
             true => format!("-e ./{path}{suffix}\n"),
             false => format!("./{path}{suffix}\n"),
         }
@@ -139,7 +143,7 @@ mod tests {
         };
         for (text, expected) in [
             ("-e .", "-e ./sub\n"),
-            ("--editable='../a b[gpu]'", "-e \"./a b[gpu]\"\n"),
+            ("--editable='../a b[gpu]'", "-e file:./a%20b[gpu]\n"),
             ("extern/knn", "./sub/extern/knn\n"),
             (
                 "x-1-py3-none-any.whl ; os_name == 'posix'",

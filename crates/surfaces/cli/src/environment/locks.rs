@@ -60,16 +60,29 @@ pub(super) fn indexes(project: &str) -> Vec<String> {
     let Ok(project) = project.parse::<toml::Table>() else {
         return Vec::new(); // uv says what is wrong with it.
     };
-    let found = project
-        .get("tool")
-        .and_then(|tool| tool.get("uv")?.get("index"));
-    let found = found.and_then(toml::Value::as_array).into_iter().flatten();
-    let is_main =
-        |index: &&toml::Value| index.get("default").and_then(toml::Value::as_bool) == Some(true);
-    let urls = found
-        .filter(|index| !is_main(index))
-        .filter_map(|index| index.get("url")?.as_str());
-    urls.map(extra_index).collect()
+    let setting = |name: &str| {
+        let value = project
+            .get("tool")
+            .and_then(|tool| tool.get("uv")?.get(name));
+        value.and_then(toml::Value::as_array).into_iter().flatten()
+    };
+    let indexes = setting("index").filter_map(|index| {
+        let option = match (index.get("format"), index.get("default")) {
+            (Some(toml::Value::String(format)), _) if format == "flat" => "find-links",
+            (_, Some(toml::Value::Boolean(true))) => return None,
+            _ => "extra-index-url",
+        };
+        Some((option, index.get("url")?))
+    });
+    let lists = ["extra-index-url", "find-links"]
+        .into_iter()
+        .flat_map(|option| setting(option).map(move |url| (option, url)));
+    let line = |(option, url): (&str, &toml::Value)| {
+        // The node finds the files of a directory through the lock.
+        let url = url.as_str().filter(|url| url.contains("://"))?;
+        Some(format!("--{option} {url}\n"))
+    };
+    indexes.chain(lists).filter_map(line).collect()
 }
 
 pub(super) fn extra_index(url: &str) -> String {
@@ -190,6 +203,18 @@ pub(super) fn pipfile(text: &str) -> Result<Locked, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_further_server_of_a_uv_project_is_named() {
+        let project = "[tool.uv]
+find-links = ['https://a/links.html', 'vendor']
+extra-index-url = ['https://b/simple']
+index = [{ url = 'https://c/flat', format = 'flat' }, { url = 'https://d', default = true }, { url = './own' }]";
+        assert_eq!(
+            indexes(project).concat(),
+            "--find-links https://c/flat\n--extra-index-url https://b/simple\n--find-links https://a/links.html\n"
+        );
+    }
 
     #[test]
     fn a_pipfile_lock_gives_its_default_packages_with_hashes() {

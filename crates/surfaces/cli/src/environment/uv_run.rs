@@ -112,7 +112,7 @@ fn apply(
             .map(str::to_owned)
             .collect(),
     };
-    let as_group = |name: String| match all_extras.contains(&name) {
+    let as_group = |name: String| match all_extras.contains(&extras::normalized(&name)) {
         true => format!("{}{name}", extras::GROUP_PREFIX),
         false => name,
     };

@@ -40,6 +40,10 @@ struct Source {
     directory: Option<String>,
     /// It has code that is run, and none that is imported.
     r#virtual: Option<String>,
+    /// A wheel or source archive.
+    path: Option<String>,
+    /// A URL, or a directory of such files.
+    registry: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -73,6 +77,14 @@ impl UvLock {
 
     pub(super) fn packages(&self) -> usize {
         self.package.len()
+    }
+
+    /// Whether a package comes from a wheel or source archive on disk.
+    pub(super) fn has_local_archives(&self) -> bool {
+        self.package.iter().any(|Package { source, .. }| {
+            let is_directory = |index: &String| !index.contains("://");
+            source.path.is_some() || source.registry.as_ref().is_some_and(is_directory)
+        })
     }
 
     /// Whether `uv run` would update this lock, which is in `directory`. The user's uv is asked only after a project
