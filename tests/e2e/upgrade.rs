@@ -1,43 +1,61 @@
-//! Rolling upgrade and rollback with a real build of the last release, which `RELEASED_MUSTER` names.
+//! Rolling upgrade and rollback with real builds of every release, which are below `RELEASED_BUILDS`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use service::view::{NodesView, SubmitReply};
-use types::codec::{DATA_LEVEL, OLDEST_LEVEL};
+use types::codec::DATA_LEVEL;
 
 use crate::harness::{
     Lab, Node, PATIENCE, cluster_of, counted, counting, leader_and_others, read_lossy, wait_lines,
     wait_until,
 };
+use crate::tracking::{Client, steps};
 
-/// A binary and the data level that it supports.
-type Build = (PathBuf, u32);
+/// The first data level with tracked runs.
+const TRACKING_LEVEL: u32 = 8;
 
-fn builds() -> [Build; 2] {
-    let released = std::env::var_os("RELEASED_MUSTER").expect("run by `.ci/run upgrade`");
-    [
-        (released.into(), OLDEST_LEVEL),
-        (env!("CARGO_BIN_EXE_muster").into(), DATA_LEVEL),
-    ]
+/// A binary, with its version and the highest data level that it supports.
+struct Build {
+    binary: PathBuf,
+    version: &'static str,
+    level: u32,
+}
+
+const RELEASES: [(&str, u32); 2] = [("0.1.0", 7), ("0.2.0", 8)];
+
+fn released((version, level): (&'static str, u32)) -> Build {
+    let directory = std::env::var_os("RELEASED_BUILDS").expect("run by `.ci/run upgrade`");
+    Build {
+        binary: Path::new(&directory).join(version).join("muster"),
+        version,
+        level,
+    }
+}
+
+fn current() -> Build {
+    Build {
+        binary: env!("CARGO_BIN_EXE_muster").into(),
+        version: env!("CARGO_PKG_VERSION"),
+        level: DATA_LEVEL,
+    }
 }
 
 fn machine(lab: &Lab, name: &str, build: &Build) -> Node {
     let mut node = lab.machine(name);
-    node.binary.clone_from(&build.0);
+    node.binary.clone_from(&build.binary);
     node
 }
 
 /// Restarts a node with another build, and waits until the cluster has recorded its version.
-fn install(node: &mut Node, (binary, level): &Build) {
+fn install(node: &mut Node, build: &Build) {
     assert!(node.terminate().success());
-    node.binary.clone_from(binary);
+    node.binary.clone_from(&build.binary);
     node.up(&[]);
     wait_until(PATIENCE, "the node is live with its new version", || {
         let view: NodesView = serde_json::from_str(&node.muster(&["--json", "nodes"]).out).ok()?; // an election
         let own = view.nodes.iter().find(|one| one.name == node.name)?;
-        let is_current = own.version.starts_with(env!("CARGO_PKG_VERSION"));
-        (own.health == "live" && is_current == (*level == DATA_LEVEL)).then_some(())
+        (own.health == "live" && own.version.starts_with(build.version)).then_some(())
     });
 }
 
@@ -48,14 +66,17 @@ pub(crate) fn wait_upgraded(node: &Node) {
     assert_eq!(node.ask::<NodesView>(&["nodes"]).data_level, DATA_LEVEL);
 }
 
-fn wait_held_back_by(node: &Node, members: &str) {
-    wait_until(PATIENCE, members, || {
-        node.muster(&["nodes"])
-            .out
-            .contains(&format!("waiting for {members};"))
-            .then_some(())
-    });
-    assert_eq!(node.ask::<NodesView>(&["nodes"]).data_level, OLDEST_LEVEL);
+/// Waits until the cluster stays at the level of `released`, and names `members` if they prevent a higher one.
+fn wait_held_back_by(node: &Node, released: &Build, members: &str) {
+    if released.level < DATA_LEVEL {
+        wait_until(PATIENCE, members, || {
+            node.muster(&["nodes"])
+                .out
+                .contains(&format!("waiting for {members};"))
+                .then_some(())
+        });
+    }
+    assert_eq!(node.ask::<NodesView>(&["nodes"]).data_level, released.level);
 }
 
 /// Every node submits work for its neighbour and reads the result, and all replicas sign the same audit log.
@@ -67,8 +88,28 @@ fn exercise(nodes: &[Node; 3]) {
         assert_eq!(node.logs(&clone.id), "mixed\n");
         node.muster(&["top"]).success();
     }
+    if nodes[0].ask::<NodesView>(&["nodes"]).data_level >= TRACKING_LEVEL {
+        track_through_every_node(nodes);
+    }
     let verified = nodes[0].muster(&["audit", "verify"]).success();
     assert_eq!(verified.matches("signed  by").count(), 3, "{verified}");
+}
+
+/// Every node takes a point of one run and serves all of them, before and after they are sealed.
+fn track_through_every_node(nodes: &[Node; 3]) {
+    let client = Client::of(&nodes[0]);
+    let id = client.start("mixed");
+    for (step, node) in (0..).zip(nodes) {
+        client.at(node).log(&id, step, 0.5);
+    }
+    let check = || {
+        for node in nodes {
+            assert_eq!(steps(node, &id, "loss"), [0, 1, 2], "{}", node.name);
+        }
+    };
+    check();
+    client.finish(&id);
+    check();
 }
 
 /// Restarts leaders until `name` leads.
@@ -88,11 +129,17 @@ fn make_leader(nodes: &[Node; 3], name: &str) {
 }
 
 #[test]
-#[ignore = "needs the released build: .ci/run upgrade"]
+#[ignore = "needs the released builds: .ci/run upgrade"]
 fn a_released_cluster_is_upgraded_node_by_node_while_it_works() {
+    for release in RELEASES {
+        upgrade_node_by_node(&released(release), &current());
+    }
+}
+
+fn upgrade_node_by_node(released: &Build, current: &Build) {
     let lab = Lab::new();
-    let [released, current] = builds();
-    let mut nodes = cluster_of(["a", "b", "c"].map(|name| machine(&lab, name, &released)));
+    let outdated = |name: &str| format!("{name} (runs {})", released.version);
+    let mut nodes = cluster_of(["a", "b", "c"].map(|name| machine(&lab, name, released)));
     let stop = lab.path().join("stop");
     let jobs = nodes
         .each_ref()
@@ -101,10 +148,10 @@ fn a_released_cluster_is_upgraded_node_by_node_while_it_works() {
         wait_lines(&nodes[0], job, 1);
     }
 
-    install(&mut nodes[1], &current);
-    wait_held_back_by(&nodes[1], "a (runs 0.1.0), c (runs 0.1.0)");
+    install(&mut nodes[1], current);
+    wait_held_back_by(&nodes[1], released, &["a", "c"].map(outdated).join(", "));
     exercise(&nodes);
-    install(&mut nodes[2], &current);
+    install(&mut nodes[2], current);
     make_leader(&nodes, "b");
     exercise(&nodes);
 
@@ -113,13 +160,13 @@ fn a_released_cluster_is_upgraded_node_by_node_while_it_works() {
     wait_lines(&nodes[0], &adopted, 1);
     let backup = lab.path().join("backup").display().to_string();
     nodes[1].muster(&["backup", &backup]).success();
-    install(&mut nodes[1], &released);
+    install(&mut nodes[1], released);
     nodes[1].muster(&["backup", "verify", &backup]).success();
     exercise(&nodes);
 
-    install(&mut nodes[1], &current);
-    wait_held_back_by(&nodes[1], "a (runs 0.1.0)");
-    install(&mut nodes[0], &current);
+    install(&mut nodes[1], current);
+    wait_held_back_by(&nodes[1], released, &outdated("a"));
+    install(&mut nodes[0], current);
     nodes.iter().for_each(wait_upgraded);
     exercise(&nodes);
     fs::write(&stop, "").unwrap();
@@ -159,12 +206,20 @@ fn train_digits_through_a_failover(nodes: &[Node; 3], digits: &Path) {
 }
 
 #[test]
-#[ignore = "needs the released build: .ci/run upgrade"]
+#[ignore = "needs the released builds: .ci/run upgrade"]
 fn only_a_busy_absent_worker_delays_the_upgrade_and_old_builds_are_refused_after_it() {
+    for release in RELEASES
+        .into_iter()
+        .filter(|(_, level)| *level < DATA_LEVEL)
+    {
+        upgrade_with_absent_workers(&released(release), &current());
+    }
+}
+
+fn upgrade_with_absent_workers(released: &Build, current: &Build) {
     let lab = Lab::new();
-    let [released, current] = builds();
     let [mut a, mut busy, mut laptop, late] =
-        ["a", "busy", "laptop", "late"].map(|name| machine(&lab, name, &released));
+        ["a", "busy", "laptop", "late"].map(|name| machine(&lab, name, released));
     a.up(&["--new"]);
     busy.up(&["--join", &a.first_token()]);
     // Not `--no-work`: a restart without that flag would make a cluster of three voters.
@@ -174,12 +229,12 @@ fn only_a_busy_absent_worker_delays_the_upgrade_and_old_builds_are_refused_after
     laptop.up(&["--join", &a.first_token()]);
     a.wait_state(&a.submit_to("busy", "sleep 600"), &["running"]);
     for node in [&mut busy, &mut laptop] {
-        install(node, &current);
+        install(node, current);
     }
     busy.pause();
     laptop.pause();
-    install(&mut a, &current);
-    wait_held_back_by(&a, "busy (unreachable)");
+    install(&mut a, current);
+    wait_held_back_by(&a, released, "busy (unreachable)");
     busy.resume();
     wait_upgraded(&a);
     laptop.resume();
@@ -189,7 +244,7 @@ fn only_a_busy_absent_worker_delays_the_upgrade_and_old_builds_are_refused_after
     let said = late.up_in_vain(&["--join", &token.token]).failure(1);
     assert!(said.contains("upgrade it first"), "{said}");
     laptop.terminate();
-    laptop.binary = released.0;
+    laptop.binary.clone_from(&released.binary);
     let said = laptop.up_in_vain(&[]).failure(1);
     assert!(said.contains("nothing was changed"), "{said}");
 }
