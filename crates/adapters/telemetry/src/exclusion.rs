@@ -75,6 +75,8 @@ fn is_display_card(gpu: &GpuDetail, all: &[GpuDetail]) -> bool {
     // A card that does not respond reports no memory.
     let is_large = |other: &GpuDetail| match other.vram_total_bytes {
         0 => other.problem.is_some() && other.model != gpu.model,
+        // Only cards of 24 GB or more can be split.
+        _ if other.part_of.is_some() => true,
         // A little under twice, because cards report less than their nominal size.
         size => size >= bytes / 10 * 18,
     };
@@ -115,6 +117,9 @@ mod tests {
         let mut with_lost_card = cards(&[4, 0]);
         with_lost_card[1].problem = Some("lost".to_owned());
         assert_eq!(offered(&with_lost_card, None).0, Vec::<usize>::new());
+        let mut with_instance = cards(&[4, 5]);
+        with_instance[1].part_of = Some("GPU-split".to_owned());
+        assert_eq!(offered(&with_instance, None).0, [1]);
         let mut workstation = cards(&[8, 48]);
         assert_eq!(offered(&workstation, None).0, [0, 1]);
         workstation[0].vram_desktop_bytes = 300 << 20;
