@@ -176,6 +176,10 @@ fn a_node_without_pip_installs_uv_and_builds_a_locked_project() {
     let check = environment_check(&node);
     assert_eq!(check.state, "ok", "{check:?}");
 
+    std::fs::remove_dir_all(lab.path().join("index/simple/six")).unwrap();
+    let cached = node.muster(&["doctor", "--run"]).success();
+    assert!(cached.contains("it does not have six"), "{cached}");
+
     drop(index);
     let offline = node.muster(&["doctor", "--run"]).success();
     assert!(offline.contains("package index"), "{offline}");

@@ -96,7 +96,7 @@ impl Handle {
             check(
                 "package index",
                 CheckState::Weak,
-                &format!("it did not respond, so only packages that the cluster has cached can be installed: {why}"),
+                &format!("{why}, so expect only packages that the cluster has cached"),
                 "set PIP_INDEX_URL or https_proxy in the node's environment",
             )
         }));

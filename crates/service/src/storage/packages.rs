@@ -52,6 +52,8 @@ pub(crate) struct Packages {
     offers: Mutex<BTreeMap<(String, String), OfferedFile>>,
     /// When the machine's indexes did not answer, and what was said.
     silent: Mutex<Option<(tokio::time::Instant, String)>>,
+    /// A cached project that the indexes did not have, as when their address is wrong.
+    lacking: Mutex<Option<String>>,
     readers: Semaphore,
 }
 
@@ -61,6 +63,7 @@ impl Packages {
             kept: Kept { directory },
             offers: Mutex::default(),
             silent: Mutex::default(),
+            lacking: Mutex::default(),
             readers: Semaphore::new(READERS),
         }
     }
@@ -125,6 +128,9 @@ impl Handle {
         match (lines.is_empty(), failed) {
             (false, failed) => {
                 if let Some(error) = failed {
+                    if error == IndexError::NotFound {
+                        *lock(&self.inner.storage.packages.lacking) = Some(project.clone());
+                    }
                     tracing::debug!(project, %error, "only kept packages are offered");
                 }
                 Ok(lines.into_values().collect())
@@ -215,10 +221,12 @@ impl Handle {
         kept
     }
 
-    /// Why the machine's package index did not respond, if it has not responded since.
+    /// How the machine's package index last failed, if it has offered nothing since.
     pub(crate) fn package_index_failure(&self) -> Option<String> {
         let silent = lock(&self.inner.storage.packages.silent).clone();
-        silent.map(|(_at, why)| why)
+        let lacking = lock(&self.inner.storage.packages.lacking).clone();
+        (silent.map(|(_at, why)| format!("it did not respond ({why})")))
+            .or_else(|| lacking.map(|project| format!("it does not have {project}")))
     }
 
     /// What the indexes offer; nothing is asked while they are known to be silent.
@@ -235,6 +243,7 @@ impl Handle {
         match &offered {
             Ok(files) => {
                 *lock(&packages.silent) = None;
+                *lock(&packages.lacking) = None;
                 let mut offers = lock(&packages.offers);
                 if offers.len() + files.len() > MAX_OFFERS {
                     offers.clear();
