@@ -134,10 +134,10 @@ fn with_uv(
     if all_hashed(spec) {
         install.push("--require-hashes".to_owned());
     } else if let Some(pins) = pins(spec, places) {
-        install.extend(["--constraints".to_owned(), pins]);
+        install.extend(["--constraint".to_owned(), pins]);
     }
     for file in given(spec, places) {
-        install.extend(["--requirements".to_owned(), file]);
+        install.extend(["--requirement".to_owned(), file]);
     }
     steps.push(with_local(
         spec,
@@ -368,8 +368,8 @@ mod tests {
             "{plan}"
         );
         assert!(
-            plan.contains("--requirements /e/build/exported.txt\n")
-                && !plan.contains("--requirements /e/build/files/sub/uv.lock"),
+            plan.contains("--requirement /e/build/exported.txt\n")
+                && !plan.contains("--requirement /e/build/files/sub/uv.lock"),
             "{plan}"
         );
         let why = planned(&lock, &Builder::Pip).unwrap_err();
@@ -392,10 +392,10 @@ mod tests {
         );
         let EnvironmentSpec::V1(spec) =
             EnvironmentSpec::V1(spec).with_pins(Bytes::from_static(b"a==1\n"));
-        for (builder, option) in [(uv, "--constraints"), (Builder::Pip, "--constraint")] {
+        for builder in [uv, Builder::Pip] {
             let plan = planned(&spec, &builder).unwrap();
             assert!(
-                plan.contains(&format!("{option} /e/build/files/muster-pins.txt")),
+                plan.contains("--constraint /e/build/files/muster-pins.txt"),
                 "{plan}"
             );
         }
@@ -413,7 +413,7 @@ mod tests {
             plan.contains("--project /e/build/files/apps/a --output-file"),
             "{plan}"
         );
-        assert!(!plan.contains("--requirements /e/build/files"), "{plan}");
+        assert!(!plan.contains("--requirement /e/build/files"), "{plan}");
     }
 
     #[test]

@@ -93,7 +93,7 @@ pub(super) fn steps(
             &exported,
             &vendored,
         ]);
-        let options = words(&["--no-index", "--requirements", &vendored]);
+        let options = words(&["--no-index", "--requirement", &vendored]);
         let directories = local
             .directories
             .iter()
@@ -105,7 +105,7 @@ pub(super) fn steps(
     // The other requirements files name indexes.
     let others = spec.requirements.iter().filter(|path| !is_project(path));
     let files = others.map(|path| text(&places.files().join(path)));
-    steps.push([install, each("--requirements", files.chain([exported]))].concat());
+    steps.push([install, each("--requirement", files.chain([exported]))].concat());
     steps
 }
 
