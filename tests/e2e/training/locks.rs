@@ -17,8 +17,12 @@ print(sorted((d.name, importlib.import_module(d.name).version) for d in m.distri
 const BACKEND: &str = r"
 import os, zipfile
 def build_editable(directory, *_, **__):
+    return build(directory, 'lib.pth', os.getcwd())
+def build_wheel(directory, *_, **__):
+    return build(directory, 'lib.py', 'version = str(1)')
+def build(directory, name, content):
     with zipfile.ZipFile(os.path.join(directory, 'lib-1-py3-none-any.whl'), 'w') as wheel:
-        wheel.writestr('lib.pth', os.getcwd())
+        wheel.writestr(name, content)
         wheel.writestr('lib-1.dist-info/METADATA', 'Metadata-Version: 2.1\nName: lib\nVersion: 1\n')
         wheel.writestr('lib-1.dist-info/WHEEL', 'Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n')
         wheel.writestr('lib-1.dist-info/RECORD', '')
@@ -27,7 +31,7 @@ def build_editable(directory, *_, **__):
 const LIBRARY: &str = "[project]\nname = 'lib'\nversion = '1'\n[build-system]\nrequires = []\nbuild-backend = 'backend'\nbackend-path = ['.']\n";
 
 /// Dependencies, the rest of `pyproject.toml`, options of `uv run`, and the packages that result.
-const CASES: [(&str, &str, &[&str], &str); 7] = [
+const CASES: [(&str, &str, &[&str], &str); 9] = [
     (
         "'parent'",
         "[tool.uv]\noverride-dependencies = ['tiny==2.0']",
@@ -63,6 +67,18 @@ const CASES: [(&str, &str, &[&str], &str); 7] = [
         "[tool.uv.sources]\nlib = { path = 'my lib', editable = true }",
         &[],
         "('lib', 'editable')",
+    ),
+    (
+        "'lib'",
+        "[tool.uv.sources]\nlib = { path = 'my lib' }",
+        &[],
+        "('lib', '1')",
+    ),
+    (
+        "'tiny'",
+        "[build-system]\nrequires = ['absent']\n[tool.uv]\npackage=false # a script",
+        &[],
+        "('tiny', '2.0')",
     ),
     (
         "",
@@ -129,7 +145,10 @@ fn a_job_gets_exactly_the_packages_of_its_lock() {
         let expected = uv_run(&node, &index, &code, &arguments);
         assert_eq!(expected, format!("[{packages}]\n"), "{rest}");
         let job = follow(&node, &code, &[&["--", "uv"], &arguments[..]].concat());
-        if job.out != expected || !job.err.contains("packages: sub/uv.lock") {
+        if job.out != expected
+            || job.err.contains("could not be installed")
+            || !job.err.contains("packages: sub/uv.lock")
+        {
             wrong.push(format!("{rest}\n{}{}", job.out, job.err));
         }
     }

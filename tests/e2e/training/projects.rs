@@ -78,6 +78,9 @@ fn a_lock_that_uv_would_update_is_reported_at_submission() {
         ("override-dependencies = ['tiny==2.0']", true),
     ] {
         write(&code, &[("pyproject.toml", &format!("{project}{edit}\n"))]);
+        // As after `git clone`, the lock is the newer file.
+        let lock = fs::File::open(code.join("uv.lock")).unwrap();
+        lock.set_modified(std::time::SystemTime::now()).unwrap();
         let said = with_uv(node.client(&["run", "--", "true"]));
         assert_eq!(
             (said.code, said.err.contains("`uv lock`")),

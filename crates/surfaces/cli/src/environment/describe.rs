@@ -8,7 +8,7 @@ use super::detect::{below, has_dependencies, side_file, upwards};
 use super::extras::Extras;
 use super::local::Local;
 use super::requirements::{Files, joined, read, without_credentials};
-use super::workspace::{LOCK, PROJECT, UvLock, lock_of};
+use super::workspace::{LOCK, PROJECT, UvLock, build_settings, is_outdated, lock_of};
 use super::{Found, conda, locks, poetry, problem};
 use crate::error::Error;
 
@@ -244,16 +244,16 @@ impl Listing<'_> {
         let lock = UvLock::read(&lock)?;
         let inside = self.directory.strip_prefix(&*above).unwrap_or_default();
         let inside = inside.trim_start_matches('/');
-        if lock.is_outdated(&self.root.join(&above)) {
+        if is_outdated(&self.root.join(&above)) {
             self.files.warnings.push(format!(
                 "{LOCK} does not match {PROJECT}: the job gets the locked packages unless you run `uv lock`"
             ));
         }
         self.files.needs_code |= lock.has_local_archives();
         for local in lock.needed_by(inside) {
-            self.files
-                .editable
-                .push(Local::editable(&joined(&above, &local)?));
+            let mut package = Local::editable(&joined(&above, &local)?);
+            package.is_editable = !lock.is_built(&local);
+            self.files.editable.push(package);
         }
         let mut indexes = locks::indexes(&workspace);
         if above != self.directory {
@@ -266,7 +266,40 @@ impl Listing<'_> {
             true => String::new(),
             false => format!("locked by {}, ", below(&above, LOCK)),
         };
-        Ok(format!("{by}{} packages, with hashes", lock.packages()))
+        let uv_toml =
+            formats::text::read(&self.root.join(below(&above, "uv.toml"))).unwrap_or_default(); // Usually absent.
+        self.warn_of_other_files(
+            &lock,
+            &indexes.concat(),
+            &build_settings(&workspace, &uv_toml),
+        );
+        let hashes = if lock.unverified().is_empty() {
+            ", with hashes"
+        } else {
+            ""
+        };
+        Ok(format!("{by}{} packages{hashes}", lock.packages()))
+    }
+
+    /// Warns where the job may get other files than `uv run`, under the same names and versions.
+    fn warn_of_other_files(&mut self, lock: &UvLock, indexes: &str, settings: &[String]) {
+        let mut unverified = lock.unverified();
+        unverified.retain(|(_, index)| !indexes.contains(index.trim_end_matches('/')));
+        if let [(name, index), rest @ ..] = &unverified[..] {
+            let more = match rest.len() {
+                0 => String::new(),
+                count => format!(" and {count} more"),
+            };
+            self.files.warnings.push(format!(
+                "{LOCK} has no hashes for {name}{more} of {index}, so the node's index may supply other files: declare that index under [[tool.uv.index]], without `default`"
+            ));
+        }
+        if !settings.is_empty() {
+            self.files.warnings.push(format!(
+                "the node builds packages without uv's {}: if that matters, lock a wheel that you built",
+                settings.join(", ")
+            ));
+        }
     }
 
     /// Adds requirements that are in no file of the code, without passwords in their addresses.
@@ -337,9 +370,15 @@ fn wanted_python(
 
 /// It is meant to be imported by its name, as `uv sync` and `poetry install` make it.
 fn is_package(project: &str) -> bool {
-    let has = |line: &str| project.lines().any(|found| found.trim() == line);
-    let is_opted_out = has("package = false") || has("package-mode = false");
-    !is_opted_out && (has("[build-system]") || has("package = true") || has("[tool.poetry]"))
+    let has = |setting: &str| {
+        let code = project
+            .lines()
+            .map(|line| line.split('#').next().unwrap_or_default());
+        code.map(|line| line.replace([' ', '\t'], ""))
+            .any(|line| line == setting)
+    };
+    let is_opted_out = has("package=false") || has("package-mode=false");
+    !is_opted_out && (has("[build-system]") || has("package=true") || has("[tool.poetry]"))
 }
 
 /// Where the code of a project in `directory` is imported from.

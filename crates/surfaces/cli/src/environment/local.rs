@@ -13,7 +13,7 @@ const CONDA_BUILD_MARKS: [&str; 5] = ["conda", "croot", "feedstock", "/tmp/build
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Local {
     pub(super) path: String,
-    is_editable: bool,
+    pub(super) is_editable: bool,
     /// The name before `@`, with its extras.
     name: String,
     /// Extras and markers after the path.

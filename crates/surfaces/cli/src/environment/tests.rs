@@ -23,6 +23,28 @@ pub(super) fn options(root: &std::path::Path, working_directory: &str) -> Enviro
 pub(super) const UV_LOCK: &str = "version = 1\nrequires-python = \">=3.10\"\n\n[[package]]\nname = \"a\"\n\n[[package]]\nname = \"b\"\n";
 
 #[test]
+fn a_lock_whose_files_the_node_may_not_reproduce_is_reported() {
+    let root = tempfile::tempdir().unwrap();
+    let source =
+        "source = { registry = 'https://own/simple' }\nwheels = [{ url = 'https://own/b.whl' }]\n";
+    write(root.path(), "uv.lock", &format!("{UV_LOCK}{source}"));
+    let warnings = |settings: &str| {
+        write(
+            root.path(),
+            "pyproject.toml",
+            &format!("[project]\nname = 'a'\n[tool.uv]\n{settings}"),
+        );
+        let found = find(&options(root.path(), "")).unwrap();
+        assert!(!found.summary.contains("hashes"), "{}", found.summary);
+        found.warnings.join("\n")
+    };
+    assert!(warnings("").contains("no hashes for b of https://own/simple"));
+    let declared = "index = [{ url = 'https://own/simple/' }]\n";
+    assert!(!warnings(declared).contains("no hashes"));
+    assert!(warnings("no-binary-package = ['b']").contains("without uv's no-binary-package"));
+}
+
+#[test]
 fn the_nearest_file_above_the_command_counts_and_locks_come_first() {
     let root = tempfile::tempdir().unwrap();
     let root = root.path();

@@ -1,11 +1,13 @@
-//! Commands that start with `uv run`. In a job, uv uses the environment that the node built and installs nothing, so the
+//! Commands that use `uv run`. In a job, uv uses the environment that the node built and installs nothing, so the
 //! options that choose packages must take effect at submission.
 
 use std::path::Path;
 
-use super::detect::{below, detect};
+use types::{EnvironmentKind, EnvironmentSpecV1};
+
+use super::detect::{below, detect, upwards};
 use super::requirements::joined;
-use super::workspace::{LOCK, PROJECT};
+use super::workspace::{LOCK, PROJECT, lock_of};
 use super::{EnvironmentOptions, Found, extras};
 use crate::error::Error;
 
@@ -23,6 +25,9 @@ const UNSUPPORTED: &str = "--package --only-group --no-group --no-extra --python
     --upgrade-group --resolution --prerelease --prerelease-package --fork-strategy --exclude-newer --exclude-newer-package \
     --no-sources-package --no-editable-package --config-setting -C --config-settings-package --no-build-isolation-package \
     --no-build-package --no-binary-package --no-install-package";
+/// uv's variables that choose packages or a project.
+const VARIABLES: &str = "UV_NO_DEV UV_DEV UV_NO_GROUP UV_NO_DEFAULT_GROUPS UV_PROJECT UV_WORKING_DIR UV_WORKING_DIRECTORY \
+    UV_NO_PROJECT UV_NO_SOURCES UV_PYTHON";
 const REMEDY: &str = "choose the packages with --env-file and --env-extra";
 
 /// Finds the packages as the command's `uv run` would, and warns about what it cannot follow.
@@ -31,8 +36,10 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
         return detect(options, root);
     }
     let command = &options.code.command;
+    let uses_uv = package_options(command).is_some();
     let (mut ignored, applied): (Vec<_>, Vec<_>) = package_options(command)
         .into_iter()
+        .flatten()
         .partition(|(name, _)| !APPLIED.contains(name) && !APPLIED_FLAGS.contains(name));
     let mut failure = String::new();
     let mut found = match apply(options, root, &applied).and_then(|own| detect(&own, root)) {
@@ -49,6 +56,17 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
         .map(|(name, value)| format!("{name} {value}").trim().to_owned())
         .collect();
     ignored.extend(in_shell_code(command, root, &options.working_directory));
+    if uses_uv {
+        ignored.extend(variables_in_use(command));
+        let is_unlocked = |spec: &EnvironmentSpecV1| spec.kind != EnvironmentKind::UvLock;
+        if found.spec.as_ref().is_some_and(is_unlocked)
+            && nearest_project(root, &options.working_directory).is_some()
+        {
+            let warning =
+                "without a uv.lock, the job lacks uv's default groups and settings: run `uv lock`";
+            found.warnings.push(warning.to_owned());
+        }
+    }
     if !ignored.is_empty() && found.spec.is_some() {
         let ignored = ignored.join(", ");
         let warning =
@@ -58,12 +76,25 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
     Ok(found)
 }
 
-/// The options of a leading `uv run` or `uv sync` that may choose packages, with their values.
-fn package_options(words: &[String]) -> Vec<(&str, &str)> {
+/// Those of [`VARIABLES`] that the shell or the command sets.
+fn variables_in_use(command: &[String]) -> impl Iterator<Item = String> {
+    let is_set = |name: &&str| {
+        let assigns = |word: &String| word.split_once('=').is_some_and(|(left, _)| left == *name);
+        std::env::var_os(name).is_some() || command.iter().any(assigns)
+    };
+    VARIABLES.split(' ').filter(is_set).map(str::to_owned)
+}
+
+/// The directory of the project that uv would use.
+fn nearest_project<'a>(root: &Path, directory: &'a str) -> Option<&'a str> {
+    upwards(directory).find(|above| root.join(below(above, PROJECT)).is_file())
+}
+
+/// The options of `uv run` or `uv sync` that may choose packages, with their values. It may follow a wrapper such as `env`.
+/// `None` for any other command.
+fn package_options(words: &[String]) -> Option<Vec<(&str, &str)>> {
     let mut words = words.iter().map(String::as_str);
-    if words.next().and_then(|word| word.rsplit('/').next()) != Some("uv") {
-        return Vec::new();
-    }
+    words.find(|word| word.rsplit('/').next() == Some("uv"))?;
     let (mut found, mut has_verb) = (Vec::new(), false);
     while let Some(word) = words.next() {
         if !has_verb && ["run", "sync"].contains(&word) {
@@ -83,7 +114,7 @@ fn package_options(words: &[String]) -> Vec<(&str, &str)> {
             found.push((name, value.unwrap_or_default()));
         }
     }
-    if has_verb { found } else { Vec::new() }
+    has_verb.then_some(found)
 }
 
 /// The options with the project, extras and groups that `uv run` names.
@@ -101,8 +132,15 @@ fn apply(
     for path in values("--directory").chain(values("--project")) {
         own.working_directory = joined(&own.working_directory, path)?;
     }
-    let project = super::detect::upwards(&own.working_directory)
-        .find_map(|directory| formats::text::read(&root.join(below(directory, PROJECT))).ok()); // Not in this one.
+    let directory = nearest_project(root, &own.working_directory).map(str::to_owned);
+    let project = (directory.as_ref())
+        .and_then(|directory| formats::text::read(&root.join(below(directory, PROJECT))).ok()); // Reported by `detect`.
+    // uv ignores a requirements file that is nearer than the project.
+    if package_options(&options.code.command).is_some()
+        && let Some(locked) = directory.filter(|directory| lock_of(root, directory).is_some())
+    {
+        own.working_directory = locked;
+    }
     let (all_extras, all_groups) = extras::names(&project.unwrap_or_default());
 
     let chosen = |one, all, names: &[String]| match values(all).next() {
@@ -143,8 +181,8 @@ fn in_shell_code(command: &[String], root: &Path, directory: &str) -> Vec<String
             let is_other = path != "." && root.join(directory).join(path).join(LOCK).is_file();
             other_project = is_other.then(|| format!("the project in {path}"));
         }
-        if let Some(start) = words.iter().position(|word| word == "uv") {
-            let options = package_options(&words[start..]).into_iter();
+        if let Some(options) = package_options(&words) {
+            let options = options.into_iter();
             found.extend(options.map(|(name, value)| format!("{name} {value}").trim().to_owned()));
             found.extend(other_project.take());
         }
@@ -169,6 +207,7 @@ mod tests {
                 PROJECT_TEXT,
             );
         }
+        write(root.path(), "old/requirements.txt", "six==1.12.0\n");
         write(
             root.path(),
             "job.sh",
@@ -195,6 +234,8 @@ mod tests {
                 "cpu",
                 "",
             ),
+            ("env A=1 uv run --extra cpu x.py", "uv.lock", "cpu", ""),
+            ("uv run --directory old x.py", "uv.lock", "", ""),
             (
                 "uv run --all-extras --all-groups train.py",
                 "uv.lock",
@@ -227,12 +268,29 @@ mod tests {
     }
 
     #[test]
+    fn a_project_without_a_lock_is_reported_only_to_uv_run() {
+        let root = tempfile::tempdir().unwrap();
+        write(
+            root.path(),
+            PROJECT,
+            "[project]\nname = 'own'\ndependencies = ['six']\n",
+        );
+        for (line, warnings) in [("uv run x.py", 1), ("python x.py", 0)] {
+            let mut options = options(root.path(), "");
+            options.code.command = shlex::split(line).unwrap();
+            let found = super::super::find(&options).unwrap();
+            assert_eq!(found.warnings.len(), warnings, "{line}");
+        }
+    }
+
+    #[test]
     fn what_cannot_be_applied_is_reported() {
         for (line, ignored) in [
             ("uv run -p 3.9 train.py", "ignores -p 3.9:"),
             ("uv run -p3.9 --no-dev train.py", "ignores -p3.9, --no-dev:"),
             ("uv run --resolution lowest x.py", "--resolution lowest:"),
             ("uv run --unknown 1 --extra cpu x.py", "ignores --unknown:"),
+            ("env UV_NO_DEV=1 uv run x.py", "ignores UV_NO_DEV:"),
             ("uv run --extra gpu train.py", "no extra or group \"gpu\""),
             (
                 "sh -c 'cd baseline && uv run train.py'",

@@ -25,6 +25,9 @@ struct Package {
     name: String,
     #[serde(default)]
     source: Source,
+    sdist: Option<Archive>,
+    #[serde(default)]
+    wheels: Vec<Archive>,
     #[serde(default)]
     dependencies: Vec<Dependency>,
     #[serde(default, rename = "optional-dependencies")]
@@ -44,6 +47,12 @@ struct Source {
     path: Option<String>,
     /// A URL, or a directory of such files.
     registry: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Archive {
+    url: Option<String>,
+    hash: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -87,34 +96,24 @@ impl UvLock {
         })
     }
 
-    /// Whether `uv run` would update this lock, which is in `directory`. The user's uv is asked only after a project
-    /// was edited, because that delays the submission.
-    pub(super) fn is_outdated(&self, directory: &Path) -> bool {
-        let modified = |path: &Path| {
-            std::fs::metadata(path)
-                .and_then(|file| file.modified())
-                .ok()
-        }; // Missing: not edited.
-        let members = self.package.iter();
-        let members = members.filter_map(|package| {
-            package
-                .imported_from()
-                .or(package.source.r#virtual.as_deref())
-        });
-        let locked = modified(&directory.join(LOCK));
-        let mut projects = members
-            .chain(["."])
-            .map(|path| directory.join(path).join(PROJECT));
-        if !projects.any(|project| modified(&project) > locked) {
-            return false;
-        }
-        let mut uv = Command::new("uv");
-        uv.args(["lock", "--check", "--offline"])
-            .current_dir(directory);
-        // Other failures, such as a missing Python, have the code 2.
-        uv.stdin(Stdio::null())
-            .output()
-            .is_ok_and(|output| output.status.code() == Some(1))
+    /// The name and index of each package that is downloaded and has no hash.
+    pub(super) fn unverified(&self) -> Vec<(&str, &str)> {
+        let lacks_hash = |package: &&Package| {
+            let mut archives = package.wheels.iter().chain(&package.sdist);
+            archives.any(|archive| archive.url.is_some() && archive.hash.is_none())
+        };
+        let packages = self.package.iter().filter(lacks_hash);
+        packages
+            .filter_map(|package| {
+                Some((package.name.as_str(), package.source.registry.as_deref()?))
+            })
+            .collect()
+    }
+
+    /// Whether the package in `path` is installed as a built wheel, which may have other files than its directory.
+    pub(super) fn is_built(&self, path: &str) -> bool {
+        let mut sources = self.package.iter().map(|package| &package.source);
+        sources.any(|source| source.directory.as_deref() == Some(path))
     }
 
     /// Directories of the packages of the code that the project in `path` needs, both from where the lock is; all where no
@@ -142,6 +141,38 @@ impl UvLock {
         found.sort();
         found
     }
+}
+
+/// Whether `uv run` would update the lock in `directory`. False if the user has no uv.
+pub(super) fn is_outdated(directory: &Path) -> bool {
+    let mut uv = Command::new("uv");
+    uv.args(["lock", "--check", "--offline"])
+        .current_dir(directory);
+    // Other failures, such as a missing Python, have the code 2.
+    uv.stdin(Stdio::null())
+        .output()
+        .is_ok_and(|output| output.status.code() == Some(1))
+}
+
+/// The settings of `pyproject.toml` and `uv.toml` that change how uv builds packages. The node does not apply them.
+pub(super) fn build_settings(project: &str, uv_toml: &str) -> Vec<String> {
+    const PREFIXES: [&str; 5] = [
+        "no-binary",
+        "no-build-isolation",
+        "config-settings",
+        "extra-build-",
+        "build-constraint-",
+    ];
+    let parse = |text: &str| text.parse::<toml::Table>().unwrap_or_default(); // uv reports the error.
+    let (project, own) = (parse(project), parse(uv_toml));
+    let table = project
+        .get("tool")
+        .and_then(|tool| tool.get("uv")?.as_table());
+    let names = table.into_iter().chain([&own]).flat_map(toml::Table::keys);
+    names
+        .filter(|name| PREFIXES.iter().any(|prefix| name.starts_with(prefix)))
+        .cloned()
+        .collect()
 }
 
 /// Where the lock is that counts for the project in `directory`: beside it, or above if the project is of that workspace.
