@@ -228,7 +228,13 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("plotters", &["capacity"]),
     (
         "toml",
-        &["cli", "capacity", "provisioner", "provisioner-ec2"],
+        &[
+            "cli",
+            "capacity",
+            "executor",
+            "provisioner",
+            "provisioner-ec2",
+        ],
     ),
     // the cloud's kit never gets into the node
     ("aws-config", &["provisioner-ec2"]),
