@@ -24,7 +24,7 @@ def cluster(lab: Lab) -> None:
         command = lab.printed(rf"{name}\$ muster up", {"TOKEN": token})
         if port:
             command = f"MUSTER_NAME={name} MUSTER_DATA_DIR=~/{name} MUSTER_PORT={port} MUSTER_LISTEN=0.0.0.0:{port + 1} {command}"
-        terminals.append(lab.gpu2.terminal(f"up-{name}", command))
+        terminals.append(lab.gpu2.terminal(f"up-{name}", f"MUSTER_TIMING=wan {command}"))
         terminals[-1].read("API http")
     report = lab.gpu2.run("MUSTER_NODE=laptop " + lab.printed(r"laptop\$ muster doctor"))
     for name in ("gpu1", "gpu2", "gpu3"):

@@ -12,8 +12,10 @@ use tokio::time::Instant;
 use super::{Session, environment};
 use crate::capture::{CaptureOptions, capture_plain};
 use crate::client::{Payload, Request, parse};
+use crate::commands::READ_WINDOW;
 use crate::error::Error;
 use crate::logs::{LogQuery, LogReader};
+use crate::retry::while_unavailable;
 use crate::upload::upload;
 
 const SCRIPTS: [(&str, &str); 4] = [
@@ -258,7 +260,19 @@ impl Probe {
         deadline: Instant,
         session: &Session,
     ) -> Result<CheckView, Error> {
-        let read = async |below: &str| session.read(&format!("/experiments/{id}{below}")).await;
+        // The test jobs may slow down a small node, so reads are retried for as long as the jobs may run.
+        let read = async |below: &str| {
+            let window = deadline
+                .saturating_duration_since(Instant::now())
+                .max(READ_WINDOW);
+            let get = async || {
+                session
+                    .client
+                    .get(&format!("/experiments/{id}{below}"))
+                    .await
+            };
+            while_unavailable(window, &session.terminal, get).await
+        };
         let failed = |found: String, advice: &str| Ok(self.kind.check("missing", found, advice));
         let detail = loop {
             let detail: ExperimentDetail = parse(&read("").await?, "an experiment")?;
