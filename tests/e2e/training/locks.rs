@@ -1,6 +1,5 @@
 //! A job with a `uv.lock` gets the packages that `uv run` gives in the checkout.
 
-use std::fs;
 use std::path::Path;
 use std::process::Command;
 
@@ -106,16 +105,17 @@ fn write_project(directory: &Path, dependencies: &str, rest: &str) {
     make_wheel_with(&directory.join("my wheels"), "tiny", "1.0", ["patched", ""]);
 }
 
-fn uv_run(node: &Node, index: &Index, directory: &Path, arguments: &[&str]) -> String {
+/// Runs a shell command as a user would in the checkout.
+fn in_checkout(node: &Node, index: &Index, directory: &Path, line: &str) -> String {
     let uv = std::env::var("E2E_UV").unwrap();
-    let mut command = node.with_environment(Command::new(format!("{uv}/uv")));
+    let mut command = node.with_environment(Command::new("sh"));
     command
         .current_dir(directory)
+        .env("PATH", format!("{uv}:{}", std::env::var("PATH").unwrap()))
         .env("UV_DEFAULT_INDEX", &index.url)
         .env("UV_PYTHON_DOWNLOADS", "never");
-    let output = run(command.args(arguments), "uv run").success();
-    fs::remove_dir_all(directory.join("sub/.venv")).unwrap();
-    output
+    let clean = "find . -name .venv -prune -exec rm -r {} +";
+    run(command.args(["-c", &format!("({line}) && {clean}")]), line).success()
 }
 
 #[test]
@@ -142,15 +142,153 @@ fn a_job_gets_exactly_the_packages_of_its_lock() {
         let code = lab.path().join(format!("code-{number}"));
         write_project(&code.join("sub"), dependencies, rest);
         let arguments = [&["run", "--directory", "sub"], options, &["list.py"]].concat();
-        let expected = uv_run(&node, &index, &code, &arguments);
+        let expected = in_checkout(&node, &index, &code, &format!("uv {}", arguments.join(" ")));
         assert_eq!(expected, format!("[{packages}]\n"), "{rest}");
         let job = follow(&node, &code, &[&["--", "uv"], &arguments[..]].concat());
         if job.out != expected
             || job.err.contains("could not be installed")
+            || job.err.contains("uv creates its own")
             || !job.err.contains("packages: sub/uv.lock")
         {
             wrong.push(format!("{rest}\n{}{}", job.out, job.err));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn each_package_comes_from_the_index_that_its_lock_names() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    index.offer("tiny", "1.0");
+    let mut sources = "[project.optional-dependencies]\ncpu = ['fast']\ncu = ['fast']\n[tool.uv]
+conflicts = [[{ extra = 'cpu' }, { extra = 'cu' }]]
+sources = { fast = [{ index = 'cpu', extra = 'cpu' }, { index = 'cu', extra = 'cu' }] }\n"
+        .to_owned();
+    for name in ["cpu", "cu"] {
+        for package in ["fast", "tiny"] {
+            make_wheel_with(
+                &lab.path().join("index").join(name),
+                package,
+                "1.0",
+                [name, ""],
+            );
+        }
+        let url = index.url.replace("/simple", &format!("/{name}/simple"));
+        sources += &format!("[[tool.uv.index]]\nname = '{name}'\nurl = '{url}'\nexplicit = true\n");
+    }
+    let mut node = index.told(lab.machine("a"));
+    if !add_uv(&mut node) {
+        return;
+    }
+    node.up(&["--new"]);
+    let code = lab.path().join("code");
+    write_project(&code, "'tiny'", &sources);
+
+    for extra in ["cpu", "cu"] {
+        let expected = in_checkout(
+            &node,
+            &index,
+            &code,
+            &format!("uv run --extra {extra} list.py"),
+        );
+        assert_eq!(
+            expected,
+            format!("[('fast', '{extra}'), ('tiny', '1.0')]\n")
+        );
+        let job = follow(
+            &node,
+            &code,
+            &["--env-extra", extra, "--", "python", "list.py"],
+        );
+        assert_eq!(job.out, expected, "{}", job.err);
+    }
+}
+
+#[test]
+fn a_package_is_built_with_the_settings_of_the_project() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    index.offer("tiny", "1.0");
+    // Like flash-attn, its build imports a package that it does not declare.
+    let backend = BACKEND.replace(
+        "'version = str(1)'",
+        "'version = %r' % __import__('tiny').version",
+    );
+    let source = lab.path().join("lib-1");
+    let metadata = "Metadata-Version: 2.2\nName: lib\nVersion: 1\n";
+    write(
+        &source,
+        &[
+            ("pyproject.toml", LIBRARY),
+            ("backend.py", &backend),
+            ("PKG-INFO", metadata),
+        ],
+    );
+    let mut node = index.told(lab.machine("a"));
+    if !add_uv(&mut node) {
+        return;
+    }
+    let pack = "mkdir index/simple/lib && tar czf index/simple/lib/lib-1.tar.gz lib-1";
+    in_checkout(&node, &index, lab.path(), pack);
+    node.up(&["--new"]);
+    let code = lab.path().join("code");
+    write_project(
+        &code,
+        "'tiny', 'lib'",
+        "[tool.uv]\nno-build-isolation-package = ['lib']",
+    );
+
+    let expected = in_checkout(&node, &index, &code, "uv run list.py");
+    assert_eq!(expected, "[('lib', '1.0'), ('tiny', '1.0')]\n");
+    let job = follow(&node, &code, &["--", "python", "list.py"]);
+    assert_eq!(job.out, expected, "{}", job.err);
+}
+
+#[test]
+fn every_uv_command_of_a_job_gets_the_packages_that_it_gets_in_the_checkout() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    for (name, version) in [("tiny", "1.0"), ("tiny", "2.0"), ("more", "1.0")] {
+        index.offer(name, version);
+    }
+    let mut node = index.told(lab.machine("a"));
+    if !add_uv(&mut node) {
+        return;
+    }
+    node.up(&["--new"]);
+    let code = lab.path().join("code");
+    write_project(
+        &code,
+        "'tiny==2.0'",
+        "[dependency-groups]\nplots = ['more']",
+    );
+    write_project(&code.join("old"), "'tiny==1.0'", "");
+    in_checkout(&node, &index, &code, "uv lock && uv lock --project old");
+    let default_index = format!("UV_DEFAULT_INDEX={}", index.url);
+
+    // Shell code hides its options from the submission, as a Makefile or a shebang does.
+    for (line, is_shared) in [
+        ("uv run list.py", true),
+        (
+            "uv sync --locked && uv run -q python list.py --group plots",
+            true,
+        ),
+        ("uv run --no-dev -m list", true),
+        ("uv run --group plots list.py", false),
+        ("uv sync --group=plots && uv run list.py", false),
+        ("uv run old/list.py", false),
+        ("env -C old uv run list.py", false),
+        ("UV_PROJECT=old uv run list.py", false),
+        ("uv run --isolated list.py", false),
+    ] {
+        let expected = in_checkout(&node, &index, &code, line);
+        let job = follow(
+            &node,
+            &code,
+            &["--env", &default_index, "--", "sh", "-c", line],
+        );
+        let got = (job.out, !job.err.contains("uv creates its own"));
+        assert_eq!(got, (expected, is_shared), "{line}\n{}", job.err);
+    }
 }

@@ -20,7 +20,8 @@ mod shelf;
 mod source;
 mod tools;
 mod upstream;
-mod uv_lock;
+pub(crate) mod uv_lock;
+pub(crate) mod uv_wrapper;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -402,8 +403,8 @@ fn cache_key(
         built_from.extend(b"activated");
     }
     if spec.kind == types::EnvironmentKind::UvLock {
-        // Environments that resolved a lock's dependencies again may have other packages, and are not reused.
-        built_from.extend(b"exact");
+        // Environments that resolved a lock's dependencies or indexes again may have other packages, and are not reused.
+        built_from.extend(b"synced");
     }
     blake3::hash(&built_from).to_hex()[..shelf::KEY_LENGTH].to_owned()
 }

@@ -106,6 +106,12 @@ impl EnvironmentSpec {
     /// that fails, the job imports them from `import_paths`.
     pub const EDITABLE: &str = "muster-editable.txt";
 
+    /// A `uv.toml` with the project's settings for building packages.
+    pub const UV_SETTINGS: &str = "muster-uv.toml";
+
+    /// If this file exists, the job's `uv run` commands use the environment only where it has the packages that they select.
+    pub const UV_CHECK: &str = "muster-uv-check";
+
     /// File with versions that packages must have, as pip reads constraints.
     pub const PINS: &str = "muster-pins.txt";
 

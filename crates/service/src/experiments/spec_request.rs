@@ -258,7 +258,11 @@ fn name_from(command: &[String]) -> String {
     let script = command.iter().skip(1).find(|word| {
         !word.starts_with('-') && word.contains('.') && !word.contains(char::is_whitespace)
     });
-    let name = script
+    // The values of uv's options, such as `-p 3.12`, come before the script.
+    let of_uv = (command.iter())
+        .find(|word| command[0] == "uv" && word.ends_with(".py") && !word.contains(' '));
+    let name = of_uv
+        .or(script)
         .or(command.first())
         .map(file_name)
         .unwrap_or_default();
@@ -285,6 +289,7 @@ mod tests {
         );
         assert_eq!(name(&["sh", "-c", "cat /etc/a.conf; done"]), "sh");
         assert_eq!(name(&["/usr/bin/true"]), "true");
+        assert_eq!(name(&["uv", "run", "-p", "3.12", "train.py"]), "train.py");
     }
 }
 

@@ -16,7 +16,7 @@ mod workspace;
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use types::{BlobHash, EnvironmentRef, EnvironmentSpec, EnvironmentSpecV1, codec};
+use types::{BlobHash, EnvironmentFile, EnvironmentRef, EnvironmentSpec, EnvironmentSpecV1, codec};
 
 use crate::capture::{Blob, Content};
 use crate::error::Error;
@@ -52,6 +52,8 @@ pub(crate) struct EnvironmentOptions {
     pub(crate) working_directory: String,
     /// What may import something.
     pub(crate) code: Code,
+    /// Names of the variables that the job is given.
+    pub(crate) job_variables: Vec<String>,
     /// Says which Python the code runs with here: [`active_python`].
     pub(crate) active_python: fn() -> Option<String>,
 }
@@ -111,6 +113,16 @@ impl Found {
             }
         }
         Ok(())
+    }
+
+    /// Has the node check each `uv run` of the job against these packages.
+    pub(crate) fn check_uv_commands(&mut self) {
+        if let Some(spec) = &mut self.spec {
+            spec.files.push(EnvironmentFile {
+                path: EnvironmentSpec::UV_CHECK.to_owned(),
+                content: Bytes::new(),
+            });
+        }
     }
 
     /// As it is submitted; none: the machine's own.

@@ -8,7 +8,7 @@ use types::{EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1
 use super::installer::Installer;
 use super::project::has_project;
 use super::python::Python;
-use super::{activation, conda, own, uv_lock};
+use super::{activation, conda, own, uv_lock, uv_wrapper};
 use crate::os::durable_file;
 
 /// Writes the dependencies of a `pyproject.toml` as requirements: pip reads no such file itself.
@@ -83,6 +83,9 @@ pub(super) fn steps(
             EnvironmentSpec::LOCAL,
         ];
         steps.push(words(&pip));
+    }
+    if let Builder::Uv(uv) = builder {
+        steps.extend(uv_wrapper::steps(spec, &text(uv), places));
     }
     if has_project(spec) {
         let uv = match builder {
@@ -362,7 +365,10 @@ mod tests {
             &[("sub/pyproject.toml", ""), ("sub/uv.lock", "")],
         );
         let plan = planned(&lock, &Builder::Uv("/usr/bin/uv".into())).unwrap();
-        assert!(plan.contains("uv export --frozen"), "{plan}");
+        assert!(
+            plan.contains("uv export --quiet --no-emit-workspace --frozen"),
+            "{plan}"
+        );
         assert!(
             plan.contains("--project /e/build/files/sub --output-file /e/build/exported.txt"),
             "{plan}"

@@ -1,68 +1,91 @@
 //! Installs the packages of a `uv.lock`, and no others.
 //!
-//! `uv sync` would use the addresses in the lock instead of this node's index, so the lock is exported. The export is installed
-//! without dependencies: resolving them again would undo the project's overrides and exclusions.
+//! `uv sync` uses the addresses in the lock, which bypasses this node's index and the cluster's cache. The packages that the
+//! index can supply are therefore exported and installed first, without resolving dependencies. `uv sync` adds the rest.
 
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
+use serde::Deserialize;
 use types::{EnvironmentSpec, EnvironmentSpecV1};
 
 use super::plan::{Places, has_file, text, words};
 
 const LOCK: &str = "uv.lock";
 const PROJECT: &str = "pyproject.toml";
-const SPLIT_EXPORT: &str = include_str!("split_export.py");
+/// The requirements file that lists the project's additional indexes.
+const INDEXES: &str = "locked-indexes.txt";
 
-/// The packages of a lock that do not come from a server.
-#[derive(Debug, Default)]
-struct LocalPackages {
-    /// Names of the projects in directories. Each attempt installs them from its own code.
-    projects: Vec<String>,
-    /// `name==version` of those from an index that is a directory. The lock has no hashes for them.
-    vendored: Vec<String>,
-    /// The directories of their files, relative to the lock.
-    directories: BTreeSet<PathBuf>,
+#[derive(Debug, Default, Deserialize)]
+struct Lock {
+    #[serde(default)]
+    package: Vec<Package>,
 }
 
-impl LocalPackages {
-    /// Relies on the layout that uv writes: one key or file per line.
-    fn read(lock: &str) -> Self {
-        let mut found = Self::default();
-        for package in lock.split("\n[[package]]") {
-            let lines = || package.lines().map(str::trim);
-            let value = |start: &str| lines().find_map(|line| string_after(line, start));
-            let name = value("name = ").unwrap_or_default();
-            if value("source = { editable = ")
-                .or(value("source = { directory = "))
-                .is_some()
-            {
-                found.projects.push(name.to_owned());
-            }
+#[derive(Debug, Deserialize)]
+struct Package {
+    name: String,
+    #[serde(default)]
+    source: toml::Table,
+    #[serde(default)]
+    wheels: Vec<toml::Value>,
+}
 
-            let Some(index) =
-                value("source = { registry = ").filter(|index| !index.contains("://"))
-            else {
-                continue;
-            };
-            let version = value("version = ").unwrap_or_default();
-            found.vendored.push(format!("{name}=={version}"));
-            let files = lines()
-                .filter_map(|line| string_after(line.trim_start_matches("sdist = "), "{ path = "));
-            let directories =
-                files.filter_map(|file| Some(Path::new(index).join(Path::new(file).parent()?)));
-            found.directories.extend(directories);
-        }
-        found
+impl Package {
+    /// Each attempt installs such a package from its own code.
+    fn is_directory(&self) -> bool {
+        self.source.contains_key("editable") || self.source.contains_key("directory")
+    }
+
+    fn registry(&self) -> Option<&str> {
+        self.source.get("registry")?.as_str()
+    }
+
+    /// Whether `uv sync` must install it, because the node's index may have other files or the project builds it its own way.
+    fn needs_sync(&self, spec: &EnvironmentSpecV1) -> bool {
+        let has_own_index = self.registry().is_some_and(|registry| {
+            if !registry.contains("://") {
+                // Descriptions of older releases lack the code.
+                return has_file(spec, EnvironmentSpec::LOCAL);
+            }
+            let declared = content(spec, INDEXES);
+            let mut urls = declared.split_whitespace();
+            urls.any(|url| url.trim_end_matches('/') == registry.trim_end_matches('/'))
+        });
+        let settings = content(spec, EnvironmentSpec::UV_SETTINGS).to_lowercase();
+        let is_named = (settings.replace(['_', '.'], "-"))
+            .split(|letter: char| !letter.is_alphanumeric() && letter != '-')
+            .any(|word| word == self.name || word == "no-binary");
+        has_own_index || is_named || (!settings.is_empty() && self.wheels.is_empty())
     }
 }
 
-/// The quoted string that follows `start` at the beginning of `line`.
-fn string_after<'a>(line: &'a str, start: &str) -> Option<&'a str> {
-    line.strip_prefix(start)?
-        .strip_prefix('"')?
-        .split('"')
-        .next()
+/// The text of the first file with this name, in any directory.
+fn content(spec: &EnvironmentSpecV1, name: &str) -> String {
+    let file = spec.files.iter().find(|file| file.path.ends_with(name));
+    file.map_or_else(String::new, |file| {
+        String::from_utf8_lossy(&file.content).into_owned()
+    })
+}
+
+/// The directory of the lock, relative to the root of the code.
+pub(crate) fn lock_directory(spec: &EnvironmentSpecV1) -> Option<&Path> {
+    let lock = spec.files.iter().find(|file| file.path.ends_with(LOCK))?;
+    Path::new(&lock.path).parent()
+}
+
+/// The options of `uv export` and `uv sync` that select the packages.
+pub(super) fn selection(spec: &EnvironmentSpecV1, places: &Places) -> Vec<String> {
+    // In a workspace, the lock is that of its root, and the project is the member that the requirements name.
+    let project = spec.requirements.iter().find(|path| is_project(path));
+    let project = project.and_then(|file| Path::new(file).parent());
+    let project = text(&places.files().join(project.unwrap_or(Path::new(""))));
+    [
+        words(&["--frozen", "--python", &places.interpreter()]),
+        words(&["--project", &project]),
+        each("--extra", spec.extras.clone()),
+        each("--group", spec.groups.clone()),
+    ]
+    .concat()
 }
 
 /// The steps that fill an empty environment. `install` is the command that installs into it.
@@ -72,71 +95,54 @@ pub(super) fn steps(
     install: Vec<String>,
     places: &Places,
 ) -> Vec<Vec<String>> {
-    let lock = spec.files.iter().find(|file| file.path.ends_with(LOCK));
-    let local = lock.map(|lock| LocalPackages::read(&String::from_utf8_lossy(&lock.content)));
-    let local = local.unwrap_or_default();
+    let lock: Lock = toml::from_str(&content(spec, LOCK)).unwrap_or_default(); // uv reports the error.
+    let names = |is_chosen: &dyn Fn(&Package) -> bool| -> Vec<String> {
+        let chosen = lock.package.iter().filter(|package| is_chosen(package));
+        chosen.map(|package| package.name.clone()).collect()
+    };
+    let local = names(&Package::is_directory);
+    let synced = names(&|package| !package.is_directory() && package.needs_sync(spec));
+
     let exported = text(&places.scratch.join("exported.txt"));
-    let mut steps = vec![export(spec, uv, &local.projects, &exported, places)];
+    let export = [
+        words(&[uv, "export", "--quiet", "--no-emit-workspace"]),
+        selection(spec, places),
+        words(&["--output-file", &exported]),
+        each("--no-emit-package", [&local[..], &synced].concat()),
+    ];
 
     // Paths in the export are relative to the lock.
-    let root = directory_of(lock.map(|lock| lock.path.as_str()), places);
-    let install = [install, words(&["--no-deps", "--directory", &root])].concat();
-
-    // An index may have other files of the same name and version. Descriptions of older releases lack the code.
-    if !local.vendored.is_empty() && has_file(spec, EnvironmentSpec::LOCAL) {
-        let vendored = text(&places.scratch.join("vendored.txt"));
-        let split = words(&[
-            &places.interpreter(),
-            "-I",
-            "-c",
-            SPLIT_EXPORT,
-            &exported,
-            &vendored,
-        ]);
-        let options = words(&["--no-index", "--requirement", &vendored]);
-        let directories = local
-            .directories
-            .iter()
-            .map(|directory| text(&Path::new(&root).join(directory)));
-        steps.push([split, local.vendored].concat());
-        steps.push([install.clone(), options, each("--find-links", directories)].concat());
+    let root = lock_directory(spec).unwrap_or(Path::new(""));
+    let root = text(&places.files().join(root));
+    let others = (spec.requirements.iter())
+        .filter(|path| !is_project(path) && !path.ends_with(INDEXES))
+        .map(|path| text(&places.files().join(path)));
+    let install = [
+        install,
+        words(&["--no-deps", "--directory", &root]),
+        each("--requirement", others.chain([exported])),
+    ];
+    let mut steps = vec![export.concat(), install.concat()];
+    if synced.is_empty() {
+        return steps;
     }
 
-    // The other requirements files name indexes.
-    let others = spec.requirements.iter().filter(|path| !is_project(path));
-    let files = others.map(|path| text(&places.files().join(path)));
-    steps.push([install, each("--requirement", files.chain([exported]))].concat());
+    let target = format!("UV_PROJECT_ENVIRONMENT={}", text(&places.environment));
+    let settings = has_file(spec, EnvironmentSpec::UV_SETTINGS)
+        .then(|| text(&places.files().join(EnvironmentSpec::UV_SETTINGS)));
+    let sync = [
+        words(&["env", &target, uv, "sync", "--inexact"]),
+        words(&["--compile-bytecode", "--no-install-workspace"]),
+        selection(spec, places),
+        each("--config-file", settings),
+        each("--no-install-package", local),
+    ];
+    steps.push(sync.concat());
     steps
-}
-
-fn export(
-    spec: &EnvironmentSpecV1,
-    uv: &str,
-    omitted: &[String],
-    output: &str,
-    places: &Places,
-) -> Vec<String> {
-    // In a workspace, the lock is that of its root, and the project is the member that the requirements name.
-    let project = spec.requirements.iter().find(|path| is_project(path));
-    let project = directory_of(project.map(String::as_str), places);
-    [
-        words(&[uv, "export", "--frozen", "--quiet", "--no-emit-workspace"]),
-        words(&["--python", &places.interpreter()]),
-        words(&["--project", &project, "--output-file", output]),
-        each("--extra", spec.extras.clone()),
-        each("--group", spec.groups.clone()),
-        each("--no-emit-package", omitted.to_vec()),
-    ]
-    .concat()
 }
 
 fn is_project(path: &str) -> bool {
     path.ends_with(LOCK) || path.ends_with(PROJECT)
-}
-
-fn directory_of(file: Option<&str>, places: &Places) -> String {
-    let directory = file.and_then(|file| Path::new(file).parent());
-    text(&places.files().join(directory.unwrap_or(Path::new(""))))
 }
 
 /// Repeats `option` before each value.

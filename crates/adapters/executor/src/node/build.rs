@@ -18,7 +18,8 @@ use crate::attempt::protocol::Request;
 use crate::environments::activation::Activation;
 use crate::environments::project::{PREFIX_VARIABLE, has_project};
 use crate::environments::{Line, Provided, Source};
-use crate::os::accounts::open_path;
+use crate::environments::{uv_lock, uv_wrapper};
+use crate::os::accounts::{Account, open_path};
 use crate::os::clock::{boottime_ms, wall_clock};
 use crate::records::segment::{SegmentFile, SegmentLimits, SegmentWriter};
 use crate::sandbox::protection::Confinement;
@@ -43,6 +44,10 @@ pub(super) struct Packages {
     pub(super) installed: Vec<(String, String)>,
     /// Where uv is, if the node installed it.
     pub(super) uv_directory: Option<String>,
+    /// Where the wrapper of uv is.
+    uv_wrapper: Option<String>,
+    /// Where the job sees the `uv.lock` that the environment was built from.
+    uv_lock_directory: Option<String>,
     /// Where the packages of the attempt's own code are installed.
     project: Option<String>,
     /// Where the command imports from besides, absolute.
@@ -69,7 +74,8 @@ impl Packages {
                 .iter()
                 .chain(own)
                 .map(|prefix| format!("{prefix}/bin"));
-            let directories = programs
+            let directories = (self.uv_wrapper.clone().into_iter())
+                .chain(programs)
                 .chain([value.clone()])
                 .chain(self.uv_directory.clone());
             *value = directories.collect::<Vec<_>>().join(":");
@@ -82,6 +88,8 @@ impl Packages {
         // `uv run` would otherwise build a second environment in the working tree.
         variables.push(("UV_PROJECT_ENVIRONMENT".to_owned(), self.path.clone()));
         variables.push(("UV_NO_SYNC".to_owned(), "1".to_owned()));
+        let lock = self.uv_lock_directory.clone();
+        variables.extend(lock.map(|directory| (uv_wrapper::LOCK_VARIABLE.to_owned(), directory)));
         variables.push((VARIABLE.to_owned(), self.path.clone()));
         if self.is_conda {
             variables.push(("CONDA_PREFIX".to_owned(), self.path.clone()));
@@ -194,6 +202,19 @@ fn text(path: &std::path::Path) -> String {
     path.to_string_lossy().into_owned() // the data directory is text
 }
 
+impl Shared {
+    /// The machine's variables, without the directories of `PATH` that the account cannot enter.
+    pub(super) fn variables_for(&self, account: Option<&Account>) -> Vec<(String, String)> {
+        let mut variables = self.host_variables.clone();
+        if let Some(account) = account {
+            for (_, value) in variables.iter_mut().filter(|(name, _)| name == "PATH") {
+                *value = open_path(account, value);
+            }
+        }
+        variables
+    }
+}
+
 /// What its build becomes and sees. Whose account it is a directory service may have to say, which takes its time or hangs.
 async fn surroundings(
     shared: &Arc<Shared>,
@@ -203,12 +224,7 @@ async fn surroundings(
     let asked = tokio::task::spawn_blocking(move || {
         let most = shared.config.max_processes;
         let confinement = shared.protection.confine_build(&wanted, most);
-        let mut variables = shared.host_variables.clone();
-        if let Some(account) = &confinement.account {
-            for (_, value) in variables.iter_mut().filter(|(name, _)| name == "PATH") {
-                *value = open_path(account, value);
-            }
-        }
+        let variables = shared.variables_for(confinement.account.as_ref());
         (confinement, variables)
     });
     let panicked = |error| PrepareError::Directory(std::io::Error::other(error));
@@ -232,6 +248,8 @@ fn packages_in(
         python_directory: provided.python.as_deref().map(text),
         installed: provided.built.packages.clone(),
         uv_directory: provided.uv_directory.as_deref().map(text),
+        uv_wrapper: uv_wrapper::directory(spec, &provided.path).map(|path| text(&path)),
+        uv_lock_directory: uv_lock::lock_directory(spec).map(|path| text(&work.join(path))),
         project: None,
         activation: Activation::default(),
         is_conda: spec.kind == EnvironmentKind::Conda,

@@ -82,12 +82,10 @@ impl Handle {
             checks
         });
         let mut checks = looked.await.unwrap_or_default(); // the node is going down
-        checks.push(
-            self.shared
-                .environments
-                .check(&self.shared.host_variables)
-                .await,
-        );
+        let variables = self
+            .shared
+            .variables_for(self.shared.protection.default_account());
+        checks.push(self.shared.environments.check(&variables).await);
         checks
     }
 

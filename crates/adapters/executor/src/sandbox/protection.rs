@@ -275,6 +275,11 @@ impl Protection {
         }
     }
 
+    /// The account of jobs whose submitter has none here; none if jobs run as the node's user.
+    pub(crate) fn default_account(&self) -> Option<&Account> {
+        self.account.as_ref()
+    }
+
     fn account_of(&self, wanted: &WantedAttempt) -> Option<Account> {
         let own = self.choice == JobUser::Submitter && self.account.is_some();
         own.then(|| self.people.account_of(wanted)).flatten()

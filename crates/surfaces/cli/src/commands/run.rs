@@ -135,9 +135,12 @@ async fn store_environment(
             scripts: source.map(scripts).unwrap_or_default(),
             command: arguments.command.clone(),
         },
+        job_variables: (arguments.options.variables.iter())
+            .map(|(name, _)| name.clone())
+            .collect(),
         active_python,
     };
-    let found = tokio::task::spawn_blocking(move || find(&options))
+    let mut found = tokio::task::spawn_blocking(move || find(&options))
         .await
         .map_err(Error::Worker)??;
     for warning in &found.warnings {
@@ -147,6 +150,10 @@ async fn store_environment(
         .terminal
         .note(&format!("packages: {}", plain(&found.summary)));
     found.check_local_paths(|path| source.is_some_and(|code| code.contains(path)))?;
+    let is_explicit = packages.file.is_some() || packages.mode == Mode::Live;
+    if !is_explicit && source.is_some_and(|code| code.has_file_named("uv.lock")) {
+        found.check_uv_commands();
+    }
     let captured = found.captured()?;
     if let Some(captured) = &captured {
         let blobs = std::slice::from_ref(&captured.blob);

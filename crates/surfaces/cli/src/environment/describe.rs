@@ -1,14 +1,15 @@
 //! What a list of packages says, with all that the build needs of the code.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
-use types::{EnvironmentKind, EnvironmentSpecV1, python_fits};
+use types::{EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, python_fits};
 
 use super::detect::{below, has_dependencies, side_file, upwards};
 use super::extras::Extras;
 use super::local::Local;
 use super::requirements::{Files, joined, read, without_credentials};
-use super::workspace::{LOCK, PROJECT, UvLock, build_settings, is_outdated, lock_of};
+use super::workspace::{LOCK, PROJECT, UvLock, build_settings, is_outdated, lock_of, settings};
 use super::{Found, conda, locks, poetry, problem};
 use crate::error::Error;
 
@@ -255,24 +256,29 @@ impl Listing<'_> {
             package.is_editable = !lock.is_built(&local);
             self.files.editable.push(package);
         }
-        let mut indexes = locks::indexes(&workspace);
-        if above != self.directory {
-            indexes.extend(locks::indexes(&self.project));
+        let uv_toml = formats::text::read(&self.root.join(below(&above, "uv.toml"))).ok(); // Usually absent.
+        let mut indexes = BTreeSet::new();
+        for (project, uv_toml) in [
+            (&workspace, None),
+            (&self.project, None),
+            (&workspace, uv_toml.as_deref()),
+        ] {
+            indexes.extend(locks::indexes(&settings(project, uv_toml)));
         }
+        let indexes: String = indexes.into_iter().collect();
         if !indexes.is_empty() {
-            self.require("locked-indexes.txt", &indexes.concat());
+            self.require("locked-indexes.txt", &indexes);
         }
         let by = match above == self.directory {
             true => String::new(),
             false => format!("locked by {}, ", below(&above, LOCK)),
         };
-        let uv_toml =
-            formats::text::read(&self.root.join(below(&above, "uv.toml"))).unwrap_or_default(); // Usually absent.
-        self.warn_of_other_files(
-            &lock,
-            &indexes.concat(),
-            &build_settings(&workspace, &uv_toml),
-        );
+        let build = build_settings(settings(&workspace, uv_toml.as_deref()));
+        if !build.is_empty() {
+            self.files
+                .add_made(EnvironmentSpec::UV_SETTINGS, build.to_string());
+        }
+        self.warn_of_other_files(&lock, &indexes);
         let hashes = if lock.unverified().is_empty() {
             ", with hashes"
         } else {
@@ -282,7 +288,7 @@ impl Listing<'_> {
     }
 
     /// Warns where the job may get other files than `uv run`, under the same names and versions.
-    fn warn_of_other_files(&mut self, lock: &UvLock, indexes: &str, settings: &[String]) {
+    fn warn_of_other_files(&mut self, lock: &UvLock, indexes: &str) {
         let mut unverified = lock.unverified();
         unverified.retain(|(_, index)| !indexes.contains(index.trim_end_matches('/')));
         if let [(name, index), rest @ ..] = &unverified[..] {
@@ -292,12 +298,6 @@ impl Listing<'_> {
             };
             self.files.warnings.push(format!(
                 "{LOCK} has no hashes for {name}{more} of {index}, so the node's index may supply other files: declare that index under [[tool.uv.index]], without `default`"
-            ));
-        }
-        if !settings.is_empty() {
-            self.files.warnings.push(format!(
-                "the node builds packages without uv's {}: if that matters, lock a wheel that you built",
-                settings.join(", ")
             ));
         }
     }
@@ -343,9 +343,13 @@ fn wanted_python(
 ) -> String {
     let pinned = upwards(directory).find_map(|above| {
         let text = formats::text::read(&root.join(below(above, ".python-version"))).ok()?; // mostly there is none
-        Some(text.lines().next()?.trim().to_owned())
+        let mut lines = text.lines().map(str::trim);
+        Some(
+            pinned_version(lines.find(|line| !line.is_empty() && !line.starts_with('#'))?)
+                .to_owned(),
+        )
     });
-    let Some(wanted) = pinned.filter(|line| !line.is_empty()).or(locked) else {
+    let Some(wanted) = pinned.or(locked) else {
         return String::new();
     };
     let wanted = match wanted.strip_prefix('^') {
@@ -368,17 +372,29 @@ fn wanted_python(
     wanted
 }
 
+/// The version in uv's spellings of CPython: `python3.10`, `cpython@3.10` and `cpython-3.10.13-linux-x86_64-gnu`.
+fn pinned_version(request: &str) -> &str {
+    match ["cpython", "python"]
+        .iter()
+        .find_map(|name| request.strip_prefix(name))
+    {
+        Some(rest) => rest
+            .trim_start_matches(['@', '-'])
+            .split('-')
+            .next()
+            .unwrap_or(rest),
+        None => request,
+    }
+}
+
 /// It is meant to be imported by its name, as `uv sync` and `poetry install` make it.
 fn is_package(project: &str) -> bool {
-    let has = |setting: &str| {
-        let code = project
-            .lines()
-            .map(|line| line.split('#').next().unwrap_or_default());
-        code.map(|line| line.replace([' ', '\t'], ""))
-            .any(|line| line == setting)
-    };
-    let is_opted_out = has("package=false") || has("package-mode=false");
-    !is_opted_out && (has("[build-system]") || has("package=true") || has("[tool.poetry]"))
+    let project = project.parse::<toml::Table>().unwrap_or_default(); // The installer reports the error.
+    let tool = |name: &str| project.get("tool")?.get(name);
+    let chosen = [("uv", "package"), ("poetry", "package-mode")]
+        .iter()
+        .find_map(|(name, key)| tool(name)?.get(key)?.as_bool());
+    chosen.unwrap_or_else(|| project.contains_key("build-system") || tool("poetry").is_some())
 }
 
 /// Where the code of a project in `directory` is imported from.

@@ -5,7 +5,9 @@ use std::path::Path;
 use types::{EnvironmentKind, narrowed_python};
 
 use super::describe::describe;
-use super::workspace::{LOCK, PROJECT, lock_of};
+use super::requirements::parent;
+use super::uv_run::runs_uv;
+use super::workspace::{LOCK, PROJECT, lock_of, venv_python};
 use super::{EnvironmentOptions, Found, Mode, live, poetry, problem};
 use crate::error::Error;
 
@@ -48,7 +50,9 @@ pub(super) fn detect(options: &EnvironmentOptions, root: &Path) -> Result<Found,
     match candidate {
         Some(Candidate::File(path, kind)) => {
             let found = describe(root, &path, kind, &options.extras)?;
-            Ok(with_python(found, options.active_python))
+            let directory = lock_of(root, parent(&path)).filter(|_| runs_uv(&options.code.command));
+            let of_uv = directory.and_then(|directory| venv_python(&root.join(directory)));
+            Ok(with_python(found, || of_uv.or_else(options.active_python)))
         }
         _ if !options.extras.is_empty() => Err(problem(
             "extras and groups need a project, and the code has none",
@@ -90,7 +94,7 @@ fn unused(warning: String) -> Found {
 }
 
 /// Has it built for the Python that the code runs with here, where that is what the code wants.
-fn with_python(mut found: Found, active: fn() -> Option<String>) -> Found {
+fn with_python(mut found: Found, active: impl FnOnce() -> Option<String>) -> Found {
     let spec = found.spec.as_mut();
     if let Some(spec) = spec.filter(|spec| spec.kind != EnvironmentKind::Conda) {
         if let Some(minor) = active() {

@@ -56,14 +56,9 @@ impl Package {
 }
 
 /// The indexes that a project of uv names besides its main one, as lines for pip.
-pub(super) fn indexes(project: &str) -> Vec<String> {
-    let Ok(project) = project.parse::<toml::Table>() else {
-        return Vec::new(); // uv says what is wrong with it.
-    };
+pub(super) fn indexes(settings: &toml::Table) -> Vec<String> {
     let setting = |name: &str| {
-        let value = project
-            .get("tool")
-            .and_then(|tool| tool.get("uv")?.get(name));
+        let value = settings.get(name);
         value.and_then(toml::Value::as_array).into_iter().flatten()
     };
     let indexes = setting("index").filter_map(|index| {
@@ -202,6 +197,7 @@ pub(super) fn pipfile(text: &str) -> Result<Locked, Error> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::workspace::settings;
     use super::*;
 
     #[test]
@@ -211,7 +207,7 @@ find-links = ['https://a/links.html', 'vendor']
 extra-index-url = ['https://b/simple']
 index = [{ url = 'https://c/flat', format = 'flat' }, { url = 'https://d', default = true }, { url = './own' }]";
         assert_eq!(
-            indexes(project).concat(),
+            indexes(&settings(project, None)).concat(),
             "--find-links https://c/flat\n--extra-index-url https://b/simple\n--find-links https://a/links.html\n"
         );
     }
@@ -241,7 +237,7 @@ index = [{ url = 'https://c/flat', format = 'flat' }, { url = 'https://d', defau
             url = "https://mirror/simple"
             default = true"#;
         let line = "--extra-index-url https://download.pytorch.org/whl/cu121";
-        assert_eq!(indexes(project), [format!("{line}\n")]);
+        assert_eq!(indexes(&settings(project, None)), [format!("{line}\n")]);
         let pipfile_lock = r#"{"_meta": {"sources": [{"name": "pypi", "url": "https://pypi.org/simple"},
             {"name": "torch", "url": "https://download.pytorch.org/whl/cu121"}]},
             "default": {"torch": {"index": "torch", "version": "==2.4.0"}, "idna": {"index": "pypi", "version": "==3.7"}}}"#;

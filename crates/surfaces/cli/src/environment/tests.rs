@@ -16,6 +16,7 @@ pub(super) fn options(root: &std::path::Path, working_directory: &str) -> Enviro
         root: Some(root.canonicalize().unwrap()),
         working_directory: working_directory.to_owned(),
         code: Code::default(),
+        job_variables: Vec::new(),
         active_python: || None,
     }
 }
@@ -41,7 +42,36 @@ fn a_lock_whose_files_the_node_may_not_reproduce_is_reported() {
     assert!(warnings("").contains("no hashes for b of https://own/simple"));
     let declared = "index = [{ url = 'https://own/simple/' }]\n";
     assert!(!warnings(declared).contains("no hashes"));
-    assert!(warnings("no-binary-package = ['b']").contains("without uv's no-binary-package"));
+}
+
+#[test]
+fn the_python_of_a_uv_project_is_the_one_that_uv_would_use() {
+    let root = tempfile::tempdir().unwrap();
+    let root = root.path();
+    write(root, "uv.lock", UV_LOCK);
+    write(root, "pyproject.toml", "[project]\nname = 'a'\n");
+    write(
+        root,
+        ".venv/pyvenv.cfg",
+        "uv = 0.9.0\nversion_info = 3.12.4\n",
+    );
+    let python = |command: &str| {
+        let mut options = options(root, "");
+        options.active_python = || Some("3.11".to_owned());
+        options.code.command = shlex::split(command).unwrap();
+        find(&options).unwrap().spec.unwrap().python
+    };
+    assert_eq!(python("uv run x.py"), "3.12");
+    assert_eq!(python("python x.py"), "3.11");
+    for pin in [
+        "# pinned\n3.10",
+        "cpython@3.10",
+        "python3.10",
+        "cpython-3.10-linux-x86_64-gnu",
+    ] {
+        write(root, ".python-version", pin);
+        assert_eq!(python("uv run x.py"), "3.10", "{pin}");
+    }
 }
 
 #[test]

@@ -154,25 +154,41 @@ pub(super) fn is_outdated(directory: &Path) -> bool {
         .is_ok_and(|output| output.status.code() == Some(1))
 }
 
-/// The settings of `pyproject.toml` and `uv.toml` that change how uv builds packages. The node does not apply them.
-pub(super) fn build_settings(project: &str, uv_toml: &str) -> Vec<String> {
-    const PREFIXES: [&str; 5] = [
+/// uv's settings for a project: those of `uv.toml` if there is one, else `[tool.uv]`.
+pub(super) fn settings(project: &str, uv_toml: Option<&str>) -> toml::Table {
+    let parse = |text: &str| text.parse::<toml::Table>().unwrap_or_default(); // uv reports the error.
+    uv_toml.map(parse).unwrap_or_else(|| {
+        let project = parse(project);
+        let table = project.get("tool").and_then(|tool| tool.get("uv"));
+        table
+            .and_then(toml::Value::as_table)
+            .cloned()
+            .unwrap_or_default()
+    })
+}
+
+/// Those that change how uv builds packages.
+pub(super) fn build_settings(mut settings: toml::Table) -> toml::Table {
+    const PREFIXES: [&str; 4] = [
         "no-binary",
         "no-build-isolation",
         "config-settings",
         "extra-build-",
-        "build-constraint-",
     ];
-    let parse = |text: &str| text.parse::<toml::Table>().unwrap_or_default(); // uv reports the error.
-    let (project, own) = (parse(project), parse(uv_toml));
-    let table = project
-        .get("tool")
-        .and_then(|tool| tool.get("uv")?.as_table());
-    let names = table.into_iter().chain([&own]).flat_map(toml::Table::keys);
-    names
-        .filter(|name| PREFIXES.iter().any(|prefix| name.starts_with(prefix)))
-        .cloned()
-        .collect()
+    settings.retain(|name, _| PREFIXES.iter().any(|prefix| name.starts_with(prefix)));
+    settings
+}
+
+/// The minor version of Python in the `.venv` of `directory`, which uv keeps using.
+pub(super) fn venv_python(directory: &Path) -> Option<String> {
+    let config = formats::text::read(&directory.join(".venv/pyvenv.cfg")).ok()?; // Often absent.
+    let version = config.lines().find_map(|line| {
+        let (name, value) = line.split_once('=')?;
+        ["version", "version_info"]
+            .contains(&name.trim())
+            .then_some(value.trim())
+    })?;
+    Some(version.split('.').take(2).collect::<Vec<_>>().join("."))
 }
 
 /// Where the lock is that counts for the project in `directory`: beside it, or above if the project is of that workspace.

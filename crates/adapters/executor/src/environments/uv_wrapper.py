@@ -1,0 +1,132 @@
+"""The `uv` that a job finds first. It lets `uv run` use the node's environment only if that has what the command asks for.
+
+uv itself says what a command asks for, through `uv export`. In every other case, and for options that this file does not know,
+uv creates the project's own `.venv`, as it does in a checkout.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+SELECTING = "--extra --no-extra --group --no-group --only-group --package --project --directory".split()
+SELECTING_FLAGS = "--all-extras --all-groups --all-packages --dev --no-dev --only-dev --no-default-groups".split()
+NEUTRAL = """--with -w --with-editable --with-requirements --env-file --keyring-provider --cache-dir --color --link-mode
+    --allow-insecure-host --refresh-package --index --default-index --index-url -i --extra-index-url --find-links -f
+    --index-strategy --config-file""".split()
+NEUTRAL_FLAGS = """--module -m --script -s --gui-script --no-env-file --locked --frozen --exact --inexact --no-index --refresh
+    --compile-bytecode --no-cache -n --offline --quiet -q -qq --verbose -v -vv -vvv --no-progress --no-config --native-tls
+    --system-certs --no-python-downloads --preview --active --no-sync --no-project --help -h""".split()
+PYTHON = ["--python", "-p"]
+# With these, uv does not install the project's packages in a checkout either.
+WITHOUT_SYNC = {"--no-sync", "--no-project", "--help", "-h"}
+CHANGING_VARIABLES = "UV_ISOLATED UV_NO_SOURCES UV_NO_EDITABLE UV_NO_BINARY UV_NO_BINARY_PACKAGE UV_RESOLUTION".split()
+
+
+class Command:
+    """The arguments of uv, up to the program that it runs."""
+
+    def __init__(self, arguments: list[str]) -> None:
+        self.verb = self.target = ""
+        self.options: dict[str, str] = {}
+        self.selection: list[str] = []
+        self.unknown = [name for name in CHANGING_VARIABLES if os.environ.get(name)]
+        words = iter(arguments)
+        for word in words:
+            name, attached, value = word.partition("=")
+            if not word.startswith("-") and not self.verb:
+                self.verb = word
+            elif word == "--":
+                self.target = next(words, "")
+                break
+            elif word == "-" or not word.startswith("-"):
+                self.target = word
+                break
+            elif name in SELECTING + NEUTRAL + PYTHON:
+                self.options[name] = value if attached else next(words, "")
+                self.selection += [f"{name}={self.options[name]}"] if name in SELECTING else []
+            elif word in SELECTING_FLAGS + NEUTRAL_FLAGS:
+                self.options[word] = ""
+                self.selection += [word] if word in SELECTING_FLAGS else []
+            else:
+                self.unknown.append(name)
+
+    def setting(self, option: str, variable: str) -> str:
+        return self.options.get(option) or os.environ.get(variable, "")
+
+    def projects(self) -> list[Path]:
+        """The projects that uv may use. Depending on its version, it starts from a script or from the current directory."""
+        start = Path(self.setting("--directory", "UV_WORKING_DIR")).resolve()
+        named = self.setting("--project", "UV_PROJECT")
+        starts = [start / named]
+        if not named and self.target.endswith(".py"):
+            starts.append((start / self.target).parent)
+        found = (nearest(directory.resolve(), "pyproject.toml") for directory in starts)
+        return list(dict.fromkeys(project for project in found if project))
+
+
+def nearest(start: Path, name: str) -> Path | None:
+    return next((directory for directory in (start, *start.parents) if (directory / name).is_file()), None)
+
+
+def requirements(export: str) -> set[str]:
+    lines = (" ".join(line.split()) for line in export.replace("\\\n", "").splitlines())
+    return {line for line in lines if line and not line.startswith("#")}
+
+
+def without_marker(requirement: str) -> str:
+    pinned, *hashes = requirement.split(" --hash")
+    return " --hash".join([pinned.split(" ;")[0], *hashes])
+
+
+def difference(uv: str, command: Command, locked: list[Path]) -> str:
+    """What the command needs and the node's environment lacks; empty if nothing."""
+    built_for = os.environ.get("MUSTER_UV_LOCK_DIRECTORY")
+    if not built_for or locked != [Path(built_for).resolve()] or len(command.projects()) > 1:
+        return f"the project in {os.path.relpath(command.projects()[-1])}"
+    python = command.options.get("-p") or command.setting("--python", "UV_PYTHON")
+    version = "{}.{}.{}.".format(*sys.version_info)
+    if python and not version.startswith(f"{python}."):
+        return f"Python {python}"
+    if command.unknown:
+        return command.unknown[0]
+    export = [uv, "export", "--frozen", "--offline", "--python", sys.executable, *command.selection]
+    result = subprocess.run(export, stdin=subprocess.DEVNULL, capture_output=True, encoding="utf-8", check=False)
+    if result.returncode:
+        return " ".join(command.selection) or "its project"
+    built = requirements((HERE / "exported.txt").read_text(encoding="utf-8"))
+    missing = sorted(line for line in requirements(result.stdout) - built if without_marker(line) not in built)
+    return missing[0].split(" ;")[0].split(" --hash")[0] if missing else ""
+
+
+def main(arguments: list[str]) -> None:
+    directories = [entry for entry in os.get_exec_path() if Path(entry).resolve() != HERE]
+    uv = shutil.which("uv", path=os.pathsep.join(directories))
+    if uv is None:
+        sys.exit("uv is not on the job's PATH")
+    command = Command(arguments)
+    locked = [lock for lock in (nearest(project, "uv.lock") for project in command.projects()) if lock]
+    is_shared = os.environ.get("UV_PROJECT_ENVIRONMENT") == sys.prefix
+    if command.verb in ("run", "sync") and locked and is_shared:
+        has_own = any((lock / ".venv/pyvenv.cfg").exists() for lock in locked)
+        lacking = "" if has_own or WITHOUT_SYNC & command.options.keys() else difference(uv, command, locked)
+        if lacking:
+            print(
+                f"muster: the job's environment was not built for {lacking}, so uv creates its own, which is neither cached nor "
+                "listed by `muster show --packages`. To avoid this, submit with --env-file and --env-extra.",
+                file=sys.stderr,
+                flush=True,
+            )
+        if lacking or has_own:
+            for name in ("UV_PROJECT_ENVIRONMENT", "UV_NO_SYNC", "VIRTUAL_ENV"):
+                os.environ.pop(name, None)
+        elif command.verb == "sync" and not {"--help", "-h"} & command.options.keys():
+            return
+    os.execv(uv, [uv, *arguments])
+
+
+main(sys.argv[1:])

@@ -1,0 +1,35 @@
+//! Installs `uv_wrapper.py`, which checks a job's `uv run` commands against the environment that the node built.
+
+use std::path::{Path, PathBuf};
+
+use types::{EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1};
+
+use super::plan::{Places, has_file, text, words};
+use super::uv_lock;
+
+/// Tells the wrapper where the job sees the lock that the environment was built from.
+pub(crate) const LOCK_VARIABLE: &str = "MUSTER_UV_LOCK_DIRECTORY";
+
+const WRAPPER: &str = include_str!("uv_wrapper.py");
+/// The launcher is a shell script because the path of the interpreter may be too long for a shebang, or contain spaces.
+const INSTALL: &str = r#"mkdir "$1" && cd "$1" && printf %s "$2" > wrapper.py &&
+    printf '#!/bin/sh\nexec "${0%%/*/*}/bin/python" -I "${0%%/*}/wrapper.py" "$@"\n' > uv && chmod 755 uv"#;
+
+/// The directory that goes first in the job's `PATH`, if the submission asks for the check.
+pub(crate) fn directory(spec: &EnvironmentSpecV1, environment: &Path) -> Option<PathBuf> {
+    has_file(spec, EnvironmentSpec::UV_CHECK).then(|| environment.join("muster-uv"))
+}
+
+pub(super) fn steps(spec: &EnvironmentSpecV1, uv: &str, places: &Places) -> Vec<Vec<String>> {
+    let Some(directory) = directory(spec, &places.environment) else {
+        return Vec::new();
+    };
+    let install = ["/bin/sh", "-c", INSTALL, "sh", &text(&directory), WRAPPER];
+    let mut steps = vec![words(&install)];
+    if spec.kind == EnvironmentKind::UvLock {
+        let exported = text(&directory.join("exported.txt"));
+        let export = words(&[uv, "export", "--quiet", "--output-file", &exported]);
+        steps.push([export, uv_lock::selection(spec, places)].concat());
+    }
+    steps
+}
