@@ -260,18 +260,8 @@ impl Probe {
         deadline: Instant,
         session: &Session,
     ) -> Result<CheckView, Error> {
-        // The test jobs may slow down a small node, so reads are retried for as long as the jobs may run.
         let read = async |below: &str| {
-            let window = deadline
-                .saturating_duration_since(Instant::now())
-                .max(READ_WINDOW);
-            let get = async || {
-                session
-                    .client
-                    .get(&format!("/experiments/{id}{below}"))
-                    .await
-            };
-            while_unavailable(window, &session.terminal, get).await
+            read_until(deadline, &format!("/experiments/{id}{below}"), session).await
         };
         let failed = |found: String, advice: &str| Ok(self.kind.check("missing", found, advice));
         let detail = loop {
@@ -281,13 +271,8 @@ impl Probe {
             }
             if Instant::now() > deadline {
                 let why: WhyView = parse(&read("/why").await?, "a reason")?;
-                let stop = || {
-                    Request::new(
-                        Method::POST,
-                        format!("/experiments/{id}/stop"),
-                        Payload::empty(),
-                    )
-                };
+                let path = format!("/experiments/{id}/stop");
+                let stop = || Request::new(Method::POST, path.clone(), Payload::empty());
                 session.change(stop).await?;
                 return failed(
                     format!("{id} did not finish in time: {}", why.summary),
@@ -296,7 +281,10 @@ impl Probe {
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         };
-        let lines = match console(id, session).await {
+        let log = while_unavailable(window(deadline), &session.terminal, async || {
+            console(id, session).await
+        });
+        let lines = match log.await {
             Ok(text) => text,
             Err(error) => return failed(format!("cannot read the log of {id}: {error}"), PORTS),
         };
@@ -335,6 +323,24 @@ impl Probe {
             .kind
             .check("ok", format!("{last} ({})", nodes.join(", ")), ""))
     }
+}
+
+/// The test jobs may slow down a small node, so reads are retried for as long as the jobs may run.
+fn window(deadline: Instant) -> Duration {
+    deadline
+        .saturating_duration_since(Instant::now())
+        .max(READ_WINDOW)
+}
+
+async fn read_until(
+    deadline: Instant,
+    path: &str,
+    session: &Session,
+) -> Result<bytes::Bytes, Error> {
+    while_unavailable(window(deadline), &session.terminal, async || {
+        session.client.get(path).await
+    })
+    .await
 }
 
 /// Why uv could not be installed, or else the evidence of the job's end.
