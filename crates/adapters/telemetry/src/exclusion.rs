@@ -80,7 +80,10 @@ fn is_display_card(gpu: &GpuDetail, all: &[GpuDetail]) -> bool {
         // A little under twice, because cards report less than their nominal size.
         size => size >= bytes / 10 * 18,
     };
-    gpu.model.ends_with("DGX Display") || is_small && all.iter().any(is_large)
+    // The display card of a DGX Station GB300 is an RTX PRO of up to 96 GB.
+    let is_of_station =
+        gpu.model.contains("RTX") && all.iter().any(|other| other.model.contains("GB300"));
+    gpu.model.ends_with("DGX Display") || is_of_station || is_small && all.iter().any(is_large)
 }
 
 #[cfg(test)]
@@ -108,6 +111,15 @@ mod tests {
         let warnings = apply(&declared, details, &mut gpus);
         let numbers = (0..gpus.len()).filter(|number| gpus[*number].vram_total_bytes > 0);
         (numbers.collect(), warnings)
+    }
+
+    #[test]
+    fn the_rtx_card_of_a_dgx_station_gb300_is_excluded_whatever_its_size() {
+        let mut station = cards(&[96, 279]);
+        assert_eq!(offered(&station, None).0, [0, 1]);
+        station[0].model = "NVIDIA RTX PRO 6000 Blackwell".to_owned();
+        station[1].model = "NVIDIA GB300".to_owned();
+        assert_eq!(offered(&station, None).0, [1]);
     }
 
     #[test]

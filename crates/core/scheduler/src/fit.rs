@@ -346,7 +346,7 @@ fn without_small_cards<'a>(
     request: &ResourceRequest,
 ) -> Vec<&'a GpuOffer> {
     /// The largest cards that workstations have for their displays.
-    const SMALL_BYTES: u64 = 12 << 30;
+    const SMALL_BYTES: u64 = 16 << 30;
     if request.vram_bytes == 0 {
         let cards = free.iter().filter(|gpu| !gpu.is_instance);
         let largest = cards.map(|gpu| gpu.vram_total_bytes).max().unwrap_or(0);
