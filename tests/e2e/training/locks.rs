@@ -281,6 +281,13 @@ fn every_uv_command_of_a_job_gets_the_packages_that_it_gets_in_the_checkout() {
         ("env -C old uv run list.py", false),
         ("UV_PROJECT=old uv run list.py", false),
         ("uv run --isolated list.py", false),
+        (
+            "export UV_NO_SYNC=1; uv sync --group plots; uv run list.py",
+            false,
+        ),
+        ("uv sync --group plots; uv pip freeze", false),
+        // A uv that the wrapper does not see says nothing, and installs what it needs.
+        ("uv run sh -c '$UV run --group plots list.py'", true),
     ] {
         let expected = in_checkout(&node, &index, &code, line);
         let job = follow(
@@ -291,4 +298,46 @@ fn every_uv_command_of_a_job_gets_the_packages_that_it_gets_in_the_checkout() {
         let got = (job.out, !job.err.contains("uv creates its own"));
         assert_eq!(got, (expected, is_shared), "{line}\n{}", job.err);
     }
+}
+
+#[test]
+fn packages_that_only_the_checkout_has_are_reported() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    index.offer("more", "1.0");
+    let mut node = index.told(lab.machine("a"));
+    if !add_uv(&mut node) {
+        return;
+    }
+    node.up(&["--new"]);
+    let code = lab.path().join("code");
+    write_project(
+        &code.join("sub"),
+        "",
+        "[dependency-groups]\nplots = ['more']",
+    );
+    let uv = std::env::var("E2E_UV").unwrap();
+    let mut sync = node.with_environment(Command::new(format!("{uv}/uv")));
+    sync.args(["sync", "--group", "plots", "--default-index", &index.url]);
+    run(sync.current_dir(code.join("sub")), "uv sync").success();
+    let submit = |options: &[&str]| {
+        let mut command =
+            node.client(&[&["run", "-f", "--", "uv", "run"], options, &["sub/list.py"]].concat());
+        run(
+            command
+                .current_dir(&code)
+                .env("PATH", format!("{uv}:/usr/bin:/bin")),
+            "muster run",
+        )
+    };
+
+    let job = submit(&["--no-sync"]);
+    assert!(
+        job.err.contains("the job does not get, such as more:"),
+        "{}",
+        job.err
+    );
+    let job = submit(&["--group", "plots"]);
+    assert!(!job.err.contains("does not get"), "{}", job.err);
+    assert_eq!(job.out, "[('more', '1.0')]\n", "{}", job.err);
 }

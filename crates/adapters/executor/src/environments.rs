@@ -406,6 +406,9 @@ fn cache_key(
         // Environments that resolved a lock's dependencies or indexes again may have other packages, and are not reused.
         built_from.extend(b"synced");
     }
+    if plan::has_file(spec, EnvironmentSpec::UV_CHECK) {
+        built_from.extend(uv_wrapper::WRAPPER.as_bytes());
+    }
     blake3::hash(&built_from).to_hex()[..shelf::KEY_LENGTH].to_owned()
 }
 

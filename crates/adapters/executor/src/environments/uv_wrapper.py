@@ -1,7 +1,7 @@
 """The `uv` that a job finds first. It lets `uv run` use the node's environment only if that has what the command asks for.
 
 uv itself says what a command asks for, through `uv export`. In every other case, and for options that this file does not know,
-uv creates the project's own `.venv`, as it does in a checkout.
+uv creates the project's own `.venv`, as it does in a checkout. So does a uv that the job reaches without this file.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ import os
 import shutil
 import subprocess
 import sys
+from operator import length_hint
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
@@ -22,8 +23,8 @@ NEUTRAL_FLAGS = """--module -m --script -s --gui-script --no-env-file --locked -
     --compile-bytecode --no-cache -n --offline --quiet -q -qq --verbose -v -vv -vvv --no-progress --no-config --native-tls
     --system-certs --no-python-downloads --preview --active --no-sync --no-project --help -h""".split()
 PYTHON = ["--python", "-p"]
-# With these, uv does not install the project's packages in a checkout either.
-WITHOUT_SYNC = {"--no-sync", "--no-project", "--help", "-h"}
+# With these, uv does not use the project's environment.
+WITHOUT_PROJECT = {"--no-project", "--script", "-s", "--gui-script", "--help", "-h"}
 CHANGING_VARIABLES = "UV_ISOLATED UV_NO_SOURCES UV_NO_EDITABLE UV_NO_BINARY UV_NO_BINARY_PACKAGE UV_RESOLUTION".split()
 
 
@@ -32,6 +33,7 @@ class Command:
 
     def __init__(self, arguments: list[str]) -> None:
         self.verb = self.target = ""
+        self.after_verb = 0
         self.options: dict[str, str] = {}
         self.selection: list[str] = []
         self.unknown = [name for name in CHANGING_VARIABLES if os.environ.get(name)]
@@ -39,7 +41,7 @@ class Command:
         for word in words:
             name, attached, value = word.partition("=")
             if not word.startswith("-") and not self.verb:
-                self.verb = word
+                self.verb, self.after_verb = word, len(arguments) - length_hint(words)
             elif word == "--":
                 self.target = next(words, "")
                 break
@@ -58,9 +60,18 @@ class Command:
     def setting(self, option: str, variable: str) -> str:
         return self.options.get(option) or os.environ.get(variable, "")
 
+    def directory(self) -> Path:
+        return Path(self.setting("--directory", "UV_WORKING_DIR")).resolve()
+
+    def uses_project(self) -> bool:
+        """False for a script that declares its own dependencies, among others."""
+        script = self.directory() / self.target
+        has_metadata = self.target.endswith(".py") and script.is_file() and b"# /// script" in script.read_bytes()
+        return self.verb in ("run", "sync") and not has_metadata and not WITHOUT_PROJECT & self.options.keys()
+
     def projects(self) -> list[Path]:
         """The projects that uv may use. Depending on its version, it starts from a script or from the current directory."""
-        start = Path(self.setting("--directory", "UV_WORKING_DIR")).resolve()
+        start = self.directory()
         named = self.setting("--project", "UV_PROJECT")
         starts = [start / named]
         if not named and self.target.endswith(".py"):
@@ -87,7 +98,7 @@ def difference(uv: str, command: Command, locked: list[Path]) -> str:
     """What the command needs and the node's environment lacks; empty if nothing."""
     built_for = os.environ.get("MUSTER_UV_LOCK_DIRECTORY")
     if not built_for or locked != [Path(built_for).resolve()] or len(command.projects()) > 1:
-        return f"the project in {os.path.relpath(command.projects()[-1])}"
+        return f"the project {command.projects()[-1].name}"
     python = command.options.get("-p") or command.setting("--python", "UV_PYTHON")
     version = "{}.{}.{}.".format(*sys.version_info)
     if python and not version.startswith(f"{python}."):
@@ -103,29 +114,51 @@ def difference(uv: str, command: Command, locked: list[Path]) -> str:
     return missing[0].split(" ;")[0].split(" --hash")[0] if missing else ""
 
 
+def with_shared_environment(uv: str, command: Command, arguments: list[str]) -> list[str]:
+    """Uses options where it can, because variables would also reach any uv that the program starts."""
+    added = ["--no-sync"]
+    if b"--active" in subprocess.run([uv, "run", "--help"], capture_output=True, check=False).stdout:
+        os.environ["VIRTUAL_ENV"] = sys.prefix
+        added.append("--active")
+    else:
+        os.environ["UV_PROJECT_ENVIRONMENT"] = sys.prefix
+    added = [option for option in added if option not in command.options]
+    return arguments[: command.after_verb] + added + arguments[command.after_verb :]
+
+
 def main(arguments: list[str]) -> None:
     directories = [entry for entry in os.get_exec_path() if Path(entry).resolve() != HERE]
     uv = shutil.which("uv", path=os.pathsep.join(directories))
     if uv is None:
         sys.exit("uv is not on the job's PATH")
     command = Command(arguments)
-    locked = [lock for lock in (nearest(project, "uv.lock") for project in command.projects()) if lock]
-    is_shared = os.environ.get("UV_PROJECT_ENVIRONMENT") == sys.prefix
-    if command.verb in ("run", "sync") and locked and is_shared:
-        has_own = any((lock / ".venv/pyvenv.cfg").exists() for lock in locked)
-        lacking = "" if has_own or WITHOUT_SYNC & command.options.keys() else difference(uv, command, locked)
+    projects = command.projects()
+    locked = [lock for lock in (nearest(project, "uv.lock") for project in projects) if lock]
+    # The job may have chosen or created an environment itself.
+    has_own = any(os.environ.get(name, sys.prefix) != sys.prefix for name in ("UV_PROJECT_ENVIRONMENT", "VIRTUAL_ENV"))
+    has_own = has_own or any((project / ".venv/pyvenv.cfg").exists() for project in projects + locked)
+    if not has_own and projects and command.uses_project():
+        syncs = command.verb == "sync" or not ("--no-sync" in command.options or os.environ.get("UV_NO_SYNC") in ("1", "true"))
+        lacking = difference(uv, command, locked) if locked and syncs else ""
+        if command.verb == "sync" and not locked:
+            lacking = "a project without a lock"
         if lacking:
             print(
                 f"muster: the job's environment was not built for {lacking}, so uv creates its own, which is neither cached nor "
-                "listed by `muster show --packages`. To avoid this, submit with --env-file and --env-extra.",
+                "listed by `muster show --packages`. To avoid this, choose the packages with --env-extra or --env-file.",
                 file=sys.stderr,
                 flush=True,
             )
-        if lacking or has_own:
-            for name in ("UV_PROJECT_ENVIRONMENT", "UV_NO_SYNC", "VIRTUAL_ENV"):
-                os.environ.pop(name, None)
-        elif command.verb == "sync" and not {"--help", "-h"} & command.options.keys():
+            has_own = True
+        elif command.verb == "sync":
             return
+        else:
+            arguments = with_shared_environment(uv, command, arguments)
+    if has_own:
+        os.environ.setdefault("UV_LINK_MODE", "copy")  # The job's cache is on another mount.
+        for name in ("UV_PROJECT_ENVIRONMENT", "VIRTUAL_ENV"):
+            if os.environ.get(name) == sys.prefix:
+                del os.environ[name]
     os.execv(uv, [uv, *arguments])
 
 

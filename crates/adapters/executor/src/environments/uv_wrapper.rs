@@ -10,7 +10,7 @@ use super::uv_lock;
 /// Tells the wrapper where the job sees the lock that the environment was built from.
 pub(crate) const LOCK_VARIABLE: &str = "MUSTER_UV_LOCK_DIRECTORY";
 
-const WRAPPER: &str = include_str!("uv_wrapper.py");
+pub(super) const WRAPPER: &str = include_str!("uv_wrapper.py");
 /// The launcher is a shell script because the path of the interpreter may be too long for a shebang, or contain spaces.
 const INSTALL: &str = r#"mkdir "$1" && cd "$1" && printf %s "$2" > wrapper.py &&
     printf '#!/bin/sh\nexec "${0%%/*/*}/bin/python" -I "${0%%/*}/wrapper.py" "$@"\n' > uv && chmod 755 uv"#;

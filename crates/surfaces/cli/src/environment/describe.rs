@@ -372,7 +372,7 @@ fn wanted_python(
     wanted
 }
 
-/// The version in uv's spellings of CPython: `python3.10`, `cpython@3.10` and `cpython-3.10.13-linux-x86_64-gnu`.
+/// The version in uv's spellings of the standard interpreter: `python3.10`, `cpython@3.10` and `cpython-3.10.13-linux-x86_64-gnu`.
 fn pinned_version(request: &str) -> &str {
     match ["cpython", "python"]
         .iter()

@@ -6,8 +6,8 @@ use std::path::Path;
 use types::{EnvironmentKind, EnvironmentSpecV1};
 
 use super::detect::{below, detect, upwards};
-use super::requirements::joined;
-use super::workspace::{PROJECT, lock_of};
+use super::requirements::{joined, parent};
+use super::workspace::{PROJECT, lock_of, only_in_venv};
 use super::{EnvironmentOptions, Found, extras};
 use crate::error::Error;
 
@@ -42,6 +42,17 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
     if let Some((name, _)) = excluding.filter(|_| found.spec.is_some()) {
         found.warnings.push(format!(
             "the job's environment also has the packages that uv's {name} leaves out"
+        ));
+    }
+    let unselected = found
+        .spec
+        .as_ref()
+        .map(|spec| only_in_venv(root, spec))
+        .unwrap_or_default();
+    if !unselected.is_empty() {
+        let names = unselected[..unselected.len().min(5)].join(", ");
+        found.warnings.push(format!(
+            "your .venv has packages that the job does not get, such as {names}: if it needs them, name their extras or groups with --env-extra"
         ));
     }
     let unsent = VARIABLES.split(' ').filter(|name| {
@@ -111,7 +122,15 @@ fn apply(
     for path in values("--directory").chain(values("--project")) {
         own.working_directory = joined(&own.working_directory, path)?;
     }
-    let directory = nearest_project(root, &own.working_directory).map(str::to_owned);
+    // Without a project there, uv takes that of the script.
+    let script = (options.code.command.iter()).find_map(|word| {
+        joined(&own.working_directory, word)
+            .ok()
+            .filter(|_| word.ends_with(".py"))
+    }); // Outside the code.
+    let directory = nearest_project(root, &own.working_directory)
+        .or_else(|| nearest_project(root, parent(script.as_ref()?)))
+        .map(str::to_owned);
     let project = (directory.as_ref())
         .and_then(|directory| formats::text::read(&root.join(below(directory, PROJECT))).ok()); // Reported by `detect`.
     // uv ignores a requirements file that is nearer than the project.

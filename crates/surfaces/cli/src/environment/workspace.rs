@@ -5,9 +5,11 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use serde::Deserialize;
+use types::{EnvironmentKind, EnvironmentSpecV1};
 
 use super::detect::{below, upwards};
 use super::problem;
+use super::requirements::parent;
 use crate::error::Error;
 
 pub(super) const LOCK: &str = "uv.lock";
@@ -152,6 +154,45 @@ pub(super) fn is_outdated(directory: &Path) -> bool {
     uv.stdin(Stdio::null())
         .output()
         .is_ok_and(|output| output.status.code() == Some(1))
+}
+
+/// The packages that the checkout's `.venv` has beyond those of `spec`. `uv run` leaves them there, so the code may rely on them.
+pub(super) fn only_in_venv(root: &Path, spec: &EnvironmentSpecV1) -> Vec<String> {
+    let project = spec
+        .requirements
+        .first()
+        .filter(|_| spec.kind == EnvironmentKind::UvLock);
+    let has_venv = |project: &&String| {
+        lock_of(root, parent(project)).is_some_and(|above| root.join(above).join(".venv").is_dir())
+    };
+    let Some(project) = project.filter(has_venv) else {
+        return Vec::new();
+    };
+    let mut uv = Command::new("uv");
+    uv.args([
+        "sync",
+        "--frozen",
+        "--offline",
+        "--dry-run",
+        "--color",
+        "never",
+    ]);
+    uv.args(spec.extras.iter().map(|name| format!("--extra={name}")));
+    uv.args(spec.groups.iter().map(|name| format!("--group={name}")));
+    let output = uv
+        .current_dir(root.join(parent(project)))
+        .stdin(Stdio::null())
+        .output();
+    let report = output.map(|output| output.stderr).unwrap_or_default(); // The user has no uv.
+    let report = String::from_utf8_lossy(&report);
+    let changes = |sign| {
+        report
+            .lines()
+            .filter_map(move |line| line.strip_prefix(sign)?.split(['=', ' ']).next())
+    };
+    // uv replaces an outdated package in the checkout too.
+    let removed = changes(" - ").filter(|name| changes(" + ").all(|added| added != *name));
+    removed.map(str::to_owned).collect()
 }
 
 /// uv's settings for a project: those of `uv.toml` if there is one, else `[tool.uv]`.
