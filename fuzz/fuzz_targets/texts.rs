@@ -8,7 +8,9 @@ use types::{
 };
 
 fuzz_target!(|bytes: &[u8]| {
-    tracking::events::frames(bytes).for_each(|frame| drop(tracking::events::decode(frame)));
+    let timeline = records::Timeline::default();
+    tracking::events::frames(bytes).for_each(|frame| drop(records::journal::decode(frame, &timeline)));
+    drop(service::parse_json(bytes));
     let Ok(text) = std::str::from_utf8(bytes) else {
         return;
     };

@@ -184,6 +184,7 @@ async fn fetch_all(handle: &Handle, wanted: WantedAttempt) -> Result<StartAttemp
         },
         // After all other fetches, so that an attempt cancelled earlier never had them.
         secrets: handle.secrets_of(&wanted).await?,
+        data_level: handle.data_level(),
         gpu_microdollars_per_hour: handle.gpu_price(handle.node_id()),
         gpus: handle.gpu_names(&wanted.resources),
         gpus_by_number: wanted.spec.sandbox.container.is_empty() && handle.gpu_numbers_match_cuda(),

@@ -354,7 +354,7 @@ fn the_example_comes_to_the_same_numbers_however_often_it_is_moved() {
     println!("{}{}", said.out, said.err);
     assert_eq!(said.code, 0, "{said:?}");
     assert!(
-        said.out.starts_with("identical: all 2 metrics"),
+        said.out.starts_with("identical: all 3 metrics and outputs"),
         "{}",
         said.out
     );

@@ -2,6 +2,8 @@
 
 mod clients;
 pub(crate) mod erasure;
+mod integrity;
+mod model;
 mod runs;
 mod search;
 
@@ -40,6 +42,20 @@ pub(crate) fn steps(node: &Node, id: &str, metric: &str) -> Vec<i64> {
         .iter()
         .map(|point| vec![point.last_step; usize::try_from(point.count).unwrap()]);
     steps.flatten().collect()
+}
+
+/// Submits `tracking/job.py`, which takes the steps of each attempt.
+fn submit_job(node: &Node, options: &[&str], attempts: &Value) -> String {
+    let command = [
+        "--retries",
+        "3",
+        "--",
+        "python3",
+        "-c",
+        include_str!("tracking/job.py"),
+        &attempts.to_string(),
+    ];
+    node.submit(&[options, &command].concat())
 }
 
 /// Plain HTTP calls of a tracking client.

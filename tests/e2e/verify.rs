@@ -48,7 +48,9 @@ fn a_repetition_is_judged_point_by_point_and_the_report_is_signed() {
     let (code, text, again) = verify(&lab, &nodes[1], &id, &["--on", "c"]);
     assert_eq!(code, 3, "{text}");
     assert!(
-        text.starts_with("different: seconds is different, and so are 1 more of 4"),
+        text.starts_with(
+            "different: out/log.txt is different; left out, and not shown to be the same: seconds"
+        ),
         "{text}"
     );
     let seen = read(&lab, &id, &again).verification;

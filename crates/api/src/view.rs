@@ -72,7 +72,8 @@ pub use scale::{
 };
 pub use secret::{SecretRequest, SecretView, SetSecretRequest};
 pub use series::{
-    MetricSummary, MetricsView, PointInput, PointsAccepted, PointsRequest, PointsView, SeriesView,
+    MetricSummary, MetricsView, PointInput, PointPage, PointView, PointsAccepted, PointsRequest,
+    PointsView, SeriesView,
 };
 pub use session::{EnterRequest, SessionRequest, SessionView, TerminalView};
 pub use steer::{

@@ -4,9 +4,11 @@ pub(crate) mod artifacts;
 pub(crate) mod attempt_records;
 mod journal;
 pub(crate) mod logs;
-pub(crate) mod metrics;
 pub(crate) mod outputs;
+mod owners;
 pub(crate) mod points;
+pub(crate) mod registered;
+pub(crate) mod run;
 pub(crate) mod samples;
 pub(crate) mod series;
 mod summaries;
@@ -15,16 +17,17 @@ pub(crate) mod tracked;
 
 use std::sync::{Arc, Mutex};
 
-use self::metrics::MetricCache;
+use self::run::SurveyCache;
 use self::samples::SampleCache;
 
 /// In-memory state, private to this folder.
 #[derive(Default)]
 pub(crate) struct State {
     samples: Mutex<SampleCache>,
-    metrics: Mutex<MetricCache>,
+    surveys: Mutex<SurveyCache>,
     /// Where the interface of this node is, for its jobs.
     api_url: std::sync::OnceLock<String>,
+    owners: Mutex<owners::Answers>,
     journals: journal::Journals,
     /// Held while the metrics of many ended experiments are indexed.
     summarizing: Arc<tokio::sync::Mutex<()>>,

@@ -1,12 +1,16 @@
 //! Experiment tracking: runs, projects and models that clients create and edit.
 
+mod binding;
 pub(crate) mod client;
 mod credentials;
 mod editing;
+mod events;
 mod execution;
+pub(crate) mod json;
 mod leader;
 mod plots;
 pub mod registry;
+mod review;
 mod watchdog;
 
 use std::collections::{BTreeMap, BTreeSet};

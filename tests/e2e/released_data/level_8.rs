@@ -22,8 +22,14 @@ fn check_experiments(node: &Node, home: &Node) {
         let id = id(home, name);
         assert_contains(&node.ask(&["show", &id]), &expected(home, name), name);
         let metrics = format!("{name}-metrics");
+        // The second attempt of `retried` starts at a later step. The release showed only that attempt.
+        let last: &[&str] = if name == "retried" {
+            &["--attempt", "2"]
+        } else {
+            &[]
+        };
         assert_contains(
-            &node.ask(&["metrics", &id]),
+            &node.ask(&[&["metrics", &id], last].concat()),
             &expected(home, &metrics),
             &metrics,
         );

@@ -39,6 +39,14 @@ pub fn open(config: Config) -> Result<Handle, Error> {
 }
 
 impl Handle {
+    /// Refuses a write of `bytes` to the store's disk that would use the reserve.
+    ///
+    /// # Errors
+    /// It would, or the disk cannot be read.
+    pub fn check_room(&self, bytes: u64) -> Result<(), Error> {
+        self.store.check_room(bytes)
+    }
+
     /// Whether the blob is here. It is no promise that it stays: a put or [`Handle::pin`] is.
     #[must_use]
     pub fn has(&self, hash: &BlobHash) -> bool {

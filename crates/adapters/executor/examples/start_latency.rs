@@ -143,6 +143,7 @@ fn start_of(number: u32, program: &Path) -> Result<StartAttempt, Failure> {
     };
     Ok(StartAttempt {
         memory_limit: None,
+        data_level: types::codec::DATA_LEVEL,
         gpu_microdollars_per_hour: 0,
         restored: None,
         earlier_outputs: None,

@@ -156,8 +156,7 @@ fn hold_attempt(directory: &AttemptDirectory) -> Result<(), HoldError> {
     let is_path_unstable = !plan.is_mounted && !plan.checkpoint.is_empty();
     let files =
         metric::files::MetricFiles::follow(directory.work(), plan).map_err(HoldError::Records)?;
-    let console =
-        console::Console::new(order.0.stop_rule.clone(), hidden, artifacts, (lines, files));
+    let console = console::Console::new(&order.0, hidden, artifacts, (lines, files));
     let (job, node) = ((job, console), (listener, node, door));
     let mut supervisor = supervisor::Supervisor::new(directory.clone(), order, job, node)?;
     if is_path_unstable {

@@ -12,5 +12,5 @@ mod write;
 
 pub use error::Error;
 pub use read::Sweep;
-pub use schema::{Index, Progress};
-pub use write::{Job, Update};
+pub use schema::{Index, Progress, Ticket};
+pub use write::{Job, Summarized, Update};

@@ -6,14 +6,14 @@ use std::str::FromStr;
 use rusqlite::{OptionalExtension as _, Params, Row};
 use serde::de::DeserializeOwned;
 use tracking::{Entity, File, Id, Kind, Part, Status};
-use types::{BlobHash, NodeId, Timestamp, codec};
+use types::{BlobHash, LogIndex, NodeId, Timestamp, codec};
 
 use crate::error::damaged;
 use crate::schema::{
     ATTRIBUTES, FILES, METRICS, PARAMETERS, Place, SEGMENTS, TAGS, WRITERS, signed,
 };
 use crate::write::key;
-use crate::{Error, Index};
+use crate::{Error, Index, Ticket};
 
 /// A sweep, as far as its members describe it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -152,7 +152,7 @@ impl Index {
         })
     }
 
-    /// The runs that `text` can mean: the one with this id, else the newest of this name, else up to eight whose ids start
+    /// The runs that `text` can mean: the one with this id, else the newest that has or was submitted with this name, else up to eight whose ids start
     /// with it.
     ///
     /// # Errors
@@ -171,7 +171,9 @@ impl Index {
         if text.len() == 8 && !by_prefix.is_empty() {
             return Ok(by_prefix);
         }
-        let newest = "SELECT id FROM entities INDEXED BY by_name WHERE kind = 0 AND name = ? ORDER BY position DESC, id DESC LIMIT 1";
+        let newest = "SELECT id, position FROM entities INDEXED BY by_name WHERE kind = 0 AND name = ?1 UNION ALL
+                      SELECT id, position FROM entities INDEXED BY by_submitted_name WHERE submitted_name = ?1 AND submitted_name != name
+                      ORDER BY position DESC, id DESC LIMIT 1";
         let named: Vec<Id> = self.rows(newest, [text], id)?;
         Ok(if named.is_empty() { by_prefix } else { named })
     }
@@ -224,22 +226,39 @@ impl Index {
         self.rows(sql, [], |row| Ok((id_of(row.get(0)?), parsed(row, 1)?)))
     }
 
-    /// The ended experiments whose metrics have not been read from their records: all, or those in `scope`.
+    /// The runs whose metrics may have changed, and have not been read from their records since `since`: all, or those in `scope`.
     ///
     /// # Errors
     /// The database is damaged.
-    pub fn unsummarized(&self, scope: Option<&[Id]>) -> Result<Vec<Id>, Error> {
+    pub fn unsummarized(&self, scope: Option<&[Id]>, since: Ticket) -> Result<Vec<Id>, Error> {
+        const ALL: &str = "SELECT id FROM entities WHERE changed_at AND summarized_at < ?";
         let id = |row: &Row<'_>| row.get(0).map(id_of);
         let Some(scope) = scope else {
-            return self.rows("SELECT id FROM entities WHERE unsummarized", [], id);
+            return self.rows(ALL, [since.0], id);
         };
         let mut select = self
             .connection
-            .prepare_cached("SELECT id FROM entities WHERE unsummarized AND id = ?")?;
-        let found = scope
-            .iter()
-            .filter_map(|one| select.query_row([key(*one)], id).optional().transpose());
+            .prepare_cached(&format!("{ALL} AND id = ?"))?;
+        let found = (scope.iter()).filter_map(|one| {
+            select
+                .query_row((since.0, key(*one)), id)
+                .optional()
+                .transpose()
+        });
         Ok(found.collect::<Result<_, _>>()?)
+    }
+
+    /// What the change at this log index replaced.
+    ///
+    /// # Errors
+    /// The database is damaged.
+    pub fn replaced(&self, index: LogIndex) -> Result<Option<String>, Error> {
+        let mut select = self
+            .connection
+            .prepare_cached("SELECT text FROM replaced WHERE position = ?")?;
+        Ok(select
+            .query_row([signed(index.0)], |row| row.get(0))
+            .optional()?)
     }
 
     /// Up to `limit` sweeps whose ids start with `prefix`, newest first.

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::UNIX_EPOCH;
 
 use rusqlite::Connection;
 use tracking::Section;
@@ -10,10 +11,13 @@ use crate::Error;
 use crate::error::damaged;
 
 /// Raise it with any change to the tables or to what is written into them. An index of another version is rebuilt.
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 
 /// `state` is what `muster ls` shows: a scheduled experiment's own state while the run follows it. `fields` holds what
 /// searches use; `details` holds large values, which would slow down a table without row ids.
+///
+/// The metrics of a run that muster executes are derived from its records. `changed_at` is the [`Ticket`] of the last change that
+/// may have outdated them, or 0 if they are final. `summarized_at` is that of the read that they come from.
 const SCHEMA: &str = "
 CREATE TABLE progress (
     history TEXT NOT NULL, experiment_archives INT, ledger_archives INT, change_archives INT, sequence INT, erasures INT);
@@ -22,7 +26,8 @@ CREATE TABLE entities (
     id INTEGER PRIMARY KEY, kind INT NOT NULL, revision INT NOT NULL DEFAULT 0, position INT NOT NULL,
     name TEXT NOT NULL DEFAULT '', user TEXT NOT NULL, project INT, parent INT, execution INT, sweep TEXT, queue TEXT,
     status TEXT NOT NULL DEFAULT 'draft', job_state TEXT, archived INT NOT NULL DEFAULT 0,
-    created INT NOT NULL, updated INT NOT NULL, started INT, ended INT, unsummarized INT NOT NULL DEFAULT 0,
+    created INT NOT NULL, updated INT NOT NULL, started INT, ended INT,
+    changed_at INT NOT NULL DEFAULT 0, summarized_at INT NOT NULL DEFAULT 0, submitted_name TEXT,
     state TEXT AS (CASE WHEN execution = id THEN coalesce(job_state, status) ELSE status END),
     notes TEXT NOT NULL DEFAULT '');
 CREATE INDEX by_position ON entities (kind, position);
@@ -31,12 +36,15 @@ CREATE INDEX by_name ON entities (kind, name);
 CREATE INDEX by_status ON entities (kind, status);
 CREATE INDEX by_parent ON entities (kind, parent) WHERE parent IS NOT NULL;
 CREATE INDEX by_sweep ON entities (kind, sweep) WHERE sweep IS NOT NULL;
-CREATE INDEX to_summarize ON entities (id) WHERE unsummarized;
+CREATE INDEX to_summarize ON entities (id) WHERE changed_at;
+CREATE INDEX by_submitted_name ON entities (submitted_name) WHERE submitted_name != name;
 CREATE TABLE fields (
-    id INT, section INT, name TEXT, value, number REAL, PRIMARY KEY (id, section, name)) WITHOUT ROWID;
+    id INT, section INT, name TEXT, value, number REAL, min REAL, max REAL, PRIMARY KEY (id, section, name)) WITHOUT ROWID;
 CREATE INDEX by_metric ON fields (name, number) WHERE section = 2;
 CREATE TABLE details (id INT, section INT, name TEXT, number REAL, value, UNIQUE (id, section, name));
 CREATE INDEX by_writer ON details (id) WHERE section = 6;
+CREATE TABLE replaced (position INTEGER PRIMARY KEY, id INT NOT NULL, text TEXT NOT NULL);
+CREATE INDEX by_replaced ON replaced (id);
 CREATE TABLE archived_experiments (id INTEGER PRIMARY KEY, record BLOB NOT NULL);
 CREATE TABLE archived_history (id INT, sequence INT, entry BLOB NOT NULL, PRIMARY KEY (id, sequence)) WITHOUT ROWID;
 ";
@@ -85,11 +93,16 @@ pub struct Progress {
     pub erasures: u32,
 }
 
+/// Orders changes and reads of runs' records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Ticket(pub(crate) i64);
+
 /// The open database.
 #[derive(Debug)]
 pub struct Index {
     pub(crate) connection: Connection,
     pub(crate) progress: Progress,
+    last_ticket: i64,
 }
 
 impl Index {
@@ -158,10 +171,24 @@ impl Index {
                 erasures: row.get(5)?,
             })
         })?;
+        let stored: i64 = connection.query_row(
+            "SELECT coalesce(max(max(changed_at, summarized_at)), 0) FROM entities",
+            [],
+            |row| row.get(0),
+        )?;
+        // The time keeps tickets in order when the index is rebuilt during a read.
+        let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros();
         Ok(Self {
             connection,
             progress,
+            last_ticket: stored.max(i64::try_from(now).unwrap_or_default()),
         })
+    }
+
+    /// A ticket that is later than all before it.
+    pub const fn ticket(&mut self) -> Ticket {
+        self.last_ticket += 1;
+        Ticket(self.last_ticket)
     }
 
     /// How much the index holds.

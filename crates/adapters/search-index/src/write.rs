@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use rusqlite::types::ToSql;
-use rusqlite::{Connection, OptionalExtension as _, Params, params};
+use rusqlite::types::{ToSql, ValueRef};
+use rusqlite::{Connection, OptionalExtension as _, Params, Row, params};
 use tracking::{Change, Edit, Entity, Id, Kind, Section, Status, Summary};
 use types::{LogIndex, Timestamp, codec};
 
 use crate::read::decoded;
 use crate::schema::{FILES, METRICS, PARAMETERS, Place, SEGMENTS, WRITERS, place_of, signed};
-use crate::{Error, Index, Progress};
+use crate::{Error, Index, Progress, Ticket};
 
 /// What searches need of a scheduled experiment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +36,8 @@ pub struct Job {
     pub started: Option<Timestamp>,
     /// When it ended.
     pub ended: Option<Timestamp>,
+    /// How many attempts were placed.
+    pub attempts: usize,
     /// Its parameters.
     pub parameters: Vec<(String, String)>,
     /// Its encoded record, if it has left the hot state.
@@ -65,7 +67,20 @@ fn time(at: Option<Timestamp>) -> Option<i64> {
     at.map(|at| signed(at.0))
 }
 
-struct Writer<'a>(&'a Connection);
+/// The metrics of a run that muster executes, as read from its records.
+#[derive(Clone, Debug)]
+pub struct Summarized {
+    /// The run.
+    pub id: Id,
+    /// Taken when the run was loaded.
+    pub ticket: Ticket,
+    /// No attempt runs and no journal is open, so they stay as they are until the run changes.
+    pub is_final: bool,
+    /// All of its metrics.
+    pub metrics: Vec<(String, Summary)>,
+}
+
+struct Writer<'a>(&'a Connection, Ticket);
 
 impl Index {
     /// Applies an update.
@@ -73,8 +88,9 @@ impl Index {
     /// # Errors
     /// The database cannot be written.
     pub fn update(&mut self, update: Update) -> Result<(), Error> {
+        let ticket = self.ticket();
         let transaction = self.connection.transaction()?;
-        let writer = Writer(&transaction);
+        let writer = Writer(&transaction, ticket);
         for job in &update.jobs {
             writer.job(job)?;
         }
@@ -106,29 +122,40 @@ impl Index {
         Ok(())
     }
 
-    /// Merges metrics that are not in the log: those of running entities, and of scheduled experiments. With `is_final`,
-    /// the experiment leaves [`Self::unsummarized`].
+    /// Merges the metrics in the journals of runs that muster does not execute.
     ///
     /// # Errors
     /// The database cannot be written.
-    pub fn merge_metrics(
-        &mut self,
-        metrics: &[(Id, Vec<(String, Summary)>)],
-        is_final: bool,
-    ) -> Result<(), Error> {
+    pub fn merge_metrics(&mut self, metrics: &[(Id, Vec<(String, Summary)>)]) -> Result<(), Error> {
+        let ticket = self.ticket();
         let transaction = self.connection.transaction()?;
-        let writer = Writer(&transaction);
+        let writer = Writer(&transaction, ticket);
         for (id, summaries) in metrics {
-            // No row: it was erased while its metrics were read.
-            if writer.run(
-                "UPDATE entities SET unsummarized = unsummarized AND NOT ? WHERE id = ?",
-                (is_final, key(*id)),
-            )? == 0
-            {
-                continue;
-            }
             for (name, summary) in summaries {
-                writer.metric(key(*id), name, summary)?;
+                writer.merge_metric(key(*id), name, summary)?;
+            }
+        }
+        Ok(transaction.commit()?)
+    }
+
+    /// Replaces the metrics of runs, unless a later read has done so.
+    ///
+    /// # Errors
+    /// The database cannot be written.
+    pub fn replace_metrics(&mut self, runs: &[Summarized]) -> Result<(), Error> {
+        let transaction = self.connection.transaction()?;
+        for run in runs {
+            let (writer, id) = (Writer(&transaction, run.ticket), key(run.id));
+            let is_current = writer.run(
+                "UPDATE entities SET summarized_at = ?2, changed_at = iif(?3 AND changed_at < ?2, 0, changed_at)
+                 WHERE id = ?1 AND summarized_at < ?2 AND execution IS NOT NULL",
+                (id, run.ticket.0, run.is_final),
+            )? > 0;
+            if is_current {
+                writer.clear(id, METRICS)?;
+                for (name, summary) in &run.metrics {
+                    writer.set_metric(id, name, summary)?;
+                }
             }
         }
         Ok(transaction.commit()?)
@@ -145,16 +172,24 @@ impl Writer<'_> {
         let id = key(job.id);
         let (created, started, ended) = (signed(job.created.0), time(job.started), time(job.ended));
         let inserted = self.run(
-            "INSERT OR IGNORE INTO entities (id, kind, position, name, user, execution, sweep, created, updated)
-             VALUES (?1, ?2, ?3, ?4, ?5, ?1, ?6, ?7, ?7)",
+            "INSERT OR IGNORE INTO entities (id, kind, position, name, submitted_name, user, execution, sweep, created, updated)
+             VALUES (?1, ?2, ?3, ?4, ?4, ?5, ?1, ?6, ?7, ?7)",
             params![id, Kind::Run as u8, signed(job.position.0), job.name, job.user, job.sweep, created],
         )?;
         for (name, value) in job.parameters.iter().filter(|_| inserted > 0) {
             self.set_text(id, PARAMETERS, name, value)?;
         }
         self.run(
-            "UPDATE entities SET job_state = ?2, queue = ?3, unsummarized = ?4 WHERE id = ?1 AND (job_state, queue) IS NOT (?2, ?3)",
-            (id, job.state, &job.queue, started.is_some() && ended.is_some()),
+            "UPDATE entities SET job_state = ?2, queue = ?3, changed_at = iif(?4, ?5, changed_at)
+             WHERE id = ?1 AND ((job_state, queue) IS NOT (?2, ?3) OR ?6)",
+            (
+                id,
+                job.state,
+                &job.queue,
+                job.attempts > 0,
+                self.1.0,
+                job.attempts > 0 && ended.is_none(),
+            ),
         )?;
         self.run(
             "UPDATE entities SET status = ?2, started = ?3, ended = ?4, updated = coalesce(?4, ?3, created)
@@ -187,13 +222,27 @@ impl Writer<'_> {
         {
             return Ok(()); // It was removed.
         }
-        change
-            .edits
-            .iter()
-            .try_for_each(|edit| self.edit(id, change.sequence, edit))
+        for edit in &change.edits {
+            self.edit(id, change, edit)?;
+        }
+        let outdates = |edit: &Edit| {
+            edit.is_bookkeeping()
+                || matches!(
+                    edit,
+                    Edit::Status(_) | Edit::Execution(_) | Edit::ClearEvents
+                )
+        };
+        if change.edits.iter().any(outdates) {
+            self.run(
+                "UPDATE entities SET changed_at = iif(execution IS NULL, 0, ?2), summarized_at = iif(execution IS NULL, 0, summarized_at)
+                 WHERE id = ?1 AND (execution IS NOT NULL OR changed_at OR summarized_at)",
+                (id, self.1.0),
+            )?;
+        }
+        Ok(())
     }
 
-    fn edit(&self, id: i64, sequence: u64, edit: &Edit) -> rusqlite::Result<()> {
+    fn edit(&self, id: i64, change: &Change, edit: &Edit) -> rusqlite::Result<()> {
         match edit {
             Edit::Name(name) => self.set_column(id, "name", name),
             Edit::Notes(notes) => self.set_column(id, "notes", notes),
@@ -204,6 +253,12 @@ impl Writer<'_> {
             Edit::Started(at) => self.set_column(id, "started", &time(*at)),
             Edit::Ended(at) => self.set_column(id, "ended", &time(*at)),
             Edit::Archived(archived) => self.set_column(id, "archived", archived),
+            Edit::Set(Section::Attribute, name, Some(text)) if name == Entity::REPLACED => self
+                .run(
+                    "INSERT OR REPLACE INTO replaced VALUES (?, ?, ?)",
+                    (signed(change.index.0), id, text),
+                )
+                .map(drop),
             Edit::Set(section, name, value) => {
                 if *section == Section::Attribute && name == Entity::QUEUE {
                     self.set_column(id, "queue", value)?;
@@ -217,27 +272,17 @@ impl Writer<'_> {
                 self.set(id, FILES, path, &file.hash.to_string(), &signed(file.bytes))
             }
             Edit::File(path, None) => self.unset(id, FILES, path),
-            Edit::Metric(name, summary) => self.metric(id, name, summary),
+            Edit::Metric(name, summary) => self.merge_metric(id, name, summary),
             Edit::Segment(hash) => self.set(
                 id,
                 SEGMENTS,
                 &hash.to_string(),
                 &hash.to_string(),
-                &signed(sequence),
+                &signed(change.sequence),
             ),
             Edit::Writer(node, true) => self.set_text(id, WRITERS, node.as_str(), ""),
             Edit::Writer(node, false) => self.unset(id, WRITERS, node.as_str()),
-            Edit::ClearEvents => {
-                [METRICS, SEGMENTS]
-                    .into_iter()
-                    .try_for_each(|(table, section)| {
-                        self.run(
-                            &format!("DELETE FROM {table} WHERE id = ? AND section = {section}"),
-                            [id],
-                        )
-                        .map(drop)
-                    })
-            }
+            Edit::ClearEvents => self.clear(id, METRICS).and(self.clear(id, SEGMENTS)),
             Edit::Remove => self.remove(id),
         }
     }
@@ -277,30 +322,60 @@ impl Writer<'_> {
         .map(drop)
     }
 
-    fn metric(&self, id: i64, name: &str, summary: &Summary) -> rusqlite::Result<()> {
-        let mut select = self
-            .0
-            .prepare_cached("SELECT value FROM fields WHERE id = ? AND section = 2 AND name = ?")?;
-        let known: Option<Summary> = select
-            .query_row((id, name), |row| decoded(row, 0))
-            .optional()?;
+    fn clear(&self, id: i64, (table, section): Place) -> rusqlite::Result<()> {
+        self.run(
+            &format!("DELETE FROM {table} WHERE id = ? AND section = {section}"),
+            [id],
+        )
+        .map(drop)
+    }
+
+    /// Does nothing for an entity that was erased meanwhile, or whose metrics are derived from its records.
+    fn merge_metric(&self, id: i64, name: &str, summary: &Summary) -> rusqlite::Result<()> {
+        let mut select = self.0.prepare_cached(
+            "SELECT f.value FROM entities e LEFT JOIN fields f ON f.id = e.id AND f.section = 2 AND f.name = ?2
+             WHERE e.id = ?1 AND NOT e.summarized_at",
+        )?;
+        let read = |row: &Row<'_>| match row.get_ref(0)? {
+            ValueRef::Null => Ok(None),
+            _ => decoded::<Summary>(row, 0).map(Some),
+        };
+        let Some(known) = select.query_row((id, name), read).optional()? else {
+            return Ok(());
+        };
         let mut merged = known.unwrap_or(*summary);
         merged.merge(summary);
         if known == Some(merged) {
             return Ok(());
         }
-        // SQLite stores NaN as NULL, so it matches no comparison and sorts last.
-        self.set(
+        self.set_metric(id, name, &merged)
+    }
+
+    /// SQLite stores NaN as NULL, so it matches no comparison and sorts last.
+    fn set_metric(&self, id: i64, name: &str, summary: &Summary) -> rusqlite::Result<()> {
+        let values = (
             id,
-            METRICS,
             name,
-            &codec::encode(&merged),
-            &merged.last.value(),
+            codec::encode(summary),
+            summary.last.value(),
+            summary.min(),
+            summary.max(),
+        );
+        self.run(
+            "INSERT OR REPLACE INTO fields VALUES (?, 2, ?, ?, ?, ?, ?)",
+            values,
         )
+        .map(drop)
     }
 
     fn remove(&self, id: i64) -> rusqlite::Result<()> {
-        let tables = ["entities", "fields", "details", "archived_experiments"];
+        let tables = [
+            "entities",
+            "fields",
+            "details",
+            "replaced",
+            "archived_experiments",
+        ];
         tables.into_iter().try_for_each(|table| {
             self.run(&format!("DELETE FROM {table} WHERE id = ?"), [id])
                 .map(drop)

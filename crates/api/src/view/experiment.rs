@@ -162,6 +162,9 @@ pub struct ExperimentSummary {
     /// Its tags. A plain label has an empty value.
     #[serde(default)]
     pub tags: BTreeMap<String, String>,
+    /// Its parameters, metrics, files or status were changed after its end. The audit log has the old and new values.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub edited: bool,
     /// In a list: its values for the list's columns. Metrics and times are numbers; `NaN` and infinities are text.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub columns: BTreeMap<String, serde_json::Value>,

@@ -98,7 +98,7 @@ pub struct GroupMemberView {
     pub started_at: Option<u64>,
     /// When it was over.
     pub ended_at: Option<u64>,
-    /// What its last attempt printed last of each metric.
+    /// The last value of each metric.
     pub metrics: Vec<MetricView>,
     /// Why that is not known; empty if it is.
     pub metrics_unknown: String,

@@ -16,6 +16,9 @@ pub struct MetricsView {
     pub rank: u32,
     /// By name.
     pub metrics: Vec<MetricSummary>,
+    /// Why points may be missing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A metric in numbers.
@@ -44,6 +47,33 @@ pub struct SeriesView {
     pub total: u64,
     /// Along that axis; each of about as many steps, or as much time.
     pub points: Vec<PointsView>,
+    /// Why points may be missing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+/// Some points of a metric, in order along the axis.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct PointPage {
+    /// The points.
+    pub points: Vec<PointView>,
+    /// Continues after them; none on the last page.
+    pub cursor: Option<String>,
+    /// Why points may be missing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+/// A value of a metric, as it was recorded.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct PointView {
+    /// Its step.
+    pub step: i64,
+    /// Milliseconds since the epoch.
+    pub at: u64,
+    /// `NaN`, `inf` and `-inf` travel as text.
+    #[serde(with = "json_float")]
+    pub value: f64,
 }
 
 /// Points put together: one, or several neighbours. Numbers that JSON does not have travel as text.
@@ -53,15 +83,15 @@ pub struct PointsView {
     pub count: u64,
     /// Of these no number.
     pub nans: u64,
-    /// Step of the first that came.
+    /// Step of the first along the axis.
     pub first_step: i64,
-    /// Step of the last that came.
+    /// Step of the last along the axis.
     pub last_step: i64,
-    /// When the first came.
+    /// Time of the first.
     pub first_at: u64,
-    /// When the last came.
+    /// Time of the last.
     pub last_at: u64,
-    /// Value of the last that came.
+    /// Value of the last.
     #[serde(with = "json_float")]
     pub last: f64,
     /// The least.

@@ -64,7 +64,7 @@ pub struct VerifiedMetric {
     pub rank: u32,
     /// Name.
     pub name: String,
-    /// `identical`, `within-tolerance`, `different`, or `ignored`.
+    /// `identical`, `within-tolerance`, `different`, `ignored`, or `left-out`.
     pub verdict: String,
     /// Points of the original.
     pub original_points: u64,
@@ -92,7 +92,7 @@ pub struct VerifiedOutput {
     pub rank: u32,
     /// Path.
     pub path: String,
-    /// `identical`, `different`, or `ignored`.
+    /// `identical`, `different`, `ignored`, or `left-out`.
     pub verdict: String,
     /// What the original left: BLAKE3 of a file, target of a link; empty: nothing.
     pub original: String,

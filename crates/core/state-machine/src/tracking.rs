@@ -1,12 +1,13 @@
 //! The replicated part of experiment tracking: a journal of changes, and just enough about each entity to accept or
 //! reject the next one. Each replica's search index folds the journal into entities.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ::tracking::{Change, Edit, Id, Kind, Status};
 use imbl::{OrdMap, Vector};
 use serde::{Deserialize, Serialize};
+use types::codec::Since;
 use types::{BlobHash, CauseKind, LogIndex, NodeId};
 
 use crate::archive::ArchiveRef;
@@ -68,6 +69,8 @@ pub(crate) struct Tracking {
     pub(crate) erased: OrdMap<Id, Id>,
     #[serde(deserialize_with = "claimed_length::map")]
     pub(crate) erasures: OrdMap<Id, Erasure>,
+    /// The log entry that last removed each of these users.
+    pub(crate) removed_users: Since<9, BTreeMap<String, LogIndex>>,
 }
 
 impl Experiment {
@@ -151,6 +154,15 @@ impl ClusterState {
     /// All erasures, by experiment.
     pub fn erasures(&self) -> impl ExactSizeIterator<Item = (&Id, &Erasure)> {
         self.tracking.erasures.iter()
+    }
+
+    /// Whether the owner of an experiment was removed after submitting it.
+    #[must_use]
+    pub fn is_owner_removed(&self, id: Id) -> bool {
+        self.experiments.get(&id).is_some_and(|experiment| {
+            let removed = self.tracking.removed_users.get(&experiment.author.user);
+            removed.is_some_and(|index| *index > experiment.submitted_index)
+        })
     }
 
     /// Whether the entity or experiment has any change.

@@ -291,6 +291,10 @@ impl Entity {
     pub const REQUEUES: &str = "requeues";
     /// Prefix of the attributes in which ClearML records the code and packages, each as JSON.
     pub const SCRIPT: &str = "clearml/script/";
+    /// Attribute: what a change replaced, with the old and new values. The audit log shows it with that change's entry.
+    pub const REPLACED: &str = "replaced";
+    /// Attribute: present once a result was changed after the run's end.
+    pub const EDITED: &str = "edited";
     /// Attribute: why it has its status.
     pub const REASON: &str = "reason";
 

@@ -2,13 +2,11 @@
 //!
 //! A journal file or segment is a series of frames: a little-endian `u32` length, then one batch in `types::codec`.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 use types::{Timestamp, codec};
 
 use crate::change::check_name;
-use crate::{EditError, Sample, Summary};
+use crate::{EditError, Sample};
 
 /// Largest event, such as a plot. It must fit into one message between nodes.
 const MAX_EVENT_BYTES: usize = 8 << 20;
@@ -69,12 +67,18 @@ impl Event {
     }
 }
 
-/// Encodes events that have passed [`Event::check`].
+/// Encodes events that have passed [`Event::check`], in the format of data level 8.
+#[must_use]
+pub fn encode(events: &[Event]) -> Vec<u8> {
+    encode_as(events, codec::encode)
+}
+
+/// Splits events into frames, whose content `encode_batch` makes.
 ///
 /// # Panics
 /// If an event is larger than 4 GiB.
 #[must_use]
-pub fn encode(events: &[Event]) -> Vec<u8> {
+pub fn encode_as(events: &[Event], encode_batch: impl Fn(&[Event]) -> Vec<u8>) -> Vec<u8> {
     let mut size = 0;
     let is_last = |event: &Event| {
         size = if size > FRAME_BYTES { 0 } else { size } + event.size();
@@ -82,7 +86,7 @@ pub fn encode(events: &[Event]) -> Vec<u8> {
     };
     let mut frames = Vec::new();
     for batch in events.split_inclusive(is_last) {
-        let bytes = codec::encode(batch);
+        let bytes = encode_batch(batch);
         let length = u32::try_from(bytes.len()).expect("checked events are small");
         frames.extend_from_slice(&length.to_le_bytes());
         frames.extend_from_slice(&bytes);
@@ -101,30 +105,12 @@ pub fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     .fuse()
 }
 
-/// Decodes one of [`frames`].
+/// Decodes one of [`frames`] of data level 8.
 ///
 /// # Errors
 /// It is damaged or from a newer release.
 pub fn decode(frame: &[u8]) -> Result<Vec<Event>, codec::Error> {
     codec::decode(frame.get(4..).unwrap_or_default(), 2 * MAX_EVENT_BYTES)
-}
-
-/// Adds the points in `bytes` to `summaries`.
-///
-/// # Errors
-/// As for [`decode`].
-pub fn summarize(
-    bytes: &[u8],
-    summaries: &mut BTreeMap<String, Summary>,
-) -> Result<(), codec::Error> {
-    for frame in frames(bytes) {
-        for event in decode(frame)? {
-            if let Event::Point(name, sample) = event {
-                Summary::add_to(summaries, &name, sample);
-            }
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

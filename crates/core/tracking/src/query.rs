@@ -52,6 +52,29 @@ pub enum Field {
     Attribute(String),
     /// The last value of a metric.
     Metric(String),
+    /// `NAME.min` or `NAME.max`: that extreme of a metric, unless the entity has a metric of the whole name. It is resolved on the
+    /// replica that searches, and never sent.
+    Extreme(String, Extreme),
+}
+
+/// The least or the greatest value of a metric.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Extreme {
+    /// The least.
+    Min,
+    /// The greatest.
+    Max,
+}
+
+impl Extreme {
+    /// The name of this extreme of `metric`.
+    #[must_use]
+    pub fn name_of(self, metric: &str) -> String {
+        match self {
+            Self::Min => format!("{metric}.min"),
+            Self::Max => format!("{metric}.max"),
+        }
+    }
 }
 
 impl Field {
@@ -64,7 +87,11 @@ impl Field {
             Some(("params" | "param" | "parameters" | "parameter", key)) => {
                 Self::Parameter(key.to_owned())
             }
-            Some(("metrics" | "metric", key)) => Self::Metric(key.to_owned()),
+            Some(("metrics" | "metric", key)) => match key.rsplit_once('.') {
+                Some((metric, "min")) => Self::Extreme(metric.to_owned(), Extreme::Min),
+                Some((metric, "max")) => Self::Extreme(metric.to_owned(), Extreme::Max),
+                _ => Self::Metric(key.to_owned()),
+            },
             Some(("tags" | "tag", key)) => Self::Tag(key.to_owned()),
             _ => match name {
                 "id" => Self::Id,
@@ -235,7 +262,7 @@ impl Query {
             .iter()
             .flat_map(Filter::fields)
             .chain(self.order.iter().map(|order| &order.field));
-        fields.any(|field| matches!(field, Field::Metric(_)))
+        fields.any(|field| matches!(field, Field::Metric(_) | Field::Extreme(..)))
     }
 }
 

@@ -17,7 +17,7 @@ pub use self::since::{Requires, Since};
 ///
 /// - 7: release 0.1.0.
 /// - 8: the replicated data level, coded messages, and the ids of archived experiments.
-pub const DATA_LEVEL: u32 = 8;
+pub const DATA_LEVEL: u32 = 9;
 /// The level of the first release. Every later build reads it.
 pub const OLDEST_LEVEL: u32 = 7;
 /// The highest version byte that this build reads and writes.

@@ -71,8 +71,8 @@ pub use placement::{RankPlacement, WantedAttempt, WantedSet};
 pub use points::MetricPoint;
 pub use price::{Dollars, ParsePriceError, parse_dollars};
 pub use records::{
-    ConsoleStream, FrameError, MAX_FRAME_BYTES, Record, RecordBody, SegmentRef, SegmentSummary,
-    decode_frames, encode_frame,
+    ConsoleStream, FrameError, MAX_FRAME_BYTES, Media, MediaKind, Record, RecordBody, RecordOrigin,
+    SegmentRef, SegmentSummary, Source, decode_frames, encode_frame,
 };
 pub use report::{GpuReport, NodeFacts, NodeReport};
 pub use resources::{

@@ -6,7 +6,8 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::{AttemptSample, BlobHash, NodeId, Timestamp, codec};
+use crate::codec::{Requires, Since};
+use crate::{AttemptSample, AttemptToken, BlobHash, NodeId, Timestamp, codec};
 
 /// Which pipe a console record came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,17 +48,68 @@ pub enum RecordBody {
         /// How many.
         bytes: u64,
     },
+    /// A plot or an image.
+    Media(Requires<9>, Box<Media>),
 }
 
-/// One record of an attempt.
+/// What [`Media::content`] is. Stored: append only.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MediaKind {
+    /// A Plotly figure as JSON.
+    Plot,
+    /// The URL of an image or other sample.
+    Image,
+}
+
+/// A plot or an image at one step.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Media {
+    /// What it is.
+    pub kind: MediaKind,
+    /// Its title.
+    pub title: String,
+    /// Its series under that title.
+    pub series: String,
+    /// The step.
+    pub step: i64,
+    /// See [`MediaKind`].
+    pub content: String,
+}
+
+/// How a record reached muster. Stored: append only.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Source {
+    /// The job's console. Before data level 9, everything that a supervisor recorded.
+    #[default]
+    Printed,
+    /// A log file in the working tree.
+    File,
+    /// muster's own HTTP API.
+    Api,
+    /// A tracking client.
+    Client,
+}
+
+/// Where a record came from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordOrigin {
+    /// How it was reported.
+    pub source: Source,
+    /// The attempt whose token a client used. A supervisor's records belong to the attempt that has their segment.
+    pub attempt: Option<AttemptToken>,
+}
+
+/// One record of an attempt or of a tracked run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// Number in the attempt, from 0, without holes.
+    /// Number in the attempt, from 0, without holes. 0 in the records of clients.
     pub sequence: u64,
-    /// Wall clock of the node.
+    /// Wall clock of the node, or of the client.
     pub at: Timestamp,
     /// What.
     pub body: RecordBody,
+    /// From where.
+    pub origin: Since<9, RecordOrigin>,
 }
 
 /// Facts of a sealed segment, for readers that look for a range.
@@ -167,6 +219,7 @@ mod tests {
             sequence,
             at: Timestamp(1),
             body,
+            origin: Since::default(),
         }
     }
 

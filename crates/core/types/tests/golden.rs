@@ -201,6 +201,7 @@ fn wanted_set() {
 #[test]
 fn records_and_segments() {
     let record = |body| Record {
+        origin: codec::Since::default(),
         sequence: 4,
         at: Timestamp(5),
         body,

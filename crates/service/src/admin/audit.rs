@@ -135,6 +135,7 @@ impl Handle {
             );
         }
         body.reverse();
+        let body = self.ledger_views(&state, body).await?;
         Ok(Answer {
             index: state.applied().0,
             age_ms,
@@ -294,20 +295,21 @@ fn take_matching<'a>(
     experiment: Option<ExperimentId>,
     entries: impl Iterator<Item = &'a LedgerEntry>,
     limit: usize,
-    body: &mut Vec<LedgerEntryView>,
+    body: &mut Vec<LedgerEntry>,
 ) {
     let matching = entries
         .take_while(|entry| filter.since.is_none_or(|since| entry.at.0 >= since))
         .filter(|entry| experiment.is_none() || entry.experiment == experiment)
-        .map(|entry| ledger_view(state, entry))
-        .filter(|view| {
+        .filter(|entry| {
+            let view = ledger_view(state, entry);
             filter
                 .action
                 .as_ref()
                 .is_none_or(|action| view.action == *action)
+                && filter.by.as_ref().is_none_or(|by| is_by(&view.author, by))
         })
-        .filter(|view| filter.by.as_ref().is_none_or(|by| is_by(&view.author, by)))
-        .take(limit - body.len());
+        .take(limit - body.len())
+        .cloned();
     body.extend(matching);
 }
 

@@ -91,8 +91,25 @@ impl Handle {
             node: author.entry_node.clone(),
             with_blobs,
         };
+        if with_blobs {
+            self.seal_all_journals().await?;
+        }
         let proposed = self.propose(author, Some(request), Command::NoteBackup(note));
         proposed.await.map(|(index, _)| index.0)
+    }
+
+    /// Puts the points that clients have logged so far into blobs.
+    async fn seal_all_journals(&self) -> Result<(), ServiceError> {
+        let writers = self.with_index(|index, _| index.writers()).await?;
+        let seals: Vec<_> = writers
+            .iter()
+            .map(|(id, writer)| self.seal_on(writer, *id, false))
+            .collect();
+        let results: Vec<_> = stream::iter(seals).buffer_unordered(32).collect().await;
+        for error in results.into_iter().filter_map(Result::err) {
+            tracing::warn!(%error, "the backup lacks the unsealed points of a run");
+        }
+        Ok(())
     }
 
     pub(crate) async fn execute_open_backup(

@@ -86,7 +86,7 @@ impl Handle {
                 .map_or("in progress", |(_, why)| why);
             format!("{}: {why}", node_ref(&state, node).name)
         });
-        if erasure.shared > 0 && not_reached.is_empty() {
+        if erasure.shared > 0 && !not_reached.iter().any(|line| line.starts_with("content")) {
             not_reached.push(format!(
                 "{} files or lists that other experiments or data sets also contain",
                 erasure.shared
@@ -240,8 +240,9 @@ impl Handle {
     }
 }
 
-const NEVER_REACHED: [&str; 4] = [
+const NEVER_REACHED: [&str; 5] = [
     "the audit log, which keeps its id, the name it was submitted with, its sweep's definition, who changed it and how it ended",
+    "the names of its project and registered models, the commands of `muster exec`, and the parameters that reruns and clones copied",
     "backups, downloads, older versions in a versioned bucket, and the disks of removed nodes",
     "superseded checkpoints and intermediate outputs, which garbage collection deletes within 25 hours",
     "cached environments, and files that the job wrote to mounts or to its persistent cache",

@@ -98,6 +98,12 @@ impl Handle {
                 .answer_journal_metrics(id)
                 .await
                 .map_err(|error| error.message),
+            BulkMessage::SealJournal(_, id, close) => {
+                let sealed = self.answer_seal(id, close).await;
+                sealed
+                    .map(|()| BulkReply::Done)
+                    .map_err(|error| error.message)
+            }
             BulkMessage::Erase(..) if !self.could_lead(from) => {
                 Err("only a leader orders an erasure".to_owned())
             }

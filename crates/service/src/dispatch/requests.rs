@@ -61,6 +61,12 @@ impl Handle {
                 .execute_change((author, Some(request)), target, edits, submit)
                 .await
                 .map(TrackingReply::Changed),
+            TrackingRequest::IsOwnerRemoved(id) => {
+                Ok(match self.inner.consensus.state().is_owner_removed(id) {
+                    true => TrackingReply::Yes,
+                    false => TrackingReply::Done,
+                })
+            }
             TrackingRequest::Alive(ids) => {
                 self.execute_alive(ids).await.map(|()| TrackingReply::Done)
             }

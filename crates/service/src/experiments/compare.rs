@@ -5,7 +5,7 @@ mod diff;
 mod trees;
 
 use ::tracking::{Entity, Part};
-use api::{CompareView, ComparedView, NodeRefView, SourceDifference};
+use api::{CompareView, ComparedView, MetricView, NodeRefView, SourceDifference};
 use state_machine::{Attempt, Experiment, ExperimentPhase};
 use types::Environment;
 
@@ -14,7 +14,7 @@ use crate::error::{ErrorKind, ServiceError};
 use crate::experiments::listing::summary_parts;
 use crate::experiments::spec_views::{origin_view, source_view};
 use crate::handle::{Handle, now};
-use crate::records::metrics::{Metrics, add_tracked_metrics};
+use crate::records::run::Selection;
 use crate::replica::index::index_error;
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
@@ -23,6 +23,8 @@ use crate::views::tracking::{placeholder, reason_of};
 
 /// Most experiments in one comparison: as many columns as a wide screen has room for.
 const MAX_COMPARED: usize = 8;
+/// How long it waits for the metrics of each.
+const METRICS_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(6);
 
 impl Handle {
     /// Puts experiments side by side.
@@ -48,7 +50,7 @@ impl Handle {
                 .subject(
                     caller,
                     id,
-                    [summary_parts(), vec![Part::Parameters]].concat(),
+                    [summary_parts(), vec![Part::Parameters, Part::Events]].concat(),
                     read,
                 )
                 .await?;
@@ -61,14 +63,20 @@ impl Handle {
             );
             entities.push(subject.entity);
         }
-        let all: Vec<&Experiment> = experiments.iter().collect();
-        let metrics = self.last_metrics(&all).await;
         let mut compared = Vec::with_capacity(experiments.len());
-        for ((experiment, metrics), entity) in experiments.iter().zip(metrics).zip(entities) {
-            let mut view = self.compared(experiment, metrics);
+        for (experiment, entity) in experiments.iter().zip(entities) {
+            let mut view = self.compared(experiment);
+            let read = tokio::time::timeout(
+                METRICS_TIMEOUT,
+                self.last_values(entity.as_ref(), experiment),
+            );
+            match read.await {
+                Ok(Ok(found)) => (view.metrics, view.metrics_unknown) = found,
+                Ok(Err(error)) => view.metrics_unknown = error.message,
+                Err(_late) => "its records were not read in time: try again"
+                    .clone_into(&mut view.metrics_unknown),
+            }
             if let Some(entity) = entity {
-                let current = self.entity(entity.id, vec![Part::Metrics]).await?;
-                add_tracked_metrics(&mut view.metrics, current.as_ref().unwrap_or(&entity));
                 add_tracked(&mut view, entity);
             }
             match self.installed(experiment).await {
@@ -86,6 +94,28 @@ impl Handle {
             experiments: compared,
             sources,
         })
+    }
+
+    /// The last value of each metric, and why some may be missing.
+    async fn last_values(
+        &self,
+        entity: Option<&Entity>,
+        experiment: &Experiment,
+    ) -> Result<(Vec<MetricView>, String), ServiceError> {
+        let id = entity.map_or(experiment.id, |entity| entity.id);
+        let run = self
+            .open_run(id, entity, Some(experiment), Selection::default())
+            .await?;
+        let views = run
+            .summaries()
+            .await?
+            .into_iter()
+            .map(|(name, points)| MetricView {
+                name,
+                step: points.last.step,
+                value: points.last.value,
+            });
+        Ok((views.collect(), run.gaps.join("; ")))
     }
 
     async fn source_difference(&self, first: &Experiment, other: &Experiment) -> SourceDifference {
@@ -112,7 +142,7 @@ impl Handle {
         difference
     }
 
-    fn compared(&self, experiment: &Experiment, metrics: Metrics) -> ComparedView {
+    fn compared(&self, experiment: &Experiment) -> ComparedView {
         let state = self.inner.consensus.state();
         let names = self.member_facts();
         let spec = &experiment.spec;
@@ -132,7 +162,6 @@ impl Handle {
             let version = format!("{} ({})", data.version, data.tree);
             (data.name.clone(), version)
         });
-        let (metrics, metrics_unknown) = metrics;
         ComparedView {
             id: experiment.id.to_string(),
             name: spec.name.clone(),
@@ -162,8 +191,8 @@ impl Handle {
             ran_ms: last.and_then(ran_ms),
             cpu_ms: end.map_or(0, |end| end.cpu_ms.0),
             peak_memory_bytes: end.map_or(0, |end| end.peak_memory_bytes),
-            metrics,
-            metrics_unknown,
+            metrics: Vec::new(),
+            metrics_unknown: String::new(),
         }
     }
 }

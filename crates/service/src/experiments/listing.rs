@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ::tracking::query::{Field, Filter, ParseError, Query, parse_field, parse_filter, parse_order};
+use ::tracking::query::{
+    Extreme, Field, Filter, ParseError, Query, parse_field, parse_filter, parse_order,
+};
 use ::tracking::{Entity, Id, Part};
 use api::{Answer, ExperimentFilter, ExperimentList, ExperimentSummary};
 use search_index::Index;
@@ -58,8 +60,13 @@ impl Row {
 
 /// The parts that a summary shows.
 pub(super) fn summary_parts() -> Vec<Part> {
-    let attributes = [Entity::CLIENT, Entity::QUEUE, Entity::REASON]
-        .map(|name| Part::Attributes(name.to_owned()));
+    let attributes = [
+        Entity::CLIENT,
+        Entity::QUEUE,
+        Entity::REASON,
+        Entity::EDITED,
+    ]
+    .map(|name| Part::Attributes(name.to_owned()));
     [Part::Tags].into_iter().chain(attributes).collect()
 }
 
@@ -78,7 +85,7 @@ impl Handle {
                 .filters
                 .push(Field::Sweep.equals(self.find_sweep(text).await?.id));
         }
-        let missing = self.refresh_metrics_for(&query).await?;
+        let missing = self.refresh_metrics_for(&query).await?.len();
         let found = self.with_index(move |index, state| {
             let page = index.search(&query)?;
             let rest = Query {
@@ -108,7 +115,7 @@ impl Handle {
             summary
         };
         let warning = format!(
-            "the metrics of {missing} ended experiments are not indexed yet, or their records are on no reachable node"
+            "the metrics of {missing} experiments may be missing or outdated: they are not indexed yet, or their records are on no reachable node"
         );
         let body = ExperimentList {
             experiments: rows.iter().map(summary).collect(),
@@ -231,7 +238,7 @@ fn query_of(filter: &ExperimentFilter) -> Result<(Query, Vec<Column>), ParseErro
     for (_, field) in &columns {
         let part = match field {
             Field::Parameter(_) => Part::Parameters,
-            Field::Metric(_) => Part::Metrics,
+            Field::Metric(_) | Field::Extreme(..) => Part::Metrics,
             _ => continue,
         };
         if !query.parts.contains(&part) {
@@ -245,6 +252,7 @@ fn heading(field: &Field) -> Option<String> {
     match field {
         Field::Parameter(name) => Some(format!("params.{name}")),
         Field::Metric(name) => Some(format!("metrics.{name}")),
+        Field::Extreme(name, extreme) => Some(format!("metrics.{}", extreme.name_of(name))),
         Field::Tag(name) => Some(format!("tags.{name}")),
         _ => None,
     }
@@ -293,11 +301,24 @@ fn value_of(field: &Field, entity: &Entity, summary: &ExperimentSummary) -> Valu
         Field::Ended => summary.ended_at.into(),
         Field::Parameter(name) => entity.parameters.get(name).cloned().into(),
         Field::Tag(name) => entity.tags.get(name).cloned().into(),
-        Field::Metric(name) => match entity.metrics.get(name).map(|summary| summary.last.value()) {
-            Some(value) if !value.is_finite() => value.to_string().into(),
-            value => value.into(),
-        },
+        Field::Metric(name) => number(entity.metrics.get(name).map(|summary| summary.last.value())),
+        Field::Extreme(name, extreme) => {
+            let whole = entity.metrics.get(&extreme.name_of(name));
+            let of_metric = entity.metrics.get(name).map(|summary| match extreme {
+                Extreme::Min => summary.min(),
+                Extreme::Max => summary.max(),
+            });
+            number(whole.map(|summary| summary.last.value()).or(of_metric))
+        }
         // `Field::resolve` yields none of these.
         Field::ProjectId | Field::Updated | Field::Position | Field::Attribute(_) => Value::Null,
+    }
+}
+
+/// JSON has no NaN or infinity, so these are text.
+fn number(value: Option<f64>) -> Value {
+    match value {
+        Some(value) if !value.is_finite() => value.to_string().into(),
+        value => value.into(),
     }
 }

@@ -144,10 +144,36 @@ impl Handle {
             entries.extend(archived.await?.into_iter().flatten());
         }
         entries.sort_by_key(|entry| entry.sequence);
-        Ok(entries
+        self.ledger_views(state, entries).await
+    }
+
+    /// Audit entries, with the old and new values of edits. These are kept outside the audit log, so that they can be erased.
+    pub(crate) async fn ledger_views(
+        &self,
+        state: &ClusterState,
+        entries: Vec<LedgerEntry>,
+    ) -> Result<Vec<LedgerEntryView>, ServiceError> {
+        let mut views: Vec<_> = entries
             .iter()
             .map(|entry| ledger_view(state, entry))
-            .collect())
+            .collect();
+        let is_edit = |entry: &LedgerEntry| entry.action == state_machine::Action::Changed;
+        if entries.iter().any(is_edit) {
+            let replaced = self.with_index(move |index, _| {
+                let read = |entry: &LedgerEntry| {
+                    if is_edit(entry) {
+                        index.replaced(entry.index)
+                    } else {
+                        Ok(None)
+                    }
+                };
+                entries.iter().map(read).collect::<Result<Vec<_>, _>>()
+            });
+            for (view, text) in views.iter_mut().zip(replaced.await?) {
+                view.detail.extend(text.map(|text| format!(" ({text})")));
+            }
+        }
+        Ok(views)
     }
 
     async fn add_tracked_detail(
@@ -327,6 +353,7 @@ impl Handle {
         let node = |rank: &RankRecord| node_ref(state, &rank.placement.node);
         ExperimentSummary {
             id: experiment.id.to_string(),
+            edited: false,
             name: experiment.spec.name.clone(),
             state: state_word(experiment).to_owned(),
             user: experiment.author.user.clone(),

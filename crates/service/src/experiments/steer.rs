@@ -109,6 +109,9 @@ impl Handle {
             None => self.resolve(text)?,
         };
         self.refuse_foreign(author, id)?;
+        if matches!(steer, Steer::PurgeOutputs(_)) {
+            self.refuse_registered(id).await?;
+        }
         let command = self.steering(id, steer)?;
         let (index, _) = self.propose(author, Some(request_id), command).await?;
         let Some(archived) = archived else {

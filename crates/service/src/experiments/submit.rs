@@ -192,6 +192,7 @@ impl Handle {
             edits,
             audited: true,
             submit: None,
+            detail: types::codec::Since::default(),
         };
         let (index, _) = self
             .propose(author, Some(request_id), Command::Track(Box::new(command)))

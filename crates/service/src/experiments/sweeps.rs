@@ -11,15 +11,21 @@ use types::GroupId;
 
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
-use crate::records::metrics::{Metrics, add_tracked_metrics};
 use crate::replica::index::experiment_in;
 use crate::rpc::call::ReadOptions;
 use crate::views::experiment::{node_ref, reason, state_word};
+use crate::views::tracking::last_values;
 
 /// Most sweeps in a list: an answer stays under 8 MiB.
 const MAX_SWEEPS: u32 = 10_000;
 /// Longest description of an archived sweep.
 const MAX_DESCRIPTION: usize = 300;
+
+/// Metrics of one member that are shown: a table has no room for more.
+const MAX_METRICS: usize = 64;
+
+/// The last values of a member's metrics, or why they are not known.
+type Metrics = (Vec<api::MetricView>, String);
 
 impl Handle {
     /// A sweep by its id or a unique prefix.
@@ -83,6 +89,31 @@ impl Handle {
         Ok(members)
     }
 
+    async fn last_metrics(&self, ids: Vec<Id>) -> Result<Vec<Metrics>, ServiceError> {
+        let missing = self.refresh_metrics(Some(ids.clone())).await?;
+        let read = self.with_index(move |index, _| {
+            let load = |id: &Id| {
+                if missing.contains(id) {
+                    return Ok((
+                        Vec::new(),
+                        "its records were not read in time: try again".to_owned(),
+                    ));
+                }
+                let entity = index.entity(*id, &[Part::Metrics])?;
+                Ok((
+                    entity
+                        .iter()
+                        .flat_map(last_values)
+                        .take(MAX_METRICS)
+                        .collect(),
+                    String::new(),
+                ))
+            };
+            ids.iter().map(load).collect()
+        });
+        read.await
+    }
+
     pub(super) async fn read_group(
         &self,
         text: &str,
@@ -97,23 +128,9 @@ impl Handle {
             None => sweep.varied.iter().map(|(name, _)| name.clone()).collect(),
         };
         let members: Vec<&Experiment> = members.iter().map(AsRef::as_ref).collect();
-        let mut metrics = self.last_metrics(&members).await;
-        let ids: Vec<_> = members
-            .iter()
-            .map(|member| state.is_tracked(member.id).then_some(member.id))
-            .collect();
-        self.refresh_metrics(Some(ids.iter().flatten().copied().collect()))
+        let metrics = self
+            .last_metrics(members.iter().map(|member| member.id).collect())
             .await?;
-        let tracked = self.with_index(move |index, _| {
-            let load =
-                |id: &Option<Id>| id.map_or(Ok(None), |id| index.entity(id, &[Part::Metrics]));
-            ids.iter().map(load).collect::<Result<Vec<_>, _>>()
-        });
-        for ((known, _), entity) in metrics.iter_mut().zip(tracked.await?) {
-            entity
-                .iter()
-                .for_each(|entity| add_tracked_metrics(known, entity));
-        }
         let rows = members
             .iter()
             .zip(metrics)

@@ -3,21 +3,23 @@
 
 mod files;
 mod judge;
+mod results;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::verification::{VERSION, signed_bytes};
-use api::{Attestation, Difference, FactsView, SignedVerification, Verification, VerifiedRun};
+use api::{
+    Attestation, Difference, FactsView, SignedVerification, Verification, VerifiedOutput,
+    VerifiedRun,
+};
 use signature::to_hex;
 use state_machine::{Attempt, Experiment, ExperimentPhase};
 use types::{Environment, NodeId};
 
-use self::files::keep_comparable;
-use self::judge::{Key, Limits, Points, metrics, outputs, verdict};
+use self::files::{leave_out_incidental, pair_by_pattern};
+use self::judge::{LEFT_OUT, Limits, metrics, outputs, verdict};
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, now};
-use crate::records::outputs::OutputOptions;
-use crate::records::series::Point;
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
 use crate::views::experiment::{first_facts, with_names};
@@ -62,21 +64,24 @@ impl Handle {
             );
         }
         let (first, second) = (last_attempt(&original)?, last_attempt(&repeat)?);
-        let mut points = (
-            self.all_points(&original, first).await?,
-            self.all_points(&repeat, second).await?,
+        let (mut one, mut other) = (
+            self.results(caller, &original).await?,
+            self.results(caller, &repeat).await?,
         );
-        let mut files = (
-            self.all_outputs(caller, &original).await?,
-            self.all_outputs(caller, &repeat).await?,
-        );
-        self.replace_event_files(&mut files.0, &mut points.0)
+        self.replace_event_files(&mut one.files, &mut one.points)
             .await?;
-        self.replace_event_files(&mut files.1, &mut points.1)
+        self.replace_event_files(&mut other.files, &mut other.points)
             .await?;
-        keep_comparable(&original.spec, &mut files);
-        let metrics = metrics(&points.0, &points.1, &limits);
-        let outputs = outputs(&files.0, &files.1, &limits);
+        pair_by_pattern(&mut one.files, &mut other.files);
+        let metrics = metrics(&one.points, &other.points, &limits);
+        let mut outputs = outputs(&one.files, &other.files, &limits);
+        leave_out_incidental(&original.spec, &mut outputs);
+        let not_kept: BTreeSet<_> = one.not_kept.into_iter().chain(other.not_kept).collect();
+        outputs.extend(not_kept.into_iter().map(|path| VerifiedOutput {
+            path,
+            verdict: LEFT_OUT.to_owned(),
+            ..VerifiedOutput::default()
+        }));
         let end = different_end(&original, &repeat);
         let (verdict, summary) = verdict(end.as_ref(), &metrics, &outputs);
         let runs = (
@@ -112,58 +117,6 @@ impl Handle {
                 signature: to_hex(&signature),
             },
         })
-    }
-
-    /// All points of all ranks of an attempt that is over, with those that it went on from.
-    async fn all_points(
-        &self,
-        experiment: &Experiment,
-        attempt: &Attempt,
-    ) -> Result<BTreeMap<Key, Points>, ServiceError> {
-        let mut all: BTreeMap<Key, Points> = BTreeMap::new();
-        let mut count = 0;
-        for (rank, _record) in attempt.numbered() {
-            let take = |name: &str, point: Point| {
-                count += 1;
-                if count <= MAX_POINTS {
-                    let points = all.entry((rank, name.to_owned())).or_default();
-                    points.push((point.step, point.value));
-                }
-            };
-            self.each_continued((experiment, attempt, rank), take)
-                .await?;
-        }
-        match count > MAX_POINTS {
-            true => Err(too_many(attempt)),
-            false => Ok(all),
-        }
-    }
-
-    async fn all_outputs(
-        &self,
-        caller: &Caller,
-        experiment: &Experiment,
-    ) -> Result<BTreeMap<Key, String>, ServiceError> {
-        let number = experiment.attempts.last().map(|one| one.token.attempt);
-        let options = OutputOptions {
-            attempt: number,
-            ..OutputOptions::default()
-        };
-        let id = experiment.id.to_string();
-        let view = match self.outputs(caller, &id, options).await {
-            Ok(view) => view,
-            Err(error) if error.code == "no-outputs" => return Ok(BTreeMap::new()),
-            Err(error) => return Err(error),
-        };
-        let entries = view.entries.into_iter().map(|entry| {
-            let what = match entry.kind.as_str() {
-                "link" => format!("-> {}", entry.target),
-                "file" => entry.hash,
-                kind => kind.to_owned(),
-            };
-            ((entry.rank, entry.path), what)
-        });
-        Ok(entries.collect())
     }
 
     async fn run_of(
@@ -208,15 +161,6 @@ impl Handle {
             facts: first_facts(attempt),
         })
     }
-}
-
-fn too_many(attempt: &Attempt) -> ServiceError {
-    let message = format!(
-        "attempt {} reported more than {MAX_POINTS} points: they cannot be compared one by one",
-        attempt.token
-    );
-    let error = ServiceError::new(ErrorKind::Invalid, "too-many-points", message);
-    error.hint("compare summaries instead: `muster compare` shows the last value of each metric")
 }
 
 fn checked(options: VerificationOptions) -> Result<Limits, ServiceError> {
@@ -351,7 +295,7 @@ fn differences(original: &VerifiedRun, repeat: &VerifiedRun) -> Vec<Difference> 
         compare(&format!("package {name}"), versions.0, versions.1);
     }
     let names = first.variables.iter().chain(&second.variables);
-    let names: std::collections::BTreeSet<&String> = names.map(|(name, _)| name).collect();
+    let names: BTreeSet<&String> = names.map(|(name, _)| name).collect();
     for name in names {
         compare(name, value(&first, name), value(&second, name));
     }

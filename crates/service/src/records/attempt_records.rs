@@ -125,11 +125,10 @@ pub(crate) async fn segment_bytes(
         .blob_store()
         .get_bytes(&segment.hash, MAX_SEGMENT_BYTES)
         .await;
-    Ok(bytes
-        .map_err(|error| broken(error.to_string()))?
-        .unwrap_or_default())
+    let bytes = bytes.map_err(|error| broken(error.to_string()))?;
+    bytes.ok_or_else(|| broken(format!("the segment {} is missing", segment.hash)))
 }
 
-fn broken(message: String) -> ServiceError {
+pub(super) fn broken(message: String) -> ServiceError {
     ServiceError::new(ErrorKind::Internal, "segment", message)
 }

@@ -8,19 +8,20 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use ::tracking::events::{self, Event};
-use ::tracking::{Edit, Id, Summary};
+use ::tracking::events::Event;
+use ::tracking::{Edit, Id, Part, Summary};
 use bytes::Bytes;
 use futures::StreamExt as _;
+use futures::future::{BoxFuture, join_all};
 use state_machine::Target;
 use tokio::time::Instant;
-use types::{AttemptToken, Role};
+use types::{AttemptToken, NodeId, Role};
 
 use self::files::{Files, SEGMENT_BYTES};
-use crate::error::{ErrorKind, ServiceError, invalid};
+use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, lock};
 use crate::rpc::caller::Caller;
-use crate::rpc::peer_message::BulkReply;
+use crate::rpc::peer_message::{BulkMessage, BulkReply};
 use crate::storage::blobs::{blob_error, blocking};
 
 /// Journals are synced, and checked for sealing, this often.
@@ -30,6 +31,8 @@ const TICK: Duration = Duration::from_secs(1);
 const SEAL_AFTER: (Duration, Duration) = (Duration::from_secs(10), Duration::from_mins(5));
 /// A journal without new events for this long is closed.
 const CLOSE_AFTER: Duration = Duration::from_mins(10);
+/// Time for another node to seal a journal.
+const SEAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Journals that are sealed at once.
 const CONCURRENT_SEALS: usize = 8;
 
@@ -50,6 +53,8 @@ struct Journal {
 struct Writing {
     /// Users whom the leader has allowed to write.
     allowed: Vec<String>,
+    /// Callers whose events need no audit entry, by their job if they are one, and whether that job executes the run.
+    known: Vec<(Option<AttemptToken>, bool)>,
     /// The job that wrote last. Its node may be terminated soon after it ends.
     job: Option<AttemptToken>,
     opened_at: Instant,
@@ -72,6 +77,7 @@ impl Handle {
             journals.opened.notify_waiters();
             let writing = Writing {
                 allowed: Vec::new(),
+                known: Vec::new(),
                 job: None,
                 opened_at: Instant::now(),
                 written_at: Instant::now(),
@@ -97,18 +103,30 @@ impl Handle {
         })
     }
 
-    /// Appends events. On return they survive a kill of this process.
+    /// What [`Self::append_events`] was told about this caller since the journal was opened.
+    pub(crate) async fn known_writer(&self, id: Id, job: Option<AttemptToken>) -> Option<bool> {
+        let journal = lock(&self.inner.records.journals.open).get(&id).cloned()?;
+        let writing = journal.writing.lock().await;
+        let known = writing
+            .known
+            .iter()
+            .find(|(known, _)| *known == job && !writing.is_closed);
+        known.map(|(_, is_own)| *is_own)
+    }
+
+    /// Appends events that have passed [`Event::check`]. On return they survive a kill of this process.
     pub(crate) async fn append_events(
         &self,
         caller: &Caller,
-        job: Option<AttemptToken>,
+        (job, is_own): (Option<AttemptToken>, Option<bool>),
         id: Id,
         new: &[Event],
     ) -> Result<(), ServiceError> {
-        new.iter()
-            .try_for_each(Event::check)
-            .map_err(|error| invalid(&error.to_string()))?;
-        let frames = events::encode(new);
+        let frames = ::records::journal::encode(new, job, self.data_level());
+        self.inner
+            .blobs
+            .check_room(frames.len() as u64)
+            .map_err(|error| blob_error(&error))?;
         loop {
             let journal = self.journal(id);
             let mut writing = journal.writing.lock().await;
@@ -120,6 +138,12 @@ impl Handle {
                 self.change(caller, Target::Any(id), register, None).await?;
                 writing.allowed.push(caller.user.clone());
             }
+            if let Some(known) = is_own
+                .map(|is_own| (job, is_own))
+                .filter(|known| !writing.known.contains(known))
+            {
+                writing.known.push(known);
+            }
             (writing.job, writing.written_at) = (job, Instant::now());
             writing.unsealed_since.get_or_insert_with(Instant::now);
             writing.unsealed_bytes += frames.len();
@@ -130,14 +154,69 @@ impl Handle {
         }
     }
 
-    /// Seals and closes the journal of `id`, if this node has one. After an error the background task tries again.
-    pub(crate) async fn close_journal(&self, id: Id) {
-        let journal = lock(&self.inner.records.journals.open).get(&id).cloned();
-        if let Some(journal) = journal
-            && let Err(error) = self.seal_journal(id, &journal, true).await
-        {
-            tracing::warn!(%id, %error, "journal not sealed yet");
+    /// Seals and closes the journals of `id` on every node that answers. After an error their background tasks try again.
+    pub(crate) async fn close_journals(&self, id: Id) -> Result<(), ServiceError> {
+        let mut writers = vec![self.node_id().clone()];
+        if self.member_facts().len() > 1 {
+            let entity = self.entity(id, vec![Part::Events]).await?;
+            writers.extend(
+                entity
+                    .into_iter()
+                    .flat_map(|entity| entity.writers)
+                    .filter(|writer| writer != self.node_id()),
+            );
         }
+        for result in join_all(writers.iter().map(|writer| self.seal_on(writer, id, true))).await {
+            if let Err(error) = result {
+                tracing::warn!(%id, %error, "journal not sealed yet");
+            }
+        }
+        Ok(())
+    }
+
+    /// Has a node seal its journal of `id`, if it has one.
+    pub(crate) async fn seal_on(
+        &self,
+        writer: &NodeId,
+        id: Id,
+        close: bool,
+    ) -> Result<(), ServiceError> {
+        if writer == self.node_id() {
+            return self.answer_seal(id, close).await;
+        }
+        if self.data_level() < 9 {
+            return Err(ServiceError::new(
+                ErrorKind::Conflict,
+                "upgrade-required",
+                "this needs release 0.3 on every node",
+            ));
+        }
+        let message = BulkMessage::SealJournal(types::codec::Requires, id, close);
+        self.ask_bulk(writer, &message, SEAL_TIMEOUT)
+            .await
+            .map(drop)
+    }
+
+    pub(crate) fn answer_seal(
+        &self,
+        id: Id,
+        close: bool,
+    ) -> BoxFuture<'_, Result<(), ServiceError>> {
+        let (handle, journal) = (
+            self.clone(),
+            lock(&self.inner.records.journals.open).get(&id).cloned(),
+        );
+        Box::pin(async move {
+            let Some(journal) = journal else {
+                return Ok(());
+            };
+            // It must not stop halfway if the caller gives up.
+            let sealing =
+                tokio::spawn(async move { handle.seal_journal(id, &journal, close).await });
+            sealing
+                .await
+                .map_err(|error| failed(std::io::Error::other(error)))?
+        })
     }
 
     /// Deletes the journal of `id` without sealing it.
@@ -209,6 +288,17 @@ impl Handle {
         numbers: &[u64],
         close: bool,
     ) -> Result<(), ServiceError> {
+        // A node that was down during an erasure must not copy what it still has.
+        if !numbers.is_empty()
+            && self.member_facts().len() > 1
+            && self.entity(id, Vec::new()).await?.is_none()
+        {
+            return Err(ServiceError::new(
+                ErrorKind::NotFound,
+                "erased",
+                format!("{id} no longer exists"),
+            ));
+        }
         let mut summaries = BTreeMap::new();
         let mut segments = Vec::new();
         for number in numbers.iter().copied() {
@@ -358,7 +448,7 @@ impl Handle {
 }
 
 fn summarize(frames: &[u8], summaries: &mut BTreeMap<String, Summary>) -> Result<(), ServiceError> {
-    events::summarize(frames, summaries)
+    ::records::journal::summarize(frames, summaries)
         .map_err(|error| ServiceError::new(ErrorKind::Internal, "journal", error.to_string()))
 }
 

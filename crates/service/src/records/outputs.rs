@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ::tracking::query::{Field, Query};
-use ::tracking::{Entity, Kind, Part};
+use ::tracking::{Entity, File, Kind, Part};
 use api::{OutputView, OutputsView};
 use bytes::Bytes;
 use executor::{Left, LeftEntry, LeftKind};
@@ -13,6 +13,7 @@ use types::{AttemptToken, BlobHash, KeptOutputs, SourceTree, TreeEntry, TreeEntr
 
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
+use crate::records::registered::versions_of;
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
 use crate::rpc::tracking::TrackingRequest;
@@ -204,7 +205,7 @@ impl Handle {
         let subject = self
             .subject(caller, id, vec![Part::Files(String::new())], read)
             .await?;
-        let uploaded = match subject.entity {
+        let mut uploaded = match subject.entity {
             Some(entity) => self.uploaded_files(caller, entity).await?,
             None => Vec::new(),
         };
@@ -216,6 +217,22 @@ impl Handle {
                 format!("{} has uploaded no files", subject.id),
             )),
         };
+        if kept
+            .as_ref()
+            .is_err_and(|error| error.code == "outputs-gone")
+            && self.require_tracking().is_ok()
+        {
+            let versions = TrackingRequest::Search(versions_of(subject.id));
+            let files: BTreeMap<_, _> = self
+                .ask_page(caller, versions)
+                .await?
+                .entities
+                .into_iter()
+                .flat_map(|version| version.files)
+                .collect();
+            uploaded.retain(|entry| !files.contains_key(&entry.path));
+            uploaded.extend(files.into_iter().map(file_view));
+        }
         let mut view = match kept {
             Err(error) if error.kind == ErrorKind::NotFound && !uploaded.is_empty() => {
                 OutputsView {
@@ -227,10 +244,19 @@ impl Handle {
         };
         view.experiment = subject.id.to_string();
         if !uploaded.is_empty() {
-            let paths: BTreeSet<_> = uploaded.iter().map(|entry| entry.path.clone()).collect();
-            view.entries
-                .retain(|entry| entry.rank > 0 || !paths.contains(&entry.path));
-            view.entries.extend(uploaded);
+            // An upload never hides what the job wrote.
+            let written = view.entries.iter().filter(|entry| entry.rank == 0);
+            let written: BTreeMap<_, _> = written
+                .map(|entry| (entry.path.clone(), entry.hash.clone()))
+                .collect();
+            for mut entry in uploaded {
+                match written.get(&entry.path) {
+                    Some(hash) if *hash == entry.hash => continue,
+                    Some(_) => entry.path.insert_str(0, "uploaded/"),
+                    None => {}
+                }
+                view.entries.push(entry);
+            }
             view.entries
                 .sort_by(|one, other| (one.rank, &one.path).cmp(&(other.rank, &other.path)));
         }
@@ -262,19 +288,12 @@ impl Handle {
                 )
             })
         });
-        let entries = run
+        Ok(run
             .files
             .into_iter()
             .chain(of_models)
-            .map(|(path, file)| TreeEntry {
-                path,
-                kind: TreeEntryKind::File {
-                    hash: file.hash,
-                    bytes: file.bytes,
-                    executable: false,
-                },
-            });
-        Ok(entries.map(|entry| output_view(0, entry)).collect())
+            .map(file_view)
+            .collect())
     }
 
     async fn kept_outputs(
@@ -342,6 +361,15 @@ impl Handle {
         let (length, file) = self.read_blob(hash).await?;
         Ok(OutputFile { length, file, hash })
     }
+}
+
+fn file_view((path, file): (String, File)) -> OutputView {
+    let kind = TreeEntryKind::File {
+        hash: file.hash,
+        bytes: file.bytes,
+        executable: false,
+    };
+    output_view(0, TreeEntry { path, kind })
 }
 
 /// Of an attempt by its number, or of the last that left something.

@@ -177,7 +177,11 @@ impl Handle {
         let is_same = known
             .is_some_and(|known| blake3::hash(known.as_bytes()) == blake3::hash(bearer.as_bytes()));
         let (token, rank) = (status.token, status.rank);
-        is_same.then_some(Job { token, rank }).ok_or_else(refused)
+        if !is_same {
+            return Err(refused());
+        }
+        self.refuse_removed_owner(token.experiment).await?;
+        Ok(Job { token, rank })
     }
 
     /// Adds points that a job reports of itself.

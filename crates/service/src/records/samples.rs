@@ -266,7 +266,10 @@ fn only_samples(records: Vec<Record>) -> impl Iterator<Item = Taken> {
             at: record.at,
             sample,
         }),
-        RecordBody::Console { .. } | RecordBody::Scalar { .. } | RecordBody::Gap { .. } => None,
+        RecordBody::Console { .. }
+        | RecordBody::Scalar { .. }
+        | RecordBody::Gap { .. }
+        | RecordBody::Media(..) => None,
     };
     records.into_iter().filter_map(taken)
 }

@@ -1,35 +1,36 @@
-//! Adds the metrics that are not in the log to the search index, when a read needs them: those in journals, and those in
-//! the records of scheduled experiments.
+//! Brings the metrics in the search index up to date when a read needs them. Those of a run that muster executes come from its
+//! records. For other runs, the log has the sealed points' summaries, and the open journals add theirs.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ::tracking::query::Query;
-use ::tracking::{Id, Part, Sample, Summary};
+use ::tracking::{Entity, Id, Part};
 use futures::future::join_all;
+use futures::{FutureExt as _, StreamExt as _};
+use search_index::{Summarized, Ticket};
 use state_machine::Experiment;
 
 use crate::error::ServiceError;
-use crate::handle::{Handle, now};
-use crate::records::series::Point;
+use crate::handle::Handle;
+use crate::records::run::Selection;
 use crate::replica::index::experiment_in;
 
-/// How long a read waits for ended experiments. Reading them continues afterwards.
+/// How long a read waits for runs' records. Reading them continues afterwards.
 const WAIT: Duration = Duration::from_secs(3);
-/// Ended experiments whose metrics are written in one transaction.
+/// Ended runs whose metrics are written in one transaction.
 const BATCH: usize = 64;
-
-type Summaries = Vec<(Id, Vec<(String, Summary)>)>;
+/// Live runs that are read at once.
+const CONCURRENT_READS: usize = 16;
 
 impl Handle {
-    /// Refreshes the metrics that `query` filters by, sorts by or returns. Returns how many experiments are still missing.
-    pub(crate) async fn refresh_metrics_for(&self, query: &Query) -> Result<usize, ServiceError> {
+    /// Refreshes the metrics that `query` filters by, sorts by or returns. Returns the runs that could not be read in time.
+    pub(crate) async fn refresh_metrics_for(&self, query: &Query) -> Result<Vec<Id>, ServiceError> {
         if query.depends_on_metrics() {
             return self.refresh_metrics(None).await;
         }
         if !query.parts.contains(&Part::Metrics) {
-            return Ok(0);
+            return Ok(Vec::new());
         }
         let bare = query.clone().with(Vec::new());
         let page = self.with_index(move |index, _| index.search(&bare)).await?;
@@ -37,70 +38,56 @@ impl Handle {
             .await
     }
 
-    /// Refreshes the metrics of these entities, or of all.
+    /// Refreshes the metrics of these entities, or of all. Returns the runs that could not be read in time.
     pub(crate) async fn refresh_metrics(
         &self,
         scope: Option<Vec<Id>>,
-    ) -> Result<usize, ServiceError> {
-        let found = self.with_index(move |index, state| {
-            let is_wanted = |id: &Id| scope.as_ref().is_none_or(|ids| ids.contains(id));
+    ) -> Result<Vec<Id>, ServiceError> {
+        let found = self.with_index(move |index, _| {
+            let since = index.ticket();
+            let outdated = index.unsummarized(scope.as_deref(), since)?;
             let mut writers = index.writers()?;
-            writers.retain(|(id, _)| is_wanted(id));
-            let active = state
-                .active()
-                .map(|(one, _)| Arc::clone(one))
-                .filter(|one| is_wanted(&one.id));
-            Ok((
-                writers,
-                active.collect::<Vec<_>>(),
-                index.unsummarized(scope.as_deref())?,
-            ))
+            writers.retain(|(id, _)| {
+                scope.as_ref().is_none_or(|ids| ids.contains(id)) && !outdated.contains(id)
+            });
+            Ok((since, outdated, writers))
         });
-        let (writers, active, ended) = found.await?;
-        let journals = join_all(
-            writers
-                .into_iter()
-                .map(async |(id, writer)| (id, self.journal_metrics(&writer, id).await)),
-        );
-        let (mut live, running, missing) = tokio::join!(
-            journals,
-            self.running_summaries(&active),
-            self.wait_for_ended(ended)
-        );
-        live.extend(running);
+        let (since, outdated, writers) = found.await?;
+        let journals = (writers.into_iter())
+            .map(async |(id, writer)| (id, self.journal_metrics(&writer, id).await));
+        let (live, missing) =
+            tokio::join!(join_all(journals), self.summarize_in_time(outdated, since));
         if !live.is_empty() {
-            self.with_index(move |index, _| index.merge_metrics(&live, false))
+            self.with_index(move |index, _| index.merge_metrics(&live))
                 .await?;
         }
         missing
     }
 
-    async fn running_summaries(&self, active: &[Arc<Experiment>]) -> Summaries {
-        let experiments: Vec<&Experiment> = active.iter().map(AsRef::as_ref).collect();
-        let last = self.last_metrics(&experiments).await;
-        let summaries = last.into_iter().map(|(metrics, _unknown)| {
-            let summary = |step, value: f64| {
-                Summary::of(Sample {
-                    step,
-                    at: now(),
-                    bits: value.to_bits(),
-                })
-            };
-            metrics
-                .into_iter()
-                .map(|one| (one.name, summary(one.step, one.value)))
-                .collect()
-        });
-        active.iter().map(|one| one.id).zip(summaries).collect()
-    }
-
-    async fn wait_for_ended(&self, ids: Vec<Id>) -> Result<usize, ServiceError> {
+    async fn summarize_in_time(
+        &self,
+        ids: Vec<Id>,
+        since: Ticket,
+    ) -> Result<Vec<Id>, ServiceError> {
         if ids.is_empty() {
-            return Ok(0);
+            return Ok(ids);
         }
-        let summarize = async {
+        let state = self.inner.consensus.state();
+        let is_live = |id: &Id| state.experiment(*id).is_some_and(|one| one.is_live());
+        let (live, ended): (Vec<Id>, Vec<Id>) = ids.iter().copied().partition(is_live);
+        // One slow node must not hold back the others' runs.
+        let reads: Vec<_> = live
+            .into_iter()
+            .map(|id| self.clone().summarize(vec![id], since).boxed())
+            .collect();
+        let live = tokio::spawn(
+            futures::stream::iter(reads)
+                .buffer_unordered(CONCURRENT_READS)
+                .collect::<()>(),
+        );
+        let ended = async {
             // One task at a time reads many, or each request would read them all again.
-            let guard = match ids.len() > BATCH {
+            let guard = match ended.len() > BATCH {
                 true => Some(
                     Arc::clone(&self.inner.records.summarizing)
                         .lock_owned()
@@ -108,59 +95,70 @@ impl Handle {
                 ),
                 false => None,
             };
-            let (handle, ids) = (self.clone(), ids.clone());
-            let task = tokio::spawn(async move {
-                let _guard = guard;
-                for batch in ids.chunks(BATCH) {
-                    if let Err(error) = handle.summarize_ended(batch.to_vec()).await {
-                        tracing::warn!(%error, "metrics of ended experiments not indexed");
-                    }
-                }
-            });
-            task.await
+            let reading = self.clone().summarize(ended, since);
+            tokio::spawn(reading.map(|()| drop(guard))).await
         };
-        drop(tokio::time::timeout(WAIT, summarize).await); // What is missing is counted next.
-        self.with_index(move |index, _| Ok(index.unsummarized(Some(&ids))?.len()))
+        drop(tokio::time::timeout(WAIT, async { tokio::join!(live, ended) }).await); // What is missing is listed next.
+        self.with_index(move |index, _| index.unsummarized(Some(&ids), since))
             .await
     }
 
-    async fn summarize_ended(&self, ids: Vec<Id>) -> Result<(), ServiceError> {
+    async fn summarize(self, ids: Vec<Id>, since: Ticket) {
+        for batch in ids.chunks(BATCH) {
+            if let Err(error) = self.summarize_batch(batch.to_vec(), since).await {
+                tracing::warn!(%error, "metrics of experiments not indexed");
+            }
+        }
+    }
+
+    async fn summarize_batch(&self, ids: Vec<Id>, since: Ticket) -> Result<(), ServiceError> {
         let found = self.with_index(move |index, state| {
-            let ids = index.unsummarized(Some(&ids))?.into_iter();
-            ids.map(|id| experiment_in(index, state, id))
-                .collect::<Result<Vec<_>, _>>()
+            let mut runs = Vec::new();
+            for id in index.unsummarized(Some(&ids), since)? {
+                let entity = index.entity(id, &[Part::Events])?;
+                let execution = entity.as_ref().and_then(|entity| entity.execution);
+                let experiment = execution
+                    .map(|id| experiment_in(index, state, id))
+                    .transpose()?;
+                runs.extend(entity.zip(experiment));
+            }
+            Ok((index.ticket(), runs))
         });
-        let mut summaries = Summaries::new();
-        for experiment in found.await?.into_iter().flatten() {
-            match self.summarize_records(&experiment).await {
-                Ok(metrics) => summaries.push((experiment.id, metrics.into_iter().collect())),
+        let (ticket, runs) = found.await?;
+        let mut summarized = Vec::new();
+        for (entity, experiment) in runs {
+            match self
+                .summarize_run(&entity, experiment.as_deref(), ticket)
+                .await
+            {
+                Ok(run) => summarized.push(run),
                 Err(error) => {
-                    tracing::debug!(id = %experiment.id, %error, "records not read for the search index")
+                    tracing::debug!(id = %entity.id, %error, "records not read for the search index")
                 }
             }
         }
-        self.with_index(move |index, _| index.merge_metrics(&summaries, true))
+        self.with_index(move |index, _| index.replace_metrics(&summarized))
             .await
     }
 
-    /// The metrics of the first rank that has any, as `compare` shows them.
-    async fn summarize_records(
+    async fn summarize_run(
         &self,
-        experiment: &Experiment,
-    ) -> Result<BTreeMap<String, Summary>, ServiceError> {
-        let mut summaries = BTreeMap::new();
-        let Some(attempt) = experiment.attempts.last() else {
-            return Ok(summaries);
-        };
-        for (rank, _) in attempt.numbered() {
-            let add =
-                |name: &str, point: Point| Summary::add_to(&mut summaries, name, point.sample());
-            self.each_continued((experiment, attempt, rank), add)
-                .await?;
-            if !summaries.is_empty() {
-                break;
-            }
-        }
-        Ok(summaries)
+        entity: &Entity,
+        experiment: Option<&Experiment>,
+        ticket: Ticket,
+    ) -> Result<Summarized, ServiceError> {
+        let run = self
+            .open_run(entity.id, Some(entity), experiment, Selection::default())
+            .await?;
+        let metrics = run.summaries().await?.into_iter();
+        let is_running = experiment.is_some_and(|one| one.current_attempt().is_some());
+        Ok(Summarized {
+            id: entity.id,
+            ticket,
+            is_final: !is_running && entity.writers.is_empty() && run.gaps.is_empty(),
+            metrics: metrics
+                .map(|(name, points)| (name, points.summary()))
+                .collect(),
+        })
     }
 }

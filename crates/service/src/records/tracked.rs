@@ -3,16 +3,20 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use ::records::Timeline;
+use ::records::journal::{self, SeenFrames};
 use ::tracking::events::{self, Event};
 use ::tracking::{Entity, Id, Part, Summary};
 use api::LogItem;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use tokio::sync::mpsc;
 use types::codec::Requires;
-use types::{BlobHash, NodeId, Role};
+use types::{BlobHash, NodeId, Record, Role};
 
-use crate::error::{ErrorKind, ServiceError};
+use crate::error::ServiceError;
 use crate::handle::Handle;
+use crate::records::attempt_records::broken;
 use crate::records::logs::LogOptions;
 use crate::rpc::caller::Caller;
 use crate::rpc::peer_message::{BulkMessage, BulkReply};
@@ -27,73 +31,126 @@ const MAX_SEGMENT_BYTES: u64 = 16 << 20;
 /// How often a followed console is read again.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The segments and frames that a reader has had. A client's retry repeats a frame, and so does a seal during a read.
+/// The segments and frames that a reader has had.
 #[derive(Default)]
 pub(crate) struct Seen {
     segments: BTreeSet<BlobHash>,
-    frames: BTreeSet<BlobHash>,
+    frames: SeenFrames,
+}
+
+/// Where the records are that clients reported for an entity, in the order in which they arrived.
+pub(super) struct ClientRecords {
+    pub(super) segments: Vec<BlobHash>,
+    pub(super) unsealed: Vec<Bytes>,
+    /// A sentence for each writer that did not answer.
+    pub(super) gaps: Vec<String>,
 }
 
 impl Handle {
     /// An entity of any kind.
-    pub(crate) async fn entity(
+    pub(crate) fn entity(
         &self,
         id: Id,
         parts: Vec<Part>,
-    ) -> Result<Option<Entity>, ServiceError> {
-        let page = self
-            .ask_page(&Caller::node(Role::Viewer), TrackingRequest::Get(id, parts))
-            .await?;
-        Ok(page.entities.into_iter().next())
+    ) -> BoxFuture<'_, Result<Option<Entity>, ServiceError>> {
+        // Boxed, because answering it may read records and so come back here.
+        Box::pin(async move {
+            let caller = Caller::node(Role::Viewer);
+            let page = self
+                .ask_page(&caller, TrackingRequest::Get(id, parts))
+                .await?;
+            Ok(page.entities.into_iter().next())
+        })
     }
 
-    /// Passes the events of `entity`, loaded with [`Part::Events`], to `take` in the order in which they arrived.
-    pub(crate) async fn each_event(
+    /// `entity` must be loaded with [`Part::Events`].
+    pub(super) async fn client_records(
         &self,
         entity: &Entity,
-        seen: &mut Seen,
-        mut take: impl FnMut(Event),
-    ) -> Result<(), ServiceError> {
-        let mut unsealed = Vec::new();
+    ) -> Result<ClientRecords, ServiceError> {
+        let (mut unsealed, mut gaps) = (Vec::new(), Vec::new());
         for writer in &entity.writers {
-            unsealed.extend(self.journal_of(writer, entity.id).await);
+            if let Err(error) = self.read_journal(writer, entity.id, &mut unsealed).await {
+                let name = self
+                    .member_facts()
+                    .get(writer)
+                    .map(|facts| facts.name.clone());
+                // The journals of a removed node are gone for good.
+                gaps.extend(name.map(|name| {
+                    format!("node {name} may have further points, and does not answer: {error}")
+                }));
+            }
         }
         // Whatever left a journal since `entity` was read is in a segment now.
         let again = match entity.writers.is_empty() {
             true => None,
             false => self.entity(entity.id, vec![Part::Events]).await?,
         };
-        let segments = again.as_ref().unwrap_or(entity).segments.iter().copied();
-        let segments: Vec<_> = segments
-            .filter(|hash| seen.segments.insert(*hash))
-            .collect();
+        let segments = again.as_ref().unwrap_or(entity).segments.clone();
         self.fetch_blobs(&segments, &[]).await?;
-        for hash in segments {
-            let bytes = self.inner.blobs.get_bytes(&hash, MAX_SEGMENT_BYTES).await;
-            let bytes = bytes.map_err(|error| blob_error(&error))?;
-            take_frames(&bytes.unwrap_or_default(), seen, &mut take)?;
-        }
-        unsealed
-            .iter()
-            .try_for_each(|bytes| take_frames(bytes, seen, &mut take))
+        Ok(ClientRecords {
+            segments,
+            unsealed,
+            gaps,
+        })
     }
 
-    async fn journal_of(&self, writer: &NodeId, id: Id) -> Vec<Bytes> {
-        let (mut files, mut from) = (Vec::new(), 0);
+    pub(super) async fn sealed_journal(&self, hash: BlobHash) -> Result<Bytes, ServiceError> {
+        let bytes = self.inner.blobs.get_bytes(&hash, MAX_SEGMENT_BYTES).await;
+        let bytes = bytes.map_err(|error| blob_error(&error))?;
+        bytes.ok_or_else(|| broken(format!("the segment {hash} is missing")))
+    }
+
+    /// Passes the console output, plots and images of `entity`, loaded with [`Part::Events`], to `take` in the order in which
+    /// they arrived. Metrics are read through [`Handle::open_run`].
+    pub(crate) async fn each_event(
+        &self,
+        entity: &Entity,
+        seen: &mut Seen,
+        mut take: impl FnMut(Event),
+    ) -> Result<(), ServiceError> {
+        let found = self.client_records(entity).await?;
+        let timeline = Timeline::default();
+        let mut take = |record| {
+            let event =
+                journal::event_of(record).filter(|event| !matches!(event, Event::Point(..)));
+            event.into_iter().for_each(&mut take);
+        };
+        for hash in found.segments {
+            if seen.segments.insert(hash) {
+                take_frames(
+                    &self.sealed_journal(hash).await?,
+                    &timeline,
+                    &mut seen.frames,
+                    &mut take,
+                )?;
+            }
+        }
+        (found.unsealed.iter())
+            .try_for_each(|bytes| take_frames(bytes, &timeline, &mut seen.frames, &mut take))
+    }
+
+    async fn read_journal(
+        &self,
+        writer: &NodeId,
+        id: Id,
+        files: &mut Vec<Bytes>,
+    ) -> Result<(), ServiceError> {
+        let mut from = 0;
         loop {
             let answer = match writer == self.node_id() {
-                true => self.answer_journal(id, from).await,
+                true => self.answer_journal(id, from).await?,
                 false => {
                     self.ask_bulk(
                         writer,
                         &BulkMessage::Journal(Requires, id, from),
                         WRITER_TIMEOUT,
                     )
-                    .await
+                    .await?
                 }
             };
-            let Ok(BulkReply::Journal(_, Some((number, bytes)))) = answer else {
-                return files;
+            let BulkReply::Journal(_, Some((number, bytes))) = answer else {
+                return Ok(());
             };
             files.push(bytes);
             from = number + 1;
@@ -176,15 +233,15 @@ impl Handle {
     }
 }
 
-fn take_frames(
+pub(super) fn take_frames(
     bytes: &[u8],
-    seen: &mut Seen,
-    take: &mut impl FnMut(Event),
+    timeline: &Timeline,
+    seen: &mut SeenFrames,
+    take: &mut impl FnMut(Record),
 ) -> Result<(), ServiceError> {
-    for frame in events::frames(bytes).filter(|frame| seen.frames.insert(BlobHash::of(frame))) {
-        let decoded = events::decode(frame).map_err(|error| {
-            ServiceError::new(ErrorKind::Internal, "segment", error.to_string())
-        })?;
+    for frame in events::frames(bytes).filter(|frame| seen.insert(frame)) {
+        let decoded =
+            journal::decode(frame, timeline).map_err(|error| broken(error.to_string()))?;
         decoded.into_iter().for_each(&mut *take);
     }
     Ok(())

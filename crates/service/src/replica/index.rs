@@ -236,6 +236,7 @@ fn job_of(experiment: &Experiment, is_archived: bool) -> Job {
             ExperimentPhase::Ended { at, .. } => Some(*at),
             ExperimentPhase::Queued { .. } | ExperimentPhase::Active => None,
         },
+        attempts: experiment.attempts.len(),
         parameters: experiment.spec.parameters.clone(),
         archived_record: is_archived.then(|| codec::encode(experiment)),
     }

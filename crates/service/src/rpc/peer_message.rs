@@ -255,6 +255,8 @@ pub enum BulkMessage {
     JournalMetrics(Requires<8>, Id),
     /// From the leader: erase this. With `true`, the same content may have been submitted again since.
     Erase(Requires<8>, Erasure, bool),
+    /// Seal the journal of an entity now. With `true`, also close it.
+    SealJournal(Requires<9>, Id, bool),
 }
 
 /// A bulk-plane answer.

@@ -38,6 +38,8 @@ pub(crate) enum TrackingRequest {
     },
     /// A page of the experiments since a time, for capacity planning.
     Workload(Timestamp, Option<String>, ReadOptions),
+    /// From data level 9: whether the owner of a job was removed after submitting it. Answered by `Yes` or `Done`.
+    IsOwnerRemoved(Id),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -48,6 +50,7 @@ pub(crate) enum TrackingReply {
     Erased(ErasureView),
     Done,
     Workload(Box<WorkloadView>),
+    Yes,
 }
 
 impl TrackingRequest {
@@ -57,6 +60,7 @@ impl TrackingRequest {
             | Self::Get(..)
             | Self::Find(..)
             | Self::Workload(..)
+            | Self::IsOwnerRemoved(_)
             | Self::IssueToken(..) => Role::Viewer,
             Self::Change { .. } | Self::Alive(_) => Role::Member,
             Self::Erase { .. } => Role::Admin,
@@ -66,7 +70,11 @@ impl TrackingRequest {
     pub(crate) const fn is_read(&self) -> bool {
         matches!(
             self,
-            Self::Search(_) | Self::Get(..) | Self::Find(..) | Self::Workload(..)
+            Self::Search(_)
+                | Self::Get(..)
+                | Self::Find(..)
+                | Self::Workload(..)
+                | Self::IsOwnerRemoved(_)
         )
     }
 }

@@ -1,6 +1,5 @@
 //! What the tracking APIs are built from.
 
-use ::tracking::events::Event;
 use ::tracking::query::{Field, Page, Query};
 use ::tracking::{Edit, Entity, File, Id, Kind, Part, Status};
 use state_machine::Target;
@@ -11,7 +10,6 @@ use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::handle::{Handle, lock};
 use crate::records::outputs::OutputFile;
 use crate::records::points::Job;
-use crate::records::tracked::Seen;
 use crate::rpc::caller::Caller;
 use crate::rpc::tracking::TrackingRequest;
 use crate::storage::blobs::blob_error;
@@ -19,8 +17,6 @@ use crate::tracking::leader::{may_edit, unknown_entity};
 
 /// Tries of an update whose entity keeps changing under it.
 const MAX_CONFLICTS: u32 = 100;
-/// Attribute: the attempt of the job whose first run has taken over the job's experiment.
-const BOUND_ATTEMPT: &str = "bound_attempt";
 
 /// A user's or a job's access to tracked entities. Reads are linearizable. Every method fails if the caller lacks the
 /// role, a name or value is out of bounds, or there is no quorum.
@@ -52,6 +48,13 @@ impl Tracker {
     #[must_use]
     pub fn job(&self) -> Option<Id> {
         self.job.as_ref().map(|job| job.token().experiment)
+    }
+
+    /// Whether the caller is a later attempt of the job `id`, which logs again what an earlier one has logged.
+    #[must_use]
+    pub fn repeats(&self, id: Id) -> bool {
+        (self.job.as_ref())
+            .is_some_and(|job| job.token().experiment == id && job.token().attempt > 1)
     }
 
     /// One page of a search.
@@ -132,44 +135,6 @@ impl Tracker {
             .await
     }
 
-    /// Creates a run. The first that a job creates in each attempt is the job's own experiment; later ones are its children.
-    /// `name` is for a new run whose edits set none.
-    pub async fn create_run(&self, name: &str, edits: Vec<Edit>) -> Result<Id, ServiceError> {
-        let name = (!edits.iter().any(|edit| matches!(edit, Edit::Name(_))))
-            .then(|| Edit::Name(name.to_owned()));
-        let parent = self.job().map(|id| Edit::Parent(Some(id)));
-        let new: Vec<_> = name
-            .into_iter()
-            .chain(parent)
-            .chain(edits.iter().cloned())
-            .collect();
-        let Some(job) = &self.job else {
-            return self.create(Kind::Run, new).await;
-        };
-        let (id, attempt) = (job.token().experiment, job.token().attempt.to_string());
-        let mut is_bound = false;
-        if job.rank() == 0 {
-            let bind = |own: &Entity| {
-                is_bound = own.attribute(BOUND_ATTEMPT) != attempt
-                    && own.attribute(Entity::QUEUE).is_empty();
-                let all = edits
-                    .iter()
-                    .cloned()
-                    .chain([Edit::attribute(BOUND_ATTEMPT, &attempt)]);
-                Ok::<_, ServiceError>(all.filter(|_| is_bound).collect())
-            };
-            let parts =
-                [BOUND_ATTEMPT, Entity::QUEUE].map(|name| Part::Attributes(name.to_owned()));
-            self.update(Kind::Run, &id.to_string(), parts.into(), bind)
-                .await?;
-        }
-        if is_bound {
-            Ok(id)
-        } else {
-            self.create(Kind::Run, new).await
-        }
-    }
-
     /// Edits an entity, whatever has happened to it since it was read.
     pub async fn edit(&self, id: Id, edits: Vec<Edit>) -> Result<(), ServiceError> {
         self.commit(id, Target::Any(id), edits).await
@@ -203,16 +168,22 @@ impl Tracker {
     }
 
     /// A run's events are replicated before its end is acknowledged.
-    async fn commit(&self, id: Id, target: Target, edits: Vec<Edit>) -> Result<(), ServiceError> {
+    async fn commit(
+        &self,
+        id: Id,
+        target: Target,
+        mut edits: Vec<Edit>,
+    ) -> Result<(), ServiceError> {
         if edits.is_empty() {
             return Ok(());
         }
+        self.note_finish(id, &mut edits);
         let closes = |edit: &Edit| {
             matches!(edit, Edit::Archived(true) | Edit::ClearEvents)
                 || matches!(edit, Edit::Status(status) if status.is_final())
         };
         if self.caller.role >= Role::Member && edits.iter().any(closes) {
-            self.handle.close_journal(id).await;
+            self.handle.close_journals(id).await?;
         }
         if edits.contains(&Edit::Status(Status::Running)) {
             self.alive(id);
@@ -237,46 +208,6 @@ impl Tracker {
     #[must_use]
     pub fn is_receiving(&self, id: Id) -> bool {
         self.handle.has_journal(id)
-    }
-
-    /// Stores events.
-    pub async fn append(&self, id: Id, events: &[Event]) -> Result<(), ServiceError> {
-        if !events.is_empty() {
-            let job = self.job.as_ref().map(|job| *job.token());
-            self.handle
-                .append_events(&self.caller, job, id, events)
-                .await?;
-        }
-        self.alive(id);
-        Ok(())
-    }
-
-    /// Passes every event of a run or model to `take`. For a scheduled experiment this includes the metrics that muster
-    /// read from its output.
-    pub async fn events(
-        &self,
-        kind: Kind,
-        text: &str,
-        mut take: impl FnMut(Event),
-    ) -> Result<Entity, ServiceError> {
-        let entity = self.get(kind, text, vec![Part::Events]).await?;
-        match entity.execution {
-            Some(execution) => {
-                let experiment = self
-                    .handle
-                    .record(&self.caller, &execution.to_string(), Default::default())
-                    .await?;
-                self.handle
-                    .each_merged_event(Some(&entity), Some(&experiment), take)
-                    .await?;
-            }
-            None => {
-                self.handle
-                    .each_event(&entity, &mut Seen::default(), &mut take)
-                    .await?
-            }
-        }
-        Ok(entity)
     }
 
     /// Stores a file of a run or model. On return it is on two storage nodes, if two answer.

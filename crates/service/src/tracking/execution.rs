@@ -146,6 +146,20 @@ impl Tracker {
         }
     }
 
+    /// The names of the parameters that a job was submitted with.
+    pub async fn submitted_parameters(&self, job: Id) -> Result<Vec<String>, ServiceError> {
+        let job = self
+            .handle
+            .record(&self.caller, &job.to_string(), ReadOptions::default())
+            .await?;
+        Ok(job
+            .spec
+            .parameters
+            .iter()
+            .map(|(name, _)| name.clone())
+            .collect())
+    }
+
     /// The last `lines` of the console of a run, each with its time.
     pub async fn console(
         &self,

@@ -1,16 +1,17 @@
 //! Answers tracking requests: reads on any replica, changes on the leader.
 
 use ::tracking::query::{Page, Query};
-use ::tracking::{Edit, Entity, Id, Kind, Part, Section, Status};
+use ::tracking::{Edit, Entity, Id, Kind, Part};
 use api::SubmitRequest;
 use state_machine::{Command, Outcome, Target, Track};
-use types::codec::Requires;
+use types::codec::{Requires, Since};
 use types::{Author, AuthorProof, RequestId, Role};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::experiments::submit::key_reused;
 use crate::handle::Handle;
 use crate::rpc::call::ReadOptions;
+use crate::tracking::review::Reviewed;
 
 impl Handle {
     pub(crate) async fn read_entities(&self, query: Query) -> Result<Page, ServiceError> {
@@ -45,15 +46,20 @@ impl Handle {
             .iter()
             .try_for_each(Edit::check)
             .map_err(|error| invalid(&error.to_string()))?;
-        let audited = match target {
-            Target::New(kind) => kind != Kind::Worker,
+        let Reviewed {
+            edits,
+            audited,
+            detail,
+        } = match target {
+            Target::New(kind) => Reviewed {
+                edits,
+                audited: kind != Kind::Worker,
+                detail: String::new(),
+            },
             Target::Any(id) | Target::Revision(id, _) => {
-                let entity = self
-                    .with_index(move |index, _| index.entity(id, &[]))
-                    .await?;
-                let entity = entity.ok_or_else(|| unknown_entity(Kind::Run, &id.to_string()))?;
-                may_edit(&author.user, author.role, &entity, &edits)?;
-                is_audited(&entity, &edits)
+                let before = self.before(id, Vec::new()).await?;
+                may_edit(&author.user, author.role, &before.entity, &edits)?;
+                self.review(before, edits, submit.is_some()).await?
             }
         };
         let mut author = author.clone();
@@ -73,6 +79,7 @@ impl Handle {
             edits,
             audited,
             submit,
+            detail: Since(detail),
         };
         match self
             .propose(&author, request_id, Command::Track(Box::new(command)))
@@ -127,19 +134,4 @@ pub(super) fn may_edit(
         ServiceError::new(ErrorKind::Forbidden, "not-allowed", message)
             .hint("ask its owner or an administrator"),
     )
-}
-
-/// What a running process logs is the record itself; the audit log gets changes of status and every later edit.
-fn is_audited(entity: &Entity, edits: &[Edit]) -> bool {
-    let is_logging = |edit: &Edit| match edit {
-        Edit::Status(status) => *status == entity.status,
-        Edit::Set(Section::Attribute, ..)
-            if entity.status == Status::Draft && entity.kind == Kind::Run =>
-        {
-            true
-        }
-        Edit::Set(..) | Edit::File(..) => entity.status == Status::Running,
-        other => other.subject().is_none(),
-    };
-    entity.kind != Kind::Worker && !edits.iter().all(is_logging)
 }

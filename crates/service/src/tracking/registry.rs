@@ -1,20 +1,16 @@
 //! The model registry: names, numbered versions and aliases.
 
 use ::tracking::query::{Field, Order, Query};
-use ::tracking::{Edit, Entity, Kind, Part, Section};
-use api::{ModelVersionView, ModelView, RegisterModelRequest};
+use ::tracking::{Edit, Entity, File, Kind, Part, Section};
+use api::{ModelVersionView, ModelView, OutputView, RegisterModelRequest};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::records::outputs::OutputOptions;
 use crate::tracking::client::Tracker;
 use crate::tracking::leader::unknown_entity;
 
-/// Attribute of a version: its number.
-pub const VERSION: &str = "version";
-/// Attribute of a version: the URI of its files.
-pub const SOURCE: &str = "source";
-/// Attribute of a version: the experiment that made it.
-pub const RUN: &str = "run_id";
+pub use crate::records::registered::{RUN, SOURCE, STORAGE, VERSION};
+
 /// Prefix of a model's attributes whose values are version numbers.
 pub const ALIAS: &str = "alias/";
 /// Attribute of a model. Numbers are never reused.
@@ -147,11 +143,9 @@ impl Tracker {
             &outputs.experiment,
             request.path.trim_start_matches("./").trim_end_matches('/'),
         );
-        if !outputs
-            .entries
-            .iter()
-            .any(|entry| entry.path == path || entry.path.starts_with(&format!("{path}/")))
-        {
+        let is_named =
+            |entry: &&OutputView| entry.path == path || entry.path.starts_with(&format!("{path}/"));
+        if !outputs.entries.iter().any(|entry| is_named(&entry)) {
             let error = ServiceError::new(
                 ErrorKind::NotFound,
                 "no-output",
@@ -161,10 +155,24 @@ impl Tracker {
         }
         self.ensure(Kind::RegisteredModel, name).await?;
         let model = self.model(name).await?;
-        let edits = vec![
+        let mut edits = vec![
             Edit::attribute(RUN, id),
             Edit::attribute(SOURCE, format!("muster:/{id}/{path}")),
         ];
+        // The version keeps its files when the experiment's outputs expire or are purged. Of equal paths, the first rank's wins.
+        let files = outputs
+            .entries
+            .iter()
+            .rev()
+            .filter(is_named)
+            .filter_map(|entry| {
+                let file = File {
+                    hash: entry.hash.parse().ok()?,
+                    bytes: entry.bytes,
+                }; // A link or a directory.
+                Some(Edit::File(entry.path.clone(), Some(file)))
+            });
+        edits.extend(files);
         Ok(version_view(
             &model,
             &self.add_version(&model, edits).await?,

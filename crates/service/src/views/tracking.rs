@@ -88,6 +88,10 @@ pub(crate) fn add_tracked(summary: &mut ExperimentSummary, entity: &Entity, proj
         summary.ended_at = entity.ended.map(|at| at.0);
         summary.resources.clear();
     }
+    summary.edited = entity.attributes.contains_key(Entity::EDITED);
+    if summary.edited {
+        summary.reason.push_str(" (edited)");
+    }
 }
 
 /// The last value of each metric.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use md5::{Digest as _, Md5};
 use serde_json::{Value, json};
-use service::{ErrorKind, Tracker};
+use service::{Axis, ErrorKind, Tracker};
 use tracking::events::{Event, Figure};
 use tracking::{Entity, Id, Kind, Part, Sample};
 use types::Timestamp;
@@ -65,7 +65,7 @@ pub(crate) fn last_metrics(entity: &Entity) -> Value {
 
 /// The task or model of an event, and the event unless it is of a type that is not stored.
 fn parse(line: &str) -> Option<(Id, Event)> {
-    let event: Value = serde_json::from_str(line).into_iter().next()?;
+    let event = service::parse_json(line.as_bytes()).into_iter().next()?;
     let text = |name: &str| event[name].as_str().unwrap_or_default();
     let at = event["timestamp"]
         .as_u64()
@@ -154,17 +154,21 @@ fn view(task: &str, event: &Event) -> Value {
     view
 }
 
+fn kind_of(input: &Value) -> Kind {
+    if input["model_events"] == true {
+        Kind::Model
+    } else {
+        Kind::Run
+    }
+}
+
 async fn read(
     tracker: &Tracker,
     task: &str,
     input: &Value,
     keep: impl Fn(&Event) -> bool,
 ) -> Result<Vec<Event>, Error> {
-    let kind = if input["model_events"] == true {
-        Kind::Model
-    } else {
-        Kind::Run
-    };
+    let kind = kind_of(input);
     let mut events = Vec::new();
     tracker
         .events(kind, task, |event| events.extend(Some(event).filter(&keep)))
@@ -249,21 +253,35 @@ async fn page(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
         Some("training_debug_image") => matches!(event, Event::Image(_)),
         other => other.is_none(),
     };
-    let mut events = read(tracker, task, input, is_wanted).await?;
-    if input["order"] == "desc" {
-        events.reverse();
-    }
     let (first, size) = (
         count(input, "scroll_id").unwrap_or(0),
-        count(input, "batch_size").unwrap_or(0).max(MIN_PAGE),
+        count(input, "batch_size")
+            .unwrap_or(0)
+            .clamp(MIN_PAGE, 2 * MIN_PAGE),
     );
-    let page: Vec<_> = events
-        .iter()
-        .skip(first)
-        .take(size)
-        .map(|event| view(task, event))
-        .collect();
-    let mut answer = json!({"returned": page.len(), "total": events.len(), "scroll_id": first.saturating_add(page.len()).to_string()});
+    let mut places = first..first.saturating_add(size);
+    let is_descending = input["order"] == "desc";
+    if is_descending {
+        let mut total = 0_usize;
+        tracker
+            .events(kind_of(input), task, |event| {
+                total += usize::from(is_wanted(&event))
+            })
+            .await?;
+        places = total.saturating_sub(places.end)..total.saturating_sub(places.start);
+    }
+    let (mut page, mut total) = (Vec::new(), 0);
+    let take = |event: Event| {
+        if is_wanted(&event) {
+            page.extend(places.contains(&total).then(|| view(task, &event)));
+            total += 1;
+        }
+    };
+    tracker.events(kind_of(input), task, take).await?;
+    if is_descending {
+        page.reverse();
+    }
+    let mut answer = json!({"returned": page.len(), "total": total, "scroll_id": first.saturating_add(page.len()).to_string()});
     answer["events"] = page.into();
     Ok(answer)
 }
@@ -271,56 +289,39 @@ async fn page(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
 /// At most `samples` points of each series; neighbours are averaged.
 async fn histogram(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
     let by_step = input["key"].as_str().is_none_or(|key| key == "iter");
-    let mut all: BTreeMap<String, BTreeMap<i64, f64>> = BTreeMap::new();
-    for event in read(tracker, required(input, "task")?, input, |event| {
-        matches!(event, Event::Point(..))
-    })
-    .await?
-    {
-        if let Event::Point(name, sample) = event
-            && sample.step != SINGLE_VALUE_STEP
-        {
-            let x = if by_step {
-                sample.step
-            } else {
-                i64::try_from(sample.at.0).unwrap_or(0)
-            };
-            all.entry(name).or_default().insert(x, sample.value());
-        }
-    }
+    let axis = if by_step { Axis::Step } else { Axis::Time };
     let limit = count(input, "samples")
         .filter(|samples| *samples > 0)
         .unwrap_or(6_000);
-    let mut answer = json!({});
-    for (name, points) in all {
-        let (title, series) = title_and_series(&name);
-        let asked = items(&input["metrics"]);
+    let asked = items(&input["metrics"]);
+    let is_wanted = |name: &str, sample: &Sample| {
         let is_asked = |one: &Value| {
+            let (title, series) = title_and_series(name);
             one["metric"] == title
                 && (items(&one["variants"]).is_empty()
                     || texts(&one["variants"]).any(|one| one == series))
         };
-        if !asked.is_empty() && !asked.iter().any(is_asked) {
-            continue;
-        }
-        let points = Vec::from_iter(points);
-        let average = |bucket: &[(i64, f64)]| {
-            let (sum, count) = bucket
-                .iter()
-                .fold((0.0, 0.0), |(sum, count), (_, y)| (sum + y, count + 1.0));
-            let x = bucket[0].0;
-            (
-                if input["key"] == "iso_time" {
-                    json!(time(Timestamp(x.unsigned_abs())))
-                } else {
-                    json!(x)
-                },
-                number(sum / count),
-            )
-        };
+        sample.step != SINGLE_VALUE_STEP && (asked.is_empty() || asked.iter().any(is_asked))
+    };
+    let place = |sample: &Sample| match input["key"].as_str() {
+        _ if by_step => json!(sample.step),
+        Some("iso_time") => json!(time(sample.at)),
+        _ => json!(sample.at),
+    };
+    let mut answer = json!({});
+    for (name, points) in tracker
+        .curves(
+            kind_of(input),
+            required(input, "task")?,
+            (axis, limit),
+            is_wanted,
+        )
+        .await?
+    {
+        let (title, series) = title_and_series(&name);
         let (x, y): (Vec<_>, Vec<_>) = points
-            .chunks(points.len().div_ceil(limit))
-            .map(average)
+            .iter()
+            .map(|(first, value)| (place(first), number(*value)))
             .unzip();
         answer[title][&series] = json!({"name": series, "x": x, "y": y});
     }
@@ -328,11 +329,7 @@ async fn histogram(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
 }
 
 async fn single_values(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
-    let kind = if input["model_events"] == true {
-        Kind::Model
-    } else {
-        Kind::Run
-    };
+    let kind = kind_of(input);
     let mut tasks = Vec::new();
     for id in texts(&input["tasks"]) {
         let task = documents::get(tracker, kind, id, vec![Part::Metrics]).await?;

@@ -53,8 +53,7 @@ pub async fn call(
     }
     let input = match files::to_portable(body).trim() {
         "" => Value::Null,
-        text => serde_json::from_str(text)
-            .map_err(|error| Error::invalid(format!("the body is not JSON: {error}")))?,
+        text => service::parse_json(text.as_bytes())?,
     };
     let answer = match service {
         "tasks" => Box::pin(tasks::call(tracker, action, &input)).await,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use service::Tracker;
 use tracking::events::Event;
-use tracking::{Entity, Id, Kind, Sample};
+use tracking::{Entity, Id, Sample};
 
 use crate::input::{Input, missing};
 use crate::{Error, logged_models, search};
@@ -84,43 +84,13 @@ pub(crate) fn latest(entity: &Entity) -> Vec<Value> {
 
 pub(crate) async fn history(tracker: &Tracker, input: Input<'_>) -> Result<Value, Error> {
     let key = input.required("metric_key")?;
-    let mut samples = Vec::new();
-    let collect = |event| match event {
-        Event::Point(name, sample) if name == key => samples.push(sample),
-        _ => {}
-    };
-    tracker.events(Kind::Run, input.run_id()?, collect).await?;
-    samples.sort_by(|one, other| {
-        (one.at, one.step)
-            .cmp(&(other.at, other.step))
-            .then(one.value().total_cmp(&other.value()))
-    });
-    samples.dedup();
-    let count = |name: &str| {
-        Ok::<_, Error>(
-            input
-                .integer(name)?
-                .and_then(|count| usize::try_from(count).into_iter().next()),
-        )
-    };
-    let first = if input.text("page_token").is_some() {
-        count("page_token")?.unwrap_or(0)
-    } else {
-        0
-    };
-    let limit = count("max_results")?
-        .filter(|limit| *limit > 0)
-        .unwrap_or(usize::MAX);
-    let points: Vec<_> = samples
-        .iter()
-        .skip(first)
-        .take(limit)
-        .map(|sample| view(key, sample))
-        .collect();
-    let next = first.saturating_add(points.len());
-    Ok(search::paged(
-        "metrics",
-        points,
-        (next < samples.len()).then(|| next.to_string()),
-    ))
+    let limit = input
+        .integer("max_results")?
+        .and_then(|count| usize::try_from(count).into_iter().next());
+    let limit = limit.filter(|limit| *limit > 0).unwrap_or(usize::MAX);
+    let (samples, next) = tracker
+        .history(input.run_id()?, key, input.text("page_token"), limit)
+        .await?;
+    let points = samples.iter().map(|sample| view(key, sample)).collect();
+    Ok(search::paged("metrics", points, next))
 }

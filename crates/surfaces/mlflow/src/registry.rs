@@ -16,7 +16,7 @@ const STAGE: &str = "mlflow/stage";
 const RUN_LINK: &str = "mlflow/run_link";
 const MODEL_ID: &str = "mlflow/model_id";
 /// Where the files are, if the source is a `models:/` URI.
-const STORAGE: &str = "mlflow/storage_location";
+use service::registry::STORAGE;
 
 fn stage_of(version: &Entity) -> &str {
     version

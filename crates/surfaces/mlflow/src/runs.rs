@@ -224,11 +224,26 @@ async fn log(
     if let Some(id) = receiving.filter(|_| parameters.is_empty() && tags.is_empty()) {
         return points.store(tracker, id).await;
     }
+    let submitted = match tracker
+        .job()
+        .filter(|id| id.to_string() == run && !parameters.is_empty())
+    {
+        Some(id) => tracker.submitted_parameters(id).await?,
+        None => Vec::new(),
+    };
     let decide = |run: &Entity| {
         check_active(run)?;
         // A resumed job logs its parameters again, and some, such as a checkpoint's path, will differ.
-        let may_change = tracker.job() == Some(run.id);
-        Ok::<_, Error>([new_parameters(run, parameters, may_change)?, tags.to_vec()].concat())
+        let may_change = tracker.repeats(run.id);
+        // The leader keeps a submitted parameter, and files the job's own value beside it.
+        let is_submitted = |(key, _): &(&str, &str)| submitted.iter().any(|name| name == key);
+        let (kept, own): (Vec<_>, Vec<_>) = parameters.iter().copied().partition(is_submitted);
+        let edits = [
+            new_parameters(run, &kept, true)?,
+            new_parameters(run, &own, may_change)?,
+            tags.to_vec(),
+        ];
+        Ok::<_, Error>(edits.concat())
     };
     let parts = Vec::from_iter((!parameters.is_empty()).then_some(Part::Parameters));
     let run = tracker.update(Kind::Run, run, parts, decide).await?;

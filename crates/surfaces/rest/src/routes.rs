@@ -176,6 +176,7 @@ fn documented() -> OpenApiRouter<Arc<Api>> {
         .routes(routes!(samples::samples))
         .routes(routes!(metrics::metrics, metrics::add_metrics))
         .routes(routes!(metrics::metric_series))
+        .routes(routes!(metrics::metric_points))
         .routes(routes!(artifacts::add))
         .routes(routes!(outputs::outputs, outputs::purge))
         .routes(routes!(outputs::output_file))
@@ -249,7 +250,7 @@ mod tests {
 
     use super::*;
 
-    const ROUTES: [&str; 106] = [
+    const ROUTES: [&str; 107] = [
         "POST /login-links",
         "POST /login",
         "POST /experiments/{id}/outputs/link",
@@ -321,6 +322,7 @@ mod tests {
         "GET /experiments/{id}/metrics",
         "POST /experiments/{id}/metrics",
         "GET /experiments/{id}/metrics/series",
+        "GET /experiments/{id}/metrics/points",
         "PUT /experiments/{id}/artifacts",
         "GET /experiments/{id}/outputs",
         "DELETE /experiments/{id}/outputs",

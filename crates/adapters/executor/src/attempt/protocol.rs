@@ -82,6 +82,8 @@ pub(crate) enum Request {
     },
     /// A line of muster itself for the job's output.
     Say(String),
+    /// Points that a tracking client has logged, for the stop rule and the diagnosis; answered by [`Notice::PointsTaken`].
+    Observe(codec::Requires<9>, u64, Vec<MetricPoint>),
 }
 
 /// From the holder to each connected node. New messages are appended.

@@ -1,6 +1,7 @@
 //! What an attempt's directory stores besides records: the order, the status, the end.
 
 use serde::{Deserialize, Serialize};
+use types::codec::Since;
 use types::{
     AttemptToken, Cause, CheckpointRequest, DurationMs, GpuShare, Outputs, Overuse, SecretUse,
     StopRule, Timestamp,
@@ -104,6 +105,8 @@ pub(crate) struct OrderV1 {
     pub(crate) segment_max_age_ms: u64,
     /// What an hour of one GPU of this machine costs; 0: not said.
     pub(crate) gpu_microdollars_per_hour: u64,
+    /// The cluster is at data level 9: records name their source, and the supervisor takes `Request::Observe`.
+    pub(crate) records_sources: Since<9, bool>,
 }
 
 /// Who runs; written by the holder after the start, for people and for the node that finds it dead.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use diagnosis::{LossWatch, Said};
-use types::{ConsoleStream, MetricPoint, RecordBody, StopRule};
+use types::{ConsoleStream, MetricPoint, RecordBody, Source, StopRule};
 
 use self::flood::{Allowance, Verdict};
 use self::tail::{Tail, place};
@@ -20,6 +20,7 @@ use super::metric::{RecordLines, Told};
 use super::points::{self, PointQuota};
 use super::recorder::Recorder;
 use super::screen::Screen;
+use crate::attempt::stored::OrderV1;
 use crate::os::clock::boottime_ms;
 use crate::secrets::hidden::{Hidden, HiddenStream};
 
@@ -34,6 +35,8 @@ pub(super) struct Console {
     files: MetricFiles,
     /// Metrics that the job printed or sent. The same names in its files would double their curves.
     reported: BTreeSet<String>,
+    /// Metrics that a tracking client logs.
+    of_clients: BTreeSet<String>,
     artifacts: Keeper,
     /// Of lines that cannot be read only the first is told.
     has_said_unread: bool,
@@ -45,6 +48,8 @@ pub(super) struct Console {
     /// Of standard output and of standard error: who prints too much is still heard when he fails.
     allowances: [Allowance; 2],
     points: PointQuota,
+    /// Whether records may say where they came from.
+    records_sources: bool,
     stop_rule: Option<StopRule>,
     /// The metric of the rule has had no point yet.
     awaits_rule_metric: bool,
@@ -56,7 +61,7 @@ pub(super) struct Console {
 
 impl Console {
     pub(super) fn new(
-        stop_rule: Option<StopRule>,
+        order: &OrderV1,
         hidden: Option<Arc<Hidden>>,
         artifacts: Keeper,
         (lines, files): (RecordLines, MetricFiles),
@@ -67,7 +72,8 @@ impl Console {
             lines,
             files,
             reported: BTreeSet::new(),
-            awaits_rule_metric: stop_rule.is_some(),
+            of_clients: BTreeSet::new(),
+            awaits_rule_metric: order.stop_rule.is_some(),
             artifacts,
             has_said_unread: false,
             losses: LossWatch::default(),
@@ -75,7 +81,8 @@ impl Console {
             written: 0,
             allowances: [boottime_ms(); 2].map(Allowance::new),
             points: PointQuota::new(boottime_ms()),
-            stop_rule,
+            records_sources: *order.records_sources,
+            stop_rule: order.stop_rule.clone(),
             met_rule: None,
             hidden: hidden.map(|hidden| ([stream(&hidden), stream(&hidden)], hidden)),
         }
@@ -151,7 +158,7 @@ impl Console {
     fn take_lines(&mut self, stream: ConsoleStream, bytes: &[u8], recorder: &mut Recorder) {
         for told in self.lines.take(stream, bytes) {
             match told {
-                Told::Scalar(scalar) => self.take_reported(scalar, recorder),
+                Told::Scalar(scalar) => self.take_reported(Source::Printed, scalar, recorder),
                 Told::Unread(line) if !self.has_said_unread => {
                     self.has_said_unread = true;
                     let line: String = line.chars().take(100).collect();
@@ -185,7 +192,7 @@ impl Console {
             if !self.reported.contains(&point.name)
                 && let Some(scalar) = self.scalar_of(point)
             {
-                self.take_scalar(scalar, recorder);
+                self.take_scalar(Source::File, scalar, recorder);
             }
         }
     }
@@ -213,8 +220,18 @@ impl Console {
     pub(super) fn take_points(&mut self, points: Vec<MetricPoint>, recorder: &mut Recorder) {
         for point in points {
             if let Some(scalar) = self.scalar_of(point) {
-                self.take_reported(scalar, recorder);
+                self.take_reported(Source::Api, scalar, recorder);
             }
+        }
+    }
+
+    /// Checks points that a tracking client has stored elsewhere. From now on they alone count for their metrics.
+    pub(super) fn observe(&mut self, points: Vec<MetricPoint>) {
+        for point in points {
+            if self.of_clients.len() < points::MAX_NAMES {
+                self.of_clients.insert(point.name.clone());
+            }
+            self.judge(&point.name, point.step, point.value_bits);
         }
     }
 
@@ -230,19 +247,27 @@ impl Console {
         })
     }
 
-    fn take_reported(&mut self, scalar: RecordBody, recorder: &mut Recorder) {
+    fn take_reported(&mut self, source: Source, scalar: RecordBody, recorder: &mut Recorder) {
         if let RecordBody::Scalar { name, .. } = &scalar
             && self.reported.len() < points::MAX_NAMES
             && !self.reported.contains(name)
         {
             self.reported.insert(name.clone());
         }
-        self.take_scalar(scalar, recorder);
+        self.take_scalar(source, scalar, recorder);
     }
 
     /// Takes a point of a metric, wherever it came from.
-    fn take_scalar(&mut self, scalar: RecordBody, recorder: &mut Recorder) {
-        self.judge(&scalar);
+    fn take_scalar(&mut self, source: Source, scalar: RecordBody, recorder: &mut Recorder) {
+        if let RecordBody::Scalar {
+            name,
+            step,
+            value_bits,
+        } = &scalar
+            && !self.of_clients.contains(name)
+        {
+            self.judge(name, *step, *value_bits);
+        }
         let (keeps, said) = match self.points.judge(&scalar, boottime_ms()) {
             points::Verdict::Keep(said) => (true, said),
             points::Verdict::Drop(said) => (false, said),
@@ -251,27 +276,24 @@ impl Console {
             say(recorder, &line);
         }
         if keeps {
-            recorder.append(scalar);
+            let source = if self.records_sources {
+                source
+            } else {
+                Source::Printed
+            };
+            recorder.append_from(source, scalar);
         }
     }
 
     /// Looks at a value for the diagnosis, and with the rule to stop by; only the first that meets it counts.
-    fn judge(&mut self, scalar: &RecordBody) {
-        let RecordBody::Scalar {
-            name,
-            step,
-            value_bits,
-        } = scalar
-        else {
-            return;
-        };
-        let value = f64::from_bits(*value_bits);
-        self.losses.see(name, *step, value);
+    fn judge(&mut self, name: &str, step: i64, value_bits: u64) {
+        let value = f64::from_bits(value_bits);
+        self.losses.see(name, step, value);
         self.awaits_rule_metric &= self
             .stop_rule
             .as_ref()
-            .is_none_or(|rule| rule.metric != *name);
-        let Some(rule) = self.stop_rule.take_if(|rule| rule.ends(name, *step, value)) else {
+            .is_none_or(|rule| rule.metric != name);
+        let Some(rule) = self.stop_rule.take_if(|rule| rule.ends(name, step, value)) else {
             return;
         };
         self.met_rule = Some(format!("{rule} ({name} = {value} at step {step})"));

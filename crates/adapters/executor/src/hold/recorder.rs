@@ -9,7 +9,8 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 
-use types::{Record, RecordBody, encode_frame};
+use types::codec::Since;
+use types::{Record, RecordBody, RecordOrigin, Source, encode_frame};
 
 use self::desk::Desk;
 use self::writing::Writing;
@@ -73,6 +74,11 @@ impl Recorder {
 
     /// Numbers and frames a record and leaves it to be written. Dropped after a failure.
     pub(super) fn append(&mut self, body: RecordBody) {
+        self.append_from(Source::Printed, body);
+    }
+
+    /// Any other source than the console needs data level 9.
+    pub(super) fn append_from(&mut self, source: Source, body: RecordBody) {
         if self.failed {
             return;
         }
@@ -80,6 +86,10 @@ impl Recorder {
             sequence: self.next_sequence,
             at: wall_clock(),
             body,
+            origin: Since(RecordOrigin {
+                source,
+                attempt: None,
+            }),
         };
         self.next_sequence += 1;
         self.desk.leave(self.next_sequence, |frames| {

@@ -274,6 +274,11 @@ impl Supervisor {
                 } => self.ask_for_checkpoint(reason, request, (grace_ms, now_ms))?,
                 Request::Gpus(told) => self.sampler.tell_gpus(told, now_ms),
                 Request::Points { lot, points } => self.take_points(lot, points),
+                Request::Observe(_, lot, points) => {
+                    self.console.observe(points);
+                    self.subscribers
+                        .tell(&Notice::PointsTaken { lot, taken: true });
+                }
                 Request::Say(line) => say(&mut self.recorder, &line),
             }
         }

@@ -85,9 +85,11 @@ impl Packages {
                 .iter()
                 .map(|prefix| (PREFIX_VARIABLE.to_owned(), prefix.clone())),
         );
-        // `uv run` would otherwise build a second environment in the working tree.
-        variables.push(("UV_PROJECT_ENVIRONMENT".to_owned(), self.path.clone()));
-        variables.push(("UV_NO_SYNC".to_owned(), "1".to_owned()));
+        if self.uv_wrapper.is_none() {
+            // `uv run` would otherwise build a second environment in the working tree.
+            variables.push(("UV_PROJECT_ENVIRONMENT".to_owned(), self.path.clone()));
+            variables.push(("UV_NO_SYNC".to_owned(), "1".to_owned()));
+        }
         let lock = self.uv_lock_directory.clone();
         variables.extend(lock.map(|directory| (uv_wrapper::LOCK_VARIABLE.to_owned(), directory)));
         variables.push((VARIABLE.to_owned(), self.path.clone()));
@@ -248,7 +250,9 @@ fn packages_in(
         python_directory: provided.python.as_deref().map(text),
         installed: provided.built.packages.clone(),
         uv_directory: provided.uv_directory.as_deref().map(text),
-        uv_wrapper: uv_wrapper::directory(spec, &provided.path).map(|path| text(&path)),
+        uv_wrapper: uv_wrapper::directory(spec, &provided.path)
+            .filter(|_| provided.built.builder == "uv")
+            .map(|path| text(&path)),
         uv_lock_directory: uv_lock::lock_directory(spec).map(|path| text(&work.join(path))),
         project: None,
         activation: Activation::default(),
@@ -325,6 +329,7 @@ impl Notes {
         let mut sequence = writer.next_sequence;
         for line in lines {
             let record = Record {
+                origin: types::codec::Since::default(),
                 sequence,
                 at: wall_clock(),
                 body: RecordBody::Console {

@@ -7,6 +7,7 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use tokio::sync::oneshot;
+use types::codec::Requires;
 use types::{AttemptToken, MetricPoint};
 
 use super::attempt::Attempt;
@@ -71,7 +72,38 @@ impl Handle {
     ) -> Result<(), Error> {
         let attempt = self.attempt(token)?;
         for lot in points.chunks(LOT) {
-            add_lot(&attempt, lot).await?;
+            let points = lot.to_vec();
+            send_lot(&attempt, |lot| Request::Points {
+                lot,
+                points: points.clone(),
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Shows points to the attempt's stop rule and diagnosis, without recording them. An attempt that started below data level 9
+    /// ignores them.
+    ///
+    /// # Errors
+    /// As for [`Self::add_points`].
+    pub async fn observe_points(
+        &self,
+        token: &AttemptToken,
+        points: &[MetricPoint],
+    ) -> Result<(), Error> {
+        let attempt = self.attempt(token)?;
+        let directory = attempt.directory.clone();
+        let order = tokio::task::spawn_blocking(move || directory.read_order());
+        let order = order.await.map_err(Error::Task)??;
+        for lot in points
+            .chunks(LOT)
+            .filter(|_| order.as_ref().is_some_and(|order| *order.records_sources))
+        {
+            send_lot(&attempt, |number| {
+                Request::Observe(Requires, number, lot.to_vec())
+            })
+            .await?;
         }
         Ok(())
     }
@@ -91,7 +123,7 @@ impl Handle {
     }
 }
 
-async fn add_lot(attempt: &Attempt, points: &[MetricPoint]) -> Result<(), Error> {
+async fn send_lot(attempt: &Attempt, request: impl Fn(u64) -> Request) -> Result<(), Error> {
     let token = attempt.token;
     for _try in 0..TRIES {
         if attempt.has_ended() {
@@ -100,8 +132,7 @@ async fn add_lot(attempt: &Attempt, points: &[MetricPoint]) -> Result<(), Error>
         let (sender, answer) = oneshot::channel();
         let lot = attempt.lots.next.fetch_add(1, Ordering::Relaxed);
         attempt.lots.waiting().insert(lot, sender);
-        let points = points.to_vec();
-        send(attempt, Request::Points { lot, points }).await;
+        send(attempt, request(lot)).await;
         let answer = tokio::time::timeout(PATIENCE, answer).await;
         attempt.lots.waiting().remove(&lot);
         match answer {

@@ -341,6 +341,7 @@ fn order(
         segment_max_bytes: shared.config.segment_max_bytes,
         segment_max_age_ms: shared.config.segment_max_age.0,
         gpu_microdollars_per_hour: start.gpu_microdollars_per_hour,
+        records_sources: codec::Since(start.data_level >= 9),
     }
 }
 

@@ -198,7 +198,15 @@ mod tests {
         };
         let mut frame = Vec::new();
         let at = Timestamp(0);
-        encode_frame(&Record { sequence, at, body }, &mut frame);
+        encode_frame(
+            &Record {
+                sequence,
+                at,
+                body,
+                origin: types::codec::Since::default(),
+            },
+            &mut frame,
+        );
         writer.write(&frame, sequence + 1, 0).unwrap();
     }
 

@@ -43,6 +43,8 @@ pub struct StartAttempt {
     pub gpu_microdollars_per_hour: u64,
     /// Secrets that its command and the build of its environment get as variables.
     pub secrets: Vec<GivenSecret>,
+    /// The cluster's data level, which its records must not exceed.
+    pub data_level: u32,
 }
 
 /// Whether the supervisor reads metrics from a file of this name or path.

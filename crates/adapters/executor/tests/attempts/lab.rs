@@ -216,6 +216,7 @@ pub(crate) fn shell(script: &str) -> Vec<String> {
 pub(crate) fn start_of(number: u32, command: Vec<String>) -> StartAttempt {
     StartAttempt {
         memory_limit: None,
+        data_level: types::codec::DATA_LEVEL,
         gpu_microdollars_per_hour: 0,
         restored: None,
         earlier_outputs: None,

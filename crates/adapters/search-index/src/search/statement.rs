@@ -2,7 +2,7 @@
 
 use rusqlite::types::Value as Sql;
 use tracking::Id;
-use tracking::query::{Field, Filter, Operator, Order, Query, Value};
+use tracking::query::{Extreme, Field, Filter, Operator, Order, Query, Value};
 
 use crate::schema::{ATTRIBUTES, METRICS, PARAMETERS, Place, TAGS};
 use crate::write::key;
@@ -34,6 +34,7 @@ enum Type {
 enum Source<'a> {
     Column(&'static str, Type),
     Named(Place, &'a str),
+    Extreme(&'a str, Extreme),
 }
 
 fn source_of(field: &Field) -> Source<'_> {
@@ -42,6 +43,7 @@ fn source_of(field: &Field) -> Source<'_> {
         Field::Tag(name) => return Source::Named(TAGS, name),
         Field::Attribute(name) => return Source::Named(ATTRIBUTES, name),
         Field::Metric(name) => return Source::Named(METRICS, name),
+        Field::Extreme(name, extreme) => return Source::Extreme(name, *extreme),
         Field::Id => ("e.id", Type::Id),
         Field::Name => ("e.name", Type::Text),
         Field::State => ("e.state", Type::Text),
@@ -175,10 +177,30 @@ impl<'a> Statement<'a> {
         format!("?{}", self.values.len())
     }
 
+    /// An expression for [`Field::Extreme`].
+    fn extreme(&mut self, metric: &str, extreme: Extreme) -> String {
+        let (whole, metric) = (
+            self.bind(extreme.name_of(metric)),
+            self.bind(metric.to_owned()),
+        );
+        let column = match extreme {
+            Extreme::Min => "min",
+            Extreme::Max => "max",
+        };
+        format!(
+            "(SELECT iif(f.name = {whole}, f.number, f.{column}) FROM fields f
+              WHERE f.id = e.id AND f.section = 2 AND f.name IN ({whole}, {metric}) ORDER BY f.name DESC)"
+        )
+    }
+
     fn sort(&mut self, number: usize, order: &Order) {
         let ((table, section), name) = match source_of(&order.field) {
             Source::Column(column, _) => {
                 return self.keys.push((column.to_owned(), order.descending));
+            }
+            Source::Extreme(name, extreme) => {
+                let key = self.extreme(name, extreme);
+                return self.keys.push((key, order.descending));
             }
             Source::Named(place, name) => (place, name.to_owned()),
         };
@@ -256,6 +278,10 @@ impl<'a> Statement<'a> {
         let (place, name) = match source_of(field) {
             Source::Column(column, holds) => {
                 return self.compare((column, holds), operator, values);
+            }
+            Source::Extreme(name, extreme) => {
+                let column = self.extreme(name, extreme);
+                return self.compare((&column, Type::Number), operator, values);
             }
             Source::Named(place, name) => (place, self.bind(name.to_owned())),
         };

@@ -15,17 +15,20 @@ use crate::state::{ClusterState, Context};
 pub enum RaiseLevel {
     /// To level 8.
     To8(Requires<8>),
+    /// To level 9.
+    To9(Requires<9>),
 }
 
 impl RaiseLevel {
     /// To the highest level of this build.
-    pub const LATEST: Self = Self::To8(Requires);
+    pub const LATEST: Self = Self::To9(Requires);
 
     /// The level that it raises to.
     #[must_use]
     pub const fn level(self) -> u32 {
         match self {
             Self::To8(_) => 8,
+            Self::To9(_) => 9,
         }
     }
 

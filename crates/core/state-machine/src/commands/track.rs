@@ -6,7 +6,7 @@ use ::tracking::{Edit, Id, Kind};
 use ledger::{Action, Message, messages};
 use serde::{Deserialize, Serialize};
 use types::ExperimentSpec;
-use types::codec::Requires;
+use types::codec::{Requires, Since};
 
 use crate::commands::submit_experiment::{free_id, queue, refusal};
 use crate::outcome::{Outcome, RefusalCode};
@@ -37,6 +37,8 @@ pub struct Track {
     pub audited: bool,
     /// Schedules the run with this spec.
     pub submit: Option<ExperimentSpec>,
+    /// What the audit entry says instead of the names of the changed fields.
+    pub detail: Since<9, String>,
 }
 
 impl Track {
@@ -129,7 +131,10 @@ impl Track {
             return (Action::Created, messages::entity_created(&kind.noun(), &id));
         }
         let subjects: BTreeSet<_> = self.edits.iter().filter_map(Edit::subject).collect();
-        let subjects = Vec::from_iter(subjects).join(", ");
+        let subjects = match self.detail.as_str() {
+            "" => Vec::from_iter(subjects).join(", "),
+            detail => detail.to_owned(),
+        };
         (
             Action::Changed,
             messages::entity_edited(&kind.noun(), &id, &subjects),

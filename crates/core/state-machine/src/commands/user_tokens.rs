@@ -110,6 +110,12 @@ impl RemoveUser {
             state.user_tokens.remove(id);
             state.user_token_terms.remove(id);
         }
+        if state.data_level() >= 9 {
+            state
+                .tracking
+                .removed_users
+                .insert(self.user.clone(), context.index);
+        }
         let names: Vec<_> = ids.iter().map(ToString::to_string).collect();
         let mut detail = messages::user_removed(&self.user, &names.join(", "));
         if secrets > 0 {

@@ -17,6 +17,7 @@ pub(crate) fn track(target: Target, edits: Vec<Edit>) -> Track {
         edits,
         audited: true,
         submit: None,
+        detail: types::codec::Since::default(),
     }
 }
 

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ::tracking::query::{Field, Query};
-use ::tracking::{Change, Edit, Id, Kind, Status};
+use ::tracking::{Change, Edit, Entity, Id, Kind, Part, Status};
+use futures::future::join_all;
 use state_machine::{ArchiveContent, ClusterState, Command, Erase, NamedBlobs};
 use types::codec::{self, Requires};
 use types::{Author, BlobHash, SourceTree};
@@ -12,6 +13,7 @@ use types::{Author, BlobHash, SourceTree};
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::handle::Handle;
 use crate::records::outputs::file_of;
+use crate::records::registered::versions_of;
 use crate::replica::index::experiment_in;
 use crate::rpc::propose::small;
 use crate::storage::blobs::{blob_error, tree_blobs};
@@ -53,12 +55,21 @@ impl Handle {
                 "{id} has not ended: stop it first (`muster stop {id}`)"
             )));
         }
-        let models = Query::all(Kind::Model, vec![Field::Parent.equals(id)]);
-        let models = self.with_index(move |index, _| index.all(&models)).await?;
-        let mut ids: Vec<Id> = [id]
+        let (mut ids, mut not_reached) = self.related(id).await?;
+        // The points in journals become segments, which the plan then lists.
+        let writers = self.with_index(|index, _| index.writers()).await?;
+        let seals = writers
+            .iter()
+            .filter(|(id, _)| ids.contains(id))
+            .map(|(id, writer)| self.seal_on(writer, *id, true));
+        for error in join_all(seals.collect::<Vec<_>>())
+            .await
             .into_iter()
-            .chain(models.iter().map(|model| model.id))
-            .collect();
+            .filter_map(Result::err)
+        {
+            tracing::debug!(%error, "a journal is discarded when its node erases");
+        }
+        let state = self.inner.consensus.state();
         let mut own = self.tracked_blobs(&state, &mut ids).await?;
         own.extend(self.scheduled_blobs(ids.clone()).await?);
         let shared = self.take_shared(&state, &ids, &mut own).await?;
@@ -80,7 +91,50 @@ impl Handle {
         };
         self.propose(author, None, small(Command::Erase(erase))?)
             .await?;
-        Ok((id, Vec::from_iter(describe_shared(shared))))
+        not_reached.extend(describe_shared(shared));
+        Ok((id, not_reached))
+    }
+
+    /// The run, the runs that it started, their logged models and their registered versions; and what is derived from them and stays.
+    async fn related(&self, id: Id) -> Result<(Vec<Id>, Vec<String>), ServiceError> {
+        let found = self.with_index(move |index, _| {
+            let owner = index.entity(id, &[])?.map(|run| run.user);
+            let (mut ids, mut others, mut done) = (vec![id], Vec::new(), 0);
+            while let Some(parent) = ids.get(done).copied() {
+                done += 1;
+                let children = |kind| {
+                    index.all(
+                        &Query::all(kind, vec![Field::Parent.equals(parent)])
+                            .with(vec![Part::Attributes(Entity::QUEUE.to_owned())]),
+                    )
+                };
+                // A clone or a pipeline's step has a parent too, but a life of its own.
+                let (own, derived): (Vec<_>, Vec<_>) =
+                    children(Kind::Run)?.into_iter().partition(|run| {
+                        Some(&run.user) == owner.as_ref()
+                            && run.execution.is_none()
+                            && run.status != Status::Draft
+                            && run.attribute(Entity::QUEUE).is_empty()
+                    });
+                others.extend(derived.into_iter().map(|run| run.id.to_string()));
+                for entity in [
+                    own,
+                    children(Kind::Model)?,
+                    index.all(&versions_of(parent))?,
+                ]
+                .concat()
+                {
+                    if !ids.contains(&entity.id) {
+                        ids.push(entity.id);
+                    }
+                }
+            }
+            Ok((ids, others))
+        });
+        let (ids, others) = found.await?;
+        let others = (!others.is_empty())
+            .then(|| format!("experiments that were made from it: {}", others.join(", ")));
+        Ok((ids, Vec::from_iter(others)))
     }
 
     /// Every blob that a change of `ids` ever referenced, replaced files included. Adds the executions to `ids`.

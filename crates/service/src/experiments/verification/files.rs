@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use api::VerifiedOutput;
 use formats::events::{EventReader, is_event_file};
 use types::ExperimentSpec;
 
-use super::judge::{Key, Points};
+use super::judge::{DIFFERENT, Key, LEFT_OUT, Points};
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::views::outputs::holds;
@@ -61,28 +62,123 @@ impl Handle {
     }
 }
 
-/// Files that nobody named include logs, dated directories and checkpoints, which differ in every run. Of those, only the
-/// models that both runs have are compared.
-pub(super) fn keep_comparable(spec: &ExperimentSpec, (original, repeat): &mut (Files, Files)) {
+/// A path without its times and ids, which differ from run to run.
+fn pattern_of(path: &str) -> String {
+    let is_varying = |part: &str| part.chars().filter(char::is_ascii_digit).count() >= 6;
+    let (directory, name) = path.rsplit_once('/').unwrap_or(("", path));
+    let (mut parts, mut previous) = (Vec::new(), "");
+    for part in directory.split('/').filter(|part| !part.is_empty()) {
+        let is_model_id = previous == "models" && part.parse::<::tracking::Id>().is_ok();
+        parts.push(
+            if is_varying(part) || is_model_id {
+                "*"
+            } else {
+                part
+            }
+            .to_owned(),
+        );
+        previous = part;
+    }
+    let words: Vec<_> = name
+        .split(|letter: char| letter.is_ascii_digit())
+        .filter(|word| !word.is_empty())
+        .collect();
+    let lead = if name.starts_with(|letter: char| letter.is_ascii_digit()) {
+        "*"
+    } else {
+        ""
+    };
+    parts.push(if is_varying(name) {
+        format!("{lead}{}", words.join("*"))
+    } else {
+        name.to_owned()
+    });
+    parts.join("/")
+}
+
+/// Gives the same name to files of the two runs whose paths differ only in times and ids.
+pub(super) fn pair_by_pattern(original: &mut Files, repeat: &mut Files) {
+    let mut groups: BTreeMap<Key, [Vec<String>; 2]> = BTreeMap::new();
+    for (side, (own, other)) in [(&*original, &*repeat), (&*repeat, &*original)]
+        .into_iter()
+        .enumerate()
+    {
+        for (rank, path) in own.keys().filter(|key| !other.contains_key(key)) {
+            groups.entry((*rank, pattern_of(path))).or_default()[side].push(path.clone());
+        }
+    }
+    for ((rank, pattern), mut paths) in groups {
+        // Times are in order, but ids are not.
+        if pattern.contains("models/*/") {
+            for (paths, files) in paths.iter_mut().zip([&*original, &*repeat]) {
+                paths.sort_by_key(|path| files.get(&(rank, path.clone())));
+            }
+        }
+        for (number, pair) in (1..).zip(paths[0].iter().zip(&paths[1])) {
+            let name = if number == 1 {
+                pattern.clone()
+            } else {
+                pattern.replacen('*', &format!("*{number}"), 1)
+            };
+            for (files, path) in [(&mut *original, pair.0), (&mut *repeat, pair.1)] {
+                let content = files.remove(&(rank, path.clone()));
+                files.extend(content.map(|content| ((rank, name.clone()), content)));
+            }
+        }
+    }
+}
+
+/// Files that nobody named include logs and checkpoints, which hold times. Where those differ, they do not decide the verdict.
+pub(super) fn leave_out_incidental(spec: &ExperimentSpec, outputs: &mut [VerifiedOutput]) {
+    const WITH_TIMES: [&str; 13] = [
+        "out", "err", "db", "sqlite", "wandb", "lock", "pid", "prof", "pdf", "zip", "gz", "tar",
+        "xml",
+    ];
     let mut spec = spec.clone();
     spec.fill_paths();
     let (named, checkpoint) = (&spec.outputs.paths, &spec.policy.checkpoint_directory);
     let is_in =
         |path: &str, ancestor: &str| !ancestor.is_empty() && Path::new(path).starts_with(ancestor);
-    let is_named =
-        |path: &str| is_in(path, "artifacts") || named.iter().any(|name| is_in(path, name));
-    let is_implicit = |path: &str| named.is_empty() || is_in(path, checkpoint);
-    let common: BTreeSet<Key> = original
-        .keys()
-        .filter(|key| repeat.contains_key(key))
-        .cloned()
-        .collect();
-    let is_compared = |key: &Key| {
-        let path = key.1.as_str();
-        is_named(path)
-            || !is_implicit(path)
-            || (holds(path) == "model" && !is_in(path, checkpoint) && common.contains(key))
-    };
-    original.retain(|key, _| is_compared(key));
-    repeat.retain(|key, _| is_compared(key));
+    for output in outputs
+        .iter_mut()
+        .filter(|output| output.verdict == DIFFERENT)
+    {
+        let path = output.path.as_str();
+        let extension = Path::new(path)
+            .extension()
+            .and_then(|extension| extension.to_str());
+        let is_data = holds(path) == "model"
+            || path.ends_with(".pth.tar")
+            || holds(path) == "file"
+                && extension.is_some_and(|extension| !WITH_TIMES.contains(&extension));
+        let is_named = is_in(path, "artifacts") || named.iter().any(|name| is_in(path, name));
+        let is_selected = !named.is_empty() && !path.ends_with("/MLmodel");
+        if !is_named && (is_in(path, checkpoint) || !is_data && !is_selected) {
+            LEFT_OUT.clone_into(&mut output.verdict);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_and_ids_are_taken_out_of_paths() {
+        for (path, pattern) in [
+            (
+                "outputs/2026-12-27/10-51-57/model.pt",
+                "outputs/*/*/model.pt",
+            ),
+            (
+                "output/train/20261227-105157-resnet50-224/last.pth.tar",
+                "output/train/*/last.pth.tar",
+            ),
+            ("models/hf5zw5tj/model.pkl", "models/*/model.pkl"),
+            ("fold1/model_20261227_105157.pt", "fold1/model_*_*.pt"),
+            ("epoch12.pt", "epoch12.pt"),
+        ] {
+            assert_eq!(pattern_of(path), pattern);
+        }
+    }
 }

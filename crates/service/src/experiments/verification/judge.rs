@@ -17,6 +17,8 @@ pub(crate) const WITHIN: &str = "within-tolerance";
 pub(crate) const DIFFERENT: &str = "different";
 /// Not judged.
 pub(crate) const IGNORED: &str = "ignored";
+/// It differs or was not kept, and does not decide the verdict.
+pub(crate) const LEFT_OUT: &str = "left-out";
 /// Neither metrics nor outputs.
 pub(crate) const NOTHING: &str = "nothing-to-compare";
 
@@ -85,8 +87,7 @@ fn metric((rank, name): &Key, first: &Points, second: &Points, limits: &Limits) 
         IGNORED.clone_into(&mut seen.verdict);
         return seen;
     }
-    let mut greatest = 0.0_f64;
-    let mut verdict = IDENTICAL;
+    let (mut greatest, mut verdict) = (0.0_f64, IDENTICAL);
     for (&(step, a), &(other_step, b)) in first.iter().zip(second) {
         if step != other_step {
             seen.first_different_step = seen.first_different_step.or(Some(step));
@@ -134,8 +135,34 @@ fn metric((rank, name): &Key, first: &Points, second: &Points, limits: &Limits) 
             (a, b) => format!("{a} points, then {b}"),
         };
     }
+    if verdict == DIFFERENT
+        && is_timing(name)
+        && limits.metrics.iter().all(|(known, _)| known != name)
+    {
+        verdict = LEFT_OUT;
+        "it measures time or the machine".clone_into(&mut seen.note);
+    }
     verdict.clone_into(&mut seen.verdict);
     seen
+}
+
+/// Whether a metric's name says that it measures a duration, a speed or the machine.
+fn is_timing(name: &str) -> bool {
+    const LAST_WORDS: &str =
+        "time runtime walltime duration elapsed latency throughput second seconds sec secs ms fps";
+    const GROUPS: [&str; 5] = ["time/", "timing/", "system/", ":monitor:", "perf/"];
+    let name = name.to_lowercase();
+    let name = name
+        .strip_prefix("run ")
+        .and_then(|rest| rest.split_once('/'))
+        .map_or(&*name, |(_, name)| name);
+    let last = name
+        .rsplit(|letter: char| !letter.is_alphanumeric())
+        .next()
+        .unwrap_or_default();
+    LAST_WORDS.split(' ').any(|word| word == last)
+        || name.ends_with("/s")
+        || GROUPS.iter().any(|group| name.starts_with(group))
 }
 
 /// All outputs of both; each says what is there: a hash, or where a link leads.
@@ -164,8 +191,33 @@ pub(crate) fn outputs(
     judged.collect()
 }
 
-/// The verdict over all, and a sentence that says it.
+/// The verdict over all, and a sentence that says it and names what it does not cover.
 pub(crate) fn verdict(
+    end: Option<&Difference>,
+    metrics: &[VerifiedMetric],
+    outputs: &[VerifiedOutput],
+) -> (&'static str, String) {
+    /// The report lists the others.
+    const NAMED: usize = 10;
+    let (verdict, mut sentence) = verdict_of_compared(end, metrics, outputs);
+    let all = metrics.iter().map(|metric| (&metric.verdict, &metric.name));
+    let all = all.chain(outputs.iter().map(|output| (&output.verdict, &output.path)));
+    let left_out = all.filter(|(verdict, _)| *verdict == LEFT_OUT || *verdict == IGNORED);
+    let mut names: Vec<String> = left_out.map(|(_, name)| name.clone()).collect();
+    if names.len() > NAMED {
+        let more = names.split_off(NAMED).len();
+        names.push(format!("and {more} more"));
+    }
+    if !names.is_empty() {
+        sentence.push_str(&format!(
+            "; left out, and not shown to be the same: {}",
+            names.join(", ")
+        ));
+    }
+    (verdict, sentence)
+}
+
+fn verdict_of_compared(
     end: Option<&Difference>,
     metrics: &[VerifiedMetric],
     outputs: &[VerifiedOutput],
@@ -175,7 +227,7 @@ pub(crate) fn verdict(
         metrics.chain(outputs.iter().map(|output| output.verdict.as_str()))
     };
     let count = |wanted: &str| verdicts().filter(|verdict| *verdict == wanted).count();
-    let judged = verdicts().count() - count(IGNORED);
+    let judged = verdicts().count() - count(IGNORED) - count(LEFT_OUT);
     if let Some(end) = end {
         let sentence = format!("it ended otherwise: {}, then {}", end.original, end.repeat);
         return (DIFFERENT, sentence);

@@ -159,6 +159,7 @@ mod tests {
 
     fn records(texts: &[&'static str]) -> Vec<Record> {
         let record = |(sequence, text): (u64, &&'static str)| Record {
+            origin: types::codec::Since::default(),
             sequence,
             at: Timestamp(0),
             body: match text.is_empty() {

@@ -1,6 +1,7 @@
 //! `muster metrics`.
 
-use api::{GroupMemberView, GroupView, MetricsView, SeriesView};
+use api::{GroupMemberView, GroupView, MetricsView, PointPage, PointView, PointsView, SeriesView};
+use bytes::Bytes;
 
 use super::{Session, sweep_members};
 use crate::client::{encode, parse};
@@ -38,13 +39,13 @@ pub struct Arguments {
         allow_negative_numbers = true
     )]
     to: Option<i64>,
-    /// Maximum number of points, 2 to 2000. Longer curves are downsampled (default: 20, or 200 with --csv or --json)
+    /// Maximum number of points, 2 to 2000. Longer curves are downsampled (default: 20, or every point with --csv or --json)
     #[arg(long, value_name = "NUMBER", requires = "name")]
     points: Option<u32>,
-    /// Attempt number (default: the last)
+    /// Show only what this attempt recorded
     #[arg(long, value_name = "NUMBER")]
     attempt: Option<u32>,
-    /// Rank of a multi-node experiment (default 0)
+    /// Rank of a multi-node experiment (default: the first that has metrics)
     #[arg(long, value_name = "NUMBER")]
     rank: Option<u32>,
     /// Print CSV
@@ -66,13 +67,10 @@ impl Arguments {
 }
 
 pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), Error> {
-    let is_for_people = !session.terminal.json && !arguments.csv;
     if let Some(sweep) = sweep_members::sweep(&arguments.experiment, session).await? {
         return run_for_sweep(&sweep, arguments, session).await;
     }
-    let bytes = session
-        .read(&path(&arguments.experiment, arguments, is_for_people))
-        .await?;
+    let bytes = read(&arguments.experiment, arguments, session).await?;
     match (&arguments.name, arguments.csv) {
         (None, true) => {
             let view: MetricsView = parse(&bytes, "metrics")?;
@@ -87,17 +85,71 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
     }
 }
 
+/// The summaries or the curve of one experiment, as JSON. An export without `--points` has a row for every point.
+async fn read(experiment: &str, arguments: &Arguments, session: &Session) -> Result<Bytes, Error> {
+    #[derive(serde::Deserialize)]
+    struct Warned {
+        #[serde(default)]
+        warnings: Vec<String>,
+    }
+
+    let is_for_people = !session.terminal.json && !arguments.csv;
+    let path = path(experiment, arguments, is_for_people);
+    let bytes = session.read(&path).await?;
+    for warning in parse::<Warned>(&bytes, "metrics")?.warnings {
+        session.terminal.warn(&output::amounts::plain(&warning));
+    }
+    if is_for_people || arguments.name.is_none() || arguments.points.is_some() {
+        return Ok(bytes);
+    }
+    let mut view: SeriesView = parse(&bytes, "a metric")?;
+    if view.points.iter().all(|points| points.count == 1) {
+        return Ok(bytes);
+    }
+
+    let (_, query) = path.split_once('?').unwrap_or_default();
+    let first = format!("/experiments/{}/metrics/points?{query}", view.experiment);
+    let shown: u64 = std::mem::take(&mut view.points)
+        .iter()
+        .map(|points| points.count)
+        .sum();
+    let mut next = Some(first.clone());
+    while let Some(path) = next {
+        let page: PointPage = parse(&session.read(&path).await?, "points")?;
+        view.points.extend(page.points.into_iter().map(single));
+        next = page
+            .cursor
+            .map(|cursor| format!("{first}&cursor={}", encode(&cursor)));
+    }
+    view.total = view.total - shown + view.points.len() as u64;
+    Ok(serde_json::to_vec(&view)
+        .expect("it has text keys only")
+        .into())
+}
+
+fn single(PointView { step, at, value }: PointView) -> PointsView {
+    PointsView {
+        count: 1,
+        nans: u64::from(value.is_nan()),
+        first_step: step,
+        last_step: step,
+        first_at: at,
+        last_at: at,
+        last: value,
+        min: value,
+        min_step: step,
+        max: value,
+        max_step: step,
+        mean: value,
+    }
+}
+
 async fn run_for_sweep(
     sweep: &GroupView,
     arguments: &Arguments,
     session: &Session,
 ) -> Result<(), Error> {
-    let is_for_people = !session.terminal.json && !arguments.csv;
-    let read = async |member: &GroupMemberView| {
-        session
-            .read(&path(&member.id, arguments, is_for_people))
-            .await
-    };
+    let read = async |member: &GroupMemberView| read(&member.id, arguments, session).await;
     let answers = sweep_members::for_each(sweep, session, read).await?;
     let (mut parts, mut views, mut documents) = (Vec::new(), Vec::new(), Vec::new());
     for (member, bytes) in &answers {

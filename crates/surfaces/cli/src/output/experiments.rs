@@ -107,6 +107,7 @@ pub(crate) mod tests {
         let node = (state == "running").then(|| node("n2"));
         ExperimentSummary {
             id: id.into(),
+            edited: false,
             name: "digits".into(),
             state: state.into(),
             user: "ana".into(),

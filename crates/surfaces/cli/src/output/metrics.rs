@@ -197,6 +197,7 @@ mod tests {
     #[test]
     fn each_metric_has_a_line_for_people_and_for_programs() {
         let view = MetricsView {
+            warnings: Vec::new(),
             experiment: "0a1b2c3d".into(),
             attempt: 1,
             rank: 0,
@@ -217,6 +218,7 @@ mod tests {
     #[test]
     fn a_series_says_how_much_of_it_is_shown() {
         let view = SeriesView {
+            warnings: Vec::new(),
             experiment: "0a1b2c3d".into(),
             attempt: 1,
             rank: 0,

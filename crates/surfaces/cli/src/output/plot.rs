@@ -15,17 +15,27 @@ const MARGIN: u32 = 14;
 #[expect(clippy::cast_possible_truncation, reason = "the library draws in f32")]
 pub(crate) fn plot(view: &SeriesView, look: &Look) -> String {
     let start = view.points.first().map_or(0, |point| point.first_at);
-    let (axis, x): (_, &dyn Fn(&PointsView) -> f32) = match view.by.as_str() {
-        "time" => ("seconds", &|point| {
-            point.last_at.saturating_sub(start) as f32 / 1e3
-        }),
-        _ => ("step", &|point| point.last_step as f32),
+    let is_by_time = view.by == "time";
+    let axis = if is_by_time { "seconds" } else { "step" };
+    let x = |points: &PointsView, step: i64| match is_by_time {
+        true => points.last_at.saturating_sub(start) as f32 / 1e3,
+        false => step as f32,
     };
     let mut points: Vec<_> = view
         .points
         .iter()
-        .map(|point| (x(point), point.mean as f32))
+        .flat_map(|points| {
+            // Only recorded values are drawn. The times of the extremes are not known.
+            let mut shown = [
+                (points.min_step, points.min),
+                (points.max_step, points.max),
+                (points.last_step, points.last),
+            ];
+            shown.sort_by_key(|(step, _)| *step);
+            shown.map(|(step, value)| (x(points, step), value as f32))
+        })
         .collect();
+    points.dedup();
     points.retain(|(_, y)| y.is_finite());
     let (Some(first), Some(last)) = (points.first(), points.last()) else {
         return format!("{} has no finite values to plot\n", plain(&view.name));

@@ -26,8 +26,7 @@ pub(super) async fn answer(api: &Api, request: Request) -> Response {
         let body = read_whole(Request::from_parts(parts, body), MAX_BODY_BYTES).await;
         let body = body.map_err(|refusal| Error::invalid(refusal.into_message()))?;
         if !body.is_empty() {
-            input = serde_json::from_slice(&body)
-                .map_err(|error| Error::invalid(format!("the body is not JSON: {error}")))?;
+            input = service::parse_json(&body)?;
         }
         Ok(json_response(
             200,

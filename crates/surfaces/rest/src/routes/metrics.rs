@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use api::{MetricsView, PointsAccepted, PointsRequest, SeriesView};
+use api::{MetricsView, PointPage, PointsAccepted, PointsRequest, SeriesView};
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
 use serde::Deserialize;
@@ -25,9 +25,9 @@ use crate::identity::{Authenticated, Reporter};
 #[serde(deny_unknown_fields, default)]
 #[into_params(parameter_in = Query)]
 pub(super) struct MetricsQuery {
-    /// Number of the attempt; by default the last.
+    /// Only this attempt; by default the result of all.
     attempt: Option<u32>,
-    /// Rank of an attempt on several nodes; by default the first, 0.
+    /// Rank of an attempt on several nodes; by default the first that has metrics.
     rank: Option<u32>,
     /// How current the list of attempts must be; `stale` needs no majority.
     #[param(inline)]
@@ -43,6 +43,42 @@ pub(super) enum By {
     Step,
     /// Milliseconds since the Unix epoch.
     Time,
+}
+
+impl From<By> for Axis {
+    fn from(by: By) -> Self {
+        match by {
+            By::Step => Self::Step,
+            By::Time => Self::Time,
+        }
+    }
+}
+
+/// Which page of which metric.
+#[derive(Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct PointsQuery {
+    /// The metric.
+    name: String,
+    /// The order; by default `step`.
+    #[serde(default)]
+    #[param(inline)]
+    by: By,
+    /// The first step or time.
+    from: Option<i64>,
+    /// The last step or time.
+    to: Option<i64>,
+    /// The `cursor` of the previous page.
+    cursor: Option<String>,
+    /// Only this attempt; by default the result of all.
+    attempt: Option<u32>,
+    /// Rank of an attempt on several nodes; by default the first that has metrics.
+    rank: Option<u32>,
+    /// How current the list of attempts must be; `stale` needs no majority.
+    #[serde(default)]
+    #[param(inline)]
+    consistency: Consistency,
 }
 
 /// Which points of which metric.
@@ -62,9 +98,9 @@ pub(super) struct SeriesQuery {
     to: Option<i64>,
     /// At most so many points, 2 to 2,000; 200 by default.
     points: Option<u32>,
-    /// Number of the attempt; by default the last.
+    /// Only this attempt; by default the result of all.
     attempt: Option<u32>,
-    /// Rank of an attempt on several nodes; by default the first, 0.
+    /// Rank of an attempt on several nodes; by default the first that has metrics.
     rank: Option<u32>,
     /// How current the list of attempts must be; `stale` needs no majority.
     #[serde(default)]
@@ -106,10 +142,7 @@ pub(super) async fn metric_series(
     let options = SeriesOptions {
         attempt: query.attempt,
         rank: query.rank,
-        by: match query.by {
-            By::Step => Axis::Step,
-            By::Time => Axis::Time,
-        },
+        by: query.by.into(),
         from: query.from,
         to: query.to,
         points: query.points,
@@ -117,6 +150,35 @@ pub(super) async fn metric_series(
     };
     let series = api.service.series(&caller.0, &id, &query.name, &options);
     Ok(axum::Json(series.await?).into_response())
+}
+
+/// Every point of one metric, in pages of 50,000.
+#[utoipa::path(get, path = "/api/v1/experiments/{id}/metrics/points", tag = "experiments",
+    params(("id" = String, Path, description = "Id, unique prefix, or name"), PointsQuery),
+    responses((status = 200, description = "A page", body = PointPage)))]
+pub(super) async fn metric_points(
+    State(api): State<Arc<Api>>,
+    caller: Authenticated,
+    Path(id): Path<String>,
+    Parameters(query): Parameters<PointsQuery>,
+) -> Result<Response, Refusal> {
+    let options = SeriesOptions {
+        attempt: query.attempt,
+        rank: query.rank,
+        by: query.by.into(),
+        from: query.from,
+        to: query.to,
+        points: None,
+        stale: query.consistency == Consistency::Stale,
+    };
+    let page = api.service.metric_points(
+        &caller.0,
+        &id,
+        &query.name,
+        &options,
+        query.cursor.as_deref(),
+    );
+    Ok(axum::Json(page.await?).into_response())
 }
 
 /// Adds points of metrics to what the attempt that runs has reported. A person may do so for own experiments; the job itself

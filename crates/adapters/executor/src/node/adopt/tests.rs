@@ -29,6 +29,7 @@ fn order(token: AttemptToken, boot_id: u64) -> Order {
         segment_max_bytes: 1,
         segment_max_age_ms: 1,
         gpu_microdollars_per_hour: 0,
+        records_sources: codec::Since(false),
     })
 }
 

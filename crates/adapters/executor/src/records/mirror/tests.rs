@@ -21,7 +21,15 @@ fn frames(numbers: std::ops::Range<u64>) -> Vec<u8> {
             bytes: Bytes::from(format!("line {sequence}\n")),
         };
         let at = Timestamp(sequence);
-        encode_frame(&Record { sequence, at, body }, &mut bytes);
+        encode_frame(
+            &Record {
+                sequence,
+                at,
+                body,
+                origin: types::codec::Since::default(),
+            },
+            &mut bytes,
+        );
     }
     bytes
 }

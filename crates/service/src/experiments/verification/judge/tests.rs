@@ -110,7 +110,10 @@ fn the_verdict_is_that_of_the_worst_and_names_it() {
     let other = outputs(&original, &repeat, &limits);
     let (word, sentence) = verdict(None, &good, &other);
     assert_eq!(word, DIFFERENT);
-    assert_eq!(sentence, "model.pt is different, and so are 1 more of 3");
+    assert_eq!(
+        sentence,
+        "model.pt is different, and so are 1 more of 3; left out, and not shown to be the same: log.txt"
+    );
     let end = Difference {
         what: "end".to_owned(),
         original: "finished".to_owned(),

@@ -67,10 +67,12 @@ export function curve(
   smoothing: number,
 ): Pick<Line, "x" | "y" | "band"> {
   const { points } = series;
-  const values = (name: "mean" | "min" | "max") => points.map((point) => finite(point[name]));
+  const values = (name: "min" | "max") => points.map((point) => finite(point[name]));
+  // Only recorded values are drawn. A NaN among them leaves a gap, except at the end, which shows the last value.
+  const shown = points.map((point, place) => (point.nans > 0 && place < points.length - 1 ? null : finite(point.last)));
   return {
     x: points.map((point) => (series.by === "time" ? (point.last_at - origin) / 1000 : point.last_step)),
-    y: smooth(values("mean"), smoothing),
+    y: smooth(shown, smoothing),
     band: [values("min"), values("max")],
   };
 }

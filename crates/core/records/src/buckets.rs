@@ -4,37 +4,36 @@
 //! Where the points begin and end is not known before the last has been read. So buckets are narrow at first, and whenever
 //! there are too many, each two neighbours become one: widths are powers of two.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-/// A value of a metric.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct Point {
-    /// As the job counts.
-    pub(crate) step: i64,
-    /// Wall clock of its node.
-    pub(super) at: u64,
-    pub(crate) value: f64,
-}
+use tracking::Summary;
+
+use crate::{Axis, Point};
 
 /// Points of about the same place.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Bucket {
+pub struct Bucket {
     /// Points in it.
-    pub(super) count: u64,
+    pub count: u64,
     /// Of these no number.
-    pub(super) nans: u64,
-    pub(super) first: Point,
-    pub(super) last: Point,
+    pub nans: u64,
+    /// The first along the axis.
+    pub first: Point,
+    /// The last along the axis.
+    pub last: Point,
     /// The least; that of the first point if none is a number.
-    pub(super) min: Point,
+    pub min: Point,
     /// The greatest; likewise.
-    pub(super) max: Point,
+    pub max: Point,
     /// Of those that are numbers.
     sum: f64,
 }
 
 impl Bucket {
-    pub(super) fn of(point: Point) -> Self {
+    /// A single point.
+    #[must_use]
+    pub fn of(point: Point) -> Self {
         let is_nan = point.value.is_nan();
         Self {
             count: 1,
@@ -48,7 +47,8 @@ impl Bucket {
     }
 
     /// The mean of those that are numbers; NaN if none is.
-    pub(super) fn mean(&self) -> f64 {
+    #[must_use]
+    pub fn mean(&self) -> f64 {
         let numbers = self.count - self.nans;
         #[expect(
             clippy::cast_precision_loss,
@@ -58,51 +58,70 @@ impl Bucket {
         self.sum / numbers
     }
 
-    /// Takes in what came after it.
-    pub(super) fn add(&mut self, later: &Self) {
-        self.count += later.count;
-        self.nans += later.nans;
-        self.last = later.last;
-        self.sum += later.sum;
-        let is_less = |one: f64, other: f64| one < other || other.is_nan();
-        if is_less(later.min.value, self.min.value) {
-            self.min = later.min;
-        }
-        if later.max.value > self.max.value || self.max.value.is_nan() {
-            self.max = later.max;
+    /// The last, least and greatest value.
+    #[must_use]
+    pub const fn summary(&self) -> Summary {
+        Summary {
+            last: self.last.sample(),
+            min_bits: self.min.value.to_bits(),
+            max_bits: self.max.value.to_bits(),
         }
     }
-}
 
-/// What is along the axis.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Axis {
-    /// Steps, as the job counts them.
-    #[default]
-    Step,
-    /// Milliseconds of the wall clock.
-    Time,
-}
-
-impl Axis {
-    fn place(self, point: &Point) -> i64 {
-        match self {
-            Self::Step => point.step,
-            Self::Time => i64::try_from(point.at).unwrap_or(i64::MAX),
+    /// Adds other points. An extreme that occurs several times is at its first place.
+    pub fn add(&mut self, other: &Self, axis: Axis) {
+        self.count += other.count;
+        self.nans += other.nans;
+        self.sum += other.sum;
+        let is_before = |one: &Point, other: &Point| one.key(axis) < other.key(axis);
+        if is_before(&other.first, &self.first) {
+            self.first = other.first;
+        }
+        if is_before(&self.last, &other.last) {
+            self.last = other.last;
+        }
+        for (own, new, better) in [
+            (&mut self.min, other.min, Ordering::Less),
+            (&mut self.max, other.max, Ordering::Greater),
+        ] {
+            let is_better = match (new.value.is_nan(), own.value.is_nan()) {
+                (false, false) if new.value.total_cmp(&own.value).is_ne() => {
+                    new.value.total_cmp(&own.value) == better
+                }
+                (false, false) | (true, true) => is_before(&new, own),
+                (_, own_is_nan) => own_is_nan,
+            };
+            if is_better {
+                *own = new;
+            }
         }
     }
 }
 
 /// Part of an axis, both ends included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Range {
-    pub(super) from: i64,
-    pub(super) to: i64,
+pub struct Range {
+    /// The first place.
+    pub from: i64,
+    /// The last place.
+    pub to: i64,
 }
 
-/// Takes points in the order in which they came.
+impl Range {
+    /// The whole axis.
+    pub const ALL: Self = Self {
+        from: i64::MIN,
+        to: i64::MAX,
+    };
+
+    pub(crate) fn contains(self, place: i64) -> bool {
+        (self.from..=self.to).contains(&place)
+    }
+}
+
+/// Takes points in any order.
 #[derive(Clone, Debug)]
-pub(super) struct Buckets {
+pub struct Buckets {
     axis: Axis,
     range: Range,
     most: usize,
@@ -110,12 +129,13 @@ pub(super) struct Buckets {
     width_bits: u32,
     buckets: BTreeMap<i64, Bucket>,
     /// All points, in the range or not.
-    pub(super) seen: u64,
+    pub seen: u64,
 }
 
 impl Buckets {
     /// At most `most` buckets, at least two.
-    pub(super) fn new(axis: Axis, range: Range, most: usize) -> Self {
+    #[must_use]
+    pub fn new(axis: Axis, range: Range, most: usize) -> Self {
         Self {
             axis,
             range,
@@ -126,10 +146,11 @@ impl Buckets {
         }
     }
 
-    pub(super) fn push(&mut self, point: Point) {
+    /// Adds a point.
+    pub fn push(&mut self, point: Point) {
         self.seen += 1;
-        let place = self.axis.place(&point);
-        if !(self.range.from..=self.range.to).contains(&place) {
+        let place = point.key(self.axis)[0];
+        if !self.range.contains(place) {
             return;
         }
         self.put(place >> self.width_bits, &Bucket::of(point));
@@ -143,13 +164,19 @@ impl Buckets {
 
     fn put(&mut self, place: i64, new: &Bucket) {
         match self.buckets.get_mut(&place) {
-            Some(known) => known.add(new),
+            Some(known) => known.add(new, self.axis),
             None => drop(self.buckets.insert(place, *new)),
         }
     }
 
+    /// Whether each bucket is a single step or millisecond.
+    #[must_use]
+    pub const fn is_exact(&self) -> bool {
+        self.width_bits == 0
+    }
+
     /// Those that have points, along the axis.
-    pub(super) fn buckets(&self) -> impl Iterator<Item = &Bucket> {
+    pub fn buckets(&self) -> impl Iterator<Item = &Bucket> {
         self.buckets.values()
     }
 }
@@ -158,14 +185,16 @@ impl Buckets {
 mod tests {
     use super::*;
 
-    const ALL: Range = Range {
-        from: i64::MIN,
-        to: i64::MAX,
-    };
+    const ALL: Range = Range::ALL;
 
     fn point(step: i64, value: f64) -> Point {
         let at = u64::try_from(step.max(0)).unwrap().saturating_mul(10);
-        Point { step, at, value }
+        Point {
+            step,
+            at,
+            value,
+            sequence: None,
+        }
     }
 
     #[test]
@@ -225,13 +254,16 @@ mod tests {
     fn what_is_no_number_is_counted_and_hides_nothing() {
         let mut buckets = Buckets::new(Axis::Time, ALL, 2);
         for (step, value) in [(1, f64::NAN), (2, 3.0), (3, 1.0), (4, f64::NAN)] {
-            buckets.push(Point { step, at: 5, value });
+            buckets.push(Point {
+                at: 5,
+                ..point(step, value)
+            });
         }
         let one = buckets.buckets().next().unwrap();
         assert_eq!((one.count, one.nans), (4, 2));
         assert_eq!((one.min.value, one.max.value, one.mean()), (1.0, 3.0, 2.0));
         let mut all_nan = Bucket::of(point(1, f64::NAN));
-        all_nan.add(&Bucket::of(point(2, f64::NAN)));
+        all_nan.add(&Bucket::of(point(2, f64::NAN)), Axis::Step);
         assert!(all_nan.mean().is_nan() && all_nan.min.value.is_nan());
     }
 }

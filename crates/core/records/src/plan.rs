@@ -1,0 +1,231 @@
+//! Decides which points make up each metric. `docs/guide/metrics.md` states these rules for users.
+
+use std::collections::BTreeMap;
+
+use types::Source;
+
+use crate::{Bucket, Stream, Survey, Timeline};
+
+/// For each metric, the streams that count, each with the step from which a later attempt replaces it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Plan(BTreeMap<String, Vec<(Stream, Option<i64>)>>);
+
+/// Of the sources that have points of a metric, only those with the highest precedence count.
+const fn precedence(source: Source) -> u8 {
+    match source {
+        Source::File => 0,
+        Source::Printed | Source::Api => 1,
+        Source::Client => 2,
+    }
+}
+
+impl Plan {
+    /// The result of the run: its last attempt, what that continues, and what was logged from outside.
+    #[must_use]
+    pub fn result(survey: &Survey, timeline: &Timeline) -> Self {
+        let [of_job, of_clients] =
+            [false, true].map(|is_client| lineage(survey, timeline, is_client));
+        Self::of(survey, |stream| match stream.source {
+            Source::Client => stream.attempt == 0 || of_clients.contains(&stream.attempt),
+            Source::Printed | Source::Api | Source::File => of_job.contains(&stream.attempt),
+        })
+    }
+
+    /// What one attempt recorded.
+    #[must_use]
+    pub fn attempt(survey: &Survey, number: u32) -> Self {
+        Self::of(survey, |stream| stream.attempt == number)
+    }
+
+    fn of(survey: &Survey, counts: impl Fn(Stream) -> bool) -> Self {
+        let metrics = survey.0.iter().filter_map(|(name, streams)| {
+            let mut streams: Vec<_> = streams
+                .iter()
+                .filter(|(stream, _)| counts(*stream))
+                .collect();
+            let highest = streams
+                .iter()
+                .map(|(stream, _)| precedence(stream.source))
+                .max()?;
+            streams.retain(|(stream, _)| precedence(stream.source) == highest);
+
+            let cut = |(own, points): &(Stream, Bucket)| {
+                let later = streams
+                    .iter()
+                    .filter(|(other, _)| own.attempt > 0 && other.attempt > own.attempt);
+                let cut = later.map(|(_, points)| points.first.step).min();
+                let is_replaced = cut.is_some_and(|cut| cut <= points.first.step);
+                (!is_replaced).then_some((*own, cut.filter(|cut| *cut <= points.last.step)))
+            };
+            Some((
+                name.clone(),
+                streams.iter().filter_map(|stream| cut(stream)).collect(),
+            ))
+        });
+        Self(metrics.collect())
+    }
+
+    /// Whether a point counts.
+    #[must_use]
+    pub fn keeps(&self, name: &str, stream: Stream, step: i64) -> bool {
+        let mut streams = self.0.get(name).into_iter().flatten();
+        streams.any(|(kept, cut)| *kept == stream && cut.is_none_or(|cut| step < cut))
+    }
+
+    /// Whether it keeps only a part of some stream.
+    #[must_use]
+    pub fn has_cuts(&self) -> bool {
+        self.0.values().flatten().any(|(_, cut)| cut.is_some())
+    }
+
+    /// Whether the run has this metric.
+    #[must_use]
+    pub fn has(&self, name: &str) -> bool {
+        self.0.contains_key(name)
+    }
+
+    /// Whether the run has no metrics.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+/// The last attempt and those that it continues, for the points of clients or for the others.
+fn lineage(survey: &Survey, timeline: &Timeline, is_client: bool) -> Vec<u32> {
+    let first_step = |streams: &[(Stream, Bucket)], attempts: &[u32]| {
+        let own = streams.iter().filter(|(stream, _)| {
+            (stream.source == Source::Client) == is_client && attempts.contains(&stream.attempt)
+        });
+        own.map(|(_, points)| points.first.step).min()
+    };
+    let mut lineages = BTreeMap::<u32, Vec<u32>>::new();
+    let mut with_points = Vec::new();
+    for span in &timeline.0 {
+        let number = span.token.attempt;
+        let has_points =
+            (survey.0.values()).any(|streams| first_step(streams, &[number]).is_some());
+        // A job that keeps its checkpoints itself shows only by its steps that it resumed.
+        let starts_later = survey.0.values().any(|streams| {
+            let steps = first_step(streams, &[number]).zip(first_step(streams, &with_points));
+            steps.is_some_and(|(own, earlier)| own > earlier)
+        });
+        let mut lineage = match span.restored_from.and_then(|from| lineages.get(&from)) {
+            // An attempt that logs to other runs leaves this one as it is.
+            _ if is_client && !has_points => with_points.clone(),
+            Some(restored) => restored.clone(),
+            None if starts_later => with_points.clone(),
+            None => Vec::new(),
+        };
+        lineage.push(number);
+        if has_points {
+            with_points.clone_from(&lineage);
+        }
+        lineages.insert(number, lineage);
+    }
+    lineages.into_values().next_back().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use types::Timestamp;
+
+    use super::*;
+    use crate::{AttemptSpan, Point};
+
+    /// Attempt, source, metric and steps.
+    type Logged = (u32, Source, &'static str, std::ops::Range<i64>);
+
+    /// The points that count, as `metric step@attempt`. `restored` has an item for each attempt.
+    fn result(restored: &[Option<u32>], logged: &[Logged]) -> String {
+        let span = |(attempt, restored_from): (u32, &Option<u32>)| AttemptSpan {
+            token: crate::timeline::token(attempt),
+            restored_from: *restored_from,
+            placed_at: Timestamp(0),
+            ended_at: None,
+        };
+        let timeline = Timeline((1..).zip(restored).map(span).collect());
+        let points = || {
+            logged.iter().flat_map(|(attempt, source, name, steps)| {
+                let stream = Stream {
+                    attempt: *attempt,
+                    source: *source,
+                };
+                steps.clone().map(move |step| (*name, stream, step))
+            })
+        };
+        let mut survey = Survey::default();
+        for (name, stream, step) in points() {
+            survey.add(
+                name,
+                stream,
+                Point {
+                    step,
+                    at: 0,
+                    value: 0.0,
+                    sequence: None,
+                },
+            );
+        }
+        let plan = Plan::result(&survey, &timeline);
+        let kept = points().filter(|(name, stream, step)| plan.keeps(name, *stream, *step));
+        let kept: Vec<_> = kept
+            .map(|(name, stream, step)| format!("{name}{step}@{}", stream.attempt))
+            .collect();
+        kept.join(" ")
+    }
+
+    #[test]
+    fn a_restart_replaces_every_curve_and_a_resume_only_the_steps_that_it_repeats() {
+        for source in [Source::Printed, Source::File, Source::Client] {
+            let after = |restored, steps| {
+                let logged = [
+                    (1, source, "a", 0..4),
+                    (1, source, "b", 0..1),
+                    (2, source, "a", steps),
+                ];
+                result(&[None, restored], &logged)
+            };
+            assert_eq!(after(None, 0..2), "a0@2 a1@2");
+            assert_eq!(after(None, 2..3), "a0@1 a1@1 b0@1 a2@2");
+            assert_eq!(after(Some(1), 0..1), "b0@1 a0@2");
+        }
+    }
+
+    #[test]
+    fn an_attempt_whose_work_was_lost_is_left_out() {
+        let logged = [
+            (1, Source::Client, "a", 0..2),
+            (2, Source::Client, "b", 2..3),
+            (3, Source::Client, "a", 2..3),
+        ];
+        assert_eq!(result(&[None, Some(1), Some(1)], &logged), "a0@1 a1@1 a2@3");
+        let again = [
+            (1, Source::File, "a", 0..1),
+            (2, Source::File, "a", 1..3),
+            (3, Source::File, "a", 1..2),
+        ];
+        assert_eq!(result(&[None; 3], &again), "a0@1 a1@3");
+    }
+
+    #[test]
+    fn a_client_wins_over_printed_lines_and_these_over_files() {
+        let logged = [
+            (1, Source::File, "a", 0..1),
+            (1, Source::Printed, "a", 1..2),
+            (1, Source::Printed, "b", 5..6),
+            (1, Source::Client, "b", 0..1),
+        ];
+        assert_eq!(result(&[None], &logged), "a1@1 b0@1");
+    }
+
+    #[test]
+    fn an_attempt_without_points_keeps_only_what_clients_logged() {
+        let logged = [
+            (1, Source::Client, "a", 0..1),
+            (1, Source::Printed, "b", 0..1),
+            (0, Source::Client, "c", 0..1),
+        ];
+        assert_eq!(result(&[None, None], &logged), "a0@1 c0@0");
+    }
+}

@@ -1,0 +1,197 @@
+//! Gathers what a verification compares: the metrics and files of a job, and of the runs that it started.
+
+use std::collections::BTreeMap;
+
+use ::records::Point;
+use ::tracking::query::{Field, Order, Query};
+use ::tracking::{Entity, Id, Kind, Part, Status};
+use state_machine::Experiment;
+
+use super::MAX_POINTS;
+use super::judge::{Key, Points};
+use crate::error::{ErrorKind, ServiceError};
+use crate::handle::Handle;
+use crate::records::outputs::OutputOptions;
+use crate::records::run::Selection;
+use crate::rpc::call::ReadOptions;
+use crate::rpc::caller::Caller;
+use crate::rpc::tracking::TrackingRequest;
+
+#[derive(Default)]
+pub(super) struct Results {
+    pub(super) points: BTreeMap<Key, Points>,
+    /// The hash of each file, or where a link leads.
+    pub(super) files: BTreeMap<Key, String>,
+    /// Files that the job wrote and muster does not have, each with the reason.
+    pub(super) not_kept: Vec<String>,
+}
+
+impl Handle {
+    /// The names of a further run begin with its place among them, as in `run 2/loss`.
+    pub(super) async fn results(
+        &self,
+        caller: &Caller,
+        job: &Experiment,
+    ) -> Result<Results, ServiceError> {
+        let mut results = Results::default();
+        let subject = self
+            .subject(
+                caller,
+                &job.id.to_string(),
+                vec![Part::Events],
+                ReadOptions::default(),
+            )
+            .await?;
+        let last = job.attempts.last();
+        for (rank, _) in last.iter().flat_map(|attempt| attempt.numbered()) {
+            self.add_points_of(
+                (job.id, subject.entity.as_ref(), Some(job)),
+                (rank, ""),
+                &mut results,
+            )
+            .await?;
+        }
+        self.add_files(
+            caller,
+            (job.id, last.map(|one| one.token.attempt)),
+            "",
+            &mut results,
+        )
+        .await?;
+        for (number, run) in (2..).zip(self.further_runs(caller, job).await?) {
+            let prefix = format!("run {number}/");
+            self.add_points_of((run.id, Some(&run), None), (0, &prefix), &mut results)
+                .await?;
+            self.add_files(caller, (run.id, None), &prefix, &mut results)
+                .await?;
+        }
+        Ok(results)
+    }
+
+    /// The runs that the job started, nested ones included, except those that an earlier attempt left unfinished.
+    async fn further_runs(
+        &self,
+        caller: &Caller,
+        job: &Experiment,
+    ) -> Result<Vec<Entity>, ServiceError> {
+        let Some(last) = job
+            .attempts
+            .last()
+            .filter(|_| self.require_tracking().is_ok())
+        else {
+            return Ok(Vec::new());
+        };
+        let is_result = |run: &Entity| {
+            let is_own = run.execution.is_none()
+                && run.status != Status::Draft
+                && last.end.as_ref().is_none_or(|end| run.created <= end.at);
+            is_own && (run.status == Status::Finished || run.created >= last.placed_at)
+        };
+        let (mut runs, mut parents) = (Vec::<Entity>::new(), vec![job.id]);
+        while !parents.is_empty() {
+            let mut query = Query::all(Kind::Run, vec![Field::Parent.among(parents.drain(..))])
+                .with(vec![Part::Events]);
+            query.order = vec![Order::by(Field::Position, false)];
+            loop {
+                let page = self
+                    .ask_page(caller, TrackingRequest::Search(query.clone()))
+                    .await?;
+                for run in page.entities {
+                    if run.id != job.id && runs.iter().all(|known| known.id != run.id) {
+                        parents.push(run.id);
+                        runs.push(run);
+                    }
+                }
+                query.cursor = page.cursor;
+                if query.cursor.is_none() {
+                    break;
+                }
+            }
+        }
+        runs.retain(is_result);
+        Ok(runs)
+    }
+
+    async fn add_points_of(
+        &self,
+        (id, entity, job): (Id, Option<&Entity>, Option<&Experiment>),
+        (rank, prefix): (u32, &str),
+        results: &mut Results,
+    ) -> Result<(), ServiceError> {
+        let run = self
+            .open_run(
+                id,
+                entity,
+                job,
+                Selection {
+                    attempt: None,
+                    rank: Some(rank),
+                },
+            )
+            .await?;
+        if let Some(gap) = run.gaps.first() {
+            let message = format!("the metrics of {id} are incomplete: {gap}");
+            return Err(ServiceError::new(
+                ErrorKind::Conflict,
+                "not-comparable",
+                message,
+            ));
+        }
+        let mut count: usize = results.points.values().map(Vec::len).sum();
+        let mut all: BTreeMap<String, Vec<Point>> = BTreeMap::new();
+        run.scan(|name, point| {
+            count += 1;
+            if count <= MAX_POINTS {
+                all.entry(name.to_owned()).or_default().push(point);
+            }
+        })
+        .await?;
+        if count > MAX_POINTS {
+            let message = format!(
+                "{id} reported more than {MAX_POINTS} points: they cannot be compared one by one"
+            );
+            let error = ServiceError::new(ErrorKind::Invalid, "too-many-points", message);
+            return Err(error.hint(
+                "compare summaries instead: `muster compare` shows the last value of each metric",
+            ));
+        }
+        for (name, mut points) in all {
+            // Within a step, a client's points stay in the order of their arrival, because their times differ from run to run.
+            points.sort_by_key(|point| point.step);
+            let points = points.iter().map(|point| (point.step, point.value));
+            results
+                .points
+                .insert((rank, format!("{prefix}{name}")), points.collect());
+        }
+        Ok(())
+    }
+
+    async fn add_files(
+        &self,
+        caller: &Caller,
+        (id, attempt): (Id, Option<u32>),
+        prefix: &str,
+        results: &mut Results,
+    ) -> Result<(), ServiceError> {
+        let options = OutputOptions {
+            attempt,
+            ..OutputOptions::default()
+        };
+        let view = match self.outputs(caller, &id.to_string(), options).await {
+            Err(error) if error.code == "no-outputs" => return Ok(()),
+            view => view?,
+        };
+        results.not_kept.extend(view.left_out);
+        for entry in view.entries {
+            let what = match entry.kind.as_str() {
+                "link" => format!("-> {}", entry.target),
+                "file" => entry.hash,
+                kind => kind.to_owned(),
+            };
+            results
+                .files
+                .insert((entry.rank, format!("{prefix}{}", entry.path)), what);
+        }
+        Ok(())
+    }
+}

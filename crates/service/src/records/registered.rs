@@ -1,0 +1,91 @@
+//! Which files the versions of registered models name.
+
+use ::tracking::query::{Field, Filter, Operator, Query, Value};
+use ::tracking::{Entity, Id, Kind, Part};
+
+use crate::error::{ErrorKind, ServiceError};
+use crate::handle::Handle;
+
+/// Attribute of a version: its number.
+pub const VERSION: &str = "version";
+/// Attribute of a version: the URI of its files.
+pub const SOURCE: &str = "source";
+/// Attribute of a version: where its files are, if its source names another model.
+pub const STORAGE: &str = "mlflow/storage_location";
+/// Attribute of a version: the experiment that made it.
+pub const RUN: &str = "run_id";
+
+/// The versions whose files belong to this run or logged model, or that name it as their run.
+pub(crate) fn versions_of(id: Id) -> Query {
+    let mentions = |name: &str| {
+        Filter::Test(
+            Field::Attribute(name.to_owned()),
+            Operator::Like,
+            vec![Value::Text(format!("%{id}%"))],
+        )
+    };
+    let filter = Filter::Any([SOURCE, STORAGE, RUN].map(mentions).into());
+    Query::all(Kind::ModelVersion, vec![filter]).with(vec![
+        Part::Attributes(String::new()),
+        Part::Files(String::new()),
+    ])
+}
+
+/// A version as messages name it.
+pub(crate) fn title(version: &Entity) -> String {
+    format!(
+        "version {} of the model {}",
+        version.attribute(VERSION),
+        version.name
+    )
+}
+
+/// Whether a URI such as `runs:/ID/model` or `mlflow-artifacts:/0/ID/artifacts/model` covers a file of `id`.
+fn covers(uri: &str, id: Id, path: &str) -> bool {
+    let Some((_, named)) = uri.split_once(&id.to_string()) else {
+        return false;
+    };
+    let (named, path) = (
+        std::path::Path::new(named.trim_start_matches('/')),
+        std::path::Path::new(path),
+    );
+    let inner = |path| std::path::Path::strip_prefix(path, "artifacts").unwrap_or(path);
+    path.starts_with(named) || inner(path).starts_with(inner(named))
+}
+
+impl Handle {
+    /// Refuses to purge the outputs of `id` if a version depends on them. One that release 0.2 registered has no files of its own.
+    pub(crate) async fn refuse_registered(&self, id: Id) -> Result<(), ServiceError> {
+        let versions = self
+            .with_index(move |index, _| index.all(&versions_of(id)))
+            .await?;
+        let depends = |version: &&Entity| {
+            version.files.is_empty() && version.attribute(SOURCE).starts_with("muster:/")
+        };
+        let Some(version) = versions.iter().find(depends) else {
+            return Ok(());
+        };
+        let message = format!("{} needs the outputs of {id}", title(version));
+        Err(
+            ServiceError::new(ErrorKind::Conflict, "registered", message)
+                .hint("register it again, and delete that version"),
+        )
+    }
+
+    /// A version that names this file of a run or logged model. For replicas.
+    pub(crate) async fn version_naming(
+        &self,
+        id: Id,
+        path: &str,
+    ) -> Result<Option<String>, ServiceError> {
+        let versions = self
+            .with_index(move |index, _| index.all(&versions_of(id)))
+            .await?;
+        let names_it = |version: &&Entity| {
+            [SOURCE, STORAGE]
+                .iter()
+                .any(|name| covers(version.attribute(name), id, path))
+        };
+        Ok(versions.iter().find(names_it).map(title))
+    }
+}

@@ -1,0 +1,269 @@
+//! The one reader of a run's metrics. It finds the records of attempts and of clients, and the `records` crate says what they mean.
+
+mod cache;
+mod pieces;
+
+use std::collections::BTreeMap;
+
+use ::records::journal::SeenFrames;
+use ::records::{AttemptSpan, Bounds, Bucket, Page, Plan, Point, Survey, Timeline};
+use ::tracking::{Entity, Id};
+use state_machine::{Attempt, Experiment};
+
+pub(super) use self::cache::SurveyCache;
+use self::cache::Surveyed;
+use self::pieces::Piece;
+use crate::error::{ErrorKind, ServiceError};
+use crate::handle::{Handle, lock};
+use crate::records::samples::find_attempt;
+
+/// What to read of a run.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Selection {
+    /// Only this attempt; by default the run's result.
+    pub(crate) attempt: Option<u32>,
+    /// By default the first rank that has metrics. What clients log belongs to rank 0.
+    pub(crate) rank: Option<u32>,
+}
+
+/// The metrics of a run, as they were when it was opened.
+pub(crate) struct Run<'a> {
+    handle: &'a Handle,
+    pub(crate) id: Id,
+    timeline: Timeline,
+    pieces: Vec<Piece>,
+    survey: Survey,
+    plan: Plan,
+    /// The selected or last attempt.
+    pub(crate) attempt: u32,
+    pub(crate) rank: u32,
+    /// Records that may have points of it and could not be read, each in a sentence.
+    pub(crate) gaps: Vec<String>,
+}
+
+fn timeline_of(experiment: Option<&Experiment>) -> Timeline {
+    let span = |attempt: &Attempt| AttemptSpan {
+        token: attempt.token,
+        restored_from: attempt
+            .restored
+            .as_ref()
+            .map(|checkpoint| checkpoint.attempt),
+        placed_at: attempt.placed_at,
+        ended_at: attempt.end.as_ref().map(|end| end.at),
+    };
+    Timeline(
+        experiment
+            .iter()
+            .flat_map(|one| &one.attempts)
+            .map(span)
+            .collect(),
+    )
+}
+
+impl Handle {
+    /// Opens a run. Its entity, if it has one, must be loaded with `Part::Events`.
+    pub(crate) async fn open_run(
+        &self,
+        id: Id,
+        entity: Option<&Entity>,
+        experiment: Option<&Experiment>,
+        selection: Selection,
+    ) -> Result<Run<'_>, ServiceError> {
+        let experiment = experiment.filter(|one| !one.attempts.is_empty());
+        let attempt = experiment
+            .map(|one| find_attempt(one, selection.attempt))
+            .transpose()?;
+        let ranks = attempt.map_or(1, |attempt| attempt.numbered().count());
+        let ranks = u32::try_from(ranks).unwrap_or(u32::MAX);
+        if let Some(rank) = selection.rank.filter(|rank| *rank >= ranks) {
+            let error = ServiceError::new(
+                ErrorKind::NotFound,
+                "no-rank",
+                format!("an attempt of {id} has no rank {rank}"),
+            );
+            return Err(error.hint(format!("its ranks are 0 to {}", ranks - 1)));
+        }
+        if let Some(number) = selection
+            .attempt
+            .filter(|number| attempt.is_none() && *number != 1)
+        {
+            let message = format!("{id} has no attempt {number}");
+            return Err(ServiceError::new(
+                ErrorKind::NotFound,
+                "no-attempt",
+                message,
+            ));
+        }
+
+        let open = async |rank: u32| {
+            let mut run = Run {
+                handle: self,
+                id,
+                timeline: timeline_of(experiment),
+                pieces: Vec::new(),
+                survey: Survey::default(),
+                plan: Plan::default(),
+                attempt: attempt.map_or(1, |attempt| attempt.token.attempt),
+                rank,
+                gaps: Vec::new(),
+            };
+            let only = selection.attempt.filter(|_| attempt.is_some());
+            run.load(entity.filter(|_| rank == 0), experiment, only)
+                .await?;
+            Ok::<_, ServiceError>(run)
+        };
+        let first = open(selection.rank.unwrap_or(0)).await?;
+        if selection.rank.is_none() && first.plan.is_empty() {
+            for rank in 1..ranks {
+                let run = open(rank).await?;
+                if !run.plan.is_empty() {
+                    return Ok(run);
+                }
+            }
+        }
+        Ok(first)
+    }
+}
+
+impl Run<'_> {
+    async fn load(
+        &mut self,
+        entity: Option<&Entity>,
+        experiment: Option<&Experiment>,
+        only: Option<u32>,
+    ) -> Result<(), ServiceError> {
+        let last = experiment.and_then(|one| Some(one.continued(one.attempts.last()?)));
+        let needed = only.map_or_else(|| last.unwrap_or_default(), |number| vec![number]);
+        for attempt in experiment.iter().flat_map(|one| &one.attempts) {
+            let number = attempt.token.attempt;
+            if attempt.rank(self.rank).is_none() || only.is_some_and(|only| only != number) {
+                continue;
+            }
+            match pieces::of_attempt(self.handle, attempt, self.rank).await {
+                Ok(pieces) => self.pieces.extend(pieces),
+                Err(error) if needed.contains(&number) => return Err(error),
+                Err(error) => self
+                    .gaps
+                    .push(format!("attempt {number} cannot be read: {error}")),
+            }
+        }
+        if let Some(entity) = entity {
+            let found = self.handle.client_records(entity).await?;
+            self.gaps.extend(found.gaps.iter().cloned());
+            self.pieces.extend(pieces::of_clients(found));
+        }
+        let (survey, bounds) = self.survey(None).await?;
+        for (piece, bounds) in self.pieces.iter_mut().zip(bounds) {
+            piece.bounds = bounds;
+        }
+        self.plan = match only {
+            Some(number) => Plan::attempt(&survey, number),
+            None => Plan::result(&survey, &self.timeline),
+        };
+        self.survey = survey;
+        Ok(())
+    }
+
+    /// A survey of all points or of those that `plan` keeps, and the bounds of each piece. Sealed pieces are read once.
+    async fn survey(&self, plan: Option<&Plan>) -> Result<(Survey, Vec<Bounds>), ServiceError> {
+        let cache = &self.handle.inner.records.surveys;
+        let key = (self.id, self.rank, plan.is_some());
+        let known = lock(cache)
+            .get(key)
+            .filter(|known| known.fits(&self.pieces, &self.timeline, plan));
+        let mut sealed = known.unwrap_or_else(|| Surveyed::new(&self.timeline, plan));
+        let mut seen = SeenFrames::default();
+        let mut add = async |piece: &Piece, survey: &mut Survey| {
+            let mut bounds = Bounds::EMPTY;
+            let take = |name: &str, stream, point: Point| {
+                bounds.include(&point);
+                if plan.is_none_or(|plan| plan.keeps(name, stream, point.step)) {
+                    survey.add(name, stream, point);
+                }
+            };
+            piece
+                .read(self.handle, &self.timeline, &mut seen, take)
+                .await?;
+            Ok::<_, ServiceError>(bounds)
+        };
+
+        let before = sealed.bounds.len();
+        for piece in &self.pieces {
+            if let Some(hash) = piece
+                .hash()
+                .filter(|hash| !sealed.bounds.contains_key(hash))
+            {
+                let bounds = add(piece, &mut sealed.survey).await?;
+                sealed.bounds.insert(hash, bounds);
+            }
+        }
+        if sealed.bounds.len() > before {
+            lock(cache).insert(key, sealed.clone());
+        }
+        let mut all_bounds = Vec::new();
+        for piece in &self.pieces {
+            all_bounds.push(
+                match piece.hash().and_then(|hash| sealed.bounds.get(&hash)) {
+                    Some(bounds) => *bounds,
+                    None => add(piece, &mut sealed.survey).await?,
+                },
+            );
+        }
+        Ok((sealed.survey, all_bounds))
+    }
+
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.plan.has(name)
+    }
+
+    /// The first, last, least and greatest point of each metric. Counts and means may include a client's retries.
+    pub(crate) async fn summaries(&self) -> Result<BTreeMap<String, Bucket>, ServiceError> {
+        if self.plan.has_cuts() {
+            return Ok(self.survey(Some(&self.plan)).await?.0.summaries(&self.plan));
+        }
+        Ok(self.survey.summaries(&self.plan))
+    }
+
+    /// Passes every point to `take`: those of the attempts in order, then those of clients as they arrived.
+    pub(crate) async fn scan(&self, mut take: impl FnMut(&str, Point)) -> Result<(), ServiceError> {
+        let mut seen = SeenFrames::default();
+        for piece in self
+            .pieces
+            .iter()
+            .filter(|piece| piece.bounds != Bounds::EMPTY)
+        {
+            self.read(piece, &mut seen, &mut take).await?;
+        }
+        Ok(())
+    }
+
+    /// Fills a page of one metric, from only the pieces that can have its points.
+    pub(crate) async fn fill(&self, name: &str, page: &mut Page) -> Result<(), ServiceError> {
+        let mut seen = SeenFrames::default();
+        for piece in &self.pieces {
+            if page.wants(&piece.bounds) {
+                let take = |found: &str, point| {
+                    if found == name {
+                        page.push(point);
+                    }
+                };
+                self.read(piece, &mut seen, take).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn read(
+        &self,
+        piece: &Piece,
+        seen: &mut SeenFrames,
+        mut take: impl FnMut(&str, Point),
+    ) -> Result<(), ServiceError> {
+        let keep = |name: &str, stream, point: Point| {
+            if self.plan.keeps(name, stream, point.step) {
+                take(name, point);
+            }
+        };
+        piece.read(self.handle, &self.timeline, seen, keep).await
+    }
+}

@@ -1,0 +1,166 @@
+//! The parts in which a run's records are stored. A reader holds one sealed part in memory at a time.
+
+use ::records::journal::SeenFrames;
+use ::records::{Bounds, Point, Stream, Timeline};
+use bytes::Bytes;
+use state_machine::Attempt;
+use types::{BlobHash, Record, SegmentRef, decode_frames};
+
+use crate::error::ServiceError;
+use crate::handle::Handle;
+use crate::records::attempt_records::{self, RecordReader, broken, segment_bytes};
+use crate::records::tracked::{ClientRecords, take_frames};
+
+/// Reads of an open tail, of up to 1 MiB each: a tail is at most a segment.
+const MAX_TAIL_ROUNDS: u32 = 32;
+
+pub(super) struct Piece {
+    content: Content,
+    /// Of its points, once the run is surveyed.
+    pub(super) bounds: Bounds,
+}
+
+enum Content {
+    /// Segments can overlap, so the records before the sequence number `from` are skipped.
+    Segment {
+        attempt: u32,
+        segment: SegmentRef,
+        from: u64,
+    },
+    /// The points of an attempt that are in no segment.
+    Tail {
+        attempt: u32,
+        records: Vec<Record>,
+    },
+    SealedJournal(BlobHash),
+    OpenJournal(Bytes),
+}
+
+impl From<Content> for Piece {
+    fn from(content: Content) -> Self {
+        Self {
+            content,
+            bounds: Bounds::EMPTY,
+        }
+    }
+}
+
+pub(super) async fn of_attempt(
+    handle: &Handle,
+    attempt: &Attempt,
+    rank: u32,
+) -> Result<Vec<Piece>, ServiceError> {
+    let (mut pieces, mut records) = (Vec::new(), Vec::new());
+    let is_point = |record: &Record| Point::of(record).is_some();
+    let mut reader = RecordReader::new(handle, (attempt, rank), 0);
+    while let Some(stored) = reader.next_piece() {
+        if let attempt_records::Piece::Segment(segment) = stored {
+            handle.fetch_blobs(&[segment.hash], &segment.copies).await?;
+            let (attempt, from) = (attempt.token.attempt, reader.next());
+            pieces.push(
+                Content::Segment {
+                    attempt,
+                    segment: segment.clone(),
+                    from,
+                }
+                .into(),
+            );
+            reader.skip(segment);
+        } else {
+            records.extend(reader.read(stored).await?.into_iter().filter(is_point));
+        }
+    }
+    for _round in 0..MAX_TAIL_ROUNDS {
+        if reader.is_over() {
+            break;
+        }
+        let (new, has_ended) = reader.tail(0).await?;
+        let is_last = new.is_empty() || has_ended;
+        records.extend(new.into_iter().filter(is_point));
+        if is_last {
+            break;
+        }
+    }
+    pieces.push(
+        Content::Tail {
+            attempt: attempt.token.attempt,
+            records,
+        }
+        .into(),
+    );
+    Ok(pieces)
+}
+
+pub(super) fn of_clients(found: ClientRecords) -> impl Iterator<Item = Piece> {
+    let sealed = found.segments.into_iter().map(Content::SealedJournal);
+    sealed
+        .chain(found.unsealed.into_iter().map(Content::OpenJournal))
+        .map(Piece::from)
+}
+
+impl Piece {
+    /// Its blob, if it is sealed.
+    pub(super) const fn hash(&self) -> Option<BlobHash> {
+        match &self.content {
+            Content::Segment { segment, .. } => Some(segment.hash),
+            Content::SealedJournal(hash) => Some(*hash),
+            Content::Tail { .. } | Content::OpenJournal(_) => None,
+        }
+    }
+
+    pub(super) async fn read(
+        &self,
+        handle: &Handle,
+        timeline: &Timeline,
+        seen: &mut SeenFrames,
+        mut take: impl FnMut(&str, Stream, Point),
+    ) -> Result<(), ServiceError> {
+        let mut of_attempt = |attempt: u32, record: &Record| {
+            if let Some((name, point)) = Point::of(record) {
+                take(
+                    name,
+                    Stream {
+                        attempt,
+                        source: record.origin.source,
+                    },
+                    point,
+                );
+            }
+        };
+        let mut of_client =
+            |record: Record| of_attempt(timeline.number_of(record.origin.attempt), &record);
+        match &self.content {
+            Content::SealedJournal(hash) => take_frames(
+                &handle.sealed_journal(*hash).await?,
+                timeline,
+                seen,
+                &mut of_client,
+            )?,
+            Content::OpenJournal(bytes) => take_frames(bytes, timeline, seen, &mut of_client)?,
+            Content::Tail { attempt, records } => records
+                .iter()
+                .for_each(|record| of_attempt(*attempt, record)),
+            Content::Segment {
+                attempt,
+                segment,
+                from,
+            } => {
+                let bytes = segment_bytes(handle, segment).await?;
+                let mut rest = &bytes[..];
+                // In slices, because decoded records take several times their encoded size.
+                loop {
+                    let decoded = decode_frames(&rest[..rest.len().min(1 << 20)]);
+                    let (records, used) = decoded.map_err(|error| broken(error.to_string()))?;
+                    let new = records.iter().filter(|record| record.sequence >= *from);
+                    new.for_each(|record| of_attempt(*attempt, record));
+                    rest = &rest[used..];
+                    if used == 0 {
+                        break;
+                    }
+                }
+            }
+        }
+        tokio::task::yield_now().await;
+        Ok(())
+    }
+}

@@ -1,0 +1,109 @@
+//! Decides whether a run that a job starts is the job's own experiment, or a child of it.
+
+use ::tracking::query::{Field, Query};
+use ::tracking::{Edit, Entity, Id, Kind, Part, Section, Status};
+
+use crate::error::ServiceError;
+use crate::tracking::client::Tracker;
+
+/// Prefix of the attributes below.
+const BOUND: &str = "bound_";
+/// The last attempt that has started a run.
+const BOUND_ATTEMPT: &str = "bound_attempt";
+/// The name that the job gave to its own run; empty if it gave none.
+const BOUND_NAME: &str = "bound_name";
+/// Present while the job's own run is finished by its client.
+const BOUND_FINISHED: &str = "bound_finished";
+
+impl Tracker {
+    /// Creates a run. The first that a job creates is the job's own experiment, and so is the same run in a later attempt. Others
+    /// are its children. `name` is for a new run whose edits set none.
+    ///
+    /// # Errors
+    /// As for the other methods.
+    pub async fn create_run(&self, name: &str, edits: Vec<Edit>) -> Result<Id, ServiceError> {
+        if let Some(id) = self.bind(&edits).await? {
+            return Ok(id);
+        }
+        let name = requested_name(&edits)
+            .is_none()
+            .then(|| Edit::Name(name.to_owned()));
+        let parent = self.job().map(|id| Edit::Parent(Some(id)));
+        self.create(
+            Kind::Run,
+            name.into_iter().chain(parent).chain(edits).collect(),
+        )
+        .await
+    }
+
+    /// Applies the edits of a new run to the job's experiment, if that is the run.
+    async fn bind(&self, edits: &[Edit]) -> Result<Option<Id>, ServiceError> {
+        let Some(job) = self.job.as_ref().filter(|job| job.rank() == 0) else {
+            return Ok(None);
+        };
+        let (id, attempt) = (job.token().experiment, job.token().attempt);
+        let children = Query {
+            limit: 1,
+            ..Query::all(Kind::Run, vec![Field::Parent.equals(id)])
+        };
+        let has_children = attempt > 1 && !self.page(children).await?.entities.is_empty();
+        let is_nested = edits
+            .iter()
+            .any(|edit| matches!(edit, Edit::Parent(Some(_))));
+        let attempt = attempt.to_string();
+
+        let mut is_bound = false;
+        let decide = |own: &Entity| {
+            let is_first =
+                own.attribute(BOUND_ATTEMPT) != attempt && own.attribute(Entity::QUEUE).is_empty();
+            let is_free = own.attribute(BOUND_ATTEMPT).is_empty();
+            is_bound = is_first && (is_free || !is_nested && is_same_run(own, edits, has_children));
+            let mut all =
+                Vec::from_iter(is_first.then(|| Edit::attribute(BOUND_ATTEMPT, &attempt)));
+            if is_bound {
+                let name = Edit::attribute(BOUND_NAME, requested_name(edits).unwrap_or_default());
+                all.extend(
+                    edits
+                        .iter()
+                        .cloned()
+                        .chain([name, Edit::unset(Section::Attribute, BOUND_FINISHED)]),
+                );
+            }
+            Ok::<_, ServiceError>(all)
+        };
+        let parts = [BOUND, Entity::QUEUE].map(|name| Part::Attributes(name.to_owned()));
+        self.update(Kind::Run, &id.to_string(), parts.into(), decide)
+            .await?;
+        Ok(is_bound.then_some(id))
+    }
+
+    /// Notes in `edits` that the job has finished its own run.
+    pub(super) fn note_finish(&self, id: Id, edits: &mut Vec<Edit>) {
+        if self.job() == Some(id) && edits.contains(&Edit::Status(Status::Finished)) {
+            edits.push(Edit::attribute(BOUND_FINISHED, ""));
+        }
+    }
+}
+
+fn requested_name(edits: &[Edit]) -> Option<&str> {
+    edits.iter().rev().find_map(|edit| match edit {
+        Edit::Name(name) => Some(name.as_str()),
+        _ => None,
+    })
+}
+
+/// Whether a later attempt starts the job's own run again. That a client finished it does not suffice to tell, because MLflow also
+/// does so when a script crashes; but a job that went on to other runs was done with it.
+fn is_same_run(own: &Entity, edits: &[Edit], has_children: bool) -> bool {
+    let project = edits.iter().find_map(|edit| match edit {
+        Edit::Project(project) => *project,
+        _ => None,
+    });
+    let requested = requested_name(edits);
+    let has_same_name = match own.attributes.get(BOUND_NAME) {
+        Some(name) => name == requested.unwrap_or_default(),
+        None => requested.is_none_or(|name| name == own.name), // Release 0.2 did not note it.
+    };
+    let is_complete = has_children && own.attributes.contains_key(BOUND_FINISHED);
+    has_same_name && project.is_none_or(|project| Some(project) == own.project) && !is_complete
+}

@@ -1,0 +1,237 @@
+//! What clients log for a run, and what they read back.
+
+use std::collections::BTreeMap;
+
+use ::records::{Axis, Bucket, Buckets, Page, Range};
+use ::tracking::events::Event;
+use ::tracking::{Edit, Entity, Id, Kind, Part, Sample, Summary};
+use types::{AttemptToken, MetricPoint};
+
+use crate::error::{ServiceError, invalid};
+use crate::records::run::{Run, Selection};
+use crate::records::tracked::Seen;
+use crate::rpc::call::ReadOptions;
+use crate::tracking::client::Tracker;
+use crate::tracking::review::joined;
+
+#[expect(
+    clippy::missing_errors_doc,
+    reason = "the type lists the errors, which are the same for all methods"
+)]
+impl Tracker {
+    /// Stores events. Points and figures for a run that has ended are audited first.
+    pub async fn append(&self, id: Id, events: &[Event]) -> Result<(), ServiceError> {
+        if !events.is_empty() {
+            events
+                .iter()
+                .try_for_each(Event::check)
+                .map_err(|error| invalid(&error.to_string()))?;
+            let job = self.job.as_ref().map(|job| *job.token());
+            let known = self.handle.known_writer(id, job).await;
+            let is_own = match known {
+                None if self.job() == Some(id) => Some(true),
+                None => self.check_writer(id, events).await?,
+                known => known,
+            };
+            self.handle
+                .append_events(&self.caller, (job, is_own), id, events)
+                .await?;
+            if let Some(job) = job.filter(|_| is_own == Some(true)) {
+                self.show_to_supervisor(&job, events).await;
+            }
+        }
+        self.alive(id);
+        Ok(())
+    }
+
+    /// Whether the caller is the job that executes the run; none if its next call must be checked again.
+    async fn check_writer(&self, id: Id, events: &[Event]) -> Result<Option<bool>, ServiceError> {
+        let Some(run) = self.handle.entity(id, Vec::new()).await? else {
+            return Ok(None);
+        };
+        let is_over = match run.execution {
+            Some(execution) if self.job() == Some(execution) => return Ok(Some(true)),
+            Some(execution) => {
+                let (text, read) = (execution.to_string(), ReadOptions::default());
+                run.status.is_final()
+                    && !self
+                        .handle
+                        .record(&self.caller, &text, read)
+                        .await?
+                        .is_live()
+            }
+            None if run.kind == Kind::Run && run.status.is_final() => true,
+            None => return Ok(Some(false)),
+        };
+        if is_over
+            && events
+                .iter()
+                .any(|event| !matches!(event, Event::Console(..)))
+        {
+            let before = self
+                .get(Kind::Run, &id.to_string(), vec![Part::Metrics])
+                .await?;
+            let description = Edit::attribute(Entity::REPLACED, describe_late(&before, events));
+            self.edit(id, vec![description, Edit::attribute(Entity::EDITED, "")])
+                .await?;
+        }
+        Ok(None)
+    }
+
+    /// The job's stop rule and diagnosis see what it logs.
+    async fn show_to_supervisor(&self, job: &AttemptToken, events: &[Event]) {
+        let points = events.iter().filter_map(|event| match event {
+            Event::Point(name, sample) if MetricPoint::is_name(name) => Some(MetricPoint {
+                name: name.clone(),
+                step: sample.step,
+                value_bits: sample.bits,
+            }),
+            _ => None,
+        });
+        let points: Vec<_> = points.collect();
+        if !points.is_empty()
+            && let Err(error) = self
+                .handle
+                .inner
+                .executor
+                .observe_points(job, &points)
+                .await
+        {
+            tracing::debug!(%job, %error, "points not shown to the supervisor");
+        }
+    }
+
+    async fn open(&self, kind: Kind, text: &str) -> Result<(Entity, Run<'_>), ServiceError> {
+        let entity = self.get(kind, text, vec![Part::Events]).await?;
+        let experiment = match entity.execution {
+            Some(id) => Some(
+                self.handle
+                    .record(&self.caller, &id.to_string(), ReadOptions::default())
+                    .await?,
+            ),
+            None => None,
+        };
+        let run = self.handle.open_run(
+            entity.id,
+            Some(&entity),
+            experiment.as_ref(),
+            Selection::default(),
+        );
+        let run = run.await?;
+        Ok((entity, run))
+    }
+
+    /// Passes every event of a run or model to `take`: the points of its metrics, then the others.
+    pub async fn events(
+        &self,
+        kind: Kind,
+        text: &str,
+        mut take: impl FnMut(Event),
+    ) -> Result<Entity, ServiceError> {
+        let (entity, run) = self.open(kind, text).await?;
+        run.scan(|name, point| take(Event::Point(name.to_owned(), point.sample())))
+            .await?;
+        self.handle
+            .each_event(&entity, &mut Seen::default(), take)
+            .await?;
+        Ok(entity)
+    }
+
+    /// Up to `limit` different points of a run's metric after `cursor`, by time, and the cursor of the next page.
+    pub async fn history(
+        &self,
+        text: &str,
+        name: &str,
+        cursor: Option<&str>,
+        limit: usize,
+    ) -> Result<(Vec<Sample>, Option<String>), ServiceError> {
+        let page = Page::new(Axis::Time, Range::ALL, cursor, limit);
+        let mut page = page.ok_or_else(|| invalid("this is not the token of a page of points"))?;
+        self.open(Kind::Run, text)
+            .await?
+            .1
+            .fill(name, &mut page)
+            .await?;
+        let (points, cursor) = page.finish();
+        let mut samples: Vec<_> = points
+            .into_iter()
+            .map(|(point, _)| point.sample())
+            .collect();
+        samples.dedup();
+        Ok((samples, cursor))
+    }
+
+    /// For each metric with `wanted` points, at most `limit` places along the axis, each with its value. That is the last value if
+    /// every step or millisecond has a place, and otherwise the mean of neighbours.
+    pub async fn curves(
+        &self,
+        kind: Kind,
+        text: &str,
+        (axis, limit): (Axis, usize),
+        wanted: impl Fn(&str, &Sample) -> bool,
+    ) -> Result<BTreeMap<String, Vec<(Sample, f64)>>, ServiceError> {
+        let mut all: BTreeMap<String, Buckets> = BTreeMap::new();
+        let (_, run) = self.open(kind, text).await?;
+        run.scan(|name, point| {
+            if !wanted(name, &point.sample()) {
+                return;
+            }
+            if !all.contains_key(name) {
+                all.insert(name.to_owned(), Buckets::new(axis, Range::ALL, limit));
+            }
+            all.get_mut(name)
+                .into_iter()
+                .for_each(|buckets| buckets.push(point));
+        })
+        .await?;
+        let curve = |buckets: &Buckets| {
+            let value = |bucket: &Bucket| {
+                if buckets.is_exact() {
+                    bucket.last.value
+                } else {
+                    bucket.mean()
+                }
+            };
+            buckets
+                .buckets()
+                .map(|bucket| (bucket.first.sample(), value(bucket)))
+                .collect()
+        };
+        Ok(all
+            .iter()
+            .map(|(name, buckets)| (name.clone(), curve(buckets)))
+            .collect())
+    }
+}
+
+fn describe_late(run: &Entity, events: &[Event]) -> String {
+    let (mut logged, mut figures) = (BTreeMap::new(), Vec::new());
+    for event in events {
+        match event {
+            Event::Point(name, sample) => Summary::add_to(&mut logged, name, *sample),
+            Event::Plot(figure) | Event::Image(figure) => {
+                figures.push(format!(
+                    "figure {}/{} at step {}",
+                    figure.title, figure.series, figure.step
+                ));
+            }
+            Event::Console(..) => {}
+        }
+    }
+    let last =
+        |summary: &Summary| format!("{} at step {}", summary.last.value(), summary.last.step);
+    let metrics = logged.iter().map(|(name, new)| {
+        let old = run
+            .metrics
+            .get(name)
+            .map_or_else(|| "none".to_owned(), last);
+        let range = (new.min_bits != new.max_bits)
+            .then(|| format!(", among values from {} to {}", new.min(), new.max()));
+        format!(
+            "metric {name}: {old} -> {}{}",
+            last(new),
+            range.unwrap_or_default()
+        )
+    });
+    joined(metrics.chain(figures))
+}

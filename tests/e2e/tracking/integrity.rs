@@ -1,0 +1,366 @@
+//! A run's record is its own, is complete, and changes only where the audit log shows it.
+
+use serde_json::{Value, json};
+use service::view::{ExperimentList, SeriesView};
+
+use super::{Client, names, steps, submit_job, variables};
+use crate::harness::{Lab, Node, PATIENCE, run, wait_until};
+
+fn finished_job(node: &Node, options: &[&str], attempts: &Value) -> String {
+    let id = submit_job(node, options, attempts);
+    assert_eq!(
+        node.wait_end(&id).summary.state,
+        "finished",
+        "{}",
+        node.logs(&id)
+    );
+    id
+}
+
+fn table(node: &Node, arguments: &[&str]) -> Vec<String> {
+    let list: ExperimentList = node.ask(&[&["ls", "--all"], arguments].concat());
+    let row = |one: &service::view::ExperimentSummary| {
+        format!(
+            "{} {}",
+            one.name,
+            json!(one.columns.values().collect::<Vec<_>>())
+        )
+    };
+    list.experiments.iter().map(row).collect()
+}
+
+#[test]
+fn a_resumed_search_keeps_every_trial_and_its_submitted_name() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for names in [["t0", "t1", "t2"], ["trial"; 3]] {
+        let trial = |number: usize, scores: [f64; 2]| {
+            let points = (0..)
+                .zip(scores)
+                .map(|(step, score)| json!(["mlflow", "score", step, score]));
+            let start = [
+                json!(["start", names[number]]),
+                json!(["param", "depth", number.to_string()]),
+            ];
+            start
+                .into_iter()
+                .chain(points)
+                .chain([json!(["finish"])])
+                .collect::<Vec<_>>()
+        };
+        let first = [trial(0, [0.9, 0.1]), trial(1, [0.5, 0.5])].concat();
+        let attempts = json!([first, trial(2, [0.2, 0.7])]);
+        let id = finished_job(&node, &["--name", "search"], &attempts);
+        let filter = format!("(id = '{id}' or parent = '{id}') and metrics.score.min < 0.6");
+        let rows = table(
+            &node,
+            &[
+                "--where",
+                &filter,
+                "--sort",
+                "-metrics.score.max",
+                "--columns",
+                "metrics.score.max,params.depth",
+            ],
+        );
+        let [a, b, c] = names;
+        assert_eq!(
+            rows,
+            [
+                format!(r#"{a} [0.9,"0"]"#),
+                format!(r#"{c} [0.7,"2"]"#),
+                format!(r#"{b} [0.5,"1"]"#)
+            ]
+        );
+        assert_eq!(node.show("search").summary.id, id);
+
+        node.muster(&["delete", &id]).success();
+        assert_eq!(
+            table(&node, &[]),
+            Vec::<String>::new(),
+            "the trials are erased with their job"
+        );
+    }
+}
+
+#[test]
+fn a_stop_rule_sees_what_a_client_logs() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let attempt = json!([[
+        ["mlflow", "loss", 1, 0.5],
+        ["print", "loss", 1, 64.0],
+        ["clearml", "loss", 2, 3.0],
+        ["shell", "sleep 600"]
+    ]]);
+    let id = submit_job(&node, &["--stop-when", "loss > 2"], &attempt);
+    let reason = node.wait_end(&id).summary.reason;
+    assert!(
+        node.muster(&["why", &id])
+            .success()
+            .contains("loss = 3 at step 2"),
+        "{reason}"
+    );
+}
+
+#[test]
+fn verify_compares_tracked_metrics_and_dated_models_and_names_what_it_leaves_out() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let verify = |steps: Value| {
+        let id = finished_job(&node, &[], &json!([steps]));
+        let output = node.muster(&["verify", &id, "--report", lab.path().to_str().unwrap()]);
+        (
+            output.code,
+            output.out.lines().next().unwrap_or(&output.err).to_owned(),
+        )
+    };
+    let save = |content: &str| {
+        json!([
+            "shell",
+            format!(
+                "d=out/$(date +%s%N); mkdir -p $d; {content} > $d/model.pt; date +%N > $d/train.log"
+            )
+        ])
+    };
+    let same = json!(["print", "rate", 1, 0.1]);
+    for (steps, different) in [
+        (
+            json!([same, ["mlflow", "accuracy", 0, "random"]]),
+            "accuracy",
+        ),
+        (
+            json!([
+                ["start", "a"],
+                same,
+                ["start", "b"],
+                ["clearml", "dice", 0, "random"]
+            ]),
+            "run 2/dice",
+        ),
+        (json!([same, save("date +%N")]), "out/*/model.pt"),
+    ] {
+        let (code, verdict) = verify(steps);
+        assert!(
+            code == 3 && verdict.starts_with(&format!("different: {different} is different")),
+            "{verdict}"
+        );
+    }
+    let (code, verdict) = verify(json!([
+        same,
+        ["mlflow", "train_runtime", 0, "random"],
+        save("echo weights")
+    ]));
+    assert!(
+        code == 0 && verdict.ends_with("not shown to be the same: train_runtime, out/*/train.log"),
+        "{verdict}"
+    );
+}
+
+#[test]
+fn what_muster_recorded_of_a_job_stays_and_later_edits_are_audited_with_their_values() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let id = node.submit(&[
+        "--param",
+        "lr=0.1",
+        "--",
+        "sh",
+        "-c",
+        "echo metric: loss=0.5 step=1; mkdir artifacts; echo validated > artifacts/model.pt; exit 1",
+    ]);
+    assert!(!node.wait_end(&id).summary.edited);
+
+    let hyperparameters =
+        json!({"task": id, "hyperparams": [{"section": "General", "name": "lr", "value": "9"}]});
+    for (call, body) in [
+        ("edit_hyper_params", hyperparameters),
+        ("reset", json!({"task": id})),
+    ] {
+        let (status, answer) =
+            client.send("POST", &format!("/v2.23/tasks.{call}"), &body.to_string());
+        assert!(
+            status != 200 && answer.contains("cannot change"),
+            "{answer}"
+        );
+    }
+    let answer = client.mlflow("runs/update", &json!({"run_id": id, "status": "FINISHED"}));
+    assert_eq!(answer["run_info"]["status"], "FAILED");
+    assert_eq!(client.upload(&id, "model.pt", "other"), 200);
+    assert_eq!(
+        node.muster(&["get", &id, "artifacts/model.pt", "--to", "-"])
+            .success(),
+        "validated\n"
+    );
+    assert_eq!(
+        node.muster(&["get", &id, "uploaded/artifacts/model.pt", "--to", "-"])
+            .success(),
+        "other"
+    );
+
+    let tracked = client.start("tracked");
+    client.log(&tracked, 1, 0.5);
+    client.finish(&tracked);
+    assert!(!node.show(&tracked).summary.edited);
+    for id in [&id, &tracked] {
+        client.log(id, 2, 0.99);
+        client.set(id, "case", "CASE4711");
+        let audit = node.muster(&["--json", "audit", "-e", id]).success();
+        assert!(
+            audit.contains("metric loss: 0.5 at step 1 -> 0.99 at step 2")
+                && audit.contains("CASE4711"),
+            "{audit}"
+        );
+        assert!(node.show(id).summary.edited);
+        node.muster(&["delete", id]).success();
+        assert!(
+            !node
+                .muster(&["--json", "audit", "-e", id])
+                .success()
+                .contains("CASE4711")
+        );
+    }
+}
+
+#[test]
+fn the_files_of_a_model_version_outlive_a_purge_and_cannot_be_replaced() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let job = node.submit(&[
+        "--",
+        "sh",
+        "-c",
+        "echo weights > model.pt; echo more > other.txt",
+    ]);
+    node.wait_end(&job);
+    node.muster(&["model", "register", "segmenter", &job, "model.pt"])
+        .success();
+    node.muster(&["purge", &job]).success();
+    assert_eq!(
+        node.muster(&["get", &job, "model.pt", "--to", "-"])
+            .success(),
+        "weights\n"
+    );
+    node.muster(&["get", &job, "other.txt", "--to", "-"])
+        .failure(1);
+
+    let run = client.start("tracked");
+    let upload = |path, content| client.upload(&run, path, content);
+    assert_eq!(
+        [upload("model/a.pt", "1"), upload("model2/a.pt", "1")],
+        [200; 2]
+    );
+    client.mlflow(
+        "model-versions/create",
+        &json!({"name": "segmenter", "source": format!("runs:/{run}/model")}),
+    );
+    assert_eq!(
+        [
+            upload("model/a.pt", "2"),
+            upload("model/a.pt", "1"),
+            upload("model2/a.pt", "2")
+        ],
+        [403, 200, 200]
+    );
+
+    for version in ["1", "2"] {
+        node.muster(&["model", "alias", "segmenter", "production", version])
+            .success();
+    }
+    let audit = node.muster(&["audit"]).success();
+    assert!(
+        audit.contains(r#"version of segmenter@production: "1" -> "2""#),
+        "{audit}"
+    );
+    node.muster(&["delete", &job]).success();
+    assert!(
+        !node
+            .muster(&["--json", "model", "ls"])
+            .success()
+            .contains(&job)
+    );
+}
+
+#[test]
+fn the_job_of_a_removed_user_loses_its_token() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let added: Value = node.ask(&["user", "add", "member1", "--role", "member"]);
+    let mut submit = node.program();
+    submit.env("MUSTER_TOKEN", added["token"].as_str().unwrap());
+    submit.args([
+        "--node",
+        &variables(&node)["MLFLOW_TRACKING_URI"],
+        "run",
+        "--no-source",
+        "--",
+        "sleep",
+        "600",
+    ]);
+    let id = run(&mut submit, "muster run").success().trim().to_owned();
+    node.wait_state(&id, &["running"]);
+    let token = node
+        .muster(&["exec", &id, "--", "printenv", "MUSTER_TOKEN"])
+        .success();
+    let job = Client {
+        node: &node,
+        token: token.trim().to_owned(),
+    };
+    job.start("before");
+    node.muster(&["user", "remove", "member1"]).success();
+    assert_eq!(job.send("POST", "/api/2.0/mlflow/runs/create", "{}").0, 401);
+    assert_eq!(names(&node, &[]), ["before"]);
+}
+
+#[test]
+fn the_end_of_a_run_replicates_the_points_of_every_node_and_an_export_has_them_all() {
+    let lab = Lab::new();
+    let nodes = lab.three();
+    let client = Client::of(&nodes[0]);
+    let id = client.start("train");
+    let points: Vec<_> = (0..300)
+        .map(|step| json!({"key": "loss", "value": 0.5, "step": step, "timestamp": 1}))
+        .collect();
+    client
+        .at(&nodes[2])
+        .mlflow("runs/log-batch", &json!({"run_id": id, "metrics": points}));
+    client.finish(&id);
+    nodes[2].kill();
+    let series: SeriesView = wait_until(PATIENCE, "the others answer", || {
+        serde_json::from_str(&nodes[0].muster(&["--json", "metrics", &id, "loss"]).out).ok() // An election.
+    });
+    assert!(
+        series.points.iter().map(|point| point.last_step).eq(0..300) && series.warnings.is_empty()
+    );
+}
+
+#[test]
+fn a_backup_has_the_points_of_a_running_run_and_journals_leave_the_disk_reserve_alone() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let id = client.start("train");
+    client.log(&id, 7, 0.5);
+    let (backup, restored) = (lab.path().join("backup"), lab.machine("b"));
+    node.muster(&["backup", backup.to_str().unwrap(), "--with-blobs"])
+        .success();
+    crate::backups::restore(&restored, &backup, &[]).success();
+    restored.up(&[]);
+    assert_eq!(steps(&restored, &id, "loss"), [7]);
+
+    assert!(restored.terminate().success());
+    restored.settings("disk=full", "900TiB");
+    restored.up(&[]);
+    restored.list();
+    let point = json!({"run_id": id, "key": "loss", "value": 1, "timestamp": 1}).to_string();
+    let bearer = format!("Bearer {}", Client::of(&restored).token);
+    let (status, answer) = restored.http(
+        "POST",
+        "/api/2.0/mlflow/runs/log-metric",
+        &[("Authorization", &bearer)],
+        &point,
+    );
+    assert!(status == 503 && answer.contains("reserve"), "{answer}");
+}
