@@ -331,13 +331,26 @@ fn packages_that_only_the_checkout_has_are_reported() {
         )
     };
 
-    let job = submit(&["--no-sync"]);
-    assert!(
-        job.err.contains("the job does not get, such as more:"),
-        "{}",
-        job.err
-    );
     let job = submit(&["--group", "plots"]);
     assert!(!job.err.contains("does not get"), "{}", job.err);
     assert_eq!(job.out, "[('more', '1.0')]\n", "{}", job.err);
+    // The script's project counts also below another one.
+    for has_root_project in [false, true] {
+        if has_root_project {
+            write_project(&code, "", "");
+            run(
+                node.with_environment(Command::new(format!("{uv}/uv")))
+                    .args(["lock", "--offline"])
+                    .current_dir(&code),
+                "uv lock",
+            )
+            .success();
+        }
+        let job = submit(&["--no-sync"]);
+        assert!(
+            job.err.contains("the job does not get, such as more:"),
+            "{}",
+            job.err
+        );
+    }
 }

@@ -6,7 +6,6 @@ use types::{EnvironmentKind, narrowed_python};
 
 use super::describe::describe;
 use super::requirements::parent;
-use super::uv_run::runs_uv;
 use super::workspace::{LOCK, PROJECT, lock_of, venv_python};
 use super::{EnvironmentOptions, Found, Mode, live, poetry, problem};
 use crate::error::Error;
@@ -50,7 +49,7 @@ pub(super) fn detect(options: &EnvironmentOptions, root: &Path) -> Result<Found,
     match candidate {
         Some(Candidate::File(path, kind)) => {
             let found = describe(root, &path, kind, &options.extras)?;
-            let directory = lock_of(root, parent(&path)).filter(|_| runs_uv(&options.code.command));
+            let directory = lock_of(root, parent(&path));
             let of_uv = directory.and_then(|directory| venv_python(&root.join(directory)));
             Ok(with_python(found, || of_uv.or_else(options.active_python)))
         }

@@ -62,7 +62,7 @@ fn the_python_of_a_uv_project_is_the_one_that_uv_would_use() {
         find(&options).unwrap().spec.unwrap().python
     };
     assert_eq!(python("uv run x.py"), "3.12");
-    assert_eq!(python("python x.py"), "3.11");
+    assert_eq!(python("sh run.sh"), "3.12");
     for pin in [
         "# pinned\n3.10",
         "cpython@3.10",

@@ -26,7 +26,9 @@ const VARIABLES: &str = "UV_NO_DEV UV_DEV UV_NO_GROUP UV_NO_DEFAULT_GROUPS UV_PR
 /// Finds the packages as the command's `uv run` would.
 pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, Error> {
     let Some(given) = package_options(&options.code.command) else {
-        return detect(options, root);
+        let mut found = detect(options, root)?;
+        warn_of_venv(&mut found, root, &[], None);
+        return Ok(found);
     };
     let is_explicit = options.file.is_some() || !options.extras.is_empty();
     let applied = (!is_explicit).then(|| detect(&apply(options, root, &given)?, root));
@@ -44,17 +46,11 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
             "the job's environment also has the packages that uv's {name} leaves out"
         ));
     }
-    let unselected = found
-        .spec
-        .as_ref()
-        .map(|spec| only_in_venv(root, spec))
-        .unwrap_or_default();
-    if !unselected.is_empty() {
-        let names = unselected[..unselected.len().min(5)].join(", ");
-        found.warnings.push(format!(
-            "your .venv has packages that the job does not get, such as {names}: if it needs them, name their extras or groups with --env-extra"
-        ));
-    }
+    let names_project = given
+        .iter()
+        .any(|(name, _)| ["--project", "--directory"].contains(name));
+    let script = script_of(options).filter(|_| !names_project);
+    warn_of_venv(&mut found, root, &given, script.as_deref());
     let unsent = VARIABLES.split(' ').filter(|name| {
         std::env::var_os(name).is_some() && !options.job_variables.iter().any(|sent| sent == name)
     });
@@ -73,8 +69,55 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
     Ok(found)
 }
 
-pub(super) fn runs_uv(command: &[String]) -> bool {
-    package_options(command).is_some()
+/// The Python file that the command names, from the root of the code.
+fn script_of(options: &EnvironmentOptions) -> Option<String> {
+    let script = options
+        .code
+        .command
+        .iter()
+        .find(|word| word.ends_with(".py"))?;
+    joined(&options.working_directory, script).ok() // It is outside the code.
+}
+
+/// Names what only the checkout's `.venv` has: that of the script's project if there is one, else that of the chosen lock.
+fn warn_of_venv(found: &mut Found, root: &Path, given: &[(&str, &str)], script: Option<&str>) {
+    let Some(spec) = found
+        .spec
+        .as_ref()
+        .filter(|spec| spec.kind == EnvironmentKind::UvLock)
+    else {
+        return;
+    };
+    let chosen = spec.requirements.first().map_or("", |file| parent(file));
+    let of_script = script.and_then(|script| nearest_project(root, parent(script)));
+    let directory = of_script
+        .filter(|other| lock_of(root, other) != lock_of(root, chosen))
+        .unwrap_or(chosen);
+    let is_selecting = |name: &str| {
+        ["--extra", "--group", "--package"].contains(&name) || name.starts_with("--all-")
+    };
+    let given = given.iter().filter(|(name, _)| is_selecting(name));
+    let mut selection: Vec<_> = given
+        .map(|(name, value)| {
+            if value.is_empty() {
+                (*name).to_owned()
+            } else {
+                format!("{name}={value}")
+            }
+        })
+        .collect();
+    if selection.is_empty() && directory == chosen {
+        selection.extend(spec.extras.iter().map(|name| format!("--extra={name}")));
+        selection.extend(spec.groups.iter().map(|name| format!("--group={name}")));
+    }
+    let mut names = only_in_venv(root, directory, &selection);
+    names.truncate(5);
+    if !names.is_empty() {
+        found.warnings.push(format!(
+            "your .venv has packages that the job does not get, such as {}: if it needs them, select them with uv's --extra or --group, or with --env-extra",
+            names.join(", ")
+        ));
+    }
 }
 
 /// The directory of the project that uv would use.
@@ -123,11 +166,7 @@ fn apply(
         own.working_directory = joined(&own.working_directory, path)?;
     }
     // Without a project there, uv takes that of the script.
-    let script = (options.code.command.iter()).find_map(|word| {
-        joined(&own.working_directory, word)
-            .ok()
-            .filter(|_| word.ends_with(".py"))
-    }); // Outside the code.
+    let script = script_of(&own);
     let directory = nearest_project(root, &own.working_directory)
         .or_else(|| nearest_project(root, parent(script.as_ref()?)))
         .map(str::to_owned);

@@ -5,11 +5,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use serde::Deserialize;
-use types::{EnvironmentKind, EnvironmentSpecV1};
 
 use super::detect::{below, upwards};
 use super::problem;
-use super::requirements::parent;
 use crate::error::Error;
 
 pub(super) const LOCK: &str = "uv.lock";
@@ -156,18 +154,12 @@ pub(super) fn is_outdated(directory: &Path) -> bool {
         .is_ok_and(|output| output.status.code() == Some(1))
 }
 
-/// The packages that the checkout's `.venv` has beyond those of `spec`. `uv run` leaves them there, so the code may rely on them.
-pub(super) fn only_in_venv(root: &Path, spec: &EnvironmentSpecV1) -> Vec<String> {
-    let project = spec
-        .requirements
-        .first()
-        .filter(|_| spec.kind == EnvironmentKind::UvLock);
-    let has_venv = |project: &&String| {
-        lock_of(root, parent(project)).is_some_and(|above| root.join(above).join(".venv").is_dir())
-    };
-    let Some(project) = project.filter(has_venv) else {
+/// The packages that the `.venv` of the project in `directory` has beyond those that uv's `selection` options give. `uv run` leaves
+/// them there, so the code may rely on them.
+pub(super) fn only_in_venv(root: &Path, directory: &str, selection: &[String]) -> Vec<String> {
+    if !lock_of(root, directory).is_some_and(|above| root.join(above).join(".venv").is_dir()) {
         return Vec::new();
-    };
+    }
     let mut uv = Command::new("uv");
     uv.args([
         "sync",
@@ -176,11 +168,10 @@ pub(super) fn only_in_venv(root: &Path, spec: &EnvironmentSpecV1) -> Vec<String>
         "--dry-run",
         "--color",
         "never",
-    ]);
-    uv.args(spec.extras.iter().map(|name| format!("--extra={name}")));
-    uv.args(spec.groups.iter().map(|name| format!("--group={name}")));
+    ])
+    .args(selection);
     let output = uv
-        .current_dir(root.join(parent(project)))
+        .current_dir(root.join(directory))
         .stdin(Stdio::null())
         .output();
     let report = output.map(|output| output.stderr).unwrap_or_default(); // The user has no uv.
