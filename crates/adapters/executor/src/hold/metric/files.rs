@@ -93,8 +93,21 @@ impl Follower {
                 self.read(&path, Some(fingerprint));
             }
             if is_last {
-                return;
+                return self.finish_tables();
             }
+        }
+    }
+
+    fn finish_tables(&mut self) {
+        let mut tables = Vec::new();
+        for (path, (reader, fingerprint)) in &mut self.files {
+            if let (Reader::Csv(log), Some(_)) = (reader, *fingerprint) {
+                log.is_complete = true;
+                tables.push((path.clone(), *fingerprint));
+            }
+        }
+        for (path, fingerprint) in tables {
+            self.read(&path, fingerprint);
         }
     }
 

@@ -1,11 +1,17 @@
 //! A growing CSV file with a `step` column. Lightning rewrites the whole file when it adds a column.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::io::{self, BufRead as _, BufReader, Read, Seek, SeekFrom};
 
 use formats::events::Scalar;
 use formats::table::Table;
 
 const MAX_LINE_BYTES: u64 = 1 << 20;
+
+/// A file up to this size is checked for rewritten rows whenever it changes, and a larger one at the end.
+const RESCAN_BYTES: u64 = 1 << 20;
+/// A killed writer leaves a multiple of this, possibly in the middle of a number.
+const BUFFER_BYTES: u64 = 4_096;
 
 /// How far a file was read.
 #[derive(Debug, Default)]
@@ -14,12 +20,16 @@ pub(super) struct CsvLog {
     offset: u64,
     /// Rows before `offset`.
     rows: usize,
-    /// Rows that were reported, possibly from an earlier version of the file.
-    reported: usize,
+    /// The hash of each row that was reported; none if that was before the file gained a column.
+    reported: Vec<Option<u64>>,
+    /// The last call stopped at its limit.
+    is_paused: bool,
+    /// The job has ended, so a last row needs no line break.
+    pub(super) is_complete: bool,
 }
 
 impl CsvLog {
-    /// Returns the values of the rows that were completed since the last call, stopping after about `limit`.
+    /// Returns the values of the rows that were completed or rewritten since the last call, stopping after about `limit`.
     pub(super) fn read(
         &mut self,
         mut file: impl Read + Seek,
@@ -29,29 +39,40 @@ impl CsvLog {
         file.rewind()?;
         let mut file = BufReader::new(file);
         let mut scalars = Vec::new();
-        let Some(header) = complete_line(&mut file)? else {
+        let Some(header) = next_line(&mut file, false)? else {
             return Ok(scalars);
         };
-        if header != self.header || size < self.offset {
-            let gained_columns = header.len() > self.header.len();
-            *self = Self {
-                offset: header.len() as u64,
-                rows: 0,
-                reported: if gained_columns { self.reported } else { 0 },
-                header,
-            };
+        let is_new = header != self.header;
+        if is_new && header.len() > self.header.len() {
+            self.reported.fill(None);
+        } else if is_new {
+            self.reported.clear();
+        }
+        if is_new
+            || size < self.offset
+            || !self.is_paused && (size <= RESCAN_BYTES || self.is_complete)
+        {
+            (self.offset, self.rows, self.header) = (header.len() as u64, 0, header);
         }
         file.seek(SeekFrom::Start(self.offset))?;
         while scalars.len() < limit
-            && let Some(line) = complete_line(&mut file)?
+            && let Some(line) = next_line(&mut file, self.is_complete && size % BUFFER_BYTES != 0)?
         {
-            self.offset += line.len() as u64;
-            self.rows += 1;
-            if self.rows > self.reported {
-                self.reported = self.rows;
+            let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(line.trim_end());
+            let is_reported = match self.reported.get_mut(self.rows) {
+                Some(known) => known.replace(hash).is_none_or(|known| known == hash),
+                None => {
+                    self.reported.push(Some(hash));
+                    false
+                }
+            };
+            if !is_reported {
                 scalars.extend(self.values(&line).into_iter().flatten());
             }
+            self.offset += line.len() as u64;
+            self.rows += 1;
         }
+        self.is_paused = scalars.len() >= limit;
         Ok(scalars)
     }
 
@@ -77,10 +98,10 @@ impl CsvLog {
     }
 }
 
-fn complete_line(file: &mut BufReader<impl Read>) -> io::Result<Option<String>> {
+fn next_line(file: &mut BufReader<impl Read>, may_lack_break: bool) -> io::Result<Option<String>> {
     let mut line = String::new();
     file.take(MAX_LINE_BYTES).read_line(&mut line)?;
-    Ok(line.ends_with('\n').then_some(line))
+    Ok((line.ends_with('\n') || may_lack_break && !line.is_empty()).then_some(line))
 }
 
 #[cfg(test)]
@@ -88,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rewrite_with_a_new_column_repeats_no_row() {
+    fn a_rewrite_repeats_only_changed_rows_and_the_last_needs_no_line_break() {
         let mut log = CsvLog::default();
         let mut read = |text: &str| {
             let scalars = log.read(io::Cursor::new(text), 100).unwrap();
@@ -101,5 +122,17 @@ mod tests {
         assert_eq!(read(""), "");
         assert_eq!(read("loss,step,val\r\n2,0,\r\n"), "");
         assert_eq!(read("loss,step,val\r\n2,0,\r\n1,1,\r\n,1,7\r\n"), "val@1=7");
+        assert_eq!(
+            read("loss,step,val\r\n2,0,\r\n3,1,\r\n,1,7\r\n4,2,"),
+            "loss@1=3"
+        );
+        log.is_complete = true;
+        let last = log
+            .read(
+                io::Cursor::new("loss,step,val\r\n2,0,\r\n3,1,\r\n,1,7\r\n4,2,"),
+                100,
+            )
+            .unwrap();
+        assert_eq!((last.len(), last[0].value), (1, 4.0));
     }
 }
