@@ -10,6 +10,7 @@ pub(crate) mod migrate;
 pub(crate) mod places;
 pub(crate) mod prerequisites;
 mod prospects;
+mod purge;
 pub(crate) mod queries;
 pub(crate) mod sandbox;
 pub(crate) mod spec_request;

@@ -84,6 +84,67 @@ fn a_resumed_search_keeps_every_trial_and_its_submitted_name() {
 }
 
 #[test]
+fn a_retry_continues_a_run_that_was_finished_after_a_crash_but_not_one_that_was_complete() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let crash = json!([
+        "shell",
+        "echo 'Traceback (most recent call last):' >&2; sleep 0.2"
+    ]);
+    let (start, finish) = (json!(["start", "cv"]), json!(["finish"]));
+    for (ending, expected) in [
+        ([&crash, &finish], vec!["cv [0.5]"]),
+        ([&finish, &crash], vec!["cv [0.5]", "cv [0.9]"]),
+    ] {
+        let attempts = json!([
+            [start, ["mlflow", "dice", 0, 0.9], ending[0], ending[1]],
+            [start, ["mlflow", "dice", 0, 0.5]]
+        ]);
+        let id = finished_job(&node, &[], &attempts);
+        let filter = format!("id = '{id}' or parent = '{id}'");
+        assert_eq!(
+            table(&node, &["--where", &filter, "--columns", "metrics.dice"]),
+            expected
+        );
+    }
+}
+
+#[test]
+fn a_point_that_is_sent_again_counts_once() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let id = client.start("train");
+    for logged in [[0, 1], [2, 0], [1, 2]] {
+        let points =
+            logged.map(|step| json!({"key": "loss", "value": 0.5, "step": step, "timestamp": 1}));
+        client.mlflow("runs/log-batch", &json!({"run_id": id, "metrics": points}));
+    }
+    assert_eq!(steps(&node, &id, "loss"), [0, 1, 2]);
+}
+
+#[test]
+fn an_edit_cannot_make_two_jobs_identical() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let ids =
+        [0.5, 0.6].map(|loss| finished_job(&node, &[], &json!([[["print", "loss", 1, loss]]])));
+    ids.iter().for_each(|id| Client::of(&node).log(id, 1, 0.99));
+    let verified = node.muster(&[
+        "verify",
+        &ids[0],
+        "--against",
+        &ids[1],
+        "--report",
+        lab.path().to_str().unwrap(),
+    ]);
+    assert!(
+        verified.code == 3 && verified.out.contains("it was edited"),
+        "{verified:?}"
+    );
+}
+
+#[test]
 fn a_stop_rule_sees_what_a_client_logs() {
     let lab = Lab::new();
     let node = lab.one();
@@ -134,9 +195,21 @@ fn verify_compares_tracked_metrics_and_dated_models_and_names_what_it_leaves_out
                 ["start", "a"],
                 same,
                 ["start", "b"],
+                ["finish"],
+                ["param", "late", "1"],
                 ["clearml", "dice", 0, "random"]
             ]),
             "run 2/dice",
+        ),
+        (
+            json!([
+                same,
+                [
+                    "shell",
+                    "echo \"{\\\"dice\\\": 1$(date +%N)}\" > results.json"
+                ]
+            ]),
+            "results.json",
         ),
         (json!([same, save("date +%N")]), "out/*/model.pt"),
     ] {
@@ -208,7 +281,7 @@ fn what_muster_recorded_of_a_job_stays_and_later_edits_are_audited_with_their_va
         client.set(id, "case", "CASE4711");
         let audit = node.muster(&["--json", "audit", "-e", id]).success();
         assert!(
-            audit.contains("metric loss: 0.5 at step 1 -> 0.99 at step 2")
+            audit.contains("metric loss: was 0.5 at step 1, logged 0.99 at step 2")
                 && audit.contains("CASE4711"),
             "{audit}"
         );
@@ -263,6 +336,14 @@ fn the_files_of_a_model_version_outlive_a_purge_and_cannot_be_replaced() {
             upload("model2/a.pt", "2")
         ],
         [403, 200, 200]
+    );
+
+    client.finish(&run);
+    node.muster(&["purge", &run]).success();
+    let listed = node.muster(&["get", &run, "--list"]).success();
+    assert!(
+        listed.contains("model/a.pt") && !listed.contains("model2"),
+        "{listed}"
     );
 
     for version in ["1", "2"] {

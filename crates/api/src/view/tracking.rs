@@ -26,6 +26,8 @@ impl ClientVariables {
             ("CLEARML_FILES_HOST", &files),
             ("CLEARML_API_ACCESS_KEY", "muster"),
             ("CLEARML_API_SECRET_KEY", token),
+            // The SDK would otherwise reset the task of the script's previous run.
+            ("CLEARML_TASK_NO_REUSE", "1"),
             ("MLFLOW_TRACKING_URI", url),
             ("MLFLOW_TRACKING_TOKEN", token),
         ];
@@ -135,6 +137,9 @@ pub struct ErasureView {
     pub at: u64,
     /// Nodes that still hold data, each with the reason. The leader keeps trying.
     pub pending: Vec<String>,
+    /// The runs, executions, logged models and model versions that are erased with it.
+    #[serde(default)]
+    pub related: Vec<String>,
     /// What the erasure does not cover.
     pub not_reached: Vec<String>,
 }

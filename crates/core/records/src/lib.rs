@@ -14,5 +14,5 @@ pub use buckets::{Bucket, Buckets, Range};
 pub use page::Page;
 pub use plan::Plan;
 pub use point::{Axis, Bounds, Point};
-pub use survey::{Stream, Survey};
+pub use survey::{Repeats, Stream, Survey};
 pub use timeline::{AttemptSpan, Timeline};

@@ -23,12 +23,24 @@ impl Plan {
     /// The result of the run: its last attempt, what that continues, and what was logged from outside.
     #[must_use]
     pub fn result(survey: &Survey, timeline: &Timeline) -> Self {
+        Self::of_lineage(survey, timeline, true)
+    }
+
+    fn of_lineage(survey: &Survey, timeline: &Timeline, with_outside: bool) -> Self {
         let [of_job, of_clients] =
             [false, true].map(|is_client| lineage(survey, timeline, is_client));
         Self::of(survey, |stream| match stream.source {
-            Source::Client => stream.attempt == 0 || of_clients.contains(&stream.attempt),
+            Source::Client => {
+                with_outside && stream.attempt == 0 || of_clients.contains(&stream.attempt)
+            }
             Source::Printed | Source::Api | Source::File => of_job.contains(&stream.attempt),
         })
+    }
+
+    /// The same without what was logged from outside the attempts.
+    #[must_use]
+    pub fn result_of_job(survey: &Survey, timeline: &Timeline) -> Self {
+        Self::of_lineage(survey, timeline, false)
     }
 
     /// What one attempt recorded.
@@ -38,7 +50,7 @@ impl Plan {
     }
 
     fn of(survey: &Survey, counts: impl Fn(Stream) -> bool) -> Self {
-        let metrics = survey.0.iter().filter_map(|(name, streams)| {
+        let metrics = survey.metrics.iter().filter_map(|(name, streams)| {
             let mut streams: Vec<_> = streams
                 .iter()
                 .filter(|(stream, _)| counts(*stream))
@@ -104,12 +116,23 @@ fn lineage(survey: &Survey, timeline: &Timeline, is_client: bool) -> Vec<u32> {
     for span in &timeline.0 {
         let number = span.token.attempt;
         let has_points =
-            (survey.0.values()).any(|streams| first_step(streams, &[number]).is_some());
+            (survey.metrics.values()).any(|streams| first_step(streams, &[number]).is_some());
         // A job that keeps its checkpoints itself shows only by its steps that it resumed.
-        let starts_later = survey.0.values().any(|streams| {
-            let steps = first_step(streams, &[number]).zip(first_step(streams, &with_points));
-            steps.is_some_and(|(own, earlier)| own > earlier)
+        // The metric with the most points decides, because one such as `best` may first appear at any step.
+        let shared = survey.metrics.values().filter_map(|streams| {
+            let (own, earlier) =
+                first_step(streams, &[number]).zip(first_step(streams, &with_points))?;
+            let counts = streams
+                .iter()
+                .filter(|(stream, _)| with_points.contains(&stream.attempt));
+            Some((
+                counts.map(|(_, points)| points.count).sum::<u64>(),
+                own <= earlier,
+            ))
         });
+        let starts_later = shared
+            .max()
+            .is_some_and(|(_, repeats_start)| !repeats_start);
         let mut lineage = match span.restored_from.and_then(|from| lineages.get(&from)) {
             // An attempt that logs to other runs leaves this one as it is.
             _ if is_client && !has_points => with_points.clone(),
@@ -190,6 +213,18 @@ mod tests {
             assert_eq!(after(None, 2..3), "a0@1 a1@1 b0@1 a2@2");
             assert_eq!(after(Some(1), 0..1), "b0@1 a0@2");
         }
+    }
+
+    #[test]
+    fn a_sparse_metric_does_not_make_a_restart_look_like_a_resume() {
+        let source = Source::Printed;
+        let logged = [
+            (1, source, "a", 0..3),
+            (1, source, "best", 0..1),
+            (2, source, "a", 0..1),
+            (2, source, "best", 1..2),
+        ];
+        assert_eq!(result(&[None, None], &logged), "a0@2 best1@2");
     }
 
     #[test]

@@ -1,10 +1,14 @@
 //! Which attempts and sources have points of each metric.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use types::Source;
 
+use crate::point::Key;
 use crate::{Axis, Bucket, Plan, Point};
+
+/// Beyond this many points out of order, only repeats of whole requests are found.
+const MAX_LATE_POINTS: usize = 100_000;
 
 /// Who recorded a point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,33 +21,78 @@ pub struct Stream {
 
 /// A summary of each metric in each stream. Order and repeats change nothing but the counts and means.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Survey(pub(crate) BTreeMap<String, Vec<(Stream, Bucket)>>);
+pub struct Survey {
+    pub(crate) metrics: BTreeMap<String, Vec<(Stream, Bucket)>>,
+    /// Points of clients that came out of order, and so may repeat an earlier one.
+    late: BTreeMap<String, BTreeSet<Key>>,
+    late_count: usize,
+}
+
+/// Drops the repeats among a client's points. MLflow sends a run's points again when it logs a model.
+#[derive(Debug)]
+pub struct Repeats<'a> {
+    survey: &'a Survey,
+    seen: BTreeSet<(&'a str, Key)>,
+}
+
+impl Repeats<'_> {
+    /// Whether an equal point was passed before.
+    pub fn is_repeat(&mut self, name: &str, point: &Point) -> bool {
+        let key = point.key(Axis::Step);
+        let late = self
+            .survey
+            .late
+            .get_key_value(name)
+            .filter(|(_, keys)| keys.contains(&key));
+        late.is_some_and(|(name, _)| !self.seen.insert((name, key)))
+    }
+}
 
 impl Survey {
     /// Adds a point.
     pub fn add(&mut self, name: &str, stream: Stream, point: Point) {
         let new = Bucket::of(point);
-        let Some(streams) = self.0.get_mut(name) else {
-            self.0.insert(name.to_owned(), vec![(stream, new)]);
+        let Some(streams) = self.metrics.get_mut(name) else {
+            self.metrics.insert(name.to_owned(), vec![(stream, new)]);
             return;
         };
+        let key = point.key(Axis::Step);
+        let is_late = |(known, bucket): &(Stream, Bucket)| {
+            known.source == Source::Client && key <= bucket.last.key(Axis::Step)
+        };
+        if stream.source == Source::Client
+            && self.late_count < MAX_LATE_POINTS
+            && streams.iter().any(is_late)
+        {
+            self.late_count +=
+                usize::from(self.late.entry(name.to_owned()).or_default().insert(key));
+        }
         match streams.iter_mut().find(|(known, _)| *known == stream) {
             Some((_, bucket)) => bucket.add(&new, Axis::Step),
             None => streams.push((stream, new)),
         }
     }
 
-    /// The number of metrics.
+    /// Its size, in units of one metric.
     #[must_use]
-    pub fn names(&self) -> usize {
-        self.0.len()
+    pub fn weight(&self) -> usize {
+        self.metrics.len() + self.late_count / 5
+    }
+
+    /// A filter for one pass over the surveyed points.
+    #[must_use]
+    pub const fn repeats(&self) -> Repeats<'_> {
+        Repeats {
+            survey: self,
+            seen: BTreeSet::new(),
+        }
     }
 
     /// Each metric over the streams that `plan` keeps. If the plan [cuts](Plan::has_cuts) streams, the survey must be one of the
     /// points that it keeps.
     #[must_use]
     pub fn summaries(&self, plan: &Plan) -> BTreeMap<String, Bucket> {
-        let summaries = self.0.iter().filter_map(|(name, streams)| {
+        let summaries = self.metrics.iter().filter_map(|(name, streams)| {
             let kept = (streams.iter())
                 .filter(|(stream, bucket)| plan.keeps(name, *stream, bucket.first.step))
                 .map(|(_, bucket)| *bucket);

@@ -98,6 +98,12 @@ impl Handle {
             by: with_names(&state, &erasure.word.by),
             at: erasure.word.at.0,
             pending: pending.collect(),
+            related: erasure
+                .ids
+                .iter()
+                .filter(|other| **other != id)
+                .map(ToString::to_string)
+                .collect(),
             not_reached,
         })
     }

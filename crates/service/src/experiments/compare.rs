@@ -213,6 +213,9 @@ fn add_tracked(view: &mut ComparedView, entity: Entity) {
         view.environment.clear();
         view.resources.clear();
     }
+    if entity.attributes.contains_key(Entity::EDITED) {
+        view.reason.push_str(" (edited)");
+    }
     (view.id, view.name) = (entity.id.to_string(), entity.name);
     view.parameters = Vec::from_iter(entity.parameters);
 }

@@ -100,29 +100,16 @@ impl Handle {
         steer: Steer,
     ) -> Result<Answer<ExperimentSummary>, ServiceError> {
         self.freshen(ReadOptions::default()).await?;
-        let archived = match &steer {
-            Steer::PurgeOutputs(_) if self.resolve(text).is_err() => Some(self.find(text).await?),
-            _ => None,
-        };
-        let id = match &archived {
-            Some(archived) => archived.id,
-            None => self.resolve(text)?,
-        };
-        self.refuse_foreign(author, id)?;
-        if matches!(steer, Steer::PurgeOutputs(_)) {
-            self.refuse_registered(id).await?;
+        if let Steer::PurgeOutputs(reason) = steer {
+            return self
+                .execute_purge(author, request_id, text, line(reason)?)
+                .await;
         }
+        let id = self.resolve(text)?;
+        self.refuse_foreign(author, id)?;
         let command = self.steering(id, steer)?;
         let (index, _) = self.propose(author, Some(request_id), command).await?;
-        let Some(archived) = archived else {
-            return self.summary_at(id, index);
-        };
-        let state = self.inner.consensus.state();
-        Ok(Answer {
-            index: index.0,
-            age_ms: 0,
-            body: self.summarise(&state, &archived),
-        })
+        self.summary_at(id, index)
     }
 
     fn steering(&self, experiment: ExperimentId, steer: Steer) -> Result<Command, ServiceError> {

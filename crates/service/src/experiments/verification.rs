@@ -4,6 +4,7 @@
 mod files;
 mod judge;
 mod results;
+mod tables;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -76,8 +77,9 @@ impl Handle {
         let metrics = metrics(&one.points, &other.points, &limits);
         let mut outputs = outputs(&one.files, &other.files, &limits);
         leave_out_incidental(&original.spec, &mut outputs);
-        let not_kept: BTreeSet<_> = one.not_kept.into_iter().chain(other.not_kept).collect();
-        outputs.extend(not_kept.into_iter().map(|path| VerifiedOutput {
+        self.compare_tables(&original.spec, &mut outputs).await?;
+        let left_out: BTreeSet<_> = one.left_out.into_iter().chain(other.left_out).collect();
+        outputs.extend(left_out.into_iter().map(|path| VerifiedOutput {
             path,
             verdict: LEFT_OUT.to_owned(),
             ..VerifiedOutput::default()

@@ -205,7 +205,13 @@ impl Handle {
         let subject = self
             .subject(caller, id, vec![Part::Files(String::new())], read)
             .await?;
-        let mut uploaded = match subject.entity {
+        // A later upload replaces an earlier one, so they belong to no earlier attempt.
+        let last = subject
+            .experiment
+            .as_ref()
+            .and_then(|one| Some(one.attempts.last()?.token.attempt));
+        let is_last = options.attempt.is_none() || options.attempt == last.or(Some(1));
+        let mut uploaded = match subject.entity.filter(|_| is_last) {
             Some(entity) => self.uploaded_files(caller, entity).await?,
             None => Vec::new(),
         };
@@ -236,7 +242,7 @@ impl Handle {
         let mut view = match kept {
             Err(error) if error.kind == ErrorKind::NotFound && !uploaded.is_empty() => {
                 OutputsView {
-                    attempt: options.attempt.unwrap_or(1),
+                    attempt: options.attempt.or(last).unwrap_or(1),
                     ..OutputsView::default()
                 }
             }
@@ -296,7 +302,7 @@ impl Handle {
             .collect())
     }
 
-    async fn kept_outputs(
+    pub(crate) async fn kept_outputs(
         &self,
         experiment: &Experiment,
         number: Option<u32>,

@@ -85,8 +85,6 @@ impl Handle {
             return Vec::new();
         };
         let mut variables = Vec::from_iter(ClientVariables::new(&url, token).variables);
-        // The SDK would otherwise reset the task of the previous job that had the same home directory.
-        variables.push(("CLEARML_TASK_NO_REUSE".to_owned(), "1".to_owned()));
         if url.starts_with("https:") {
             // The address is this machine's own, which its certificate need not name.
             let unverified = [

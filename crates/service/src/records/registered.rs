@@ -56,9 +56,7 @@ fn covers(uri: &str, id: Id, path: &str) -> bool {
 impl Handle {
     /// Refuses to purge the outputs of `id` if a version depends on them. One that release 0.2 registered has no files of its own.
     pub(crate) async fn refuse_registered(&self, id: Id) -> Result<(), ServiceError> {
-        let versions = self
-            .with_index(move |index, _| index.all(&versions_of(id)))
-            .await?;
+        let versions = self.versions_here(id).await?.versions;
         let depends = |version: &&Entity| {
             version.files.is_empty() && version.attribute(SOURCE).starts_with("muster:/")
         };
@@ -72,20 +70,28 @@ impl Handle {
         )
     }
 
-    /// A version that names this file of a run or logged model. For replicas.
-    pub(crate) async fn version_naming(
-        &self,
-        id: Id,
-        path: &str,
-    ) -> Result<Option<String>, ServiceError> {
+    /// The versions of a run or logged model, from this replica's index.
+    pub(crate) async fn versions_here(&self, id: Id) -> Result<Versions, ServiceError> {
         let versions = self
             .with_index(move |index, _| index.all(&versions_of(id)))
             .await?;
+        Ok(Versions { id, versions })
+    }
+}
+
+pub(crate) struct Versions {
+    id: Id,
+    versions: Vec<Entity>,
+}
+
+impl Versions {
+    /// The title of one that names this uploaded file.
+    pub(crate) fn naming(&self, path: &str) -> Option<String> {
         let names_it = |version: &&Entity| {
             [SOURCE, STORAGE]
                 .iter()
-                .any(|name| covers(version.attribute(name), id, path))
+                .any(|name| covers(version.attribute(name), self.id, path))
         };
-        Ok(versions.iter().find(names_it).map(title))
+        self.versions.iter().find(names_it).map(title)
     }
 }

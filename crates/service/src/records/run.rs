@@ -6,7 +6,7 @@ mod pieces;
 use std::collections::BTreeMap;
 
 use ::records::journal::SeenFrames;
-use ::records::{AttemptSpan, Bounds, Bucket, Page, Plan, Point, Survey, Timeline};
+use ::records::{AttemptSpan, Bounds, Bucket, Page, Plan, Point, Repeats, Survey, Timeline};
 use ::tracking::{Entity, Id};
 use state_machine::{Attempt, Experiment};
 
@@ -212,6 +212,11 @@ impl Run<'_> {
         Ok((sealed.survey, all_bounds))
     }
 
+    /// Leaves out the points that did not come from its attempts.
+    pub(crate) fn without_edits(&mut self) {
+        self.plan = Plan::result_of_job(&self.survey, &self.timeline);
+    }
+
     pub(crate) fn has(&self, name: &str) -> bool {
         self.plan.has(name)
     }
@@ -226,7 +231,7 @@ impl Run<'_> {
 
     /// Passes every point to `take`: those of the attempts in order, then those of clients as they arrived.
     pub(crate) async fn scan(&self, mut take: impl FnMut(&str, Point)) -> Result<(), ServiceError> {
-        let mut seen = SeenFrames::default();
+        let mut seen = (SeenFrames::default(), self.survey.repeats());
         for piece in self
             .pieces
             .iter()
@@ -239,7 +244,7 @@ impl Run<'_> {
 
     /// Fills a page of one metric, from only the pieces that can have its points.
     pub(crate) async fn fill(&self, name: &str, page: &mut Page) -> Result<(), ServiceError> {
-        let mut seen = SeenFrames::default();
+        let mut seen = (SeenFrames::default(), self.survey.repeats());
         for piece in &self.pieces {
             if page.wants(&piece.bounds) {
                 let take = |found: &str, point| {
@@ -256,14 +261,14 @@ impl Run<'_> {
     async fn read(
         &self,
         piece: &Piece,
-        seen: &mut SeenFrames,
+        (frames, repeats): &mut (SeenFrames, Repeats<'_>),
         mut take: impl FnMut(&str, Point),
     ) -> Result<(), ServiceError> {
         let keep = |name: &str, stream, point: Point| {
-            if self.plan.keeps(name, stream, point.step) {
+            if self.plan.keeps(name, stream, point.step) && !repeats.is_repeat(name, &point) {
                 take(name, point);
             }
         };
-        piece.read(self.handle, &self.timeline, seen, keep).await
+        piece.read(self.handle, &self.timeline, frames, keep).await
     }
 }

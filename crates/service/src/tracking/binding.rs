@@ -2,8 +2,13 @@
 
 use ::tracking::query::{Field, Query};
 use ::tracking::{Edit, Entity, Id, Kind, Part, Section, Status};
+use api::LogItem;
+use futures::StreamExt as _;
 
 use crate::error::ServiceError;
+use crate::handle::now;
+use crate::records::logs::LogOptions;
+use crate::rpc::call::ReadOptions;
 use crate::tracking::client::Tracker;
 
 /// Prefix of the attributes below.
@@ -12,8 +17,14 @@ const BOUND: &str = "bound_";
 const BOUND_ATTEMPT: &str = "bound_attempt";
 /// The name that the job gave to its own run; empty if it gave none.
 const BOUND_NAME: &str = "bound_name";
-/// Present while the job's own run is finished by its client.
+/// When the job's client finished its own run, in milliseconds since 1970.
 const BOUND_FINISHED: &str = "bound_finished";
+
+/// Python prints this for an uncaught exception, before its exit handlers run.
+const TRACEBACK: &str = "Traceback (most recent call last)";
+/// How far back it is looked for, in lines and in time.
+const TRACEBACK_LINES: u64 = 1_000;
+const EXIT_MS: u64 = 60_000;
 
 impl Tracker {
     /// Creates a run. The first that a job creates is the job's own experiment, and so is the same run in a later attempt. Others
@@ -42,11 +53,7 @@ impl Tracker {
             return Ok(None);
         };
         let (id, attempt) = (job.token().experiment, job.token().attempt);
-        let children = Query {
-            limit: 1,
-            ..Query::all(Kind::Run, vec![Field::Parent.equals(id)])
-        };
-        let has_children = attempt > 1 && !self.page(children).await?.entities.is_empty();
+        let is_complete = attempt > 1 && self.has_completed(id).await?;
         let is_nested = edits
             .iter()
             .any(|edit| matches!(edit, Edit::Parent(Some(_))));
@@ -57,7 +64,8 @@ impl Tracker {
             let is_first =
                 own.attribute(BOUND_ATTEMPT) != attempt && own.attribute(Entity::QUEUE).is_empty();
             let is_free = own.attribute(BOUND_ATTEMPT).is_empty();
-            is_bound = is_first && (is_free || !is_nested && is_same_run(own, edits, has_children));
+            is_bound =
+                is_first && (is_free || !is_nested && !is_complete && is_same_run(own, edits));
             let mut all =
                 Vec::from_iter(is_first.then(|| Edit::attribute(BOUND_ATTEMPT, &attempt)));
             if is_bound {
@@ -77,10 +85,65 @@ impl Tracker {
         Ok(is_bound.then_some(id))
     }
 
+    /// Whether an earlier attempt was done with the job's own run. That its client finished it does not suffice: a job also does so
+    /// when it is asked to move, and MLflow does so after an uncaught exception.
+    async fn has_completed(&self, id: Id) -> Result<bool, ServiceError> {
+        let text = id.to_string();
+        let own = self
+            .get(
+                Kind::Run,
+                &text,
+                vec![Part::Attributes(BOUND_FINISHED.to_owned())],
+            )
+            .await?;
+        let Ok(finished_at) = own.attribute(BOUND_FINISHED).parse::<u64>() else {
+            return Ok(false);
+        };
+        let children = Query {
+            limit: 1,
+            ..Query::all(Kind::Run, vec![Field::Parent.equals(id)])
+        };
+        if !self.page(children).await?.entities.is_empty() {
+            return Ok(true);
+        }
+        let job = self
+            .handle
+            .record(&self.caller, &text, ReadOptions::default())
+            .await?;
+        let mut ended = job
+            .attempts
+            .iter()
+            .rev()
+            .filter_map(|attempt| Some((attempt.token.attempt, attempt.end.as_ref()?)));
+        let Some((number, _)) = ended.next().filter(|(_, end)| !end.cause.is_move()) else {
+            return Ok(false);
+        };
+        let options = LogOptions {
+            attempt: Some(number),
+            rank: Some(0),
+            last_lines: Some(TRACEBACK_LINES),
+            ..LogOptions::default()
+        };
+        let mut items = self.handle.logs(&self.caller, &text, options).await?;
+        while let Some(Ok(item)) = items.next().await {
+            match item {
+                LogItem::Console { attempt, .. } if attempt != number => break,
+                LogItem::Console { at, text, .. }
+                    if text.contains(TRACEBACK)
+                        && (finished_at.saturating_sub(EXIT_MS)..=finished_at).contains(&at) =>
+                {
+                    return Ok(false);
+                }
+                _ => {}
+            }
+        }
+        Ok(true)
+    }
+
     /// Notes in `edits` that the job has finished its own run.
     pub(super) fn note_finish(&self, id: Id, edits: &mut Vec<Edit>) {
         if self.job() == Some(id) && edits.contains(&Edit::Status(Status::Finished)) {
-            edits.push(Edit::attribute(BOUND_FINISHED, ""));
+            edits.push(Edit::attribute(BOUND_FINISHED, now().0.to_string()));
         }
     }
 }
@@ -92,9 +155,8 @@ fn requested_name(edits: &[Edit]) -> Option<&str> {
     })
 }
 
-/// Whether a later attempt starts the job's own run again. That a client finished it does not suffice to tell, because MLflow also
-/// does so when a script crashes; but a job that went on to other runs was done with it.
-fn is_same_run(own: &Entity, edits: &[Edit], has_children: bool) -> bool {
+/// Whether a later attempt starts a run like the job's own.
+fn is_same_run(own: &Entity, edits: &[Edit]) -> bool {
     let project = edits.iter().find_map(|edit| match edit {
         Edit::Project(project) => *project,
         _ => None,
@@ -104,6 +166,5 @@ fn is_same_run(own: &Entity, edits: &[Edit], has_children: bool) -> bool {
         Some(name) => name == requested.unwrap_or_default(),
         None => requested.is_none_or(|name| name == own.name), // Release 0.2 did not note it.
     };
-    let is_complete = has_children && own.attributes.contains_key(BOUND_FINISHED);
-    has_same_name && project.is_none_or(|project| Some(project) == own.project) && !is_complete
+    has_same_name && project.is_none_or(|project| Some(project) == own.project)
 }

@@ -177,7 +177,6 @@ impl Tracker {
         if edits.is_empty() {
             return Ok(());
         }
-        self.note_finish(id, &mut edits);
         let closes = |edit: &Edit| {
             matches!(edit, Edit::Archived(true) | Edit::ClearEvents)
                 || matches!(edit, Edit::Status(status) if status.is_final())
@@ -185,6 +184,7 @@ impl Tracker {
         if self.caller.role >= Role::Member && edits.iter().any(closes) {
             self.handle.close_journals(id).await?;
         }
+        self.note_finish(id, &mut edits);
         if edits.contains(&Edit::Status(Status::Running)) {
             self.alive(id);
         }

@@ -60,6 +60,7 @@ impl Tracker {
                         .await?
                         .is_live()
             }
+            None if run.parent.is_some() && run.parent == self.job() => return Ok(Some(false)),
             None if run.kind == Kind::Run && run.status.is_final() => true,
             None => return Ok(Some(false)),
         };
@@ -228,7 +229,7 @@ fn describe_late(run: &Entity, events: &[Event]) -> String {
         let range = (new.min_bits != new.max_bits)
             .then(|| format!(", among values from {} to {}", new.min(), new.max()));
         format!(
-            "metric {name}: {old} -> {}{}",
+            "metric {name}: was {old}, logged {}{}",
             last(new),
             range.unwrap_or_default()
         )

@@ -79,10 +79,11 @@ impl Handle {
         if let Some(job) = before.execution.as_ref().filter(|_| !is_submitted) {
             keep_record_of_job(&before.entity, job, &mut edits)?;
         }
-        let is_registry = matches!(kind, Kind::RegisteredModel | Kind::ModelVersion);
+        let has_files = edits.iter().any(|edit| matches!(edit, Edit::File(..)));
+        let is_registry = matches!(kind, Kind::RegisteredModel | Kind::ModelVersion)
+            || kind == Kind::Model && has_files && before.entity.status.is_final();
         let is_described =
             (is_registry || before.has_history()) && !edits.iter().all(Edit::is_bookkeeping);
-        let has_files = edits.iter().any(|edit| matches!(edit, Edit::File(..)));
         if is_described {
             let mut parts = if is_registry {
                 Part::metadata()
@@ -115,7 +116,13 @@ impl Handle {
         }
         reviewed.audited = true;
         let text = joined(changes.iter().map(|(text, _)| text.clone()));
-        if before.is_over() && changes.iter().any(|(_, is_result)| *is_result) {
+        // A job may add to the runs that it has started for as long as it runs.
+        let state = self.inner.consensus.state();
+        let parent = before.entity.parent.filter(|_| before.execution.is_none());
+        let is_of_live_job = parent
+            .and_then(|id| state.experiment(id))
+            .is_some_and(|job| job.is_live());
+        if before.is_over() && !is_of_live_job && changes.iter().any(|(_, is_result)| *is_result) {
             reviewed.edits.push(Edit::attribute(Entity::EDITED, ""));
         }
         let is_alias = |edit: &Edit| matches!(edit, Edit::Set(Section::Attribute, name, _) if name.starts_with(ALIAS));
@@ -149,7 +156,7 @@ impl Handle {
                 continue;
             };
             if Some(old) != *new
-                && let Some(version) = self.version_naming(id, path).await?
+                && let Some(version) = self.versions_here(id).await?.naming(path)
             {
                 let message =
                     format!("{path} belongs to {version}, so it cannot be replaced or removed");
@@ -241,11 +248,21 @@ pub(super) fn joined(parts: impl Iterator<Item = String>) -> String {
 }
 
 fn last_values(run: &Entity) -> String {
-    joined(
-        run.metrics
-            .iter()
-            .map(|(name, summary)| format!("{name} = {}", summary.last.value())),
-    )
+    joined(run.metrics.iter().map(|(name, summary)| {
+        format!(
+            "{name} = {} ({} to {})",
+            summary.last.value(),
+            summary.min(),
+            summary.max()
+        )
+    }))
+}
+
+fn attribute_title(entity: &Entity, name: &str) -> String {
+    match name.strip_prefix(ALIAS) {
+        Some(alias) => format!("version of {}@{alias}", entity.name),
+        None => format!("{name} of {}", entity.name),
+    }
 }
 
 /// What an edit changes, and whether that is a result of the run.
@@ -289,6 +306,13 @@ fn describe(before: &Before, edit: &Edit) -> Option<(String, bool)> {
                 true,
             )
         }
+        Edit::Ended(Some(new)) if before.is_over() => {
+            let [old, new] = [entity.ended, Some(*new)].map(|at| at.map(|at| at.0.to_string()));
+            (
+                change("end time".to_owned(), old.as_ref(), new.as_ref())?,
+                false,
+            )
+        }
         Edit::ClearEvents => (
             format!("cleared the last values [{}]", last_values(entity)),
             true,
@@ -306,10 +330,7 @@ fn describe(before: &Before, edit: &Edit) -> Option<(String, bool)> {
             false,
         ),
         Edit::Set(Section::Attribute, name, new) if entity.kind != Kind::Run => {
-            let what = match name.strip_prefix(ALIAS) {
-                Some(alias) => format!("version of {}@{alias}", entity.name),
-                None => format!("{name} of {}", entity.name),
-            };
+            let what = attribute_title(entity, name);
             (
                 change(what, entity.attributes.get(name), new.as_ref())?,
                 false,

@@ -113,7 +113,8 @@ pub(crate) async fn add(
             None => errors += 1,
         }
     }
-    for (id, events) in by_task {
+    for (id, mut events) in by_task {
+        keep_order(&mut events);
         match tracker.append(id, &events).await {
             Ok(()) => added += events.len(),
             Err(error) if error.kind == ErrorKind::NotFound => errors += events.len(),
@@ -126,6 +127,18 @@ pub(crate) async fn add(
         json!({})
     };
     Ok(json!({"added": added, "errors": errors, "errors_info": info}))
+}
+
+/// Of several values for one iteration, ClearML keeps the last. Those of the same millisecond get later times, so that it wins here too.
+fn keep_order(events: &mut [Event]) {
+    let mut latest = BTreeMap::new();
+    for event in events {
+        if let Event::Point(name, sample) = event {
+            let next = latest.entry((&*name, sample.step)).or_insert(0);
+            sample.at.0 = sample.at.0.max(*next);
+            *next = sample.at.0.saturating_add(1);
+        }
+    }
 }
 
 fn view(task: &str, event: &Event) -> Value {

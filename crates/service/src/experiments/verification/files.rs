@@ -5,9 +5,11 @@ use std::path::Path;
 
 use api::VerifiedOutput;
 use formats::events::{EventReader, is_event_file};
+use tokio::io::AsyncReadExt as _;
 use types::ExperimentSpec;
 
 use super::judge::{DIFFERENT, Key, LEFT_OUT, Points};
+use super::tables;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::views::outputs::holds;
@@ -15,7 +17,45 @@ use crate::views::outputs::holds;
 /// Hashes by rank and path.
 type Files = BTreeMap<Key, String>;
 
+/// Largest JSON or CSV file that is compared by its values.
+const MAX_TABLE_BYTES: u64 = 4 << 20;
+
 impl Handle {
+    /// Judges the JSON and CSV files that differ by their values, except for checkpoints and `metrics.csv`.
+    pub(super) async fn compare_tables(
+        &self,
+        spec: &ExperimentSpec,
+        outputs: &mut [VerifiedOutput],
+    ) -> Result<(), ServiceError> {
+        let read = async |hash: &str| {
+            let Ok(hash) = hash.parse() else {
+                return Ok(None);
+            };
+            let (length, mut file) = self.read_blob(hash).await?;
+            let mut text = String::new();
+            let is_text = length <= MAX_TABLE_BYTES && file.read_to_string(&mut text).await.is_ok();
+            Ok::<_, ServiceError>(is_text.then_some(text))
+        };
+        let checkpoint = &spec.policy.checkpoint_directory;
+        for output in outputs {
+            let is_checkpoint =
+                !checkpoint.is_empty() && Path::new(&output.path).starts_with(checkpoint);
+            // Its values are compared as metrics, with their tolerances.
+            let is_log = output.verdict == LEFT_OUT
+                && (is_checkpoint || Path::new(&output.path).ends_with("metrics.csv"));
+            if [DIFFERENT, LEFT_OUT].contains(&output.verdict.as_str())
+                && tables::is_readable(&output.path)
+                && !is_log
+                && let (Some(original), Some(repeat)) =
+                    (read(&output.original).await?, read(&output.repeat).await?)
+                && let Some(verdict) = tables::verdict(&output.path, &original, &repeat)
+            {
+                verdict.clone_into(&mut output.verdict);
+            }
+        }
+        Ok(())
+    }
+
     /// Event files differ in their names and timestamps, so their scalars are compared instead. Most are among the recorded
     /// metrics already; those of an experiment from release 0.1 are not.
     pub(super) async fn replace_event_files(
@@ -152,8 +192,10 @@ pub(super) fn leave_out_incidental(spec: &ExperimentSpec, outputs: &mut [Verifie
             || holds(path) == "file"
                 && extension.is_some_and(|extension| !WITH_TIMES.contains(&extension));
         let is_named = is_in(path, "artifacts") || named.iter().any(|name| is_in(path, name));
-        let is_selected = !named.is_empty() && !path.ends_with("/MLmodel");
-        if !is_named && (is_in(path, checkpoint) || !is_data && !is_selected) {
+        let is_selected = !named.is_empty();
+        // scikit-learn's diagram and MLflow's description of a model have ids in them.
+        let has_ids = path.ends_with("/estimator.html") || path.ends_with("/MLmodel");
+        if has_ids || !is_named && (is_in(path, checkpoint) || !is_data && !is_selected) {
             LEFT_OUT.clone_into(&mut output.verdict);
         }
     }

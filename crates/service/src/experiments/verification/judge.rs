@@ -147,22 +147,43 @@ fn metric((rank, name): &Key, first: &Points, second: &Points, limits: &Limits) 
 }
 
 /// Whether a metric's name says that it measures a duration, a speed or the machine.
-fn is_timing(name: &str) -> bool {
-    const LAST_WORDS: &str =
-        "time runtime walltime duration elapsed latency throughput second seconds sec secs ms fps";
-    const GROUPS: [&str; 5] = ["time/", "timing/", "system/", ":monitor:", "perf/"];
-    let name = name.to_lowercase();
+pub(crate) fn is_timing(name: &str) -> bool {
+    const LAST_WORDS: &str = "time runtime walltime clock duration elapsed took latency throughput second seconds sec secs ms fps";
+    const GROUPS: [&str; 7] = [
+        "time/",
+        "timing/",
+        "system/",
+        ":monitor:",
+        "perf/",
+        "sec/",
+        "ms/",
+    ];
     let name = name
         .strip_prefix("run ")
         .and_then(|rest| rest.split_once('/'))
-        .map_or(&*name, |(_, name)| name);
-    let last = name
-        .rsplit(|letter: char| !letter.is_alphanumeric())
-        .next()
-        .unwrap_or_default();
-    LAST_WORDS.split(' ').any(|word| word == last)
-        || name.ends_with("/s")
-        || GROUPS.iter().any(|group| name.starts_with(group))
+        .map_or(name, |(_, name)| name);
+    let (lower, words) = (name.to_lowercase(), words_of(name));
+    let is_duration = words
+        .last()
+        .is_some_and(|last| LAST_WORDS.split(' ').any(|word| word == last));
+    is_duration || lower.ends_with("/s") || GROUPS.iter().any(|group| lower.starts_with(group))
+}
+
+/// The words of a name such as `val/epochTime`, in lower case.
+pub(crate) fn words_of(name: &str) -> Vec<String> {
+    let (mut spaced, mut previous) = (String::new(), ' ');
+    for letter in name.chars() {
+        if letter.is_uppercase() && previous.is_lowercase() {
+            spaced.push(' ');
+        }
+        spaced.push(if letter.is_alphanumeric() {
+            letter
+        } else {
+            ' '
+        });
+        previous = letter;
+    }
+    spaced.split_whitespace().map(str::to_lowercase).collect()
 }
 
 /// All outputs of both; each says what is there: a hash, or where a link leads.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use ::records::Point;
 use ::tracking::query::{Field, Order, Query};
 use ::tracking::{Entity, Id, Kind, Part, Status};
+use api::OutputsView;
 use state_machine::Experiment;
 
 use super::MAX_POINTS;
@@ -22,8 +23,8 @@ pub(super) struct Results {
     pub(super) points: BTreeMap<Key, Points>,
     /// The hash of each file, or where a link leads.
     pub(super) files: BTreeMap<Key, String>,
-    /// Files that the job wrote and muster does not have, each with the reason.
-    pub(super) not_kept: Vec<String>,
+    /// What cannot be compared, each with the reason.
+    pub(super) left_out: Vec<String>,
 }
 
 impl Handle {
@@ -35,12 +36,7 @@ impl Handle {
     ) -> Result<Results, ServiceError> {
         let mut results = Results::default();
         let subject = self
-            .subject(
-                caller,
-                &job.id.to_string(),
-                vec![Part::Events],
-                ReadOptions::default(),
-            )
+            .subject(caller, &job.id.to_string(), parts(), ReadOptions::default())
             .await?;
         let last = job.attempts.last();
         for (rank, _) in last.iter().flat_map(|attempt| attempt.numbered()) {
@@ -51,19 +47,34 @@ impl Handle {
             )
             .await?;
         }
-        self.add_files(
-            caller,
-            (job.id, last.map(|one| one.token.attempt)),
-            "",
-            &mut results,
-        )
-        .await?;
+        let attempt = last.map(|one| one.token.attempt);
+        let written = match self.kept_outputs(job, attempt).await {
+            Err(error) if error.code == "no-outputs" => OutputsView::default(),
+            view => view?,
+        };
+        // What was changed after the end is no result of the job.
+        if subject.entity.as_ref().is_some_and(is_edited) {
+            results.left_out.push(format!(
+                "uploads and later points of {} (it was edited)",
+                job.id
+            ));
+            results.add_outputs(written, "");
+        } else {
+            results.add_outputs(self.outputs_if_any(caller, job.id, attempt).await?, "");
+        }
         for (number, run) in (2..).zip(self.further_runs(caller, job).await?) {
+            if is_edited(&run) {
+                let message = format!(
+                    "{}, which {} started, was edited after its end",
+                    run.id, job.id
+                );
+                let error = ServiceError::new(ErrorKind::Conflict, "not-comparable", message);
+                return Err(error.hint(format!("`muster audit -e {}` shows how", run.id)));
+            }
             let prefix = format!("run {number}/");
             self.add_points_of((run.id, Some(&run), None), (0, &prefix), &mut results)
                 .await?;
-            self.add_files(caller, (run.id, None), &prefix, &mut results)
-                .await?;
+            results.add_outputs(self.outputs_if_any(caller, run.id, None).await?, &prefix);
         }
         Ok(results)
     }
@@ -89,8 +100,8 @@ impl Handle {
         };
         let (mut runs, mut parents) = (Vec::<Entity>::new(), vec![job.id]);
         while !parents.is_empty() {
-            let mut query = Query::all(Kind::Run, vec![Field::Parent.among(parents.drain(..))])
-                .with(vec![Part::Events]);
+            let mut query =
+                Query::all(Kind::Run, vec![Field::Parent.among(parents.drain(..))]).with(parts());
             query.order = vec![Order::by(Field::Position, false)];
             loop {
                 let page = self
@@ -118,7 +129,7 @@ impl Handle {
         (rank, prefix): (u32, &str),
         results: &mut Results,
     ) -> Result<(), ServiceError> {
-        let run = self
+        let mut run = self
             .open_run(
                 id,
                 entity,
@@ -129,6 +140,9 @@ impl Handle {
                 },
             )
             .await?;
+        if job.is_some() && entity.is_some_and(is_edited) {
+            run.without_edits();
+        }
         if let Some(gap) = run.gaps.first() {
             let message = format!("the metrics of {id} are incomplete: {gap}");
             return Err(ServiceError::new(
@@ -166,32 +180,42 @@ impl Handle {
         Ok(())
     }
 
-    async fn add_files(
+    async fn outputs_if_any(
         &self,
         caller: &Caller,
-        (id, attempt): (Id, Option<u32>),
-        prefix: &str,
-        results: &mut Results,
-    ) -> Result<(), ServiceError> {
+        id: Id,
+        attempt: Option<u32>,
+    ) -> Result<OutputsView, ServiceError> {
         let options = OutputOptions {
             attempt,
             ..OutputOptions::default()
         };
-        let view = match self.outputs(caller, &id.to_string(), options).await {
-            Err(error) if error.code == "no-outputs" => return Ok(()),
-            view => view?,
-        };
-        results.not_kept.extend(view.left_out);
+        match self.outputs(caller, &id.to_string(), options).await {
+            Err(error) if error.code == "no-outputs" => Ok(OutputsView::default()),
+            view => view,
+        }
+    }
+}
+
+fn parts() -> Vec<Part> {
+    vec![Part::Events, Part::Attributes(Entity::EDITED.to_owned())]
+}
+
+fn is_edited(run: &Entity) -> bool {
+    run.attributes.contains_key(Entity::EDITED)
+}
+
+impl Results {
+    fn add_outputs(&mut self, view: OutputsView, prefix: &str) {
+        self.left_out.extend(view.left_out);
         for entry in view.entries {
             let what = match entry.kind.as_str() {
                 "link" => format!("-> {}", entry.target),
                 "file" => entry.hash,
                 kind => kind.to_owned(),
             };
-            results
-                .files
+            self.files
                 .insert((entry.rank, format!("{prefix}{}", entry.path)), what);
         }
-        Ok(())
     }
 }

@@ -42,7 +42,7 @@ impl Surveyed {
     }
 
     fn weight(&self) -> usize {
-        1 + self.survey.names() + self.bounds.len()
+        1 + self.survey.weight() + self.bounds.len()
     }
 }
 

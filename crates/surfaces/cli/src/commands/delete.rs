@@ -66,5 +66,15 @@ fn report(erasure: &ErasureView) -> String {
             list(pending)
         ),
     };
-    format!("{progress}Not erased:\n{}", list(&erasure.not_reached))
+    let related = match erasure.related.join(", ") {
+        ids if ids.is_empty() => ids,
+        ids => format!(
+            "So are its runs, models and registered versions: {}.\n",
+            plain(&ids)
+        ),
+    };
+    format!(
+        "{progress}{related}Not erased:\n{}",
+        list(&erasure.not_reached)
+    )
 }

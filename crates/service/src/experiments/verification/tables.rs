@@ -1,0 +1,128 @@
+//! Compares JSON and CSV files that differ in their bytes, without the fields that hold times. Pure.
+
+use formats::table::Table;
+use serde_json::Value;
+
+use super::judge::{DIFFERENT, LEFT_OUT, is_timing, words_of};
+
+/// The name and text of each value.
+type Fields = Vec<(String, String)>;
+
+/// Whether [`verdict`] can read a file of this name.
+pub(super) fn is_readable(path: &str) -> bool {
+    [".json", ".jsonl", ".csv", ".tsv"]
+        .iter()
+        .any(|end| path.ends_with(end))
+}
+
+/// `different` if a result differs, and `left-out` if only times do. None if it cannot tell, as for a path in a JSON string.
+pub(super) fn verdict(path: &str, original: &str, repeat: &str) -> Option<&'static str> {
+    let is_table = path.ends_with("sv");
+    let read = |text: &str| {
+        let mut fields = if is_table { cells(text) } else { leaves(text) }?;
+        let is_moment = |name: &str| {
+            words_of(name)
+                .last()
+                .is_some_and(|word| ["timestamp", "date", "at", "pid"].contains(&word.as_str()))
+        };
+        fields.retain(|(name, _)| !is_timing(name) && !is_moment(name));
+        Some(fields)
+    };
+    let (original, repeat) = (read(original)?, read(repeat)?);
+    if original == repeat {
+        return Some(LEFT_OUT);
+    }
+    let numbers = |fields: Fields| -> Fields {
+        fields
+            .into_iter()
+            .filter(|(_, text)| is_table || !text.starts_with('"'))
+            .collect()
+    };
+    (numbers(original) != numbers(repeat)).then_some(DIFFERENT)
+}
+
+fn cells(text: &str) -> Option<Fields> {
+    let table = Table::parse(text).ok()?; // Then only its hash is compared.
+    let columns = || table.header.iter().enumerate();
+    let cells = table.rows.iter().flat_map(|row| {
+        columns().map(|(column, name)| (name.clone(), row.text(column).to_owned()))
+    });
+    Some(cells.collect())
+}
+
+fn leaves(text: &str) -> Option<Fields> {
+    let mut fields = Fields::new();
+    for document in serde_json::Deserializer::from_str(text).into_iter() {
+        let mut waiting = vec![(String::new(), document.ok()?)]; // Then only its hash is compared.
+        while let Some((name, value)) = waiting.pop() {
+            match value {
+                Value::Object(members) => {
+                    waiting.extend(members.into_iter().map(|(key, value)| {
+                        (
+                            if name.is_empty() {
+                                key
+                            } else {
+                                format!("{name}/{key}")
+                            },
+                            value,
+                        )
+                    }))
+                }
+                Value::Array(items) => {
+                    waiting.extend(items.into_iter().map(|item| (name.clone(), item)))
+                }
+                leaf => fields.push((name, leaf.to_string())),
+            }
+        }
+    }
+    Some(fields)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn results_make_a_file_different_and_times_do_not() {
+        for (path, original, repeat, expected) in [
+            (
+                "a.json",
+                r#"{"dice": 0.9, "epochTime": 1}"#,
+                r#"{"dice": 0.9, "epochTime": 2}"#,
+                Some(LEFT_OUT),
+            ),
+            (
+                "a.json",
+                r#"{"val": {"dice": [0.9]}}"#,
+                r#"{"val": {"dice": [0.8]}}"#,
+                Some(DIFFERENT),
+            ),
+            (
+                "a.json",
+                r#"{"out": "runs/1"}"#,
+                r#"{"out": "runs/2"}"#,
+                None,
+            ),
+            (
+                "a.jsonl",
+                "{\"loss\": 1}\n{\"loss\": 2}\n",
+                "{\"loss\": 1}\n",
+                Some(DIFFERENT),
+            ),
+            (
+                "a.csv",
+                "mean_fit_time,score\n1,0.5\n",
+                "mean_fit_time,score\n2,0.5\n",
+                Some(LEFT_OUT),
+            ),
+            (
+                "a.csv",
+                "case,label\n1,benign\n",
+                "case,label\n1,malignant\n",
+                Some(DIFFERENT),
+            ),
+        ] {
+            assert_eq!(verdict(path, original, repeat), expected, "{original}");
+        }
+    }
+}
