@@ -66,6 +66,11 @@ struct Writing {
 }
 
 impl Handle {
+    /// False while a starting node does not know the members yet.
+    fn is_only_member(&self) -> bool {
+        self.member_facts().len() == 1
+    }
+
     fn journal_directory(&self) -> PathBuf {
         self.inner.config.tracking.journal_directory.clone()
     }
@@ -157,7 +162,7 @@ impl Handle {
     /// Seals and closes the journals of `id` on every node that answers. After an error their background tasks try again.
     pub(crate) async fn close_journals(&self, id: Id) -> Result<(), ServiceError> {
         let mut writers = vec![self.node_id().clone()];
-        if self.member_facts().len() > 1 {
+        if !self.is_only_member() {
             let entity = self.entity(id, vec![Part::Events]).await?;
             writers.extend(
                 entity
@@ -290,7 +295,7 @@ impl Handle {
     ) -> Result<(), ServiceError> {
         // A node that was down during an erasure must not copy what it still has.
         if !numbers.is_empty()
-            && self.member_facts().len() > 1
+            && !self.is_only_member()
             && self.entity(id, Vec::new()).await?.is_none()
         {
             return Err(ServiceError::new(

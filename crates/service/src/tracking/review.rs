@@ -313,10 +313,7 @@ fn describe(before: &Before, edit: &Edit) -> Option<(String, bool)> {
                 false,
             )
         }
-        Edit::ClearEvents => (
-            format!("cleared the last values [{}]", last_values(entity)),
-            true,
-        ),
+        Edit::ClearEvents => (format!("cleared [{}]", last_values(entity)), true),
         Edit::Set(Section::Tag, name, new) if is_settled => (
             change(format!("tag {name}"), entity.tags.get(name), new.as_ref())?,
             false,
