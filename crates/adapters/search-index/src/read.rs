@@ -226,11 +226,23 @@ impl Index {
         self.rows(sql, [], |row| Ok((id_of(row.get(0)?), parsed(row, 1)?)))
     }
 
+    /// As [`Self::unsummarized_since`], whenever they were last read.
+    ///
+    /// # Errors
+    /// The database is damaged.
+    pub fn unsummarized(&self, scope: Option<&[Id]>) -> Result<Vec<Id>, Error> {
+        self.unsummarized_since(scope, Ticket(i64::MAX))
+    }
+
     /// The runs whose metrics may have changed, and have not been read from their records since `since`: all, or those in `scope`.
     ///
     /// # Errors
     /// The database is damaged.
-    pub fn unsummarized(&self, scope: Option<&[Id]>, since: Ticket) -> Result<Vec<Id>, Error> {
+    pub fn unsummarized_since(
+        &self,
+        scope: Option<&[Id]>,
+        since: Ticket,
+    ) -> Result<Vec<Id>, Error> {
         const ALL: &str = "SELECT id FROM entities WHERE changed_at AND summarized_at < ?";
         let id = |row: &Row<'_>| row.get(0).map(id_of);
         let Some(scope) = scope else {

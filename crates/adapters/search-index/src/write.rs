@@ -122,15 +122,26 @@ impl Index {
         Ok(())
     }
 
-    /// Merges the metrics in the journals of runs that muster does not execute.
+    /// Merges the metrics in the journals of runs that muster does not execute. With `is_final`, the runs leave
+    /// [`Self::unsummarized`].
     ///
     /// # Errors
     /// The database cannot be written.
-    pub fn merge_metrics(&mut self, metrics: &[(Id, Vec<(String, Summary)>)]) -> Result<(), Error> {
+    pub fn merge_metrics(
+        &mut self,
+        metrics: &[(Id, Vec<(String, Summary)>)],
+        is_final: bool,
+    ) -> Result<(), Error> {
         let ticket = self.ticket();
         let transaction = self.connection.transaction()?;
         let writer = Writer(&transaction, ticket);
         for (id, summaries) in metrics {
+            if is_final {
+                writer.run(
+                    "UPDATE entities SET changed_at = 0 WHERE id = ?",
+                    [key(*id)],
+                )?;
+            }
             for (name, summary) in summaries {
                 writer.merge_metric(key(*id), name, summary)?;
             }

@@ -2,11 +2,13 @@
 //!
 //! A journal file or segment is a series of frames: a little-endian `u32` length, then one batch in `types::codec`.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use types::{Timestamp, codec};
 
 use crate::change::check_name;
-use crate::{EditError, Sample};
+use crate::{EditError, Sample, Summary};
 
 /// Largest event, such as a plot. It must fit into one message between nodes.
 const MAX_EVENT_BYTES: usize = 8 << 20;
@@ -111,6 +113,24 @@ pub fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
 /// It is damaged or from a newer release.
 pub fn decode(frame: &[u8]) -> Result<Vec<Event>, codec::Error> {
     codec::decode(frame.get(4..).unwrap_or_default(), 2 * MAX_EVENT_BYTES)
+}
+
+/// Adds the points in `bytes`, which are of data level 8, to `summaries`. `records::journal::summarize` reads every level.
+///
+/// # Errors
+/// As for [`decode`].
+pub fn summarize(
+    bytes: &[u8],
+    summaries: &mut BTreeMap<String, Summary>,
+) -> Result<(), codec::Error> {
+    for frame in frames(bytes) {
+        for event in decode(frame)? {
+            if let Event::Point(name, sample) = event {
+                Summary::add_to(summaries, &name, sample);
+            }
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -45,7 +45,7 @@ impl Handle {
     ) -> Result<Vec<Id>, ServiceError> {
         let found = self.with_index(move |index, _| {
             let since = index.ticket();
-            let outdated = index.unsummarized(scope.as_deref(), since)?;
+            let outdated = index.unsummarized_since(scope.as_deref(), since)?;
             let mut writers = index.writers()?;
             writers.retain(|(id, _)| {
                 scope.as_ref().is_none_or(|ids| ids.contains(id)) && !outdated.contains(id)
@@ -58,7 +58,7 @@ impl Handle {
         let (live, missing) =
             tokio::join!(join_all(journals), self.summarize_in_time(outdated, since));
         if !live.is_empty() {
-            self.with_index(move |index, _| index.merge_metrics(&live))
+            self.with_index(move |index, _| index.merge_metrics(&live, false))
                 .await?;
         }
         missing
@@ -99,7 +99,7 @@ impl Handle {
             tokio::spawn(reading.map(|()| drop(guard))).await
         };
         drop(tokio::time::timeout(WAIT, async { tokio::join!(live, ended) }).await); // What is missing is listed next.
-        self.with_index(move |index, _| index.unsummarized(Some(&ids), since))
+        self.with_index(move |index, _| index.unsummarized_since(Some(&ids), since))
             .await
     }
 
@@ -114,7 +114,7 @@ impl Handle {
     async fn summarize_batch(&self, ids: Vec<Id>, since: Ticket) -> Result<(), ServiceError> {
         let found = self.with_index(move |index, state| {
             let mut runs = Vec::new();
-            for id in index.unsummarized(Some(&ids), since)? {
+            for id in index.unsummarized_since(Some(&ids), since)? {
                 let entity = index.entity(id, &[Part::Events])?;
                 let execution = entity.as_ref().and_then(|entity| entity.execution);
                 let experiment = execution
