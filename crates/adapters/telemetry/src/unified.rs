@@ -23,9 +23,11 @@ pub(crate) fn divide(
             if gpu.vram_total_bytes == 0 {
                 gpu.vram_total_bytes = machine_bytes / 2;
             }
+            // A desktop counts against the other part of the memory.
             gpu.vram_used_bytes = detail
                 .processes
                 .iter()
+                .filter(|process| !process.desktop)
                 .filter_map(|process| process.vram_bytes)
                 .sum();
             total += gpu.vram_total_bytes;

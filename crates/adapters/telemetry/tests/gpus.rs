@@ -510,11 +510,19 @@ async fn unified_memory_is_divided_between_the_gpu_and_the_processor() {
 
     world.gpus[0].name = "NVIDIA GB10".to_owned();
     world.gpus[0].vram_total_bytes = 0;
-    world.gpus[0].processes = vec![Process {
-        pid: 1,
-        vram_bytes: Some(GIB),
-        ..Process::default()
-    }];
+    world.gpus[0].processes = vec![
+        Process {
+            pid: 1,
+            vram_bytes: Some(GIB),
+            ..Process::default()
+        },
+        Process {
+            pid: 2,
+            vram_bytes: Some(GIB),
+            draws: true,
+            ..Process::default()
+        },
+    ];
     let machine = Machine::start(&world);
     let gpus = machine.told(|gpus| !gpus.is_empty()).await;
     assert_eq!(
