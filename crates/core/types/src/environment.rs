@@ -103,7 +103,7 @@ impl EnvironmentSpec {
     pub const LOCAL: &str = "muster-local.txt";
 
     /// Editable projects of the source tree whose dependencies are listed elsewhere. They are installed for each attempt; if
-    /// that fails, the job imports them from `import_paths`.
+    /// that fails, the job imports them from `import_paths`, or fails if there are none.
     pub const EDITABLE: &str = "muster-editable.txt";
 
     /// A `uv.toml` with the project's settings for building packages.

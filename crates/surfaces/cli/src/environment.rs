@@ -16,7 +16,10 @@ mod workspace;
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use types::{BlobHash, EnvironmentFile, EnvironmentRef, EnvironmentSpec, EnvironmentSpecV1, codec};
+use types::{
+    BlobHash, EnvironmentFile, EnvironmentKind, EnvironmentRef, EnvironmentSpec, EnvironmentSpecV1,
+    codec,
+};
 
 use crate::capture::{Blob, Content};
 use crate::error::Error;
@@ -96,7 +99,15 @@ impl Found {
         is_submitted: impl Fn(&str) -> bool,
     ) -> Result<(), Error> {
         let files = self.spec.iter().flat_map(|spec| &spec.files);
-        for file in files.filter(|file| file.path == EnvironmentSpec::LOCAL) {
+        // The job may not need every editable package of the active Python.
+        let is_live = self
+            .spec
+            .as_ref()
+            .is_some_and(|spec| spec.kind == EnvironmentKind::Live);
+        let is_required = |path: &str| {
+            path == EnvironmentSpec::LOCAL || (path == EnvironmentSpec::EDITABLE && !is_live)
+        };
+        for file in files.filter(|file| is_required(&file.path)) {
             let text = String::from_utf8_lossy(&file.content);
             let mut paths = text
                 .lines()
@@ -115,9 +126,11 @@ impl Found {
         Ok(())
     }
 
-    /// Has the node check each `uv run` of the job against these packages.
-    pub(crate) fn check_uv_commands(&mut self) {
-        if let Some(spec) = &mut self.spec {
+    /// Has the node check each `uv run` of the job against these packages, unless the user chose them in place of a lock.
+    pub(crate) fn check_uv_commands(&mut self, is_explicit: bool) {
+        let is_checked =
+            |spec: &&mut EnvironmentSpecV1| !is_explicit || spec.kind == EnvironmentKind::UvLock;
+        if let Some(spec) = self.spec.as_mut().filter(is_checked) {
             spec.files.push(EnvironmentFile {
                 path: EnvironmentSpec::UV_CHECK.to_owned(),
                 content: Bytes::new(),
@@ -165,7 +178,11 @@ impl Found {
 pub(crate) fn find(options: &EnvironmentOptions) -> Result<Found, Error> {
     match (options.mode, &options.root) {
         (Mode::None, _) => Ok(Found::machine("the node's own, as requested")),
-        (Mode::Live, root) => live::capture(root.as_deref()),
+        (Mode::Live, root) => {
+            let mut found = live::capture(root.as_deref())?;
+            uv_run::warn_of_replaced_project(&mut found, options);
+            Ok(found)
+        }
         (Mode::Auto, None) if options.file.is_none() => {
             Ok(Found::machine("the node's own, as no code is submitted"))
         }

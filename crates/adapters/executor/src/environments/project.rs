@@ -42,7 +42,7 @@ impl Environments {
     /// Returns false if an editable project could not be installed, and must be imported from its directory instead.
     ///
     /// # Errors
-    /// A package that the user's requirements name could not be installed.
+    /// A package that the user's requirements name, or that cannot be imported that way, could not be installed.
     pub(crate) async fn install_project(
         self: &Arc<Self>,
         provided: &Provided,
@@ -70,8 +70,8 @@ impl Environments {
             return Ok(true);
         }
         match install(&paths.scratch.join("build").join(EnvironmentSpec::EDITABLE)).await {
-            Err(Failure::Build(_)) => {
-                let line = "warning: the project could not be installed, so it is imported through PYTHONPATH, without entry points";
+            Err(Failure::Build(_)) if !job.spec.import_paths.is_empty() => {
+                let line = "warning: the project or one of its local packages could not be installed, so they are imported through PYTHONPATH, without entry points";
                 drop(say.send(vec![Line::muster(line.to_owned())]).await); // The attempt may be stopping.
                 Ok(false)
             }

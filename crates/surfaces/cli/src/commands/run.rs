@@ -150,12 +150,8 @@ async fn store_environment(
         .terminal
         .note(&format!("packages: {}", plain(&found.summary)));
     found.check_local_paths(|path| source.is_some_and(|code| code.contains(path)))?;
-    let is_other_file =
-        |file: &PathBuf| !file.ends_with("uv.lock") || file.parent() != Some("".as_ref());
-    let is_explicit =
-        packages.file.as_ref().is_some_and(is_other_file) || packages.mode == Mode::Live;
-    if !is_explicit && source.is_some_and(|code| code.has_file_named("uv.lock")) {
-        found.check_uv_commands();
+    if source.is_some_and(|code| code.has_file_named("uv.lock")) {
+        found.check_uv_commands(packages.file.is_some() || packages.mode == Mode::Live);
     }
     let captured = found.captured()?;
     if let Some(captured) = &captured {

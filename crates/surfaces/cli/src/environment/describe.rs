@@ -9,7 +9,9 @@ use super::detect::{below, has_dependencies, side_file, upwards};
 use super::extras::Extras;
 use super::local::Local;
 use super::requirements::{Files, joined, read, without_credentials};
-use super::workspace::{LOCK, PROJECT, UvLock, build_settings, is_outdated, lock_of, settings};
+use super::workspace::{
+    LOCK, PROJECT, UvLock, build_settings, default_groups, is_outdated, lock_of, settings,
+};
 use super::{Found, conda, locks, poetry, problem};
 use crate::error::Error;
 
@@ -251,7 +253,9 @@ impl Listing<'_> {
             ));
         }
         self.files.needs_code |= lock.has_local_archives();
-        for local in lock.needed_by(inside) {
+        let mut selected = self.extras.clone();
+        selected.groups.extend(default_groups(&self.project));
+        for local in lock.needed_by(inside, &selected) {
             let mut package = Local::editable(&joined(&above, &local)?);
             package.is_editable = !lock.is_built(&local);
             self.files.editable.push(package);
@@ -309,7 +313,8 @@ impl Listing<'_> {
         self.requirements.push(made);
     }
 
-    /// Has the project itself installed. Returns where the command imports from if that fails.
+    /// Has the project itself installed. Returns where the command imports from if that fails: nowhere if a package has
+    /// compiled code, which its directory would lack.
     fn import_paths(&mut self, kind: EnvironmentKind) -> Vec<String> {
         let has_source = self.root.join(below(self.directory, "src")).is_dir();
         let is_listed = self
@@ -325,10 +330,11 @@ impl Listing<'_> {
                 .insert(0, Local::editable(self.directory));
         }
         let local = self.files.local.iter().filter(|_| self.files.hashed);
-        self.files
-            .editable
-            .iter()
-            .chain(local)
+        let packages = self.files.editable.iter().chain(local);
+        if packages.clone().any(|local| local.is_compiled(self.root)) {
+            return Vec::new();
+        }
+        packages
             .map(|local| import_path(self.root, &local.path))
             .collect()
     }

@@ -8,6 +8,9 @@ use crate::error::Error;
 const ARCHIVES: [&str; 3] = [".whl", ".tar.gz", ".zip"];
 /// In the paths that `pip freeze` reports for packages that conda installed.
 const CONDA_BUILD_MARKS: [&str; 5] = ["conda", "croot", "feedstock", "/tmp/build/", "/ci"];
+/// In the `setup.py` or `pyproject.toml` of a package with extension modules.
+const COMPILER_MARKS: &str = "ext_modules ext-modules cffi_modules rust_extensions setuptools-rust setuptools_rust \
+    maturin scikit_build skbuild mesonpy cmake cython build.hooks.custom poetry.build]";
 
 /// One such requirement.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -100,6 +103,15 @@ impl Local {
             path,
             ..self.clone()
         }))
+    }
+
+    /// Whether its build may produce code that its directory lacks.
+    pub(super) fn is_compiled(&self, root: &Path) -> bool {
+        let directory = root.join(&self.path);
+        let files = ["setup.py", "pyproject.toml"].map(|name| directory.join(name));
+        let texts = files.iter().flat_map(|file| formats::text::read(file)); // One of them is often absent.
+        let text = texts.collect::<String>().to_lowercase();
+        directory.is_file() || COMPILER_MARKS.split(' ').any(|mark| text.contains(mark))
     }
 
     /// The package's name, if the path is only where conda once built it.

@@ -17,8 +17,7 @@ const WITH_VALUE: &str = "--with -w --with-editable --with-requirements --env-fi
     --extra-index-url --find-links -f --index-strategy --cache-dir --color --link-mode --package --python -p --only-group \
     --no-group --no-extra";
 /// The environment keeps the packages that these leave out.
-const EXCLUDING: &str =
-    "--no-dev --only-dev --only-group --no-group --no-default-groups --no-extra";
+const EXCLUDING: &str = "--no-dev --only-dev --only-group --no-group --no-default-groups";
 /// uv's variables that change what a command sees.
 const VARIABLES: &str = "UV_NO_DEV UV_DEV UV_NO_GROUP UV_NO_DEFAULT_GROUPS UV_PROJECT UV_WORKING_DIR UV_NO_PROJECT \
     UV_NO_SOURCES UV_PYTHON UV_ENV_FILE UV_ISOLATED UV_NO_EDITABLE";
@@ -57,6 +56,9 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
     found.warnings.extend(unsent.map(|name| {
         format!("the job does not get your shell's {name}: pass it with --env {name}")
     }));
+    if options.file.is_some() {
+        warn_of_replaced_project(&mut found, options);
+    }
     let is_unlocked = |spec: &EnvironmentSpecV1| spec.kind != EnvironmentKind::UvLock;
     if !is_explicit
         && found.spec.as_ref().is_some_and(is_unlocked)
@@ -67,6 +69,17 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
         found.warnings.push(warning.to_owned());
     }
     Ok(found)
+}
+
+/// Says so if the user's choice of packages takes the place of what the command's `uv run` would install.
+pub(super) fn warn_of_replaced_project(found: &mut Found, options: &EnvironmentOptions) {
+    let is_unlocked = |spec: &EnvironmentSpecV1| spec.kind != EnvironmentKind::UvLock;
+    if package_options(&options.code.command).is_some()
+        && found.spec.as_ref().is_some_and(is_unlocked)
+    {
+        let warning = "`uv run` gets the packages that --env-file or --env-mode chose, not those of its lock, --extra, --group or --package";
+        found.warnings.push(warning.to_owned());
+    }
 }
 
 /// The Python file that the command names, from the root of the code.
@@ -190,6 +203,8 @@ fn apply(
         false => name,
     };
     own.extras = chosen("--extra", "--all-extras", &all_extras);
+    own.extras
+        .retain(|name| values("--no-extra").all(|excluded| extras::normalized(excluded) != *name));
     let groups = chosen("--group", "--all-groups", &all_groups);
     own.extras.extend(groups.into_iter().map(as_group));
     Ok(own)
@@ -235,6 +250,12 @@ mod tests {
                 "",
             ),
             ("env A=1 uv run --extra cpu x.py", "uv.lock", "cpu", ""),
+            (
+                "uv run --all-extras --no-extra CPU x.py",
+                "uv.lock",
+                "dev",
+                "",
+            ),
             ("uv run --directory old x.py", "uv.lock", "", ""),
             (
                 "uv run --all-extras --all-groups train.py",
@@ -280,6 +301,21 @@ mod tests {
             options.code.command = shlex::split(line).unwrap();
             let found = super::super::find(&options).unwrap();
             assert_eq!(found.warnings.len(), warnings, "{line}");
+        }
+    }
+
+    #[test]
+    fn a_file_that_replaces_the_lock_of_uv_run_is_reported() {
+        let root = tempfile::tempdir().unwrap();
+        let root = root.path().canonicalize().unwrap();
+        write(&root, "uv.lock", UV_LOCK);
+        write(&root, PROJECT, PROJECT_TEXT);
+        for (file, warnings) in [(PROJECT, 1), ("uv.lock", 0)] {
+            let mut options = options(&root, "");
+            options.file = Some(root.join(file));
+            options.code.command = shlex::split("uv run --extra cpu x.py").unwrap();
+            let found = super::super::find(&options).unwrap();
+            assert_eq!(found.warnings.len(), warnings, "{:?}", found.warnings);
         }
     }
 

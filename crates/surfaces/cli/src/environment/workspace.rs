@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use serde::Deserialize;
 
 use super::detect::{below, upwards};
+use super::extras::{Extras, normalized};
 use super::problem;
 use crate::error::Error;
 
@@ -58,6 +59,8 @@ struct Archive {
 #[derive(Debug, Deserialize)]
 struct Dependency {
     name: String,
+    #[serde(default)]
+    extra: Vec<String>,
 }
 
 impl Package {
@@ -66,6 +69,11 @@ impl Package {
         source
             .or(self.source.directory.as_ref())
             .map(String::as_str)
+    }
+
+    fn requires<'a>(&'a self, extras: &'a [String]) -> impl Iterator<Item = &'a Dependency> {
+        let more = extras.iter().filter_map(|name| self.extras.get(name));
+        self.dependencies.iter().chain(more.flatten())
     }
 
     fn is_at(&self, path: &str) -> bool {
@@ -116,30 +124,49 @@ impl UvLock {
         sources.any(|source| source.directory.as_deref() == Some(path))
     }
 
-    /// Directories of the packages of the code that the project in `path` needs, both from where the lock is; all where no
-    /// project is there, as in the root of some workspaces.
-    pub(super) fn needed_by(&self, path: &str) -> Vec<String> {
+    /// Directories of the packages of the code that the project in `path` needs with `selected`, both from where the lock is;
+    /// all where no project is there, as in the root of some workspaces.
+    pub(super) fn needed_by(&self, path: &str, selected: &Extras) -> Vec<String> {
         let Some(own) = self.package.iter().find(|package| package.is_at(path)) else {
             let all = self.package.iter().filter_map(Package::imported_from);
             return all.map(str::to_owned).collect();
         };
-        let (mut seen, mut waiting) = (BTreeSet::from([&own.name]), vec![own]);
-        let mut found = Vec::new();
-        while let Some(package) = waiting.pop() {
-            let more = package.extras.values().chain(package.groups.values());
-            let wanted = package.dependencies.iter().chain(more.flatten());
-            for name in wanted.map(|wanted| &wanted.name) {
-                let mut same = self.package.iter().filter(|package| package.name == *name);
-                // Only packages of the code need others of it.
-                let local = same.find(|package| package.imported_from().is_some());
-                if let Some(local) = local.filter(|_| seen.insert(name)) {
-                    found.extend(local.imported_from().map(str::to_owned));
-                    waiting.push(local);
-                }
+        let groups = selected
+            .groups
+            .iter()
+            .filter_map(|name| own.groups.get(name));
+        let mut waiting: Vec<_> = own
+            .requires(&selected.extras)
+            .chain(groups.flatten())
+            .collect();
+        let (mut seen, mut found) = (BTreeSet::new(), BTreeSet::new());
+        while let Some(wanted) = waiting.pop() {
+            if !seen.insert((&wanted.name, &wanted.extra)) {
+                continue;
+            }
+            for package in self
+                .package
+                .iter()
+                .filter(|package| package.name == wanted.name)
+            {
+                found.extend(package.imported_from().filter(|_| package.name != own.name));
+                waiting.extend(package.requires(&wanted.extra));
             }
         }
-        found.sort();
-        found
+        found.into_iter().map(str::to_owned).collect()
+    }
+}
+
+/// The groups that uv installs unless told otherwise.
+pub(super) fn default_groups(project: &str) -> Vec<String> {
+    match settings(project, None).get("default-groups") {
+        Some(toml::Value::Array(names)) => names
+            .iter()
+            .filter_map(toml::Value::as_str)
+            .map(normalized)
+            .collect(),
+        Some(_all) => super::extras::names(project).1,
+        None => vec!["dev".to_owned()],
     }
 }
 
@@ -260,6 +287,8 @@ dependencies = [{ name = "numpy" }]
 name = "app"
 source = { virtual = "apps/app" }
 dependencies = [{ name = "lib" }, { name = "numpy" }]
+[package.optional-dependencies]
+all = [{ name = "lib", extra = ["fast"] }]
 [[package]]
 name = "lib"
 source = { editable = "libs/lib" }
@@ -277,11 +306,17 @@ name = "numpy"
 source = { registry = "https://pypi.org/simple" }
 "#;
         let lock = UvLock::read(lock).unwrap();
-        assert_eq!(lock.needed_by("apps/app"), ["libs/core", "libs/lib"]);
-        assert_eq!(lock.needed_by("libs/core"), ["libs/lib"]);
-        assert!(lock.needed_by("").is_empty());
+        let mut selected = Extras::default();
+        assert_eq!(lock.needed_by("apps/app", &selected), ["libs/lib"]);
+        assert_eq!(lock.needed_by("libs/core", &selected), ["libs/lib"]);
+        assert!(lock.needed_by("", &selected).is_empty());
         let all = ["libs/lib", "libs/core", "libs/other"];
-        assert_eq!(lock.needed_by("nowhere"), all);
+        assert_eq!(lock.needed_by("nowhere", &selected), all);
+        selected.extras.push("all".to_owned());
+        assert_eq!(
+            lock.needed_by("apps/app", &selected),
+            ["libs/core", "libs/lib"]
+        );
         assert!(UvLock::read("[[package]\n").is_err());
     }
 }
