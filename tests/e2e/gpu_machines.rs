@@ -104,7 +104,7 @@ fn outside_training_or_a_game_occupies_a_desktop_gpu_and_every_screen_says_so() 
         });
         let id = node.submit(&["--gpus", "1", "--", "true"]);
         assert_eq!(
-            wait_explained(&node, &id, "stop them (`muster top` lists them)").state,
+            wait_explained(&node, &id, "stop them (`muster top` lists those").state,
             "queued"
         );
         fake.set(&desktop).unwrap();

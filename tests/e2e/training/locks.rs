@@ -1,5 +1,7 @@
 //! A job with a `uv.lock` gets the packages that `uv run` gives in the checkout.
 
+mod local;
+
 use std::path::Path;
 use std::process::Command;
 
@@ -30,7 +32,7 @@ def build(directory, name, content):
 const LIBRARY: &str = "[project]\nname = 'lib'\nversion = '1'\n[build-system]\nrequires = []\nbuild-backend = 'backend'\nbackend-path = ['.']\n";
 
 /// Dependencies, the rest of `pyproject.toml`, options of `uv run`, and the packages that result.
-const CASES: [(&str, &str, &[&str], &str); 11] = [
+const CASES: [(&str, &str, &[&str], &str); 13] = [
     (
         "'parent'",
         "[tool.uv]\noverride-dependencies = ['tiny==2.0']",
@@ -84,6 +86,18 @@ const CASES: [(&str, &str, &[&str], &str); 11] = [
         "[dependency-groups]\nours = ['lib']\n[tool.uv]\ndefault-groups = ['ours']\nsources.lib = { path = 'my lib' }",
         &[],
         "('lib', '1')",
+    ),
+    (
+        "'tiny'",
+        "[dependency-groups]\ndev = ['parent']",
+        &["--no-dev"],
+        "('tiny', '1.0')",
+    ),
+    (
+        "",
+        "[dependency-groups]\ncpu = ['tiny==1.0']\ngpu = ['tiny==2.0']\n[tool.uv]\ndefault-groups = ['cpu']\nconflicts = [[{ group = 'cpu' }, { group = 'gpu' }]]",
+        &["--no-group", "cpu", "--group", "gpu"],
+        "('tiny', '2.0')",
     ),
     (
         "'tiny'",
@@ -214,6 +228,12 @@ sources = { fast = [{ index = 'cpu', extra = 'cpu' }, { index = 'cu', extra = 'c
             &["--env-extra", extra, "--", "python", "list.py"],
         );
         assert_eq!(job.out, expected, "{}", job.err);
+        let line = format!("uv run --extra {extra} list.py");
+        let default_index = format!("UV_DEFAULT_INDEX={}", index.url);
+        let options = ["--env", &default_index, "--env-extra", "cpu", "--"];
+        let job = follow(&node, &code, &[&options[..], &["sh", "-c", &line]].concat());
+        let got = (job.out, job.err.contains("uv creates its own"));
+        assert_eq!(got, (expected, extra != "cpu"), "{}", job.err);
     }
 }
 
@@ -294,6 +314,10 @@ fn every_uv_command_of_a_job_gets_the_packages_that_it_gets_in_the_checkout() {
         ("UV_PROJECT=old uv run list.py", false),
         ("uv run --isolated list.py", false),
         (
+            "mkdir old/saved; cp pyproject.toml uv.lock old/saved; sed -i s/2.0/1.0/ pyproject.toml; uv run list.py; mv old/saved/* .; rmdir old/saved",
+            false,
+        ),
+        (
             "export UV_NO_SYNC=1; uv sync --group plots; uv run list.py",
             false,
         ),
@@ -365,71 +389,4 @@ fn packages_that_only_the_checkout_has_are_reported() {
             job.err
         );
     }
-}
-
-#[test]
-fn a_job_does_not_run_without_a_local_package_of_its_lock() {
-    let lab = Lab::new();
-    let index = Index::new(&lab);
-    let mut node = index.told(lab.machine("a"));
-    if !add_uv(&mut node) {
-        return;
-    }
-    node.up(&["--new"]);
-    let code = lab.path().join("code");
-    write_project(
-        &code,
-        "'lib'",
-        "[tool.uv.sources]\nlib = { path = 'my lib', editable = true }",
-    );
-    in_checkout(&node, &index, &code, "uv lock");
-    let command = ["--", "uv", "run", "python", "-c", "print('ran')"];
-
-    let compiled = [
-        ("my lib/setup.py", "setup(ext_modules=[])"),
-        ("my lib/backend.py", "raise SystemExit('no compiler')"),
-    ];
-    write(&code, &compiled);
-    let job = follow(&node, &code, &command);
-    assert!(
-        job.out.is_empty() && job.err.contains("no compiler"),
-        "{}",
-        job.err
-    );
-
-    write(&code, &[(".musterignore", "my lib")]);
-    let job = follow(&node, &code, &command);
-    assert!(
-        job.err.contains("my lib, which is missing or ignored"),
-        "{}",
-        job.err
-    );
-}
-
-#[test]
-fn a_named_member_of_a_workspace_gets_the_extras_of_uv_run() {
-    let lab = Lab::new();
-    let index = Index::new(&lab);
-    index.offer("more", "1.0");
-    let mut node = index.told(lab.machine("a"));
-    if !add_uv(&mut node) {
-        return;
-    }
-    node.up(&["--new"]);
-    let code = lab.path().join("code");
-    write_project(&code, "", "[tool.uv.workspace]\nmembers = ['trainer']");
-    let member =
-        "[project]\nname = 'trainer'\nversion = '1'\noptional-dependencies.gpu = ['more']\n";
-    write(&code, &[("trainer/pyproject.toml", member)]);
-    let line = "uv run --package trainer --extra gpu list.py";
-    let expected = in_checkout(&node, &index, &code, line);
-    assert_eq!(expected, "[('more', '1.0')]\n");
-
-    let options = format!(
-        "--env UV_DEFAULT_INDEX={} --env-file {}/trainer/pyproject.toml -- {line}",
-        index.url,
-        code.display()
-    );
-    let job = follow(&node, &code, &options.split(' ').collect::<Vec<_>>());
-    assert_eq!(job.out, expected, "{}", job.err);
 }

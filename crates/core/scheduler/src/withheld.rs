@@ -31,7 +31,7 @@ pub(crate) fn is_gpu_note(text: &str) -> bool {
 pub fn occupied_gpu_notes(report: &NodeReport, booking: &Booking) -> Vec<String> {
     let note = |gpu: &GpuOffer| {
         Some(format!(
-            "GPU {} ({}): processes outside muster {}; stop them (`muster top` lists them), or ask for the free {} with `--vram`",
+            "GPU {} ({}): processes outside muster {}; stop them (`muster top` lists those that the driver names), or ask for the free {} with `--vram`",
             gpu.index.0,
             gpu.model,
             occupation(gpu)?,

@@ -109,6 +109,9 @@ impl EnvironmentSpec {
     /// A `uv.toml` with the project's settings for building packages.
     pub const UV_SETTINGS: &str = "muster-uv.toml";
 
+    /// Default groups of a uv project that are left out, one per line.
+    pub const UV_EXCLUDED_GROUPS: &str = "muster-uv-excluded-groups";
+
     /// If this file exists, the job's `uv run` commands use the environment only where it has the packages that they select.
     pub const UV_CHECK: &str = "muster-uv-check";
 

@@ -19,6 +19,9 @@ use crate::os::remove_tree::remove_tree;
 
 /// Read by the `.pth` file that `local_packages.py` adds to the shared environment.
 pub(crate) const PREFIX_VARIABLE: &str = "MUSTER_PROJECT_PREFIX";
+/// Makes setuptools rebuild everything. The working tree lacks the modification times of the checkout, so a stale `build/`
+/// could look newer than its source.
+const SETUPTOOLS_CONFIG: &str = "setuptools.cfg";
 
 /// The directories of one attempt that an installation uses.
 #[derive(Clone, Debug)]
@@ -87,7 +90,12 @@ impl Environments {
         say: &mpsc::Sender<Vec<Line>>,
     ) -> Result<(), Failure> {
         let scratch = paths.scratch.join("build");
-        let mut order = self.order(job, vec![step], &scratch, self.variables(job).await);
+        let mut variables = self.variables(job).await;
+        variables.push((
+            "DIST_EXTRA_CONFIG".to_owned(),
+            text(&scratch.join(SETUPTOOLS_CONFIG)),
+        ));
+        let mut order = self.order(job, vec![step], &scratch, variables);
         order.workspace = paths.is_mounted.then(|| text(&paths.work));
         order.working_directory = match paths.is_mounted {
             true => WORKSPACE_PATH.to_owned(),
@@ -134,6 +142,7 @@ fn write_order(place: &Path, order: &BuildOrder, spec: &EnvironmentSpecV1) -> io
     {
         std::fs::write(scratch.join(&file.path), &file.content)?;
     }
+    std::fs::write(scratch.join(SETUPTOOLS_CONFIG), "[build]\nforce = 1\n")?;
     make_passable(place)?;
     if let Some(account) = &order.confinement.account {
         give(&scratch, account)?;

@@ -84,6 +84,12 @@ pub(super) fn selection(spec: &EnvironmentSpecV1, places: &Places) -> Vec<String
         words(&["--project", &project]),
         each("--extra", spec.extras.clone()),
         each("--group", spec.groups.clone()),
+        each(
+            "--no-group",
+            content(spec, EnvironmentSpec::UV_EXCLUDED_GROUPS)
+                .lines()
+                .map(str::to_owned),
+        ),
     ]
     .concat()
 }

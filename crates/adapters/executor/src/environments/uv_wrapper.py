@@ -7,6 +7,7 @@ uv creates the project's own `.venv`, as it does in a checkout. So does a uv tha
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -22,9 +23,11 @@ NEUTRAL = """--with -w --with-editable --with-requirements --env-file --keyring-
 NEUTRAL_FLAGS = """--module -m --script -s --gui-script --no-env-file --locked --frozen --exact --inexact --no-index --refresh
     --compile-bytecode --no-cache -n --offline --quiet -q -qq --verbose -v -vv -vvv --no-progress --no-config --native-tls
     --system-certs --no-python-downloads --preview --active --no-sync --no-project --help -h""".split()
+EXCLUDING = "--no-extra --no-group --only-group --no-dev --only-dev --no-default-groups".split()
 PYTHON = ["--python", "-p"]
 # With these, uv does not use the project's environment.
 WITHOUT_PROJECT = {"--no-project", "--script", "-s", "--gui-script", "--help", "-h"}
+EXCLUDING_VARIABLES = "UV_NO_DEV UV_NO_GROUP UV_NO_DEFAULT_GROUPS".split()
 CHANGING_VARIABLES = "UV_ISOLATED UV_NO_SOURCES UV_NO_EDITABLE UV_NO_BINARY UV_NO_BINARY_PACKAGE UV_RESOLUTION".split()
 
 
@@ -94,6 +97,15 @@ def without_marker(requirement: str) -> str:
     return " --hash".join([pinned.split(" ;")[0], *hashes])
 
 
+def addresses(pylock: str) -> set[str]:
+    return set(re.findall(r'(?:url|path) = "[^"]*\.(?:whl|tar\.gz|zip)"', pylock.replace("../", "")))
+
+
+def declarations(project: Path) -> list[str]:
+    """Without URLs, because the submitted copy lacks their passwords."""
+    return [word for word in project.read_text(encoding="utf-8-sig", errors="replace").split() if "://" not in word]
+
+
 def difference(uv: str, command: Command, locked: list[Path]) -> str:
     """What the command needs and the node's environment lacks; empty if nothing."""
     built_for = os.environ.get("MUSTER_UV_LOCK_DIRECTORY")
@@ -105,13 +117,31 @@ def difference(uv: str, command: Command, locked: list[Path]) -> str:
         return f"Python {python}"
     if command.unknown:
         return command.unknown[0]
-    export = [uv, "export", "--frozen", "--offline", "--python", sys.executable, *command.selection]
-    result = subprocess.run(export, stdin=subprocess.DEVNULL, capture_output=True, encoding="utf-8", check=False)
-    if result.returncode:
-        return " ".join(command.selection) or "its project"
-    built = requirements((HERE / "exported.txt").read_text(encoding="utf-8"))
-    missing = sorted(line for line in requirements(result.stdout) - built if without_marker(line) not in built)
-    return missing[0].split(" ;")[0].split(" --hash")[0] if missing else ""
+    if declarations(locked[0] / "pyproject.toml") != declarations(HERE / "project.txt"):
+        return "the changed pyproject.toml"
+
+    def export(*options: str) -> str | None:
+        line = [uv, "export", "--frozen", "--offline", "--python", sys.executable, *command.selection, *options]
+        result = subprocess.run(line, stdin=subprocess.DEVNULL, capture_output=True, encoding="utf-8", check=False)
+        return None if result.returncode else result.stdout
+
+    selected = " ".join(command.selection) or "its project"
+    exported = export()
+    if exported is None:
+        return selected
+    wanted, built = requirements(exported), requirements((HERE / "exported.txt").read_text(encoding="utf-8"))
+    missing = sorted(line for line in wanted - built if without_marker(line) not in built)
+    if missing:
+        return missing[0].split(" ;")[0].split(" --hash")[0]
+    # Conflicting extras or groups can take one version from different indexes. Without hashes, only the files' addresses differ.
+    if b"\nconflicts = " in (locked[0] / "uv.lock").read_bytes() and any("==" in line and "--hash" not in line for line in wanted):
+        files, known = export("--format", "pylock.toml"), HERE / "pylock.toml"
+        if files is None or not known.exists() or not addresses(files) <= addresses(known.read_text(encoding="utf-8")):
+            return selected
+    excluding = [name for name in command.options if name in EXCLUDING] + [name for name in EXCLUDING_VARIABLES if os.environ.get(name)]
+    if excluding and built - wanted:
+        print(f"muster: the job's environment also has the packages that {excluding[0]} leaves out", file=sys.stderr, flush=True)
+    return ""
 
 
 def with_shared_environment(uv: str, command: Command, arguments: list[str]) -> list[str]:

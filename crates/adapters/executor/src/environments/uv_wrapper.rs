@@ -30,6 +30,34 @@ pub(super) fn steps(spec: &EnvironmentSpecV1, uv: &str, places: &Places) -> Vec<
         let exported = text(&directory.join("exported.txt"));
         let export = words(&[uv, "export", "--quiet", "--output-file", &exported]);
         steps.push([export, uv_lock::selection(spec, places)].concat());
+        // Only this format names the files. An older uv lacks it, and the wrapper then assumes a difference.
+        let output = text(&directory.join("pylock.toml"));
+        let script = [
+            "/bin/sh",
+            "-c",
+            r#""$@" 2>/dev/null || true"#,
+            "sh",
+            uv,
+            "export",
+            "--quiet",
+        ];
+        let format = ["--format", "pylock.toml", "--output-file", &output];
+        steps.push(
+            [
+                words(&script),
+                words(&format),
+                uv_lock::selection(spec, places),
+            ]
+            .concat(),
+        );
+        let project = uv_lock::lock_directory(spec)
+            .unwrap_or(Path::new(""))
+            .join("pyproject.toml");
+        steps.push(words(&[
+            "cp",
+            &text(&places.files().join(project)),
+            &text(&directory.join("project.txt")),
+        ]));
     }
     steps
 }

@@ -3,16 +3,17 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use types::{EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, python_fits};
+use types::{EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, narrowed_python, python_fits};
 
 use super::detect::{below, has_dependencies, side_file, upwards};
 use super::extras::Extras;
 use super::local::Local;
 use super::requirements::{Files, joined, read, without_credentials};
 use super::workspace::{
-    LOCK, PROJECT, UvLock, build_settings, default_groups, is_outdated, lock_of, settings,
+    LOCK, PROJECT, UvLock, build_settings, conflicting_defaults, default_groups, is_outdated,
+    lock_of, settings, venv_python,
 };
-use super::{Found, conda, locks, poetry, problem};
+use super::{Found, active_python, conda, locks, poetry, problem};
 use crate::error::Error;
 
 /// An `environment.yml`: where conda brings nothing but Python, pip does it all on any machine.
@@ -253,9 +254,7 @@ impl Listing<'_> {
             ));
         }
         self.files.needs_code |= lock.has_local_archives();
-        let mut selected = self.extras.clone();
-        selected.groups.extend(default_groups(&self.project));
-        for local in lock.needed_by(inside, &selected) {
+        for local in lock.needed_by(inside, &self.take_default_groups()) {
             let mut package = Local::editable(&joined(&above, &local)?);
             package.is_editable = !lock.is_built(&local);
             self.files.editable.push(package);
@@ -289,6 +288,20 @@ impl Listing<'_> {
             ""
         };
         Ok(format!("{by}{} packages{hashes}", lock.packages()))
+    }
+
+    /// Tells the build which default groups to leave out, and returns all that it installs.
+    fn take_default_groups(&mut self) -> Extras {
+        let mut selected = self.extras.clone();
+        let mut excluded = conflicting_defaults(&self.project, &selected);
+        excluded.append(&mut selected.excluded_groups);
+        selected.groups.extend(default_groups(&self.project));
+        selected.groups.retain(|group| !excluded.contains(group));
+        if !excluded.is_empty() {
+            self.files
+                .add_made(EnvironmentSpec::UV_EXCLUDED_GROUPS, excluded.join("\n"));
+        }
+        selected
     }
 
     /// Warns where the job may get other files than `uv run`, under the same names and versions.
@@ -337,6 +350,23 @@ impl Listing<'_> {
         packages
             .map(|local| import_path(self.root, &local.path))
             .collect()
+    }
+}
+
+/// The Python that a job gets if it is submitted from `directory`; empty for any.
+pub(crate) fn python_for(directory: &Path) -> String {
+    let is_project = |above: &&Path| {
+        [PROJECT, ".python-version"]
+            .iter()
+            .any(|name| above.join(name).is_file())
+    };
+    let root = directory.ancestors().find(is_project).unwrap_or(directory);
+    let project = formats::text::read(&root.join(PROJECT)).unwrap_or_default(); // Often absent.
+    let wanted = wanted_python(root, "", key(&project, "requires-python"), &mut Vec::new());
+    let of_uv = lock_of(root, "").and_then(|_| venv_python(root));
+    match of_uv.or_else(active_python) {
+        Some(minor) => narrowed_python(&wanted, &minor),
+        None => wanted,
     }
 }
 

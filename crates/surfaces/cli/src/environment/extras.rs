@@ -8,6 +8,8 @@ use crate::error::Error;
 
 /// Marks a group that has the name of an extra.
 pub(super) const GROUP_PREFIX: &str = "group:";
+/// Marks a default group of uv that is left out.
+pub(super) const NO_GROUP_PREFIX: &str = "no-group:";
 
 /// The form in which the names of projects, extras and groups are compared (PEP 503, 685 and 735).
 pub(super) fn normalized(name: &str) -> String {
@@ -28,6 +30,7 @@ pub(super) fn names(project: &str) -> (Vec<String>, Vec<String>) {
 pub(super) struct Extras {
     pub(super) extras: Vec<String>,
     pub(super) groups: Vec<String>,
+    pub(super) excluded_groups: Vec<String>,
 }
 
 impl Extras {
@@ -41,7 +44,12 @@ impl Extras {
         for name in names {
             let extra = normalized(name);
             let group = extra.strip_prefix(GROUP_PREFIX).unwrap_or(&extra);
-            if tables.extras.contains_key(&extra) {
+            let excluded = extra
+                .strip_prefix(NO_GROUP_PREFIX)
+                .filter(|name| tables.groups.contains_key(*name));
+            if let Some(excluded) = excluded {
+                found.excluded_groups.push(excluded.to_owned());
+            } else if tables.extras.contains_key(&extra) {
                 found.extras.push(extra);
             } else if tables.groups.contains_key(group) {
                 found.groups.push(group.to_owned());

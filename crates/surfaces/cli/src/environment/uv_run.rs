@@ -7,7 +7,7 @@ use types::{EnvironmentKind, EnvironmentSpecV1};
 
 use super::detect::{below, detect, upwards};
 use super::requirements::{joined, parent};
-use super::workspace::{PROJECT, lock_of, only_in_venv};
+use super::workspace::{PROJECT, default_groups, lock_of, only_in_venv};
 use super::{EnvironmentOptions, Found, extras};
 use crate::error::Error;
 
@@ -17,7 +17,7 @@ const WITH_VALUE: &str = "--with -w --with-editable --with-requirements --env-fi
     --extra-index-url --find-links -f --index-strategy --cache-dir --color --link-mode --package --python -p --only-group \
     --no-group --no-extra";
 /// The environment keeps the packages that these leave out.
-const EXCLUDING: &str = "--no-dev --only-dev --only-group --no-group --no-default-groups";
+const EXCLUDING: &str = "--only-dev --only-group";
 /// uv's variables that change what a command sees.
 const VARIABLES: &str = "UV_NO_DEV UV_DEV UV_NO_GROUP UV_NO_DEFAULT_GROUPS UV_PROJECT UV_WORKING_DIR UV_NO_PROJECT \
     UV_NO_SOURCES UV_PYTHON UV_ENV_FILE UV_ISOLATED UV_NO_EDITABLE";
@@ -107,7 +107,15 @@ fn warn_of_venv(found: &mut Found, root: &Path, given: &[(&str, &str)], script: 
         .filter(|other| lock_of(root, other) != lock_of(root, chosen))
         .unwrap_or(chosen);
     let is_selecting = |name: &str| {
-        ["--extra", "--group", "--package"].contains(&name) || name.starts_with("--all-")
+        [
+            "--extra",
+            "--group",
+            "--package",
+            "--no-group",
+            "--no-default-groups",
+        ]
+        .contains(&name)
+            || name.starts_with("--all-")
     };
     let given = given.iter().filter(|(name, _)| is_selecting(name));
     let mut selection: Vec<_> = given
@@ -186,10 +194,12 @@ fn apply(
     let project = (directory.as_ref())
         .and_then(|directory| formats::text::read(&root.join(below(directory, PROJECT))).ok()); // Reported by `detect`.
     // uv ignores a requirements file that is nearer than the project.
-    if let Some(locked) = directory.filter(|directory| lock_of(root, directory).is_some()) {
-        own.working_directory = locked;
+    let locked = directory.filter(|directory| lock_of(root, directory).is_some());
+    if let Some(locked) = &locked {
+        own.working_directory.clone_from(locked);
     }
-    let (all_extras, all_groups) = extras::names(&project.unwrap_or_default());
+    let project = project.unwrap_or_default();
+    let (all_extras, all_groups) = extras::names(&project);
 
     let chosen = |one, all, names: &[String]| match values(all).next() {
         Some(_) => names.to_vec(),
@@ -206,7 +216,24 @@ fn apply(
     own.extras
         .retain(|name| values("--no-extra").all(|excluded| extras::normalized(excluded) != *name));
     let groups = chosen("--group", "--all-groups", &all_groups);
-    own.extras.extend(groups.into_iter().map(as_group));
+    let is_given = |option| values(option).next().is_some();
+    let is_excluded = |name: &String| {
+        let is_default = default_groups(&project).contains(name)
+            && !groups
+                .iter()
+                .any(|chosen| extras::normalized(chosen) == *name);
+        values("--no-group").any(|excluded| extras::normalized(excluded) == *name)
+            || (name == "dev" && is_given("--no-dev"))
+            || (is_default && is_given("--no-default-groups"))
+    };
+    let excluded: Vec<_> = all_groups.iter().filter(|name| is_excluded(name)).collect();
+    let groups = groups
+        .iter()
+        .filter(|name| !excluded.contains(&&extras::normalized(name)));
+    own.extras.extend(groups.cloned().map(as_group));
+    let excluded = excluded.iter().filter(|_| locked.is_some());
+    own.extras
+        .extend(excluded.map(|name| format!("{}{name}", extras::NO_GROUP_PREFIX)));
     Ok(own)
 }
 
@@ -321,9 +348,9 @@ mod tests {
 
     #[test]
     fn packages_that_an_option_cannot_leave_out_are_reported() {
-        let warnings = submit("uv run -p 3.9 --no-dev train.py").warnings;
+        let warnings = submit("uv run -p 3.9 --only-dev train.py").warnings;
         assert!(
-            warnings.concat().contains("uv's --no-dev leaves out"),
+            warnings.concat().contains("uv's --only-dev leaves out"),
             "{warnings:?}"
         );
     }

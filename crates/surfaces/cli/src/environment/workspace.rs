@@ -170,6 +170,30 @@ pub(super) fn default_groups(project: &str) -> Vec<String> {
     }
 }
 
+/// The default groups that the project declares as conflicting with something in `selected`.
+pub(super) fn conflicting_defaults(project: &str, selected: &Extras) -> Vec<String> {
+    let settings = settings(project, None);
+    let sets = settings.get("conflicts").and_then(toml::Value::as_array);
+    let sets: Vec<_> = sets
+        .into_iter()
+        .flatten()
+        .filter_map(toml::Value::as_array)
+        .collect();
+    let has = |set: &[toml::Value], kind: &str, names: &[String]| {
+        let mut members = set.iter().filter_map(|member| member.get(kind)?.as_str());
+        members.any(|name| names.contains(&normalized(name)))
+    };
+    let mut defaults = default_groups(project);
+    defaults.retain(|group| {
+        let conflicts = |set: &&Vec<toml::Value>| {
+            has(set, "group", std::slice::from_ref(group))
+                && (has(set, "group", &selected.groups) || has(set, "extra", &selected.extras))
+        };
+        !selected.groups.contains(group) && sets.iter().any(conflicts)
+    });
+    defaults
+}
+
 /// Whether `uv run` would update the lock in `directory`. False if the user has no uv.
 pub(super) fn is_outdated(directory: &Path) -> bool {
     let mut uv = Command::new("uv");

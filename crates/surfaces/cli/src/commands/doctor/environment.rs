@@ -4,7 +4,7 @@ use api::EnvironmentView;
 use types::{EnvironmentFile, EnvironmentKind, EnvironmentSpecV1};
 
 use super::Session;
-use crate::environment::{Found, active_python};
+use crate::environment::{Found, python_for};
 use crate::error::Error;
 use crate::upload::upload;
 
@@ -30,8 +30,8 @@ pub(super) async fn store(session: &Session) -> Result<Option<EnvironmentView>, 
     let found = Found {
         spec: Some(EnvironmentSpecV1 {
             kind: EnvironmentKind::UvLock,
-            // The version that `muster run` asks for, which a node may have to download.
-            python: active_python().unwrap_or_default(),
+            // The version that `muster run` asks for here, which a node may have to download.
+            python: python_for(&std::env::current_dir().unwrap_or_default()),
             files: files.map(file).into(),
             requirements: files.map(|(path, _)| path.to_owned()).into(),
             packages: Vec::new(),
@@ -54,4 +54,4 @@ pub(super) async fn store(session: &Session) -> Result<Option<EnvironmentView>, 
 }
 
 /// What to do about a failed build.
-pub(super) const ADVICE: &str = "the node needs python3 with its venv module (or uv), and a package index that has `uv` and `six`: set PIP_INDEX_URL or https_proxy in the node's environment if it cannot reach PyPI. It also needs the minor version of your Python, or UV_PYTHON_INSTALL_MIRROR if it cannot reach GitHub";
+pub(super) const ADVICE: &str = "the node needs python3 with its venv module (or uv), and a package index that has `uv` and `six`: set PIP_INDEX_URL or https_proxy in the node's environment if it cannot reach PyPI. It also needs the Python version of your project or shell, or UV_PYTHON_INSTALL_MIRROR if it cannot reach GitHub";
