@@ -17,7 +17,7 @@ pub(crate) const GROUPS: [(&str, &[&str]); 7] = [
     ("Tracking", &["env", "edit", "projects", "model"]),
     (
         "Inputs and outputs",
-        &["get", "artifact", "purge", "data", "secret"],
+        &["get", "media", "artifact", "purge", "data", "secret"],
     ),
     (
         "Queues, cost and capacity",

@@ -56,7 +56,7 @@ async fn post_alerts(handle: &Handle, url: &str) {
     let (mut alerts, client) = (handle.alerts(), client());
     loop {
         match alerts.recv().await {
-            Ok(alert) => post(&client, url, &json!(alert)).await,
+            Ok(alert) => post(&client, url, &json!(alert), || true).await,
             Err(RecvError::Lagged(count)) => tracing::warn!(count, "undelivered alerts dropped"),
             Err(RecvError::Closed) => return,
         }
@@ -83,7 +83,8 @@ async fn post_endings(handle: &Handle, url: &str) {
         };
         for experiment in ended {
             if posted.insert((experiment.ended_at, experiment.id.clone())) {
-                post(&client, url, &message(&experiment)).await;
+                let is_wanted = || !handle.is_erased(&experiment.id);
+                post(&client, url, &message(&experiment), is_wanted).await;
             }
         }
         since = next;
@@ -152,11 +153,11 @@ pub(crate) async fn send_test(url: &str, as_json: bool) -> anyhow::Result<()> {
     Ok(writeln!(std::io::stdout(), "{result}")?)
 }
 
-/// Retries until the message is delivered or rejected for good. Later messages wait.
-async fn post(client: &reqwest::Client, url: &str, body: &Value) {
+/// Retries until the message is delivered, rejected for good or no longer wanted. Later messages wait.
+async fn post(client: &reqwest::Client, url: &str, body: &Value, is_wanted: impl Fn() -> bool) {
     let body = payload::for_receiver(url, body.clone());
     let mut delay = FIRST_DELAY;
-    loop {
+    while is_wanted() {
         let mut asked = None;
         match client.post(url).timeout(TIMEOUT).json(&body).send().await {
             Ok(response) if response.status().is_success() => return,
@@ -204,7 +205,7 @@ mod tests {
             times
         };
         let body = json!({});
-        let both = async { tokio::join!(serve, post(&client, &url, &body)).0 };
+        let both = async { tokio::join!(serve, post(&client, &url, &body, || true)).0 };
         tokio::time::timeout(Duration::from_secs(120), both)
             .await
             .unwrap()

@@ -210,7 +210,13 @@ pub(crate) fn grown([a, b, c]: [Node; 3]) -> [Node; 3] {
     c.spawn(&["--join", &token]);
     b.wait_up();
     c.wait_up();
-    for node in [&a, &b, &c] {
+    let nodes = [a, b, c];
+    wait_three_voters(&nodes);
+    nodes
+}
+
+pub(crate) fn wait_three_voters(nodes: &[Node; 3]) {
+    for node in nodes {
         wait_until(PATIENCE, "each node lists three live voters", || {
             let output = node.muster(&["--json", "nodes"]);
             let view: NodesView = serde_json::from_str(&output.out).ok()?; // an election may be under way
@@ -219,7 +225,6 @@ pub(crate) fn grown([a, b, c]: [Node; 3]) -> [Node; 3] {
             (live.filter(votes).count() == 3).then_some(())
         });
     }
-    [a, b, c]
 }
 
 /// The same with the patience of long ways between machines: a leader that is not ended goes on leading, however busy this

@@ -6,10 +6,12 @@ use std::path::Path;
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
+use serde_json::json;
 use service::view::{ClientVariables, SeriesView, SubmitReply};
 
 use crate::harness::skip::say_skipped;
 use crate::harness::{Lab, Node, PATIENCE, entries, read_lossy, run, wait_moment, wait_until};
+use crate::tracking::Client;
 
 /// Each has one kill. `SOAK_ROUNDS` changes it.
 const ROUNDS: usize = 18;
@@ -193,4 +195,58 @@ fn five_nodes_under_load_and_kills_lose_nothing_and_leak_nothing() {
             .eq(&0)
             .then_some(())
     });
+}
+
+/// The hot state keeps 8,192 ended experiments and the outcomes of 16,384 requests.
+const HOT_EXPERIMENTS: usize = 8_192;
+
+#[test]
+#[ignore = "takes ten minutes: .ci/run soak"]
+fn memory_levels_off_once_the_hot_state_is_full() {
+    const THREADS: usize = 8;
+    const PER_SAMPLE: usize = HOT_EXPERIMENTS / 4;
+    let lab = Lab::alone();
+    let nodes = lab.three();
+    // Most experiments end in the queue, which is a hundred times faster than running them.
+    let work = |node: &Node| {
+        let client = Client::of(node);
+        for number in 0..PER_SAMPLE / THREADS {
+            let runs = number % 128 == 0;
+            let cpus = if runs { "0.1" } else { "64" };
+            let request =
+                json!({"command": ["echo", "metric: loss=1"], "resources": {"cpus": cpus}});
+            let (status, answer) = client.send("POST", "/api/v1/experiments", &request.to_string());
+            assert!(status < 300, "{answer}");
+            let id = serde_json::from_str::<SubmitReply>(&answer).unwrap().id;
+            if runs {
+                node.wait_end(&id);
+            } else {
+                client.send("POST", &format!("/api/v1/experiments/{id}/stop"), "{}");
+            }
+            if number % 16 == 0 {
+                let run = client.start("tracked");
+                client.log(&run, 0, 0.5);
+                client.finish(&run);
+            }
+        }
+    };
+    let mut samples = [Vec::new(), Vec::new(), Vec::new()];
+    // Each third has one and a half times the hot state.
+    for _ in 0..18 {
+        std::thread::scope(|scope| {
+            for node in nodes.iter().cycle().take(THREADS) {
+                scope.spawn(|| work(node));
+            }
+        });
+        std::iter::zip(&mut samples, &nodes).for_each(|(samples, node)| samples.push(usage(node)));
+    }
+    for (node, samples) in std::iter::zip(&nodes, &samples) {
+        println!(
+            "{}: {:?} MiB",
+            node.name,
+            Vec::from_iter(samples.iter().map(|one| one.memory_kib >> 10))
+        );
+    }
+    std::iter::zip(&nodes, &samples)
+        .for_each(|(node, samples)| assert_levels_off(&node.name, samples));
 }

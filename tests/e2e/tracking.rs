@@ -3,9 +3,12 @@
 mod clients;
 pub(crate) mod erasure;
 mod integrity;
+mod malformed;
+mod media;
 mod model;
 mod runs;
 mod search;
+mod space;
 
 use std::collections::BTreeMap;
 use std::fs;

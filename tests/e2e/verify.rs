@@ -13,7 +13,7 @@ const TRAINS: &str = "for step in 0 1 2; do echo \"metric: loss=0.$step$OFFSET s
 
 fn report(lab: &Lab, original: &str, repeat: &str, kind: &str) -> std::path::PathBuf {
     lab.path()
-        .join(format!("verification-{original}-{repeat}.{kind}"))
+        .join(format!("reports/verification-{original}-{repeat}.{kind}"))
 }
 
 fn read(lab: &Lab, original: &str, repeat: &str) -> SignedVerification {
@@ -23,8 +23,8 @@ fn read(lab: &Lab, original: &str, repeat: &str) -> SignedVerification {
 
 /// Verifies and gives the exit code, what was printed, and the id of the repetition.
 fn verify(lab: &Lab, node: &Node, id: &str, options: &[&str]) -> (i32, String, String) {
-    let to = lab.path().to_str().unwrap();
-    let arguments = [&["verify", id, "--report", to], options].concat();
+    let to = lab.path().join("reports");
+    let arguments = [&["verify", id, "--report", to.to_str().unwrap()], options].concat();
     let output = node.muster(&arguments);
     println!("{}\n{}", output.out, output.err);
     let again = output.err.lines().find_map(|line| {
@@ -162,8 +162,8 @@ fn near_numbers_other_ends_and_what_cannot_be_compared_are_told_apart() {
             "compared with itself",
         ),
         (
-            vec!["verify", &exact, "--report", "/nonexistent"],
-            "cannot write into /nonexistent",
+            vec!["verify", &exact, "--report", "Cargo.toml/reports"],
+            "cannot write into Cargo.toml/reports",
         ),
         (
             vec!["verify", "--check", "Cargo.toml"],

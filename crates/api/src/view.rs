@@ -12,6 +12,7 @@ mod group;
 mod links;
 mod log;
 mod machine;
+mod media;
 mod node;
 mod options;
 mod outputs;
@@ -50,6 +51,7 @@ pub use machine::{
     DiskDetail, GpuDetail, GpuProcess, HostDetail, InterfaceDetail, MachineSample, MachineView,
     MachinesView, Pressure, Temperature,
 };
+pub use media::{MediaItem, MediaView};
 pub use node::{
     ClusterView, DrainRequest, GpuView, NodeChangeView, NodeRefView, NodeView, NodesView,
     PinRequest, QueueView, RemoveNodeRequest,

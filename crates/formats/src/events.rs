@@ -1,17 +1,25 @@
-//! Scalars in `TensorBoard` event files.
+//! Scalars, images, histograms, audio and text in `TensorBoard` event files.
 //!
 //! A file is a sequence of records: length (8 bytes), checksum (4), an `Event` message, checksum (4). The messages below
-//! declare only the fields that carry scalars, with the tags of the `TensorBoard` protocol.
+//! declare only the fields that are read, with the tags of the `TensorBoard` protocol.
 
-use std::collections::BTreeSet;
+mod media;
+
+use std::collections::BTreeMap;
 use std::io::{self, BufReader, Read, Seek, SeekFrom};
 
 use prost::Message as _;
 
-const HEADER_BYTES: usize = 12;
+use self::media::{Audio, Histogram, Image};
+pub use self::media::{Item, ItemKind, content_of};
+
+/// Bytes before a record's message. The first eight are its length.
+pub const HEADER_BYTES: usize = 12;
 const FOOTER_BYTES: u64 = 4;
-/// Larger records hold images, audio or graphs, and are skipped unread.
-const MAX_RECORD_BYTES: u64 = 1 << 20;
+/// Larger records are skipped unread.
+pub const MAX_RECORD_BYTES: u64 = 32 << 20;
+/// A batch ends once its items have this much content.
+const MAX_BATCH_BYTES: usize = 4 << 20;
 const DT_FLOAT: i32 = 1;
 const DT_DOUBLE: i32 = 2;
 
@@ -36,6 +44,12 @@ struct Value {
     /// Written by `PyTorch` and tensorboardX.
     #[prost(float, optional, tag = "2")]
     simple_value: Option<f32>,
+    #[prost(message, optional, tag = "4")]
+    image: Option<Image>,
+    #[prost(message, optional, tag = "5")]
+    histogram: Option<Histogram>,
+    #[prost(message, optional, tag = "6")]
+    audio: Option<Audio>,
     /// Written by Keras, with metadata on the first value of a tag at least.
     #[prost(message, optional, tag = "8")]
     tensor: Option<Tensor>,
@@ -65,6 +79,8 @@ struct Tensor {
     floats: Vec<f32>,
     #[prost(double, repeated, tag = "6")]
     doubles: Vec<f64>,
+    #[prost(bytes = "vec", repeated, tag = "8")]
+    strings: Vec<Vec<u8>>,
 }
 
 impl Tensor {
@@ -110,7 +126,27 @@ pub fn is_event_file(path: &str) -> bool {
 pub struct EventReader {
     /// End of the last complete record.
     offset: u64,
-    scalar_tags: BTreeSet<String>,
+    /// The plugin of each tag whose values are tensors.
+    plugins: BTreeMap<String, String>,
+}
+
+/// What some records hold.
+#[derive(Debug, Default)]
+pub struct Batch {
+    /// Their scalars.
+    pub scalars: Vec<Scalar>,
+    /// Their images, histograms, audio and text.
+    pub items: Vec<Item>,
+    /// How many records were larger than [`MAX_RECORD_BYTES`].
+    pub oversized: usize,
+}
+
+impl Batch {
+    /// Whether the file had nothing new.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.scalars.is_empty() && self.items.is_empty() && self.oversized == 0
+    }
 }
 
 impl EventReader {
@@ -119,14 +155,30 @@ impl EventReader {
     /// # Errors
     /// The file cannot be read.
     pub fn read(&mut self, mut file: impl Read + Seek, limit: usize) -> io::Result<Vec<Scalar>> {
+        loop {
+            let batch = self.read_batch(&mut file, limit)?;
+            if batch.is_empty() || !batch.scalars.is_empty() {
+                return Ok(batch.scalars);
+            }
+        }
+    }
+
+    /// As [`Self::read`], with everything else that the records hold.
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub fn read_batch(&mut self, mut file: impl Read + Seek, limit: usize) -> io::Result<Batch> {
         let size = file.seek(SeekFrom::End(0))?;
         if size < self.offset {
             self.offset = 0;
         }
         file.seek(SeekFrom::Start(self.offset))?;
         let mut file = BufReader::new(file);
-        let (mut scalars, mut record) = (Vec::new(), Vec::new());
-        while scalars.len() < limit && size - self.offset >= HEADER_BYTES as u64 {
+        let (mut batch, mut record, mut content_bytes) = (Batch::default(), Vec::new(), 0);
+        while batch.scalars.len() + batch.items.len() < limit
+            && content_bytes < MAX_BATCH_BYTES
+            && size - self.offset >= HEADER_BYTES as u64
+        {
             let mut header = [0; HEADER_BYTES];
             file.read_exact(&mut header)?;
             let [length @ .., _, _, _, _] = header;
@@ -138,31 +190,49 @@ impl EventReader {
             }
             if length > MAX_RECORD_BYTES {
                 file.seek(SeekFrom::Start(end))?;
+                batch.oversized += 1;
             } else {
                 record.clear();
                 file.by_ref().take(length).read_to_end(&mut record)?;
                 file.seek_relative(FOOTER_BYTES.cast_signed())?;
-                self.collect(&record, &mut scalars);
+                let known = batch.items.len();
+                self.collect(&record, &mut batch);
+                content_bytes += batch.items[known..]
+                    .iter()
+                    .map(|item| item.content.len())
+                    .sum::<usize>();
             }
             self.offset = end;
         }
-        Ok(scalars)
+        Ok(batch)
     }
 
-    fn collect(&mut self, record: &[u8], scalars: &mut Vec<Scalar>) {
+    fn collect(&mut self, record: &[u8], batch: &mut Batch) {
         let Ok(event) = Event::decode(record) else {
             return;
         };
-        for value in event.summary.into_iter().flat_map(|summary| summary.values) {
-            let plugin = value.metadata.and_then(|metadata| metadata.plugin);
-            if plugin.is_some_and(|plugin| plugin.name == "scalars") {
-                self.scalar_tags.insert(value.tag.clone());
+        let values = event.summary.into_iter().flat_map(|summary| summary.values);
+        for (number, mut value) in (0..).zip(values) {
+            if let Some(plugin) = value.metadata.take().and_then(|metadata| metadata.plugin) {
+                self.plugins.insert(value.tag.clone(), plugin.name);
             }
-            let tensor = value
-                .tensor
-                .filter(|_| self.scalar_tags.contains(&value.tag));
+            let plugin = self.plugins.get(&value.tag).map_or("", String::as_str);
+            if let Some(kind) = ItemKind::of(&value, plugin) {
+                let tag = value.tag.clone();
+                let contents = (0..).zip(media::contents(value, kind));
+                batch.items.extend(contents.map(|(item, content)| Item {
+                    tag: tag.clone(),
+                    step: event.step,
+                    kind,
+                    offset: self.offset,
+                    place: (number, item),
+                    content,
+                }));
+                continue;
+            }
+            let tensor = value.tensor.filter(|_| plugin == "scalars");
             let number = value.simple_value.map(widen).or_else(|| tensor?.scalar());
-            scalars.extend(number.map(|number| Scalar {
+            batch.scalars.extend(number.map(|number| Scalar {
                 tag: value.tag,
                 step: event.step,
                 value: number,
@@ -204,7 +274,7 @@ mod tests {
                     name: name.to_owned(),
                 }),
             }),
-            simple_value: None,
+            ..Value::default()
         }
     }
 
@@ -231,6 +301,39 @@ mod tests {
         assert_eq!(
             found,
             ["loss 1 0.1", "epoch_loss 2 0.25", "epoch_loss 3 0.25"]
+        );
+    }
+
+    #[test]
+    fn the_tensors_that_keras_writes_yield_each_image_and_histogram() {
+        let mut images = tensor("masks", Some("images"));
+        let strings = ["8", "8", "first", "second"].map(|text| text.as_bytes().to_vec());
+        images.tensor.as_mut().unwrap().strings = strings.into();
+        let mut weights = tensor("weights", Some("histograms"));
+        let buckets = [-1.0, 0.1, 3.0, 0.1, 2.0, 4.0].map(f64::to_le_bytes);
+        weights.tensor = Some(Tensor {
+            dtype: DT_DOUBLE,
+            content: buckets.concat(),
+            ..Tensor::default()
+        });
+        let file = [record(1, images), record(2, weights)].concat();
+
+        let batch = EventReader::default()
+            .read_batch(Cursor::new(&file), 100)
+            .unwrap();
+        let read_again = |item: &Item| {
+            let record = &file[usize::try_from(item.offset).unwrap()..];
+            let message = &record[HEADER_BYTES..][..usize::from(record[0])];
+            assert_eq!(
+                content_of(message, item.kind, item.place).as_ref(),
+                Some(&item.content)
+            );
+            String::from_utf8(item.content.clone()).unwrap()
+        };
+        let histogram = r#"{"min":-1.0,"max":2.0,"limits":[0.1,2.0],"counts":[3.0,4.0]}"#;
+        assert_eq!(
+            batch.items.iter().map(read_again).collect::<Vec<_>>(),
+            ["first", "second", histogram]
         );
     }
 

@@ -32,6 +32,7 @@ pub use experiments::verification;
 pub use handle::{Adapters, Config, Handle, KeepClusterKey, now, view_now};
 pub use records::artifacts::ArtifactName;
 pub use records::logs::{LogOptions, LogStream};
+pub use records::media::MediaOptions;
 pub use records::outputs::{OutputFile, OutputOptions};
 pub use records::points::Job;
 pub use records::samples::SampleOptions;

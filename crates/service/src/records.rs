@@ -4,6 +4,7 @@ pub(crate) mod artifacts;
 pub(crate) mod attempt_records;
 mod journal;
 pub(crate) mod logs;
+pub(crate) mod media;
 pub(crate) mod outputs;
 mod owners;
 pub(crate) mod points;

@@ -8,7 +8,6 @@ mod events;
 mod execution;
 pub(crate) mod json;
 mod leader;
-mod plots;
 pub mod registry;
 mod review;
 mod watchdog;

@@ -434,3 +434,37 @@ fn a_real_agent_serves_a_queue_and_its_task_is_requeued_when_it_is_killed() {
     );
     assert!(node.logs("waits").contains("released"));
 }
+
+#[test]
+#[ignore = "needs the real packages: .ci/run clients"]
+fn tensorboard_media_are_what_tensorboard_reads() {
+    let lab = Lab::new();
+    let Some(clients) = Clients::new(&lab) else {
+        return;
+    };
+    let node = lab.one();
+    let python = clients.bin.join("python");
+    let command = [
+        "--env-mode",
+        "none",
+        "--",
+        python.to_str().unwrap(),
+        "tensorboard_media.py",
+        "write",
+    ];
+    let id = node.submit_code(&clients.home, &command);
+    finished(&node, &id);
+    for (command, directory) in [("get", "outputs"), ("media", "media")] {
+        node.muster(&[
+            command,
+            &id,
+            "--to",
+            clients.home.join(directory).to_str().unwrap(),
+        ])
+        .success();
+    }
+    assert_eq!(
+        clients.run(&node, &["python", "tensorboard_media.py", "check", "media"]),
+        "12\n"
+    );
+}

@@ -6,7 +6,7 @@ use service::view::{ExperimentList, SeriesView};
 use super::{Client, names, steps, submit_job, variables};
 use crate::harness::{Lab, Node, PATIENCE, run, wait_until};
 
-fn finished_job(node: &Node, options: &[&str], attempts: &Value) -> String {
+pub(super) fn finished_job(node: &Node, options: &[&str], attempts: &Value) -> String {
     let id = submit_job(node, options, attempts);
     assert_eq!(
         node.wait_end(&id).summary.state,

@@ -2,17 +2,19 @@
 
 import json
 import os
+import struct
 import sys
 import time
 import urllib.error
+import urllib.parse
 import urllib.request
 
 opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
-def post(path, body):
+def post(path, body, method="POST"):
     headers = {"Authorization": "Bearer " + os.environ["MUSTER_TOKEN"], "Content-Type": "application/json"}
-    request = urllib.request.Request(os.environ["MLFLOW_TRACKING_URI"] + path, json.dumps(body).encode(), headers)
+    request = urllib.request.Request(os.environ["MLFLOW_TRACKING_URI"] + path, json.dumps(body).encode(), headers, method=method)
     while True:
         try:
             return json.load(opener.open(request))
@@ -26,6 +28,16 @@ def mlflow(endpoint, **body):
     return post("/api/2.0/mlflow/runs/" + endpoint, body)
 
 
+def log_image(step, content):
+    def field(tag, body):
+        return bytes([tag << 3 | 2, len(body)]) + body
+
+    event = bytes([0x10, step]) + field(5, field(1, field(1, b"mask") + field(4, field(4, content.encode()))))
+    os.makedirs(f"runs/{number}", exist_ok=True)
+    with open(f"runs/{number}/events.out.tfevents.1", "ab") as file:
+        file.write(struct.pack("<QI", len(event), 0) + event + bytes(4))
+
+
 attempts, number = json.loads(sys.argv[1]), int(os.environ["MUSTER_ATTEMPT"])
 run = os.environ["MUSTER_EXPERIMENT_ID"]
 for kind, *given in attempts[number - 1]:
@@ -35,6 +47,13 @@ for kind, *given in attempts[number - 1]:
         mlflow("update", run_id=run, status="FINISHED")
     elif kind == "param":
         mlflow("log-parameter", run_id=run, key=given[0], value=given[1])
+    elif kind == "upload":
+        path = f"/api/2.0/mlflow-artifacts/artifacts/0/{run}/artifacts/{urllib.parse.quote(given[0])}"
+        post(path, given[1], "PUT")
+    elif kind == "plot":
+        post("/v2.23/events.add", {"task": run, "type": "plot", "metric": "roc", "variant": "", "iter": given[0], "plot_str": given[1]})
+    elif kind == "tensorboard":
+        log_image(*given)
     elif kind == "shell":
         os.system(given[0])
     else:

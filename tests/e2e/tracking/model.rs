@@ -72,6 +72,10 @@ fn run_job(node: &Node, random: &mut StdRng) -> Run {
             if first == 0 {
                 all.clear();
             }
+            for curve in all.values_mut() {
+                curve.retain(|step, _| *step <= first);
+            }
+            all.retain(|_, curve| !curve.is_empty());
             for (name, points) in new {
                 let curve = all.entry(name).or_default();
                 curve.retain(|step, _| *step < first);

@@ -57,6 +57,21 @@ impl Handle {
         self.pin(hash, now + PIN_MS)
     }
 
+    /// Ends the protection of a blob at `until`, if it lasts longer. A later put renews it.
+    ///
+    /// # Errors
+    /// Its file cannot be changed.
+    pub fn unpin(&self, hash: &BlobHash, until: Timestamp) -> Result<(), Error> {
+        let _names = self.store.lock_names();
+        if self.pinned_until(hash).is_none_or(|pinned| pinned <= until) {
+            return Ok(());
+        }
+        let path = self.store.path(hash);
+        let changed =
+            fs::File::open(&path).and_then(|file| file.set_modified(system_time(until - PIN_MS)));
+        changed.map_err(|error| Error::write(&path, error))
+    }
+
     /// All blobs that are here, in the order of their names. Blocks: call it on a blocking thread.
     ///
     /// # Errors

@@ -38,6 +38,18 @@ impl Draft {
     pub(crate) fn new(store: Arc<Store>, bytes: u64) -> Result<Self, Error> {
         store.check_length(bytes)?;
         store.check_room(bytes)?;
+        Self::create(store)
+    }
+
+    /// As [`Self::new`], for a blob whose name is known.
+    pub(crate) fn named(store: Arc<Store>, hash: &BlobHash, bytes: u64) -> Result<Self, Error> {
+        match store.is_exempt(hash) {
+            true => Self::create(store),
+            false => Self::new(store, bytes),
+        }
+    }
+
+    fn create(store: Arc<Store>) -> Result<Self, Error> {
         let path = store.draft_path();
         let file = create_new(&path)?;
         Ok(Self {

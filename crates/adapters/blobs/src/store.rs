@@ -47,6 +47,12 @@ impl Handle {
         self.store.check_room(bytes)
     }
 
+    /// Lets this blob be put or fetched although the disk is below its reserve. It is for the small lists that freeing space
+    /// needs.
+    pub fn exempt_from_reserve(&self, hash: BlobHash) {
+        lock(&self.store.exempt).insert(hash);
+    }
+
     /// Whether the blob is here. It is no promise that it stays: a put or [`Handle::pin`] is.
     #[must_use]
     pub fn has(&self, hash: &BlobHash) -> bool {
@@ -81,6 +87,8 @@ pub(crate) struct Store {
     unsynced: Mutex<BTreeSet<BlobHash>>,
     /// Partial files in use by a running fetch.
     pub(crate) claimed: Mutex<BTreeSet<BlobHash>>,
+    /// Blobs that may use the reserve.
+    exempt: Mutex<BTreeSet<BlobHash>>,
     /// Whether names left by an earlier process are known to be durable.
     earlier_synced: Mutex<bool>,
     next_draft: AtomicU64,
@@ -110,6 +118,7 @@ impl Store {
             unsynced: Mutex::default(),
             claimed: Mutex::default(),
             earlier_synced: Mutex::default(),
+            exempt: Mutex::default(),
             next_draft: AtomicU64::new(0),
             root,
             config,
@@ -175,6 +184,10 @@ impl Store {
             });
         }
         Ok(())
+    }
+
+    pub(crate) fn is_exempt(&self, hash: &BlobHash) -> bool {
+        lock(&self.exempt).contains(hash)
     }
 
     /// Refuses a blob that is too large.

@@ -37,7 +37,7 @@ impl Handle {
             if store.adopt(&hash)? {
                 return Ok(hash);
             }
-            let mut draft = Draft::new(store, bytes.len() as u64)?;
+            let mut draft = Draft::named(store, &hash, bytes.len() as u64)?;
             draft.write(&bytes)?;
             draft.finish(Some(hash)).map(|(hash, _bytes)| hash)
         })
@@ -187,7 +187,8 @@ fn keep_absent(
             absent.push((hash, bytes));
         }
     }
-    let total = absent.iter().map(|(_hash, bytes)| bytes.len() as u64).sum();
+    let counted = absent.iter().filter(|(hash, _)| !store.is_exempt(hash));
+    let total = counted.map(|(_hash, bytes)| bytes.len() as u64).sum();
     if total > 0 {
         store.check_room(total)?;
     }

@@ -154,8 +154,12 @@ fn hold_attempt(directory: &AttemptDirectory) -> Result<(), HoldError> {
     let artifacts = keeper::Keeper::new(directory.clone(), order.0.working_directory.clone());
     let lines = metric::RecordLines::new(&plan.metric_patterns);
     let is_path_unstable = !plan.is_mounted && !plan.checkpoint.is_empty();
-    let files =
-        metric::files::MetricFiles::follow(directory.work(), plan).map_err(HoldError::Records)?;
+    let files = metric::files::MetricFiles::follow(
+        directory.work(),
+        order.0.working_directory.clone(),
+        plan,
+    )
+    .map_err(HoldError::Records)?;
     let console = console::Console::new(&order.0, hidden, artifacts, (lines, files));
     let (job, node) = ((job, console), (listener, node, door));
     let mut supervisor = supervisor::Supervisor::new(directory.clone(), order, job, node)?;

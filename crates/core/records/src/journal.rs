@@ -8,8 +8,8 @@ use tracking::events::{self, Event, Figure};
 use tracking::{Sample, Summary};
 use types::codec::{self, Requires, Since};
 use types::{
-    AttemptToken, BlobHash, ConsoleStream, Media, MediaKind, Record, RecordBody, RecordOrigin,
-    Source,
+    AttemptToken, BlobHash, ConsoleStream, Media, MediaContent, MediaKind, Record, RecordBody,
+    RecordOrigin, Source, Timestamp,
 };
 
 use crate::{Point, Timeline};
@@ -73,27 +73,16 @@ pub fn summarize(
 }
 
 fn record_of(event: Event, attempt: Option<AttemptToken>) -> Record {
-    let media = |kind,
-                 Figure {
-                     title,
-                     series,
-                     step,
-                     at,
-                     content,
-                 }| {
-        (
-            at,
-            RecordBody::Media(
-                Requires,
-                Box::new(Media {
-                    kind,
-                    title,
-                    series,
-                    step,
-                    content,
-                }),
-            ),
-        )
+    let media = |kind, figure: Figure, content: fn(String) -> MediaContent| {
+        let media = Media {
+            kind,
+            title: figure.title,
+            series: figure.series,
+            step: Some(figure.step),
+            caption: String::new(),
+            content: content(figure.content),
+        };
+        (figure.at, RecordBody::Media(Requires, Box::new(media)))
     };
     let (at, body) = match event {
         Event::Point(name, Sample { step, at, bits }) => (
@@ -111,9 +100,28 @@ fn record_of(event: Event, attempt: Option<AttemptToken>) -> Record {
                 bytes: Bytes::from(text),
             },
         ),
-        Event::Plot(figure) => media(MediaKind::Plot, figure),
-        Event::Image(figure) => media(MediaKind::Image, figure),
+        Event::Plot(figure) => media(MediaKind::Plot, figure, MediaContent::Inline),
+        Event::Image(figure) => media(
+            MediaKind::of_path(&figure.content),
+            figure,
+            MediaContent::Url,
+        ),
     };
+    client_record(at, body, attempt)
+}
+
+/// Encodes the record of a file that a job has uploaded. It needs [`RECORDS_LEVEL`].
+#[must_use]
+pub fn encode_upload(media: Media, at: Timestamp, attempt: AttemptToken) -> Vec<u8> {
+    let body = RecordBody::Media(Requires, Box::new(media));
+    events::frame(&codec::encode(&vec![client_record(
+        at,
+        body,
+        Some(attempt),
+    )]))
+}
+
+fn client_record(at: Timestamp, body: RecordBody, attempt: Option<AttemptToken>) -> Record {
     let origin = Since(RecordOrigin {
         source: Source::Client,
         attempt,
@@ -146,23 +154,18 @@ pub fn event_of(Record { at, body, .. }: Record) -> Option<Event> {
             Event::Console(at, String::from_utf8_lossy(&bytes).into_owned())
         }
         RecordBody::Media(_, media) => {
-            let Media {
-                kind,
-                title,
-                series,
-                step,
-                content,
-            } = *media;
-            let figure = Figure {
-                title,
-                series,
-                step,
+            let media = *media;
+            let figure = |content| Figure {
+                title: media.title,
+                series: media.series,
+                step: media.step.unwrap_or_default(),
                 at,
                 content,
             };
-            match kind {
-                MediaKind::Plot => Event::Plot(figure),
-                MediaKind::Image => Event::Image(figure),
+            match media.content {
+                MediaContent::Inline(json) => Event::Plot(figure(json)),
+                MediaContent::Url(url) => Event::Image(figure(url)),
+                MediaContent::File { .. } | MediaContent::Summary { .. } => return None,
             }
         }
         RecordBody::Sample(_) | RecordBody::Gap { .. } => return None,
@@ -190,8 +193,6 @@ impl SeenFrames {
 
 #[cfg(test)]
 mod tests {
-    use types::Timestamp;
-
     use super::*;
     use crate::AttemptSpan;
 

@@ -4,6 +4,7 @@
 
 mod buckets;
 pub mod journal;
+mod media;
 mod page;
 mod plan;
 mod point;

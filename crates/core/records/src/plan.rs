@@ -50,6 +50,7 @@ impl Plan {
     }
 
     fn of(survey: &Survey, counts: impl Fn(Stream) -> bool) -> Self {
+        let resumes = resumes(survey, &counts);
         let metrics = survey.metrics.iter().filter_map(|(name, streams)| {
             let mut streams: Vec<_> = streams
                 .iter()
@@ -65,14 +66,18 @@ impl Plan {
                 let later = streams
                     .iter()
                     .filter(|(other, _)| own.attempt > 0 && other.attempt > own.attempt);
-                let cut = later.map(|(_, points)| points.first.step).min();
+                let abandoned = resumes
+                    .get(&(own.attempt, own.source == Source::Client))
+                    .and_then(|resume| resume.abandoned_from(points));
+                let cut = later
+                    .map(|(_, points)| points.first.step)
+                    .chain(abandoned)
+                    .min();
                 let is_replaced = cut.is_some_and(|cut| cut <= points.first.step);
                 (!is_replaced).then_some((*own, cut.filter(|cut| *cut <= points.last.step)))
             };
-            Some((
-                name.clone(),
-                streams.iter().filter_map(|stream| cut(stream)).collect(),
-            ))
+            let kept: Vec<_> = streams.iter().filter_map(|stream| cut(stream)).collect();
+            (!kept.is_empty()).then(|| (name.clone(), kept))
         });
         Self(metrics.collect())
     }
@@ -101,6 +106,57 @@ impl Plan {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+}
+
+/// An attempt's metric with the most points, and the step at which a later attempt took it up.
+struct Resume {
+    densest: Bucket,
+    step: i64,
+}
+
+impl Resume {
+    /// The step from which another metric of that attempt belongs to abandoned work. A metric that counts in larger units, such as
+    /// epochs, loses only abandoned points that way. One whose steps run ahead counts in smaller units, and is left alone.
+    fn abandoned_from(&self, other: &Bucket) -> Option<i64> {
+        let (first, last) = (self.densest.first.step, self.densest.last.step);
+        let intervals = i64::try_from(self.densest.count - 1).unwrap_or(i64::MAX);
+        let interval = last.saturating_sub(first).checked_div(intervals)?;
+        let is_comparable = other.last.step <= last.saturating_add(interval);
+        // What was measured at the step itself may precede the checkpoint.
+        (is_comparable && self.step > first).then(|| self.step.saturating_add(1))
+    }
+}
+
+/// By attempt, and by whether the points are those of clients.
+fn resumes(survey: &Survey, counts: impl Fn(Stream) -> bool) -> BTreeMap<(u32, bool), Resume> {
+    let mut found = BTreeMap::<_, Resume>::new();
+    for streams in survey.metrics.values() {
+        let counted = streams
+            .iter()
+            .filter(|(stream, _)| stream.attempt > 0 && counts(*stream));
+        for (own, points) in counted.clone() {
+            let later = counted
+                .clone()
+                .filter(|(other, _)| other.attempt > own.attempt && other.source == own.source);
+            let Some(step) = later.map(|(_, points)| points.first.step).min() else {
+                continue;
+            };
+            let key = (own.attempt, own.source == Source::Client);
+            if found
+                .get(&key)
+                .is_none_or(|known| known.densest.count < points.count)
+            {
+                found.insert(
+                    key,
+                    Resume {
+                        densest: *points,
+                        step,
+                    },
+                );
+            }
+        }
+    }
+    found
 }
 
 /// The last attempt and those that it continues, for the points of clients or for the others.
@@ -225,6 +281,22 @@ mod tests {
             (2, source, "best", 1..2),
         ];
         assert_eq!(result(&[None, None], &logged), "a0@2 best1@2");
+    }
+
+    #[test]
+    fn a_resume_drops_what_other_metrics_logged_in_the_abandoned_steps() {
+        let source = Source::Client;
+        let logged = [
+            (1, source, "a", 0..4),
+            (1, source, "best", 3..4),
+            (1, source, "tokens", 90..91),
+            (1, source, "val", 1..4),
+            (2, source, "a", 1..2),
+        ];
+        assert_eq!(
+            result(&[None, Some(1)], &logged),
+            "a0@1 tokens90@1 val1@1 a1@2"
+        );
     }
 
     #[test]

@@ -283,6 +283,16 @@ pub struct Entity {
 }
 
 impl Entity {
+    /// Whether this run was started by its parent, which belongs to `owner`. A clone or a pipeline's step has a parent too, but a
+    /// life of its own. It must be loaded with the attribute [`Self::QUEUE`].
+    #[must_use]
+    pub fn is_part_of_parent(&self, owner: &str) -> bool {
+        self.user == owner
+            && self.execution.is_none()
+            && self.status != Status::Draft
+            && self.attribute(Self::QUEUE).is_empty()
+    }
+
     /// Attribute: the tracking client that reports for it, `mlflow` or `clearml`.
     pub const CLIENT: &str = "client";
     /// Attribute: the queue in which it waits or waited.

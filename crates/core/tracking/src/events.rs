@@ -76,9 +76,6 @@ pub fn encode(events: &[Event]) -> Vec<u8> {
 }
 
 /// Splits events into frames, whose content `encode_batch` makes.
-///
-/// # Panics
-/// If an event is larger than 4 GiB.
 #[must_use]
 pub fn encode_as(events: &[Event], encode_batch: impl Fn(&[Event]) -> Vec<u8>) -> Vec<u8> {
     let mut size = 0;
@@ -86,14 +83,19 @@ pub fn encode_as(events: &[Event], encode_batch: impl Fn(&[Event]) -> Vec<u8>) -
         size = if size > FRAME_BYTES { 0 } else { size } + event.size();
         size > FRAME_BYTES
     };
-    let mut frames = Vec::new();
-    for batch in events.split_inclusive(is_last) {
-        let bytes = encode_batch(batch);
-        let length = u32::try_from(bytes.len()).expect("checked events are small");
-        frames.extend_from_slice(&length.to_le_bytes());
-        frames.extend_from_slice(&bytes);
-    }
-    frames
+    let batches = events.split_inclusive(is_last);
+    let frames: Vec<_> = batches.map(|batch| frame(&encode_batch(batch))).collect();
+    frames.concat()
+}
+
+/// One frame with this content.
+///
+/// # Panics
+/// If it is larger than 4 GiB.
+#[must_use]
+pub fn frame(content: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(content.len()).expect("checked events are small");
+    [&length.to_le_bytes(), content].concat()
 }
 
 /// The intact frames at the start of `bytes`, each with its length prefix. A torn write ends them.

@@ -18,6 +18,7 @@ mod ids;
 mod instance;
 mod join;
 mod level;
+mod media;
 mod outputs;
 mod parameters;
 mod placement;
@@ -62,6 +63,7 @@ pub use join::{
     SignedMemberList, rejoin_bytes,
 };
 pub use level::ClusterLevel;
+pub use media::{Media, MediaContent, MediaKind};
 pub use outputs::{KeptOutputs, Outputs, OutputsError};
 pub use parameters::{
     ParameterError, check_parameters, fill_parameters, filled_length, parameter_places,
@@ -71,8 +73,8 @@ pub use placement::{RankPlacement, WantedAttempt, WantedSet};
 pub use points::MetricPoint;
 pub use price::{Dollars, ParsePriceError, parse_dollars};
 pub use records::{
-    ConsoleStream, FrameError, MAX_FRAME_BYTES, Media, MediaKind, Record, RecordBody, RecordOrigin,
-    SegmentRef, SegmentSummary, Source, decode_frames, encode_frame,
+    ConsoleStream, FrameError, MAX_FRAME_BYTES, Record, RecordBody, RecordOrigin, SegmentRef,
+    SegmentSummary, Source, decode_frames, encode_frame,
 };
 pub use report::{GpuReport, NodeFacts, NodeReport};
 pub use resources::{

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::codec::{Requires, Since};
-use crate::{AttemptSample, AttemptToken, BlobHash, NodeId, Timestamp, codec};
+use crate::{AttemptSample, AttemptToken, BlobHash, Media, NodeId, Timestamp, codec};
 
 /// Which pipe a console record came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,32 +48,8 @@ pub enum RecordBody {
         /// How many.
         bytes: u64,
     },
-    /// A plot or an image.
+    /// Anything else that a run shows: a plot, histogram, image, table or other file.
     Media(Requires<9>, Box<Media>),
-}
-
-/// What [`Media::content`] is. Stored: append only.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum MediaKind {
-    /// A Plotly figure as JSON.
-    Plot,
-    /// The URL of an image or other sample.
-    Image,
-}
-
-/// A plot or an image at one step.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Media {
-    /// What it is.
-    pub kind: MediaKind,
-    /// Its title.
-    pub title: String,
-    /// Its series under that title.
-    pub series: String,
-    /// The step.
-    pub step: i64,
-    /// See [`MediaKind`].
-    pub content: String,
 }
 
 /// How a record reached muster. Stored: append only.

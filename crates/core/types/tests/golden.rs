@@ -3,6 +3,8 @@
 #[cfg(test)]
 #[path = "golden/causes.rs"]
 mod causes;
+#[path = "golden/level_9.rs"]
+mod level_9;
 
 use bytes::Bytes;
 use serde::Serialize;

@@ -3,6 +3,7 @@
 //! A replica keeps the state of that index in memory while it is read ([`session`]); a node without state reads it from
 //! there in pieces. Nothing else is held: archives and blobs pass in pieces of 1 MiB.
 
+mod seal;
 pub(crate) mod session;
 
 use std::collections::BTreeSet;
@@ -47,9 +48,29 @@ impl Handle {
         with_blobs: bool,
         read: ReadOptions,
     ) -> Result<BackupStream, ServiceError> {
+        Ok(self.backup_with_warnings(caller, with_blobs, read).await?.0)
+    }
+
+    /// As [`Self::backup`], with a sentence for each run whose latest records could not be included.
+    ///
+    /// # Errors
+    /// As for that.
+    pub async fn backup_with_warnings(
+        &self,
+        caller: &Caller,
+        with_blobs: bool,
+        read: ReadOptions,
+    ) -> Result<(BackupStream, Vec<String>), ServiceError> {
+        let mut warnings = Vec::new();
         let read = if read.stale {
             read
         } else {
+            if with_blobs && self.data_level() >= 9 {
+                warnings = match self.call(caller, Request::SealRecords, None).await? {
+                    Reply::Unsealed(warnings) => warnings,
+                    other => return Err(unexpected(&other)),
+                };
+            }
             let request = Request::NoteBackup { with_blobs };
             let index = match self.call(caller, request, None).await? {
                 Reply::Noted(index) => index,
@@ -78,7 +99,7 @@ impl Handle {
             let piece = receiver.recv().await?;
             Some((piece, receiver))
         });
-        Ok(stream.boxed())
+        Ok((stream.boxed(), warnings))
     }
 
     pub(crate) async fn execute_note_backup(
@@ -91,25 +112,11 @@ impl Handle {
             node: author.entry_node.clone(),
             with_blobs,
         };
-        if with_blobs {
-            self.seal_all_journals().await?;
+        if with_blobs && self.data_level() < 9 {
+            self.seal_records().await?;
         }
         let proposed = self.propose(author, Some(request), Command::NoteBackup(note));
         proposed.await.map(|(index, _)| index.0)
-    }
-
-    /// Puts the points that clients have logged so far into blobs.
-    async fn seal_all_journals(&self) -> Result<(), ServiceError> {
-        let writers = self.with_index(|index, _| index.writers()).await?;
-        let seals: Vec<_> = writers
-            .iter()
-            .map(|(id, writer)| self.seal_on(writer, *id, false))
-            .collect();
-        let results: Vec<_> = stream::iter(seals).buffer_unordered(32).collect().await;
-        for error in results.into_iter().filter_map(Result::err) {
-            tracing::warn!(%error, "the backup lacks the unsealed points of a run");
-        }
-        Ok(())
     }
 
     pub(crate) async fn execute_open_backup(

@@ -54,6 +54,17 @@ impl Handle {
         }
     }
 
+    /// Whether this replica knows of an erasure that covers the experiment with this id.
+    #[must_use]
+    pub fn is_erased(&self, id: &str) -> bool {
+        let state = self.inner.consensus.state();
+        id.parse().is_ok_and(|id: Id| {
+            state
+                .erasures()
+                .any(|(_, erasure)| erasure.ids.contains(&id))
+        })
+    }
+
     pub(crate) async fn execute_erase(
         &self,
         author: &Author,
@@ -207,6 +218,7 @@ impl Handle {
                 .await
                 .map_err(|error| failed(&error))?;
         }
+        self.inner.blobs.exempt_from_reserve(erasure.manifest);
         self.fetch_blobs(&[erasure.manifest], &[]).await?;
         let manifest = self
             .inner

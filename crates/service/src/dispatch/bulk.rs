@@ -104,6 +104,18 @@ impl Handle {
                     .map(|()| BulkReply::Done)
                     .map_err(|error| error.message)
             }
+            BulkMessage::Media(_, token, media) => self.answer_media(&token, media).await,
+            BulkMessage::EventFile(_, token, path, offset, length) => self
+                .answer_event_file(&token, path, offset, length)
+                .await
+                .map_err(|error| error.message),
+            BulkMessage::Release(..) if !self.could_lead(from) => {
+                Err("only a leader releases blobs".to_owned())
+            }
+            BulkMessage::Release(_, hashes) => self
+                .answer_release(hashes)
+                .await
+                .map_err(|error| error.message),
             BulkMessage::Erase(..) if !self.could_lead(from) => {
                 Err("only a leader orders an erasure".to_owned())
             }

@@ -149,6 +149,7 @@ impl Handle {
                 .execute_revoke(author, request, id)
                 .await
                 .map(|()| Reply::Done),
+            Request::SealRecords => self.seal_records().await.map(Reply::Unsealed),
             Request::NoteBackup { with_blobs } => self
                 .execute_note_backup(author, request, with_blobs)
                 .await

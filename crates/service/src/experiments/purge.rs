@@ -1,15 +1,16 @@
 //! `muster purge`: deletes a job's outputs and the files that clients uploaded, except those of registered models.
 
 use ::tracking::query::{Field, Query};
-use ::tracking::{Edit, Id, Kind, Part};
+use ::tracking::{Edit, Entity, Id, Kind, Part, Status};
 use api::{Answer, ExperimentSummary};
-use state_machine::{Command, PurgeOutputs, Target, Track};
+use state_machine::{Attempt, Command, PurgeOutputs, Target, Track};
 use types::codec::{Requires, Since};
-use types::{Author, RequestId, Role};
+use types::{Author, BlobHash, RequestId, Role};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::handle::Handle;
 use crate::rpc::call::ReadOptions;
+use crate::storage::blobs::tree_blobs;
 
 /// Files that one log entry removes.
 const BATCH: usize = 200;
@@ -23,10 +24,17 @@ impl Handle {
         reason: String,
     ) -> Result<Answer<ExperimentSummary>, ServiceError> {
         let subject = self.find_subject(text, Vec::new()).await?;
-        let id = subject.id;
+        let (id, mut purged) = (subject.id, Vec::new());
         if let Some(job) = &subject.experiment {
             self.refuse_foreign(author, job.id)?;
             self.refuse_registered(id).await?;
+            for (_, kept) in job.attempts.iter().flat_map(Attempt::kept) {
+                self.inner.blobs.exempt_from_reserve(kept.tree);
+                // Files whose list cannot be read now are collected within a day.
+                if let Ok(tree) = self.source_tree(kept.tree, &[]).await {
+                    purged.extend(tree_blobs(&tree));
+                }
+            }
             let purge = PurgeOutputs {
                 experiment: job.id,
                 reason,
@@ -48,7 +56,10 @@ impl Handle {
                     "{id} has not ended: stop it first (`muster stop {id}`)"
                 )));
             }
-            self.remove_uploads(author, id).await?;
+            purged.extend(self.remove_uploads(author, id, run.user).await?);
+        }
+        if !purged.is_empty() {
+            self.release_blobs(purged).await;
         }
         let answer = self
             .read_experiment(&id.to_string(), ReadOptions::default())
@@ -60,20 +71,45 @@ impl Handle {
         })
     }
 
-    async fn remove_uploads(&self, author: &Author, id: Id) -> Result<(), ServiceError> {
+    /// Removes the uploads of a run, of the ended runs that it started, and of their models. Returns their blobs.
+    async fn remove_uploads(
+        &self,
+        author: &Author,
+        id: Id,
+        owner: String,
+    ) -> Result<Vec<BlobHash>, ServiceError> {
         let found = self.with_index(move |index, _| {
-            let parts = vec![Part::Files(String::new())];
-            let run = index.entity(id, &parts)?;
-            let models =
-                index.all(&Query::all(Kind::Model, vec![Field::Parent.equals(id)]).with(parts))?;
-            Ok(run.into_iter().chain(models).collect::<Vec<_>>())
+            let parts = vec![
+                Part::Files(String::new()),
+                Part::Attributes(Entity::QUEUE.to_owned()),
+            ];
+            let (mut found, mut done) = (Vec::from_iter(index.entity(id, &parts)?), 0);
+            while let Some(parent) = found.get(done).map(|entity| entity.id) {
+                done += 1;
+                let children = |kind| {
+                    index.all(
+                        &Query::all(kind, vec![Field::Parent.equals(parent)]).with(parts.clone()),
+                    )
+                };
+                let runs = children(Kind::Run)?
+                    .into_iter()
+                    .filter(|run| run.is_part_of_parent(&owner) && run.status != Status::Running);
+                for child in runs.chain(children(Kind::Model)?) {
+                    if found.iter().all(|known| known.id != child.id) {
+                        found.push(child);
+                    }
+                }
+            }
+            Ok(found)
         });
-        for entity in found.await? {
+        let mut purged = Vec::new();
+        for mut entity in found.await? {
             let versions = self.versions_here(entity.id).await?;
-            let paths = entity
+            entity
                 .files
-                .into_keys()
-                .filter(|path| versions.naming(path).is_none());
+                .retain(|path, _| versions.naming(path).is_none());
+            purged.extend(entity.files.values().map(|file| file.hash));
+            let paths = entity.files.into_keys();
             let edits: Vec<_> = paths.map(|path| Edit::File(path, None)).collect();
             for edits in edits.chunks(BATCH) {
                 let track = Track {
@@ -92,6 +128,6 @@ impl Handle {
                     .await?;
             }
         }
-        Ok(())
+        Ok(purged)
     }
 }

@@ -5,7 +5,8 @@ use std::time::Duration;
 use api::{ArtifactAbout, ArtifactAccepted, OutputView};
 use executor::ARTIFACT_ABOUT;
 use tokio::io::AsyncRead;
-use types::{AttemptToken, BlobHash, NodeId, Role, validate_tree_path};
+use types::codec::Requires;
+use types::{AttemptToken, BlobHash, Media, NodeId, Role, validate_tree_path};
 
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
@@ -50,6 +51,8 @@ impl Handle {
             self.add_artifact_here(job.token(), &about_name(name), about)
                 .await?;
         }
+        self.record_artifact((job.token(), self.node_id()), artifact, hash)
+            .await;
         Ok(accepted(job.token(), name, (hash, bytes)))
     }
 
@@ -83,7 +86,45 @@ impl Handle {
             let name = about_name(name);
             self.give_artifact((&token, node), &name, about).await?;
         }
+        self.record_artifact((&token, node), artifact, hash).await;
         Ok(accepted(&token, name, (hash, bytes)))
+    }
+
+    /// Without its record, the artifact is still kept and listed, but lacks its time and source.
+    async fn record_artifact(
+        &self,
+        (token, node): (&AttemptToken, &NodeId),
+        artifact: ArtifactName<'_>,
+        hash: BlobHash,
+    ) {
+        let ArtifactName { name, about, .. } = artifact;
+        let media = Media::of_file(&format!("artifacts/{name}"), hash);
+        let media = Box::new(media.described(about.step, &about.caption, about.holds.as_deref()));
+        let failure = if node == self.node_id() {
+            self.answer_media(token, media).await.err()
+        } else if self.data_level() >= 9 {
+            let message = BulkMessage::Media(Requires, *token, media);
+            self.ask_bulk(node, &message, PATIENCE)
+                .await
+                .err()
+                .map(|error| error.message)
+        } else {
+            None
+        };
+        if let Some(error) = failure {
+            tracing::debug!(%token, %error, "artifact not recorded");
+        }
+    }
+
+    pub(crate) async fn answer_media(
+        &self,
+        token: &AttemptToken,
+        media: Box<Media>,
+    ) -> Result<BulkReply, String> {
+        let added = self.inner.executor.add_media(token, media).await;
+        added
+            .map(|()| BulkReply::Done)
+            .map_err(|error| error.to_string())
     }
 
     /// To the node that runs the attempt.

@@ -8,7 +8,6 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use ::tracking::events::Event;
 use ::tracking::{Edit, Id, Part, Summary};
 use bytes::Bytes;
 use futures::StreamExt as _;
@@ -108,7 +107,7 @@ impl Handle {
         })
     }
 
-    /// What [`Self::append_events`] was told about this caller since the journal was opened.
+    /// What [`Self::append_frames`] was told about this caller since the journal was opened.
     pub(crate) async fn known_writer(&self, id: Id, job: Option<AttemptToken>) -> Option<bool> {
         let journal = lock(&self.inner.records.journals.open).get(&id).cloned()?;
         let writing = journal.writing.lock().await;
@@ -119,15 +118,14 @@ impl Handle {
         known.map(|(_, is_own)| *is_own)
     }
 
-    /// Appends events that have passed [`Event::check`]. On return they survive a kill of this process.
-    pub(crate) async fn append_events(
+    /// Appends frames from `records::journal`. On return they survive a kill of this process.
+    pub(crate) async fn append_frames(
         &self,
         caller: &Caller,
         (job, is_own): (Option<AttemptToken>, Option<bool>),
         id: Id,
-        new: &[Event],
+        frames: Vec<u8>,
     ) -> Result<(), ServiceError> {
-        let frames = ::records::journal::encode(new, job, self.data_level());
         self.inner
             .blobs
             .check_room(frames.len() as u64)

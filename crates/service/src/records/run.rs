@@ -1,4 +1,4 @@
-//! The one reader of a run's metrics. It finds the records of attempts and of clients, and the `records` crate says what they mean.
+//! The one reader of a run's metrics and media. It finds the records of attempts and of clients, and the `records` crate says what they mean.
 
 mod cache;
 mod pieces;
@@ -6,9 +6,12 @@ mod pieces;
 use std::collections::BTreeMap;
 
 use ::records::journal::SeenFrames;
-use ::records::{AttemptSpan, Bounds, Bucket, Page, Plan, Point, Repeats, Survey, Timeline};
+use ::records::{
+    AttemptSpan, Bounds, Bucket, Page, Plan, Point, Repeats, Stream, Survey, Timeline,
+};
 use ::tracking::{Entity, Id};
 use state_machine::{Attempt, Experiment};
+use types::{Record, RecordBody, Source};
 
 pub(super) use self::cache::SurveyCache;
 use self::cache::Surveyed;
@@ -16,6 +19,7 @@ use self::pieces::Piece;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, lock};
 use crate::records::samples::find_attempt;
+use crate::replica::lookup::Subject;
 
 /// What to read of a run.
 #[derive(Clone, Copy, Debug, Default)]
@@ -34,6 +38,8 @@ pub(crate) struct Run<'a> {
     pieces: Vec<Piece>,
     survey: Survey,
     plan: Plan,
+    /// The attempt that is read alone.
+    only: Option<u32>,
     /// The selected or last attempt.
     pub(crate) attempt: u32,
     pub(crate) rank: u32,
@@ -61,6 +67,17 @@ fn timeline_of(experiment: Option<&Experiment>) -> Timeline {
 }
 
 impl Handle {
+    /// Opens a run whose entity was loaded with `Part::Events`.
+    pub(crate) async fn open_subject(
+        &self,
+        subject: &Subject,
+        selection: Selection,
+    ) -> Result<Run<'_>, ServiceError> {
+        let (entity, experiment) = (subject.entity.as_ref(), subject.experiment.as_ref());
+        self.open_run(subject.id, entity, experiment, selection)
+            .await
+    }
+
     /// Opens a run. Its entity, if it has one, must be loaded with `Part::Events`.
     pub(crate) async fn open_run(
         &self,
@@ -103,13 +120,12 @@ impl Handle {
                 pieces: Vec::new(),
                 survey: Survey::default(),
                 plan: Plan::default(),
+                only: selection.attempt.filter(|_| attempt.is_some()),
                 attempt: attempt.map_or(1, |attempt| attempt.token.attempt),
                 rank,
                 gaps: Vec::new(),
             };
-            let only = selection.attempt.filter(|_| attempt.is_some());
-            run.load(entity.filter(|_| rank == 0), experiment, only)
-                .await?;
+            run.load(entity.filter(|_| rank == 0), experiment).await?;
             Ok::<_, ServiceError>(run)
         };
         let first = open(selection.rank.unwrap_or(0)).await?;
@@ -130,8 +146,8 @@ impl Run<'_> {
         &mut self,
         entity: Option<&Entity>,
         experiment: Option<&Experiment>,
-        only: Option<u32>,
     ) -> Result<(), ServiceError> {
+        let only = self.only;
         let last = experiment.and_then(|one| Some(one.continued(one.attempts.last()?)));
         let needed = only.map_or_else(|| last.unwrap_or_default(), |number| vec![number]);
         for attempt in experiment.iter().flat_map(|one| &one.attempts) {
@@ -238,6 +254,49 @@ impl Run<'_> {
             .filter(|piece| piece.bounds != Bounds::EMPTY)
         {
             self.read(piece, &mut seen, &mut take).await?;
+        }
+        Ok(())
+    }
+
+    /// Passes the media, and the console output of clients, to `take` in the order of [`Self::scan`]. Its last argument is false for
+    /// what belongs to another attempt, or was replaced by one.
+    pub(crate) async fn scan_others(
+        &self,
+        mut take: impl FnMut(Stream, &Record, bool),
+    ) -> Result<(), ServiceError> {
+        let mut plan = None;
+        if self.only.is_none() && self.timeline.0.len() > 1 {
+            let mut survey = self.survey.clone();
+            self.each_record(|stream, record| {
+                if let RecordBody::Media(_, media) = &record.body {
+                    survey.add_media(media, stream);
+                }
+            })
+            .await?;
+            plan = Some(Plan::result(&survey, &self.timeline));
+        }
+        self.each_record(|stream, record| match &record.body {
+            RecordBody::Media(_, media) => {
+                let is_selected = self.only.is_none_or(|only| only == stream.attempt);
+                let is_kept = plan
+                    .as_ref()
+                    .is_none_or(|plan| plan.keeps_media(media, stream));
+                take(stream, record, is_selected && is_kept);
+            }
+            RecordBody::Console { .. } if stream.source == Source::Client => {
+                take(stream, record, true)
+            }
+            _ => {}
+        })
+        .await
+    }
+
+    async fn each_record(&self, mut take: impl FnMut(Stream, &Record)) -> Result<(), ServiceError> {
+        let mut seen = SeenFrames::default();
+        for piece in &self.pieces {
+            piece
+                .read_records(self.handle, &self.timeline, &mut seen, &mut take)
+                .await?;
         }
         Ok(())
     }

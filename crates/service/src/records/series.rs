@@ -166,13 +166,7 @@ impl Handle {
             attempt: options.attempt,
             rank: options.rank,
         };
-        self.open_run(
-            subject.id,
-            subject.entity.as_ref(),
-            subject.experiment.as_ref(),
-            selection,
-        )
-        .await
+        self.open_subject(&subject, selection).await
     }
 }
 

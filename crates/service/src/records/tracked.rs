@@ -33,7 +33,7 @@ const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The segments and frames that a reader has had.
 #[derive(Default)]
-pub(crate) struct Seen {
+struct Seen {
     segments: BTreeSet<BlobHash>,
     frames: SeenFrames,
 }
@@ -101,9 +101,8 @@ impl Handle {
         bytes.ok_or_else(|| broken(format!("the segment {hash} is missing")))
     }
 
-    /// Passes the console output, plots and images of `entity`, loaded with [`Part::Events`], to `take` in the order in which
-    /// they arrived. Metrics are read through [`Handle::open_run`].
-    pub(crate) async fn each_event(
+    /// Passes the events of `entity`, loaded with [`Part::Events`], that are not in `seen` to `take`, as they arrived.
+    async fn each_event(
         &self,
         entity: &Entity,
         seen: &mut Seen,
@@ -111,11 +110,7 @@ impl Handle {
     ) -> Result<(), ServiceError> {
         let found = self.client_records(entity).await?;
         let timeline = Timeline::default();
-        let mut take = |record| {
-            let event =
-                journal::event_of(record).filter(|event| !matches!(event, Event::Point(..)));
-            event.into_iter().for_each(&mut take);
-        };
+        let mut take = |record| journal::event_of(record).into_iter().for_each(&mut take);
         for hash in found.segments {
             if seen.segments.insert(hash) {
                 take_frames(

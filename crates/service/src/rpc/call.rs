@@ -74,6 +74,8 @@ pub(crate) enum Request {
         id: String,
         attempt: Option<u32>,
     },
+    /// Needs data level 9.
+    SealRecords,
     NoteBackup {
         with_blobs: bool,
     },
@@ -113,6 +115,8 @@ pub(crate) enum Reply {
     UserTokens(Answer<Vec<UserTokenView>>),
     JoinTokens(Answer<Vec<JoinTokenView>>),
     Noted(u64),
+    /// What could not be sealed.
+    Unsealed(Vec<String>),
     Backup(Box<BackupOpened>),
     Group(Box<GroupAnswer>),
     Data(Answer<DataView>),
@@ -140,6 +144,7 @@ impl Request {
             | Self::WeighUser(..)
             | Self::Again(..)
             | Self::OpenSession(..)
+            | Self::SealRecords
             | Self::NoteBackup { .. } => false,
             Self::Group(ask) => ask.is_read(),
             Self::Tracking(request) => request.is_read(),
@@ -175,6 +180,7 @@ impl Request {
             | Self::ChangeQueue(..)
             | Self::WeighUser(..)
             | Self::JoinTokens(_)
+            | Self::SealRecords
             | Self::NoteBackup { .. }
             | Self::OpenBackup { .. } => Role::Admin,
             Self::Submit(_)

@@ -257,6 +257,12 @@ pub enum BulkMessage {
     Erase(Requires<8>, Erasure, bool),
     /// Seal the journal of an entity now. With `true`, also close it.
     SealJournal(Requires<9>, Id, bool),
+    /// Record an artifact of an attempt that runs there.
+    Media(Requires<9>, AttemptToken, Box<types::Media>),
+    /// A piece of an event file of an attempt that runs there: its path, the offset and the length.
+    EventFile(Requires<9>, AttemptToken, String, u64, u64),
+    /// These blobs were purged, and need no protection as recent uploads.
+    Release(Requires<9>, Vec<BlobHash>),
 }
 
 /// A bulk-plane answer.

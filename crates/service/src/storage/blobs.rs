@@ -177,8 +177,15 @@ impl Handle {
                     continue;
                 }
             };
-            if let Err(error) = self.inner.blobs.fetch(&mut stream, &missing).await {
-                tracing::debug!(node_id = %node, %error, "blobs not fetched");
+            match self.inner.blobs.fetch(&mut stream, &missing).await {
+                Ok(_) => {}
+                // No other peer can help, and the caller must not conclude that the blobs are lost.
+                Err(
+                    error @ (blobs::Error::DiskFull { .. } | blobs::Error::BelowReserve { .. }),
+                ) => {
+                    return Err(blob_error(&error));
+                }
+                Err(error) => tracing::debug!(node_id = %node, %error, "blobs not fetched"),
             }
             missing = self.missing_here(&missing).await?;
             if missing.is_empty() {

@@ -1,13 +1,14 @@
 //! What the tracking APIs are built from.
 
+use ::records::journal::{RECORDS_LEVEL, encode_upload};
 use ::tracking::query::{Field, Page, Query};
 use ::tracking::{Edit, Entity, File, Id, Kind, Part, Status};
 use state_machine::Target;
 use tokio::io::AsyncRead;
-use types::Role;
+use types::{Media, Role};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
-use crate::handle::{Handle, lock};
+use crate::handle::{Handle, lock, now};
 use crate::records::outputs::OutputFile;
 use crate::records::points::Job;
 use crate::rpc::caller::Caller;
@@ -231,7 +232,17 @@ impl Tracker {
             id,
             vec![Edit::File(path.to_owned(), Some(File { hash, bytes }))],
         )
-        .await
+        .await?;
+        // Only a record can say which attempt it belongs to.
+        let has_attempts = entity.execution.is_some() && self.handle.data_level() >= RECORDS_LEVEL;
+        let Some(job) = self.job.as_ref().filter(|_| has_attempts) else {
+            return Ok(());
+        };
+        let frames = encode_upload(Media::of_file(path, hash), now(), *job.token());
+        let writer = (Some(*job.token()), None);
+        self.handle
+            .append_frames(&self.caller, writer, id, frames)
+            .await
     }
 
     /// The files at or below `path`; all of them if it is empty.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ::records::journal;
 use ::records::{Axis, Bucket, Buckets, Page, Range};
 use ::tracking::events::Event;
 use ::tracking::{Edit, Entity, Id, Kind, Part, Sample, Summary};
@@ -9,7 +10,6 @@ use types::{AttemptToken, MetricPoint};
 
 use crate::error::{ServiceError, invalid};
 use crate::records::run::{Run, Selection};
-use crate::records::tracked::Seen;
 use crate::rpc::call::ReadOptions;
 use crate::tracking::client::Tracker;
 use crate::tracking::review::joined;
@@ -33,8 +33,9 @@ impl Tracker {
                 None => self.check_writer(id, events).await?,
                 known => known,
             };
+            let frames = journal::encode(events, job, self.handle.data_level());
             self.handle
-                .append_events(&self.caller, (job, is_own), id, events)
+                .append_frames(&self.caller, (job, is_own), id, frames)
                 .await?;
             if let Some(job) = job.filter(|_| is_own == Some(true)) {
                 self.show_to_supervisor(&job, events).await;
@@ -132,9 +133,12 @@ impl Tracker {
         let (entity, run) = self.open(kind, text).await?;
         run.scan(|name, point| take(Event::Point(name.to_owned(), point.sample())))
             .await?;
-        self.handle
-            .each_event(&entity, &mut Seen::default(), take)
-            .await?;
+        run.scan_others(|_, record, counts| {
+            if counts && let Some(event) = journal::event_of(record.clone()) {
+                take(event);
+            }
+        })
+        .await?;
         Ok(entity)
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ::tracking::query::{Field, Query};
 use ::tracking::{Edit, Entity, Id, Kind, Part, Status};
-use state_machine::Target;
+use state_machine::{ClusterState, Target};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use types::{Author, Role};
@@ -83,8 +83,11 @@ impl Handle {
             )
         };
         *seen = running.iter().map(last).collect::<BTreeMap<_, _>>();
+        let state = self.inner.consensus.state();
         running.retain(|entity| {
-            let timeout = if entity.attribute(Entity::CLIENT) == "mlflow" {
+            let timeout = if entity.attribute(Entity::CLIENT) == "mlflow"
+                && !has_lost_its_job(&state, entity)
+            {
                 config.idle_timeout
             } else {
                 config.heartbeat_timeout
@@ -132,6 +135,18 @@ impl Handle {
             Ok(_) | Err(_) => Ok(()), // A client changed it meanwhile.
         }
     }
+}
+
+/// Whether the attempt of its parent that ran when it was created has ended.
+fn has_lost_its_job(state: &ClusterState, run: &Entity) -> bool {
+    let job = run.parent.and_then(|id| state.experiment(id));
+    let mut attempts = job.iter().flat_map(|job| &job.attempts);
+    attempts.any(|attempt| {
+        attempt
+            .end
+            .as_ref()
+            .is_some_and(|end| (attempt.placed_at..=end.at).contains(&run.created))
+    })
 }
 
 fn edits_for_silence(entity: &Entity) -> Vec<Edit> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use api::{KeptView, OutputView};
 use state_machine::Attempt;
-use types::{KeptOutputs, TreeEntry, TreeEntryKind};
+use types::{KeptOutputs, MediaKind, TreeEntry, TreeEntryKind};
 
 /// `gone`: why nothing of it is kept any more.
 pub(crate) fn kept_views(attempt: &Attempt, gone: Option<&str>) -> Vec<KeptView> {
@@ -62,13 +62,11 @@ pub(crate) const KINDS: [&str; 5] = ["image", "table", "text", "model", "file"];
 /// What a file is, by its name.
 pub(crate) fn holds(path: &str) -> &'static str {
     let extension = path.rsplit_once('.').map_or("", |(_, extension)| extension);
-    match extension.to_ascii_lowercase().as_str() {
-        "png" | "jpg" | "jpeg" | "gif" | "svg" | "webp" | "bmp" | "tiff" => "image",
-        "csv" | "tsv" | "parquet" | "arrow" | "feather" | "xlsx" => "table",
-        "txt" | "md" | "log" | "json" | "jsonl" | "yaml" | "yml" | "toml" | "html" => "text",
-        "pt" | "pth" | "ckpt" | "safetensors" | "onnx" | "h5" | "gguf" | "keras" | "joblib" => {
-            "model"
-        }
+    let extension = extension.to_ascii_lowercase();
+    let mut models = "pt pth ckpt safetensors onnx h5 gguf keras joblib".split(' ');
+    match MediaKind::of_path(path).word() {
+        _ if models.any(|model| model == extension) => "model",
+        kind if KINDS.contains(&kind) => kind,
         _ => "file",
     }
 }

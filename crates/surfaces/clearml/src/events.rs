@@ -64,7 +64,7 @@ pub(crate) fn last_metrics(entity: &Entity) -> Value {
 }
 
 /// The task or model of an event, and the event unless it is of a type that is not stored.
-fn parse(line: &str) -> Option<(Id, Event)> {
+pub(crate) fn parse(line: &str) -> Option<(Id, Event)> {
     let event = service::parse_json(line.as_bytes()).into_iter().next()?;
     let text = |name: &str| event[name].as_str().unwrap_or_default();
     let at = event["timestamp"]

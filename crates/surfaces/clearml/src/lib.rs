@@ -9,6 +9,8 @@ mod events;
 mod execution;
 pub mod files;
 mod filters;
+#[cfg(fuzzing)]
+pub mod fuzzing;
 mod models;
 mod projects;
 mod queues;

@@ -24,10 +24,13 @@ pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Resu
                 json!({"task": view(&documents::get(tracker, Kind::Run, required(input, "task")?, Part::details()).await?)}),
             );
         }
-        "ping" => required(input, "task")?
-            .parse()
-            .into_iter()
-            .for_each(|id| tracker.alive(id)),
+        "ping" => {
+            let task =
+                documents::get(tracker, Kind::Run, required(input, "task")?, Vec::new()).await?;
+            if tracker.is_admin() || task.user == tracker.user() {
+                tracker.alive(task.id);
+            }
+        }
         "clone" => return make_clone(tracker, input).await,
         "adopt" => return adopt(tracker, required(input, "task")?).await,
         "enqueue" => return queues::enqueue(tracker, input).await,
@@ -164,6 +167,9 @@ async fn make_clone(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
         }
     }
     for (name, value) in entries(&input["execution_overrides"]) {
+        if !(copy["execution"].is_object() || copy["execution"].is_null()) {
+            return Err(Error::invalid("new_task_execution must be an object"));
+        }
         copy["execution"][name] = value.clone();
     }
     if let Some(name) = input["new_project_name"].as_str() {

@@ -18,6 +18,7 @@ mod forward;
 mod get;
 mod logs;
 mod ls;
+mod media;
 mod metrics;
 mod model;
 mod moment;
@@ -87,6 +88,8 @@ pub enum Command {
     Usage(usage::Arguments),
     /// Show the metrics of an experiment or a sweep
     Metrics(metrics::Arguments),
+    /// List or download images, histograms, plots and other media by step
+    Media(media::Arguments),
     /// Print the console output of an experiment
     Logs(logs::Arguments),
     /// Download the outputs of an experiment or a sweep
@@ -261,6 +264,7 @@ async fn dispatch(command: Command, session: &Session) -> Result<ExitCode, Error
         Command::Priority(arguments) => steer::priority(&arguments, session).await?,
         Command::Migrate(arguments) => steer::migrate(&arguments, session).await?,
         Command::Usage(arguments) => usage::run(&arguments, session).await?,
+        Command::Media(arguments) => media::run(&arguments, session).await?,
         Command::Metrics(arguments) => metrics::run(&arguments, session).await?,
         Command::Purge(arguments) => purge::run(&arguments, session).await?,
         Command::Accept(arguments) => accept::run(&arguments, session).await?,

@@ -19,7 +19,8 @@ pub(crate) fn check_directory(directory: &Path) -> Result<(), Error> {
             directory,
             std::io::ErrorKind::NotADirectory.into(),
         )),
-        Err(source) => Err(broken("write into", directory, source)),
+        Err(_absent) => std::fs::create_dir_all(directory)
+            .map_err(|source| broken("write into", directory, source)),
     }
 }
 

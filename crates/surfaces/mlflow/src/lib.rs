@@ -5,6 +5,8 @@
 pub mod artifacts;
 mod error;
 mod experiments;
+#[cfg(fuzzing)]
+pub mod fuzzing;
 mod input;
 mod logged_models;
 mod metrics;

@@ -12,6 +12,7 @@ mod ledger;
 mod links;
 mod logs;
 mod machines;
+mod media;
 mod metrics;
 mod monitoring;
 mod nodes;
@@ -211,6 +212,8 @@ fn documented() -> OpenApiRouter<Arc<Api>> {
         .routes(routes!(links::download_link))
         .routes(routes!(links::linked_file))
         .routes(routes!(tracking::plots))
+        .routes(routes!(media::media))
+        .routes(routes!(media::media_content))
         .routes(routes!(users::me))
         .routes(routes!(users::list, users::create))
         .routes(routes!(users::remove))
@@ -250,12 +253,14 @@ mod tests {
 
     use super::*;
 
-    const ROUTES: [&str; 107] = [
+    const ROUTES: [&str; 109] = [
         "POST /login-links",
         "POST /login",
         "POST /experiments/{id}/outputs/link",
         "GET /downloads/{ticket}",
         "GET /experiments/{id}/plots",
+        "GET /experiments/{id}/media",
+        "GET /experiments/{id}/media/{hash}",
         "POST /scale/instances/{id}/end",
         "GET /scale",
         "GET /scale/plan",

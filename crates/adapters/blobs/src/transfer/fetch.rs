@@ -219,6 +219,9 @@ impl Handle {
     async fn new_partial(&self, hash: BlobHash, length: u64) -> Result<Draft, Error> {
         let store = Arc::clone(&self.store);
         blocking(move || {
+            if store.is_exempt(&hash) {
+                return Draft::named(store, &hash, length);
+            }
             store.check_room(length)?;
             match Draft::resume(&store, hash)? {
                 Some(draft) if draft.written() == 0 => Ok(draft),

@@ -130,10 +130,14 @@ impl Handle {
         }
     }
 
-    /// While room is low, what nodes report and what a person stops still goes in: it lets things end.
+    /// While room is low, what nodes report and what a person stops or deletes still goes in: it frees space.
     fn check_room(&self, entry: &LogEntry) -> Result<(), ProposeError> {
         let is_needed = entry.author.proof == AuthorProof::Node
-            || matches!(entry.command, Command::StopExperiment(_));
+            || match &entry.command {
+                Command::StopExperiment(_) | Command::PurgeOutputs(_) | Command::Erase(_) => true,
+                Command::Track(track) => track.only_ends_or_removes(),
+                _ => false,
+            };
         let room = self.inner.reserve.room();
         let refused = match room {
             DiskRoom::Enough => false,

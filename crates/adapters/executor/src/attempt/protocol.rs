@@ -84,6 +84,8 @@ pub(crate) enum Request {
     Say(String),
     /// Points that a tracking client has logged, for the stop rule and the diagnosis; answered by [`Notice::PointsTaken`].
     Observe(codec::Requires<9>, u64, Vec<MetricPoint>),
+    /// An artifact that came by a request, for the records.
+    Media(codec::Requires<9>, Box<types::Media>),
 }
 
 /// From the holder to each connected node. New messages are appended.

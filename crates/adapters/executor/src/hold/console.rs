@@ -10,12 +10,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use diagnosis::{LossWatch, Said};
-use types::{ConsoleStream, MetricPoint, RecordBody, Source, StopRule};
+use types::codec::Requires;
+use types::{ConsoleStream, Media, MetricPoint, RecordBody, Source, StopRule};
 
 use self::flood::{Allowance, Verdict};
 use self::tail::{Tail, place};
 use super::keeper::Keeper;
-use super::metric::files::MetricFiles;
+use super::metric::files::{Logged, MetricFiles};
 use super::metric::{RecordLines, Told};
 use super::points::{self, PointQuota};
 use super::recorder::Recorder;
@@ -26,6 +27,8 @@ use crate::secrets::hidden::{Hidden, HiddenStream};
 
 /// Largest console record; also what one read takes off a pipe.
 const MAX_CONSOLE_BYTES: usize = 64 << 10;
+/// Images, histograms and the like that an attempt records: 200 layers in 1,000 epochs.
+const MAX_MEDIA: u32 = 200_000;
 
 /// Reads the pipes; memory is bounded by one read each and by the recorder, the pipe itself holds the job back.
 #[derive(Debug)]
@@ -48,6 +51,7 @@ pub(super) struct Console {
     /// Of standard output and of standard error: who prints too much is still heard when he fails.
     allowances: [Allowance; 2],
     points: PointQuota,
+    media_count: u32,
     /// Whether records may say where they came from.
     records_sources: bool,
     stop_rule: Option<StopRule>,
@@ -81,6 +85,7 @@ impl Console {
             written: 0,
             allowances: [boottime_ms(); 2].map(Allowance::new),
             points: PointQuota::new(boottime_ms()),
+            media_count: 0,
             records_sources: *order.records_sources,
             stop_rule: order.stop_rule.clone(),
             met_rule: None,
@@ -187,8 +192,14 @@ impl Console {
         }
     }
 
-    fn take_batch(&mut self, batch: Vec<MetricPoint>, recorder: &mut Recorder) {
-        for point in batch {
+    fn take_batch(&mut self, batch: Logged, recorder: &mut Recorder) {
+        for media in batch.media {
+            self.take_media(Source::File, media, recorder);
+        }
+        if let Some(line) = batch.warning {
+            say(recorder, &line);
+        }
+        for point in batch.points {
             if !self.reported.contains(&point.name)
                 && let Some(scalar) = self.scalar_of(point)
             {
@@ -209,11 +220,36 @@ impl Console {
         }
     }
 
-    /// Says which artifacts were not kept.
-    pub(super) fn say_problems(&self, recorder: &mut Recorder) {
-        for line in self.artifacts.problems() {
-            say(recorder, &line);
+    /// Records the artifacts that were kept, and says which were not.
+    pub(super) fn record_artifacts(&mut self, recorder: &mut Recorder) {
+        for outcome in self.artifacts.outcomes() {
+            self.take_artifact(outcome, recorder);
         }
+    }
+
+    fn take_artifact(&mut self, outcome: Result<Media, String>, recorder: &mut Recorder) {
+        match outcome {
+            Ok(media) => self.take_media(Source::Printed, media, recorder),
+            Err(line) => say(recorder, &line),
+        }
+    }
+
+    pub(super) fn take_media(&mut self, source: Source, mut media: Media, recorder: &mut Recorder) {
+        if !self.records_sources || self.media_count > MAX_MEDIA {
+            return;
+        }
+        self.media_count += 1;
+        if self.media_count > MAX_MEDIA {
+            let line = format!(
+                "more than {MAX_MEDIA} images, histograms and artifacts: `muster media` omits further ones"
+            );
+            return say(recorder, &line);
+        }
+        if let Some((_, hidden)) = &self.hidden {
+            media.title = hidden.hide(&media.title).into_owned();
+            media.caption = hidden.hide(&media.caption).into_owned();
+        }
+        recorder.append_from(source, RecordBody::Media(Requires, Box::new(media)));
     }
 
     /// Takes points that came by a request.
@@ -321,8 +357,8 @@ impl Console {
         for allowance in &mut self.allowances {
             mark(recorder, allowance.take_dropped());
         }
-        for line in self.artifacts.finish() {
-            say(recorder, &line);
+        for outcome in self.artifacts.finish() {
+            self.take_artifact(outcome, recorder);
         }
     }
 

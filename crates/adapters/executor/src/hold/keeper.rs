@@ -6,6 +6,9 @@ use std::path::Path;
 use std::sync::mpsc::{Receiver, Sender, SyncSender, TrySendError, channel, sync_channel};
 use std::thread::{Builder, JoinHandle};
 
+use serde_json::Value;
+use types::{BlobHash, Media};
+
 use super::printed::Printed;
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::os::beneath;
@@ -27,8 +30,8 @@ pub(super) struct Keeper {
 #[derive(Debug)]
 struct Running {
     orders: SyncSender<Printed>,
-    /// Why something was not kept.
-    problems: Receiver<String>,
+    /// Each artifact, or why it was not kept.
+    outcomes: Receiver<Result<Media, String>>,
     thread: JoinHandle<()>,
 }
 
@@ -62,25 +65,27 @@ impl Keeper {
             })
     }
 
-    /// What was not kept since the last call, and why: lines to say.
-    pub(super) fn problems(&self) -> Vec<String> {
+    /// What was kept since the last call, and a line for each artifact that was not.
+    pub(super) fn outcomes(&self) -> Vec<Result<Media, String>> {
         let running = self.thread.iter();
         running
-            .flat_map(|running| running.problems.try_iter())
+            .flat_map(|running| running.outcomes.try_iter())
             .collect()
     }
 
     /// Waits until all is kept; the job has ended.
-    pub(super) fn finish(&mut self) -> Vec<String> {
+    pub(super) fn finish(&mut self) -> Vec<Result<Media, String>> {
         let Some(running) = self.thread.take() else {
             return Vec::new();
         };
         drop(running.orders);
-        let mut problems: Vec<_> = running.problems.iter().collect(); // Ends with the thread.
+        let mut outcomes: Vec<_> = running.outcomes.iter().collect(); // Ends with the thread.
         if running.thread.join().is_err() {
-            problems.push("some artifacts were not kept: see holder.log".to_owned());
+            outcomes.push(Err(
+                "some artifacts were not kept: see holder.log".to_owned()
+            ));
         }
-        problems
+        outcomes
     }
 }
 
@@ -90,14 +95,14 @@ fn left_out(name: &str, why: &dyn std::fmt::Display) -> String {
 
 fn start(directory: &AttemptDirectory, below: &str) -> std::io::Result<Running> {
     let (orders, to_do) = sync_channel(MAX_WAITING);
-    let (say, problems) = channel();
+    let (say, outcomes) = channel();
     let (directory, below) = (directory.clone(), below.to_owned());
     let thread = Builder::new()
         .name("artifacts".to_owned())
         .spawn(move || work(&directory, &below, &to_do, &say))?;
     Ok(Running {
         orders,
-        problems,
+        outcomes,
         thread,
     })
 }
@@ -106,19 +111,20 @@ fn work(
     directory: &AttemptDirectory,
     below: &str,
     to_do: &Receiver<Printed>,
-    say: &Sender<String>,
+    say: &Sender<Result<Media, String>>,
 ) {
     for printed in to_do {
-        let Err(why) = keep(directory, below, &printed) else {
-            continue;
-        };
-        if say.send(left_out(&printed.name, &why)).is_err() {
+        let kept = keep(directory, below, &printed);
+        if say
+            .send(kept.map_err(|why| left_out(&printed.name, &why)))
+            .is_err()
+        {
             return; // The holder ends.
         }
     }
 }
 
-fn keep(directory: &AttemptDirectory, below: &str, printed: &Printed) -> Result<(), String> {
+fn keep(directory: &AttemptDirectory, below: &str, printed: &Printed) -> Result<Media, String> {
     let start = directory.work().join(below);
     // Programs like to print whole paths.
     let name = Path::new(&printed.name);
@@ -133,11 +139,22 @@ fn keep(directory: &AttemptDirectory, below: &str, printed: &Printed) -> Result<
         None => beneath::open((&directory.work(), below), name),
     };
     artifacts::add(directory, name, content.map_err(|error| error.to_string())?)?;
+    let mut hasher = blake3::Hasher::new();
+    File::open(directory.artifacts().join(name))
+        .and_then(|copy| hasher.update_reader(copy))
+        .map_err(|error| error.to_string())?;
+    let media = Media::of_file(
+        &format!("artifacts/{name}"),
+        BlobHash(hasher.finalize().into()),
+    );
     let Some(about) = &printed.about else {
-        return Ok(());
+        return Ok(media);
     };
-    let about = in_memory(about).map_err(|error| error.to_string())?;
-    artifacts::add(directory, &format!("{name}{ARTIFACT_ABOUT}"), about)
+    let file = in_memory(about).map_err(|error| error.to_string())?;
+    artifacts::add(directory, &format!("{name}{ARTIFACT_ABOUT}"), file)?;
+    let about: Value = serde_json::from_str(about).map_err(|error| error.to_string())?;
+    let caption = about["caption"].as_str().unwrap_or_default();
+    Ok(media.described(about["step"].as_u64(), caption, about["holds"].as_str()))
 }
 
 /// A file with this text that is on no disk.

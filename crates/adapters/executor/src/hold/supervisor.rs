@@ -279,6 +279,10 @@ impl Supervisor {
                     self.subscribers
                         .tell(&Notice::PointsTaken { lot, taken: true });
                 }
+                Request::Media(_, media) => {
+                    self.console
+                        .take_media(types::Source::Api, *media, &mut self.recorder)
+                }
                 Request::Say(line) => say(&mut self.recorder, &line),
             }
         }
@@ -352,7 +356,7 @@ impl Supervisor {
     }
 
     fn keep_records(&mut self, now_ms: u64) {
-        self.console.say_problems(&mut self.recorder);
+        self.console.record_artifacts(&mut self.recorder);
         match self.recorder.news() {
             Ok(wrote) => self.untold |= wrote,
             Err(error) => self.fail_records(&error),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 use types::codec::Requires;
-use types::{AttemptToken, MetricPoint};
+use types::{AttemptToken, Media, MetricPoint};
 
 use super::attempt::Attempt;
 use super::handle::{Handle, send};
@@ -60,6 +60,14 @@ impl Lots {
     }
 }
 
+/// Whether its supervisor understands the messages of that data level.
+async fn is_of_level_9(attempt: &Attempt) -> Result<bool, Error> {
+    let directory = attempt.directory.clone();
+    let order = tokio::task::spawn_blocking(move || directory.read_order());
+    let order = order.await.map_err(Error::Task)??;
+    Ok(order.is_some_and(|order| *order.records_sources))
+}
+
 impl Handle {
     /// Adds points of metrics to the records of a running attempt; they are in its files when it returns.
     ///
@@ -93,17 +101,24 @@ impl Handle {
         points: &[MetricPoint],
     ) -> Result<(), Error> {
         let attempt = self.attempt(token)?;
-        let directory = attempt.directory.clone();
-        let order = tokio::task::spawn_blocking(move || directory.read_order());
-        let order = order.await.map_err(Error::Task)??;
-        for lot in points
-            .chunks(LOT)
-            .filter(|_| order.as_ref().is_some_and(|order| *order.records_sources))
-        {
+        let is_current = is_of_level_9(&attempt).await?;
+        for lot in points.chunks(LOT).filter(|_| is_current) {
             send_lot(&attempt, |number| {
                 Request::Observe(Requires, number, lot.to_vec())
             })
             .await?;
+        }
+        Ok(())
+    }
+
+    /// Adds the record of an artifact. An attempt that started below data level 9 ignores it.
+    ///
+    /// # Errors
+    /// The attempt is not known here, or has ended.
+    pub async fn add_media(&self, token: &AttemptToken, media: Box<Media>) -> Result<(), Error> {
+        let attempt = self.attempt(token)?;
+        if is_of_level_9(&attempt).await? {
+            send(&attempt, Request::Media(Requires, media)).await;
         }
         Ok(())
     }

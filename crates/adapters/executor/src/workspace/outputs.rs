@@ -75,6 +75,18 @@ pub(crate) fn is_within(path: &str, ancestor: &str) -> bool {
     !ancestor.is_empty() && Path::new(path).starts_with(ancestor)
 }
 
+/// The path among the outputs for a path from the root of the tree. The command started in `below`.
+pub(crate) fn output_path(below: &str, path: &str) -> String {
+    match path
+        .strip_prefix(below)
+        .and_then(|rest| rest.strip_prefix('/'))
+    {
+        _ if below.is_empty() => path.to_owned(),
+        Some(inside) => inside.to_owned(),
+        None => format!("{OUTSIDE}{path}"),
+    }
+}
+
 /// Opens an output by the path under which it was found.
 pub(crate) fn open((work, below): (&Path, &str), path: &str) -> io::Result<std::fs::File> {
     match path.strip_prefix(OUTSIDE).filter(|_| !below.is_empty()) {
@@ -134,14 +146,7 @@ impl Selection {
         (work, below): (&Path, &str),
         plan: &WorkspacePlan,
     ) -> io::Result<()> {
-        let renamed = |path: &str| match path
-            .strip_prefix(below)
-            .and_then(|rest| rest.strip_prefix('/'))
-        {
-            _ if below.is_empty() => path.to_owned(),
-            Some(inside) => inside.to_owned(),
-            None => format!("{OUTSIDE}{path}"),
-        };
+        let renamed = |path: &str| output_path(below, path);
         let visit = |path: &str, seen: Seen| {
             let is_result = match &seen {
                 Seen::Entry(found) => {

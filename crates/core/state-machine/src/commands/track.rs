@@ -42,6 +42,16 @@ pub struct Track {
 }
 
 impl Track {
+    /// Whether it does nothing but end a run or remove its files.
+    #[must_use]
+    pub fn only_ends_or_removes(&self) -> bool {
+        self.submit.is_none()
+            && self.edits.iter().all(|edit| {
+                matches!(edit, Edit::File(_, None) | Edit::Ended(Some(_)))
+                    || matches!(edit, Edit::Status(status) if status.is_final())
+            })
+    }
+
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
         let (id, head) = match self.check(state, context) {
             Ok(found) => found,

@@ -138,6 +138,24 @@ fn level_8_keeps_its_bytes() {
 }
 
 #[test]
+fn level_9_keeps_its_bytes() {
+    let raise = Command::RaiseLevel(RaiseLevel::To9(codec::Requires));
+    let mut track =
+        crate::tracked::track(state_machine::Target::New(tracking::Kind::Run), Vec::new());
+    track.detail = codec::Since("a".to_owned());
+    let lines = [
+        differing("raise-level-9", &log_entry(raise)),
+        differing("track-9", &log_entry(Command::Track(Box::new(track)))),
+    ];
+    let lines: Vec<_> = lines.into_iter().flatten().collect();
+    assert!(
+        lines.is_empty(),
+        "stored bytes changed:\n{}",
+        lines.join("\n")
+    );
+}
+
+#[test]
 fn tracking_keeps_its_bytes() {
     use tracking::{Edit, File, Id, Kind, Sample, Status, Summary};
     let (id, hash, at) = (Id::from_bits(5), BlobHash([3; 32]), types::Timestamp(9));

@@ -74,6 +74,9 @@ impl Handle {
         own.extend(self.scheduled_blobs(ids.clone()).await?);
         let shared = self.take_shared(&state, &ids, &mut own).await?;
         let manifest = codec::encode(&own.into_keys().collect::<Vec<_>>());
+        self.inner
+            .blobs
+            .exempt_from_reserve(BlobHash::of(&manifest));
         let manifest = self
             .inner
             .blobs
@@ -108,14 +111,13 @@ impl Handle {
                             .with(vec![Part::Attributes(Entity::QUEUE.to_owned())]),
                     )
                 };
-                // A clone or a pipeline's step has a parent too, but a life of its own.
+                let is_own = |run: &Entity| {
+                    owner
+                        .as_ref()
+                        .is_some_and(|owner| run.is_part_of_parent(owner))
+                };
                 let (own, derived): (Vec<_>, Vec<_>) =
-                    children(Kind::Run)?.into_iter().partition(|run| {
-                        Some(&run.user) == owner.as_ref()
-                            && run.execution.is_none()
-                            && run.status != Status::Draft
-                            && run.attribute(Entity::QUEUE).is_empty()
-                    });
+                    children(Kind::Run)?.into_iter().partition(is_own);
                 others.extend(derived.into_iter().map(|run| run.id.to_string()));
                 for entity in [
                     own,
@@ -260,6 +262,7 @@ impl Handle {
 
     /// A file list; none if it is on no member. While a storage node is down, that cannot be known.
     async fn tree_unless_lost(&self, hash: BlobHash) -> Result<Option<SourceTree>, ServiceError> {
+        self.inner.blobs.exempt_from_reserve(hash);
         match self.source_tree(hash, &[]).await {
             Err(error) if error.code == "blobs-missing" => {}
             found => return found.map(Some),

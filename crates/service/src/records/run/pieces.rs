@@ -4,7 +4,7 @@ use ::records::journal::SeenFrames;
 use ::records::{Bounds, Point, Stream, Timeline};
 use bytes::Bytes;
 use state_machine::Attempt;
-use types::{BlobHash, Record, SegmentRef, decode_frames};
+use types::{BlobHash, Record, RecordBody, SegmentRef, decode_frames};
 
 use crate::error::ServiceError;
 use crate::handle::Handle;
@@ -27,7 +27,7 @@ enum Content {
         segment: SegmentRef,
         from: u64,
     },
-    /// The points of an attempt that are in no segment.
+    /// The points and media of an attempt that are in no segment.
     Tail {
         attempt: u32,
         records: Vec<Record>,
@@ -51,7 +51,12 @@ pub(super) async fn of_attempt(
     rank: u32,
 ) -> Result<Vec<Piece>, ServiceError> {
     let (mut pieces, mut records) = (Vec::new(), Vec::new());
-    let is_point = |record: &Record| Point::of(record).is_some();
+    let is_wanted = |record: &Record| {
+        matches!(
+            record.body,
+            RecordBody::Scalar { .. } | RecordBody::Media(..)
+        )
+    };
     let mut reader = RecordReader::new(handle, (attempt, rank), 0);
     while let Some(stored) = reader.next_piece() {
         if let attempt_records::Piece::Segment(segment) = stored {
@@ -67,7 +72,7 @@ pub(super) async fn of_attempt(
             );
             reader.skip(segment);
         } else {
-            records.extend(reader.read(stored).await?.into_iter().filter(is_point));
+            records.extend(reader.read(stored).await?.into_iter().filter(is_wanted));
         }
     }
     for _round in 0..MAX_TAIL_ROUNDS {
@@ -76,7 +81,7 @@ pub(super) async fn of_attempt(
         }
         let (new, has_ended) = reader.tail(0).await?;
         let is_last = new.is_empty() || has_ended;
-        records.extend(new.into_iter().filter(is_point));
+        records.extend(new.into_iter().filter(is_wanted));
         if is_last {
             break;
         }
@@ -115,17 +120,24 @@ impl Piece {
         seen: &mut SeenFrames,
         mut take: impl FnMut(&str, Stream, Point),
     ) -> Result<(), ServiceError> {
-        let mut of_attempt = |attempt: u32, record: &Record| {
+        let take = |stream, record: &Record| {
             if let Some((name, point)) = Point::of(record) {
-                take(
-                    name,
-                    Stream {
-                        attempt,
-                        source: record.origin.source,
-                    },
-                    point,
-                );
+                take(name, stream, point);
             }
+        };
+        self.read_records(handle, timeline, seen, take).await
+    }
+
+    pub(super) async fn read_records(
+        &self,
+        handle: &Handle,
+        timeline: &Timeline,
+        seen: &mut SeenFrames,
+        mut take: impl FnMut(Stream, &Record),
+    ) -> Result<(), ServiceError> {
+        let mut of_attempt = |attempt: u32, record: &Record| {
+            let source = record.origin.source;
+            take(Stream { attempt, source }, record);
         };
         let mut of_client =
             |record: Record| of_attempt(timeline.number_of(record.origin.attempt), &record);

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use api::{BlobsView, StorageView};
 use futures::future::join_all;
-use types::{BlobHash, NodeId, Role};
+use types::codec::Requires;
+use types::{BlobHash, DurationMs, NodeId, Role};
 
 use super::failed_to;
 use crate::error::{ErrorKind, ServiceError};
@@ -13,9 +14,12 @@ use crate::handle::{Handle, now};
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
 use crate::rpc::peer_message::{BulkMessage, BulkReply, StoredBlobs};
+use crate::storage::blobs::blocking;
 
 /// Time for a machine to look through its blobs.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// How long `muster purge` waits for a node to free the space.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Handle {
     /// What the blobs of every machine are there for; with `remove`, what nothing needs goes now.
@@ -66,6 +70,51 @@ impl Handle {
             BulkReply::Storage(stored) => Ok(stored),
             other => Err(failed_to("count blobs", &format!("it answered {other:?}"))),
         }
+    }
+
+    /// Tells every node that these blobs were purged. One that does not answer keeps them for up to a day.
+    pub(crate) async fn release_blobs(&self, hashes: Vec<BlobHash>) {
+        let members = self.member_facts();
+        let told = members.keys().map(async |node| {
+            let released = if node == self.node_id() {
+                self.answer_release(hashes.clone()).await
+            } else if self.data_level() >= 9 {
+                self.ask_bulk(
+                    node,
+                    &BulkMessage::Release(Requires, hashes.clone()),
+                    RELEASE_TIMEOUT,
+                )
+                .await
+            } else {
+                Ok(BulkReply::Done)
+            };
+            if let Err(error) = released {
+                tracing::debug!(%node, %error, "purged blobs not released");
+            }
+        });
+        join_all(told).await;
+    }
+
+    /// Collection still keeps whatever else references them. An upload of the same content that is not referenced yet has an hour
+    /// for that, unless the disk is full.
+    pub(crate) async fn answer_release(
+        &self,
+        hashes: Vec<BlobHash>,
+    ) -> Result<BulkReply, ServiceError> {
+        let store = self.inner.blobs.clone();
+        let is_full = store.check_room(0).is_err();
+        let until = if is_full {
+            now() - DurationMs::from_secs(1)
+        } else {
+            now() + DurationMs::from_secs(3_600)
+        };
+        blocking(move || hashes.iter().try_for_each(|hash| store.unpin(hash, until)))
+            .await?
+            .map_err(|error| failed_to("release blobs", &error))?;
+        if is_full {
+            self.remove_others(self.kept_blobs().await?).await?;
+        }
+        Ok(BulkReply::Done)
     }
 
     /// Counts the blobs of this node; with `remove`, those that nothing needs go.

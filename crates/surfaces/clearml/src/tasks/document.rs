@@ -56,7 +56,7 @@ pub(crate) fn view(task: &Entity) -> Value {
 }
 
 /// Applies the fields of `tasks.create` and `tasks.edit`.
-pub(super) fn edit(edits: &mut Edits<'_>, input: &Value) {
+pub(crate) fn edit(edits: &mut Edits<'_>, input: &Value) {
     edits.common(input);
     edits.copy_fields(input, &["type", "container", "output_dest"]);
     let parent = reference(&input["parent"])

@@ -34,7 +34,7 @@ pub struct Arguments {
     /// The file to create
     #[arg(required = true)]
     file: Option<PathBuf>,
-    /// Include code, logs and outputs
+    /// Include code, logs, metrics and outputs
     #[arg(long)]
     with_blobs: bool,
 }
@@ -68,6 +68,12 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
         session.client.open(request).await
     };
     let response = while_unavailable(READ_WINDOW, &session.terminal, open).await?;
+    for lacking in response.headers().get_all("muster-backup-lacks") {
+        let lacking = String::from_utf8_lossy(lacking.as_bytes());
+        session
+            .terminal
+            .warn(&format!("the backup may lack {}", plain(&lacking)));
+    }
     let mut body = response.into_body();
     while let Some(piece) = next_piece(&mut body).await? {
         writing.write(&piece)?;
@@ -94,7 +100,9 @@ fn report(
         return terminal.print(&format!("{value}\n"));
     }
     let blobs = match (header.with_blobs, summary.missing_blobs) {
-        (false, _) => "without blobs".to_owned(),
+        (false, _) => {
+            "without blobs (no metrics, logs, code or files: see --with-blobs)".to_owned()
+        }
         (true, 0) => format!("{} blobs", summary.blobs),
         (true, missing) => format!(
             "{} blobs; {missing} are on no reachable node",

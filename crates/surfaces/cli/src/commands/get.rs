@@ -205,7 +205,10 @@ async fn download(
             "directory" => place(to, &format!("{name}/."))?,
             "file" => match Download::begin(to, &name, entry)? {
                 Some(mut download) => {
-                    stream(&entry.hash, session, |piece| download.write(piece)).await?;
+                    stream(blob_path(&entry.hash), session, |piece| {
+                        download.write(piece)
+                    })
+                    .await?;
                     download.finish()?;
                     fetched += 1;
                 }
@@ -247,17 +250,20 @@ async fn print_one(wanted: &[&OutputView], session: &Session) -> Result<(), Erro
     };
     let mut out = std::io::stdout().lock();
     let write = |piece: &[u8]| out.write_all(piece).map_err(Error::Output);
-    stream(&only.hash, session, write).await?;
+    stream(blob_path(&only.hash), session, write).await?;
     std::io::stdout().flush().map_err(Error::Output)
 }
 
-/// The bytes of a blob, piece by piece.
-async fn stream(
-    hash: &str,
+fn blob_path(hash: &str) -> String {
+    format!("/blobs/{}", encode(hash))
+}
+
+/// The bytes of a download, piece by piece.
+pub(super) async fn stream(
+    path: String,
     session: &Session,
     mut take: impl FnMut(&[u8]) -> Result<(), Error>,
 ) -> Result<(), Error> {
-    let path = format!("/blobs/{}", encode(hash));
     let request = Request::new(Method::GET, path, Payload::empty());
     let response = session.client.open(request).await?;
     let mut body = response.into_body();

@@ -142,6 +142,10 @@ async fn run_again(
             state: summary.state.clone(),
         });
     }
+    if !original.models.is_empty() {
+        let warning = "the repeat runs the same code, so it also registers models and moves aliases if the original did";
+        session.terminal.warn(warning);
+    }
     let request = RerunRequest {
         node: arguments.on.clone(),
         from_checkpoint: false,

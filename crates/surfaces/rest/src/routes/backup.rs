@@ -19,6 +19,9 @@ use crate::answer::{Consistency, Parameters, SeenIndex};
 use crate::error::Refusal;
 use crate::identity::Authenticated;
 
+/// Clients limit the number of headers.
+const MAX_WARNINGS: usize = 20;
+
 /// What goes in, and how current it must be.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields, default)]
@@ -32,6 +35,7 @@ pub(super) struct BackupQuery {
 }
 
 /// Streams a backup file. It is whole only if its trailer has come: check it with `muster backup verify`.
+/// A `Muster-Backup-Lacks` header names each of the first 20 runs whose latest records could not be included.
 #[utoipa::path(get, path = "/api/v1/backup", tag = "backup", params(BackupQuery, SeenIndex),
     responses((status = 200, description = "The file", body = Vec<u8>, content_type = "application/octet-stream")))]
 pub(super) async fn take(
@@ -41,7 +45,10 @@ pub(super) async fn take(
     seen: SeenIndex,
 ) -> Result<Response, Refusal> {
     let read = seen.read(query.consistency);
-    let stream = api.service.backup(&caller.0, query.blobs, read).await?;
+    let (stream, warnings) = api
+        .service
+        .backup_with_warnings(&caller.0, query.blobs, read)
+        .await?;
     let mut response = Body::from_stream(stream).into_response();
     let headers = response.headers_mut();
     headers.insert(
@@ -52,5 +59,15 @@ pub(super) async fn take(
         header::CONTENT_DISPOSITION,
         HeaderValue::from_static("attachment; filename=\"muster.backup\""),
     );
+    for warning in warnings.iter().take(MAX_WARNINGS) {
+        let text = warning.replace(
+            |letter: char| !letter.is_ascii() || letter.is_ascii_control(),
+            "?",
+        );
+        headers.append(
+            "muster-backup-lacks",
+            HeaderValue::try_from(text).expect("printable ASCII"),
+        );
+    }
     Ok(response)
 }

@@ -158,7 +158,7 @@ pub(super) async fn set_task_resources(
     Ok(axum::Json(resources))
 }
 
-/// The plots that a ClearML client reported: the latest of each title and series.
+/// The plots that a ClearML client reported: that of the highest step of each title and series.
 #[utoipa::path(get, path = "/api/v1/experiments/{id}/plots", tag = "experiments",
     params(("id" = String, Path, description = "Id, unique prefix, or name")),
     responses((status = 200, description = "The plots", body = [api::PlotView])))]

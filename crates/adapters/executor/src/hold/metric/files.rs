@@ -10,14 +10,16 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
-use formats::events::{EventReader, Scalar, is_event_file};
-use types::MetricPoint;
+use formats::events::{
+    Batch, EventReader, Item, ItemKind, MAX_RECORD_BYTES, Scalar, is_event_file,
+};
+use types::{BlobHash, Media, MediaContent, MediaKind, MetricPoint};
 
 use self::csv_log::CsvLog;
 use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath;
-use crate::workspace::outputs::LeftKind;
 use crate::workspace::outputs::walk::{Seen, Walk};
+use crate::workspace::outputs::{LeftKind, output_path};
 use crate::workspace::start::is_metric_file;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -29,20 +31,33 @@ const MAX_FILES: usize = 4_096;
 /// Keras and many scripts log the same tags in directories of these names.
 const SPLITS: [&str; 5] = ["train", "validation", "val", "eval", "test"];
 
+/// What the thread has read.
+#[derive(Debug, Default)]
+pub(in crate::hold) struct Logged {
+    pub(in crate::hold) points: Vec<MetricPoint>,
+    pub(in crate::hold) media: Vec<Media>,
+    pub(in crate::hold) warning: Option<String>,
+}
+
 /// The supervisor's end of the thread.
 #[derive(Debug)]
 pub(in crate::hold) struct MetricFiles {
-    pub(in crate::hold) batches: Receiver<Vec<MetricPoint>>,
+    pub(in crate::hold) batches: Receiver<Logged>,
     /// Dropped when the job has ended.
     running: Option<SyncSender<()>>,
 }
 
 impl MetricFiles {
-    pub(in crate::hold) fn follow(work: PathBuf, plan: WorkspacePlan) -> io::Result<Self> {
+    pub(in crate::hold) fn follow(
+        work: PathBuf,
+        start: String,
+        plan: WorkspacePlan,
+    ) -> io::Result<Self> {
         let (sender, batches) = sync_channel(WAITING_BATCHES);
         let (running, ended) = sync_channel(0);
         let follower = Follower {
             work,
+            start,
             plan,
             sender,
             files: BTreeMap::new(),
@@ -70,8 +85,10 @@ enum Reader {
 
 struct Follower {
     work: PathBuf,
+    /// Where the command started, below `work`.
+    start: String,
     plan: WorkspacePlan,
-    sender: SyncSender<Vec<MetricPoint>>,
+    sender: SyncSender<Logged>,
     /// By path, with the fingerprint at the last read.
     files: BTreeMap<String, (Reader, Option<u64>)>,
     /// For each name, the directory that logged it first and whether it came from events.
@@ -144,23 +161,70 @@ impl Follower {
             false => Reader::Csv(CsvLog::default()),
         });
         loop {
-            let scalars =
-                beneath::open((&self.work, ""), path).and_then(|file| match &mut reader {
-                    Reader::Events(events) => events.read(file, BATCH_POINTS),
-                    Reader::Csv(log) => log.read(file, BATCH_POINTS),
-                });
+            let batch = beneath::open((&self.work, ""), path).and_then(|file| match &mut reader {
+                Reader::Events(events) => events.read_batch(file, BATCH_POINTS),
+                Reader::Csv(log) => log.read(file, BATCH_POINTS).map(|scalars| Batch {
+                    scalars,
+                    ..Batch::default()
+                }),
+            });
             // The job may have deleted or replaced the file.
-            let scalars = scalars.unwrap_or_default();
-            if scalars.is_empty() {
+            let batch = batch.unwrap_or_default();
+            if batch.is_empty() {
                 break;
             }
-            let new = scalars.iter().filter(|_| fingerprint.is_some());
-            let points: Vec<_> = new.filter_map(|scalar| self.point(path, scalar)).collect();
-            if !points.is_empty() && self.sender.send(points).is_err() {
+            if fingerprint.is_none() {
+                continue;
+            }
+            let logged = Logged {
+                points: batch
+                    .scalars
+                    .iter()
+                    .filter_map(|scalar| self.point(path, scalar))
+                    .collect(),
+                media: batch
+                    .items
+                    .iter()
+                    .map(|item| self.media(path, item))
+                    .collect(),
+                warning: (batch.oversized > 0).then(|| {
+                    format!(
+                        "warning: skipped an entry of more than {} in {path}",
+                        types::Bytes(MAX_RECORD_BYTES)
+                    )
+                }),
+            };
+            if self.sender.send(logged).is_err() {
                 break;
             }
         }
         self.files.insert(path.to_owned(), (reader, fingerprint));
+    }
+
+    fn media(&self, path: &str, item: &Item) -> Media {
+        let path = output_path(&self.start, path);
+        let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
+        let tag = &item.tag[..item.tag.floor_char_boundary(MetricPoint::MAX_NAME_BYTES)];
+        Media {
+            kind: match item.kind {
+                ItemKind::Image => MediaKind::Image,
+                ItemKind::Histogram => MediaKind::Histogram,
+                ItemKind::Audio => MediaKind::Audio,
+                ItemKind::Text => MediaKind::Text,
+            },
+            // `add_text` appends this to the tag.
+            title: tag.strip_suffix("/text_summary").unwrap_or(tag).to_owned(),
+            series: directory.to_owned(),
+            step: Some(item.step),
+            caption: String::new(),
+            content: MediaContent::Summary {
+                path,
+                offset: item.offset,
+                place: item.place,
+                hash: BlobHash::of(&item.content),
+                bytes: item.content.len() as u64,
+            },
+        }
     }
 
     /// Names a scalar so that curves do not mix. `None` if a logger of the other format reports the same curve.
@@ -214,6 +278,7 @@ mod tests {
     fn curves_of_different_directories_get_different_names() {
         let mut follower = Follower {
             work: PathBuf::new(),
+            start: String::new(),
             plan: WorkspacePlan::default(),
             sender: sync_channel(0).0,
             files: BTreeMap::new(),

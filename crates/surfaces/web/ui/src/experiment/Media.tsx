@@ -6,22 +6,14 @@ import { CloseButton, Dialog } from "../components/Action";
 import { Card, contains, Search } from "../components/layout";
 import { Empty, Loaded, Loading } from "../components/states";
 import { More } from "../components/Table";
+import { dataUrl } from "./dataUrl";
 import { readOutput, useOutputs, type Output } from "./Files";
+import { Summary, useSummaries } from "./Summaries";
 
 // Plotly is several times the size of everything else.
 const Plot = lazy(() => import("./Plot"));
 const PAGE = 24;
 const MAX_IMAGE_BYTES = 32 * 2 ** 20;
-
-/** A data URL has no origin, so an SVG cannot reach the page even in a tab of its own. */
-function dataUrl(blob: Blob, path: string): Promise<string> {
-  return new Promise((resolve, reject) => {
-    const reader = new FileReader();
-    reader.onload = () => resolve(reader.result as string);
-    reader.onerror = () => reject(reader.error);
-    reader.readAsDataURL(blob.slice(0, blob.size, /\.svg$/i.test(path) ? "image/svg+xml" : "image/png"));
-  });
-}
 
 function Image({ id, file }: { id: string; file: Output }): ReactNode {
   const [isLarge, setLarge] = useState(false);
@@ -62,19 +54,28 @@ export function Media({ detail }: { detail: Detail }): ReactNode {
     queryFn: () => body(api.GET("/api/v1/experiments/{id}/plots", byId(id))),
     refetchInterval: isLive(state) && SLOW,
   });
+  const summaries = useSummaries(detail);
+  const series = (summaries.data ?? []).filter(({ name, series }) => contains(`${name} ${series}`, text));
   const images = (outputs.data?.entries ?? []).filter(
     (file) => file.holds === "image" && file.bytes <= MAX_IMAGE_BYTES && contains(file.path, text),
   );
   const figures = (plots.data ?? []).filter((plot) => contains(`${plot.title} ${plot.series}`, text));
   return (
-    <Loaded query={{ data: outputs.data && plots.data, error: outputs.error ?? plots.error }}>
+    <Loaded
+      query={{
+        data: outputs.data && plots.data && summaries.data,
+        error: outputs.error ?? plots.error ?? summaries.error,
+      }}
+    >
       {() => (
         <>
           <div className="toolbar">
             <Search label="Filter images and plots" value={text} onChange={setText} />
           </div>
-          {images.length + figures.length === 0 && (
-            <Empty title="No images or plots">Image files that the job writes, and ClearML plots, appear here.</Empty>
+          {images.length + figures.length + series.length === 0 && (
+            <Empty title="No images or plots">
+              Image files that the job writes, TensorBoard summaries and ClearML plots appear here.
+            </Empty>
           )}
           <div className="charts">
             {figures.slice(0, limit).map(({ title, series, step, figure }) => (
@@ -88,13 +89,20 @@ export function Media({ detail }: { detail: Detail }): ReactNode {
                 </Suspense>
               </Card>
             ))}
+            {series.slice(0, limit).map(({ key, items }) => (
+              <Summary key={key} items={items} />
+            ))}
           </div>
           <div className="images">
             {images.slice(0, limit).map((file) => (
               <Image key={`${file.rank}/${file.path}`} id={id} file={file} />
             ))}
           </div>
-          <More shown={limit} total={Math.max(images.length, figures.length)} onClick={() => setLimit(limit + PAGE)} />
+          <More
+            shown={limit}
+            total={Math.max(images.length, figures.length, series.length)}
+            onClick={() => setLimit(limit + PAGE)}
+          />
         </>
       )}
     </Loaded>

@@ -80,7 +80,15 @@ impl CsvLog {
     fn values(&self, line: &str) -> Option<Vec<Scalar>> {
         let table = Table::parse(&format!("{}{line}", self.header)).ok()?;
         let (row, step_column) = (table.rows.first()?, table.column("step")?);
-        let step = row.scaled(step_column, 1.0)?.cast_signed();
+        // Between semicolons, spreadsheets group thousands with a point. A step is a whole number, so that is unambiguous.
+        let mut groups = row.text(step_column).split('.');
+        let is_grouped = self.header.contains(';')
+            && groups.nth(1).is_some_and(|group| group.len() == 3)
+            && groups.all(|group| group.len() == 3);
+        let step = match is_grouped {
+            true => row.text(step_column).replace('.', "").parse().ok()?,
+            false => row.scaled(step_column, 1.0)?.cast_signed(),
+        };
         let columns = table
             .header
             .iter()
@@ -107,6 +115,13 @@ fn next_line(file: &mut BufReader<impl Read>, may_lack_break: bool) -> io::Resul
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_step_between_semicolons_may_have_thousands_separators() {
+        let text = "step;loss\n999;0,5\n1.199;0,25\n2.0;1\n";
+        let scalars = CsvLog::default().read(io::Cursor::new(text), 100).unwrap();
+        assert!(scalars.iter().map(|one| one.step).eq([999, 1_199, 2]));
+    }
 
     #[test]
     fn a_rewrite_repeats_only_changed_rows_and_the_last_needs_no_line_break() {

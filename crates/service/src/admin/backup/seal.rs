@@ -1,0 +1,97 @@
+//! Puts everything that running runs have recorded into blobs, which a backup then includes.
+
+use futures::{StreamExt as _, stream};
+use state_machine::{Attempt, Command, SealSegment};
+use types::{SegmentRef, SegmentSummary, encode_frame};
+
+use crate::error::ServiceError;
+use crate::handle::Handle;
+use crate::records::attempt_records::{Piece, RecordReader};
+use crate::rpc::call::ReadOptions;
+use crate::storage::blobs::blob_error;
+
+const CONCURRENT_SEALS: usize = 8;
+/// An open segment is no larger. A job that is further ahead has sealed segments that it has not reported yet.
+const MAX_TAIL_BYTES: usize = 16 << 20;
+
+impl Handle {
+    /// Returns a sentence for each run whose node did not answer.
+    pub(crate) async fn seal_records(&self) -> Result<Vec<String>, ServiceError> {
+        self.freshen(ReadOptions::default()).await?;
+        let writers = self.with_index(|index, _| index.writers()).await?;
+        let members = self.member_facts();
+        let journals = writers.iter().filter_map(|(id, writer)| {
+            let name = &members.get(writer)?.name;
+            Some(async move {
+                let error = self.seal_on(writer, *id, false).await.err()?;
+                Some(format!("the latest points of {id} on node {name}: {error}"))
+            })
+        });
+        let journals =
+            stream::iter(journals.collect::<Vec<_>>()).buffer_unordered(CONCURRENT_SEALS);
+
+        let state = self.inner.consensus.state();
+        let ranks = state.active().flat_map(|(_, attempt)| {
+            let started = (0..)
+                .zip(&attempt.ranks)
+                .filter(|(_, rank)| rank.started_at.is_some() && !rank.ended);
+            started.map(move |(rank, _)| async move {
+                let error = self.seal_tail(attempt, rank).await.err()?;
+                Some(format!(
+                    "the latest output of {}: {error}",
+                    attempt.token.experiment
+                ))
+            })
+        });
+        let ranks = stream::iter(ranks.collect::<Vec<_>>()).buffer_unordered(CONCURRENT_SEALS);
+        let failures: Vec<_> = journals.chain(ranks).collect().await;
+        Ok(failures.into_iter().flatten().collect())
+    }
+
+    /// Copies a rank's open segment. Readers skip its records when they come again in the whole segment.
+    async fn seal_tail(&self, attempt: &Attempt, rank: u32) -> Result<(), ServiceError> {
+        let mut reader = RecordReader::new(self, (attempt, rank), 0);
+        while let Some(Piece::Segment(segment)) = reader.next_piece() {
+            reader.skip(segment);
+        }
+        let (mut frames, mut summary) = (Vec::new(), None::<SegmentSummary>);
+        while frames.len() < MAX_TAIL_BYTES {
+            let (records, _) = reader.tail(0).await?;
+            for record in &records {
+                encode_frame(record, &mut frames);
+                let summary = summary.get_or_insert_with(|| SegmentSummary {
+                    first_sequence: record.sequence,
+                    first_at: record.at,
+                    ..SegmentSummary::default()
+                });
+                (summary.end_sequence, summary.last_at, summary.bytes) =
+                    (record.sequence + 1, record.at, frames.len() as u64);
+            }
+            if records.is_empty() || reader.has_seen_all() {
+                break;
+            }
+        }
+        let Some(summary) = summary else {
+            return Ok(());
+        };
+        let hash = self
+            .inner
+            .blobs
+            .put_bytes(frames.into())
+            .await
+            .map_err(|error| blob_error(&error))?;
+        let copies = self.copy_to_storage(&hash, &[hash]).await?;
+        let seal = SealSegment {
+            token: attempt.token,
+            segment: SegmentRef {
+                rank,
+                hash,
+                summary,
+                copies,
+            },
+        };
+        self.propose_as_node(Command::SealSegment(seal))
+            .await
+            .map(drop)
+    }
+}

@@ -1,0 +1,93 @@
+//! Space can be freed on a full disk, and backups say what they lack.
+
+use serde_json::json;
+
+use super::erasure::files_with;
+use super::integrity::finished_job;
+use super::{Client, steps, submit_job};
+use crate::harness::{Lab, PATIENCE, leader_and_others, wait_three_voters, wait_until};
+
+#[test]
+fn purge_and_delete_free_space_at_once_on_nodes_below_their_reserve() {
+    let lab = Lab::new();
+    let nodes = lab.three();
+    // The marks are in no command line.
+    let job = |name: &str| json!([[["shell", format!("echo {name} | rev > model.pt")]]]);
+    let [purged, erased, kept] =
+        ["1-degrup", "2-desare", "3-tpek"].map(|name| finished_job(&nodes[0], &[], &job(name)));
+    let client = Client::of(&nodes[0]);
+    let run = client.start("tracked");
+    assert_eq!(client.upload(&run, "model.pt", "uploaded-4"), 200);
+    for node in &nodes {
+        assert!(node.terminate().success());
+        node.settings("disk=full", "900TiB");
+        node.up(&[]);
+        wait_three_voters(&nodes);
+    }
+    let (leader, _) = leader_and_others(&nodes);
+    let copies = |mark| {
+        nodes
+            .iter()
+            .map(|node| files_with(&node.data().join("blobs"), mark).len())
+            .sum::<usize>()
+    };
+
+    leader.muster(&["stop", &run]).success();
+    for (command, id, mark) in [
+        ("purge", &purged, "purged-1"),
+        ("delete", &erased, "erased-2"),
+        ("purge", &run, "uploaded-4"),
+    ] {
+        assert!(copies(mark) > 0);
+        leader.muster(&[command, id]).success();
+        wait_until(PATIENCE, "every copy is deleted", || {
+            (copies(mark) == 0).then_some(())
+        });
+    }
+    assert!(copies("kept-3") > 0, "{kept}");
+}
+
+#[test]
+fn a_backup_has_the_points_of_a_running_job_and_names_those_that_it_lacks() {
+    let lab = Lab::new();
+    let nodes = lab.three();
+    let (leader, [_, absent]) = leader_and_others(&nodes);
+    let go = lab.path().join("go");
+    let wait = format!("until [ -e {} ]; do sleep 0.1; done", go.display());
+    let script = json!([[
+        ["print", "loss", 1, 0.5],
+        ["shell", wait],
+        ["print", "loss", 2, 0.5]
+    ]]);
+    let job = submit_job(
+        leader,
+        &["--constraint", &format!("machine={}", leader.name)],
+        &script,
+    );
+    wait_until(PATIENCE, "it has a point", || {
+        (leader.muster(&["metrics", &job, "loss"]).code == 0).then_some(())
+    });
+    let client = Client::of(absent);
+    let run = client.start("tracked");
+    client.log(&run, 1, 0.5);
+    absent.kill();
+
+    let (backup, restored) = (lab.path().join("backup"), lab.machine("d"));
+    let made = leader.muster(&["backup", backup.to_str().unwrap(), "--with-blobs"]);
+    assert!(
+        made.err
+            .contains(&format!("may lack the latest points of {run}")),
+        "{made:?}"
+    );
+    std::fs::write(go, "").unwrap();
+    leader.wait_end(&job);
+    assert_eq!(steps(leader, &job, "loss"), [1, 2]);
+    assert_eq!(leader.logs(&job).matches("step=1").count(), 1);
+
+    crate::backups::restore(&restored, &backup, &[]).success();
+    restored.up(&[]);
+    let exported = restored
+        .muster(&["metrics", &job, "loss", "--csv", "--attempt", "1"])
+        .success();
+    assert_eq!(exported.lines().count(), 2, "{exported}");
+}
