@@ -28,7 +28,8 @@ def measure(server: servers.Server, path: str, body: dict[str, str] | None = Non
         Path(f"/proc/{pid}/clear_refs").write_text("5")  # Resets the peak.
     before, began = sum(status_mebibytes(pid, "VmRSS") for pid in pids), time.monotonic()
     connection = http.client.HTTPConnection("127.0.0.1", server.port, timeout=900)
-    connection.request("POST" if body else "GET", path, body and json.dumps(body), {"Authorization": f"Bearer {server.token}"})
+    headers = {"Authorization": f"Bearer {server.token}"}
+    connection.request("POST" if body else "GET", path, json.dumps(body) if body else None, headers)
     response = connection.getresponse()
     answer = response.read()
     if response.status != 200:
@@ -51,7 +52,8 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as directory, servers.muster(options.binary, Path(directory)) as node:
         (run, history), call = create_run(node), node.connect()
         for first in range(0, options.points, BATCH):
-            points = [{"key": "loss", "value": 1 / (step + 1), "step": step, "timestamp": step} for step in range(first, first + BATCH)]
+            steps = range(first, first + BATCH)
+            points = [{"key": "loss", "value": 1 / (step + 1), "step": step, "timestamp": step} for step in steps]
             call("runs/log-batch", {"run_id": run, "metrics": points})
         call("runs/update", {"run_id": run, "status": "FINISHED"})
         print("muster, MLflow history:", measure(node, history))
@@ -63,7 +65,8 @@ def main() -> None:
         run, history = create_run(peer)
         with sqlite3.connect(Path(directory) / "mlflow.db") as database:
             rows = ((1 / (step + 1), step, step, run) for step in range(options.points))
-            database.executemany("INSERT INTO metrics (key, value, timestamp, step, run_uuid, is_nan) VALUES ('loss', ?, ?, ?, ?, 0)", rows)
+            insert = "INSERT INTO metrics (key, value, timestamp, step, run_uuid, is_nan) VALUES ('loss', ?, ?, ?, ?, 0)"
+            database.executemany(insert, rows)
         print("MLflow, history:", measure(peer, history))
 
 

@@ -1,4 +1,4 @@
-"""`write` logs every kind of summary with tensorboardX. `check DIR` compares `muster media --to DIR` with what TensorBoard reads."""
+"""`write` logs every kind of summary with tensorboardX. `check DIR` compares `muster media --to DIR` with TensorBoard's view."""
 
 import json
 import sys

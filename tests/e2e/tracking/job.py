@@ -51,7 +51,8 @@ for kind, *given in attempts[number - 1]:
         path = f"/api/2.0/mlflow-artifacts/artifacts/0/{run}/artifacts/{urllib.parse.quote(given[0])}"
         post(path, given[1], "PUT")
     elif kind == "plot":
-        post("/v2.23/events.add", {"task": run, "type": "plot", "metric": "roc", "variant": "", "iter": given[0], "plot_str": given[1]})
+        event = {"task": run, "type": "plot", "metric": "roc", "variant": "", "iter": given[0], "plot_str": given[1]}
+        post("/v2.23/events.add", event)
     elif kind == "tensorboard":
         log_image(*given)
     elif kind == "shell":

@@ -134,11 +134,13 @@ def difference(uv: str, command: Command, locked: list[Path]) -> str:
     if missing:
         return missing[0].split(" ;")[0].split(" --hash")[0]
     # Conflicting extras or groups can take one version from different indexes. Without hashes, only the files' addresses differ.
-    if b"\nconflicts = " in (locked[0] / "uv.lock").read_bytes() and any("==" in line and "--hash" not in line for line in wanted):
+    unhashed = any("==" in line and "--hash" not in line for line in wanted)
+    if unhashed and b"\nconflicts = " in (locked[0] / "uv.lock").read_bytes():
         files, known = export("--format", "pylock.toml"), HERE / "pylock.toml"
         if files is None or not known.exists() or not addresses(files) <= addresses(known.read_text(encoding="utf-8")):
             return selected
-    excluding = [name for name in command.options if name in EXCLUDING] + [name for name in EXCLUDING_VARIABLES if os.environ.get(name)]
+    excluding = [name for name in command.options if name in EXCLUDING]
+    excluding += [name for name in EXCLUDING_VARIABLES if os.environ.get(name)]
     if excluding and built - wanted:
         print(f"muster: the job's environment also has the packages that {excluding[0]} leaves out", file=sys.stderr, flush=True)
     return ""
