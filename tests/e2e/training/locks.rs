@@ -1,6 +1,7 @@
 //! A job with a `uv.lock` gets the packages that `uv run` gives in the checkout.
 
 mod local;
+mod scripts;
 
 use std::path::Path;
 use std::process::Command;
@@ -334,6 +335,16 @@ fn every_uv_command_of_a_job_gets_the_packages_that_it_gets_in_the_checkout() {
         let got = (job.out, !job.err.contains("uv creates its own"));
         assert_eq!(got, (expected, is_shared), "{line}\n{}", job.err);
     }
+
+    // The job need not know the index of a lock that is current.
+    let locked = ["--", "uv", "run", "--locked", "list.py"];
+    let job = follow(&node, &code, &locked);
+    assert_eq!(job.out, "[('tiny', '2.0')]\n", "{}", job.err);
+    write_project(&code, "'tiny==1.0'", "");
+    let arguments = [&["run", "-f", "--env", &default_index], &locked[..]].concat();
+    let job = run(node.client(&arguments).current_dir(&code), "muster run");
+    assert_eq!(job.out, "");
+    assert!(job.err.contains("needs to be updated"), "{}", job.err);
 }
 
 #[test]

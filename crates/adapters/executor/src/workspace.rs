@@ -9,3 +9,4 @@ pub(crate) mod layout;
 pub(crate) mod mount_point;
 pub(crate) mod outputs;
 pub(crate) mod start;
+pub(crate) mod tool_state;

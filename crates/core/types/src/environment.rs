@@ -115,6 +115,9 @@ impl EnvironmentSpec {
     /// If this file exists, the job's `uv run` commands use the environment only where it has the packages that they select.
     pub const UV_CHECK: &str = "muster-uv-check";
 
+    /// The inline metadata (PEP 723) of the script whose dependencies the environment has.
+    pub const UV_SCRIPT: &str = "muster-uv-script";
+
     /// File with versions that packages must have, as pip reads constraints.
     pub const PINS: &str = "muster-pins.txt";
 

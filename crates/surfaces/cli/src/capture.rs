@@ -66,11 +66,6 @@ pub(crate) struct Capture {
 }
 
 impl Capture {
-    /// Whether a file with this name is captured in any directory.
-    pub(crate) fn has_file_named(&self, name: &str) -> bool {
-        (self.paths.iter()).any(|path| path.rsplit('/').next() == Some(name))
-    }
-
     /// Whether a file or directory is captured. The path is relative to the root.
     pub(crate) fn contains(&self, path: &str) -> bool {
         let below = format!("{path}/");

@@ -10,6 +10,7 @@ mod local;
 mod locks;
 mod poetry;
 mod requirements;
+mod script;
 mod uv_run;
 mod workspace;
 

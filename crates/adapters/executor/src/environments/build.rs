@@ -165,7 +165,7 @@ async fn uv_or_pip(
     let (builder, name) = match environments.tools.uv(&job.python, variables).await {
         Ok(uv) => (Builder::Uv(uv), "uv"),
         Err(why) => {
-            journal.say(format!("environment: no uv here ({why}): built by pip"));
+            journal.say(format!("environment: no uv here ({why}): trying pip"));
             (Builder::Pip, "pip")
         }
     };

@@ -17,16 +17,18 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 SELECTING = "--extra --no-extra --group --no-group --only-group --package --project --directory".split()
 SELECTING_FLAGS = "--all-extras --all-groups --all-packages --dev --no-dev --only-dev --no-default-groups".split()
+# These do not matter to a lock, but change what a script gets.
+RESOLVING = "--index --default-index --index-url -i --extra-index-url --find-links -f --index-strategy --config-file".split()
 NEUTRAL = """--with -w --with-editable --with-requirements --env-file --keyring-provider --cache-dir --color --link-mode
-    --allow-insecure-host --refresh-package --index --default-index --index-url -i --extra-index-url --find-links -f
-    --index-strategy --config-file""".split()
+    --allow-insecure-host --refresh-package""".split() + RESOLVING
 NEUTRAL_FLAGS = """--module -m --script -s --gui-script --no-env-file --locked --frozen --exact --inexact --no-index --refresh
     --compile-bytecode --no-cache -n --offline --quiet -q -qq --verbose -v -vv -vvv --no-progress --no-config --native-tls
     --system-certs --no-python-downloads --preview --active --no-sync --no-project --help -h""".split()
 EXCLUDING = "--no-extra --no-group --only-group --no-dev --only-dev --no-default-groups".split()
 PYTHON = ["--python", "-p"]
 # With these, uv does not use the project's environment.
-WITHOUT_PROJECT = {"--no-project", "--script", "-s", "--gui-script", "--help", "-h"}
+SCRIPT_FLAGS = {"--script", "-s", "--gui-script"}
+WITHOUT_PROJECT = {"--no-project", "--help", "-h"} | SCRIPT_FLAGS
 EXCLUDING_VARIABLES = "UV_NO_DEV UV_NO_GROUP UV_NO_DEFAULT_GROUPS".split()
 CHANGING_VARIABLES = "UV_ISOLATED UV_NO_SOURCES UV_NO_EDITABLE UV_NO_BINARY UV_NO_BINARY_PACKAGE UV_RESOLUTION".split()
 
@@ -59,6 +61,7 @@ class Command:
                 self.selection += [word] if word in SELECTING_FLAGS else []
             else:
                 self.unknown.append(name)
+        self.before_target = len(arguments) - length_hint(words) - 1
 
     def setting(self, option: str, variable: str) -> str:
         return self.options.get(option) or os.environ.get(variable, "")
@@ -66,11 +69,23 @@ class Command:
     def directory(self) -> Path:
         return Path(self.setting("--directory", "UV_WORKING_DIR")).resolve()
 
-    def uses_project(self) -> bool:
-        """False for a script that declares its own dependencies, among others."""
+    def script_metadata(self) -> str | None:
+        """The inline metadata (PEP 723) of the script that it runs."""
         script = self.directory() / self.target
-        has_metadata = self.target.endswith(".py") and script.is_file() and b"# /// script" in script.read_bytes()
-        return self.verb in ("run", "sync") and not has_metadata and not WITHOUT_PROJECT & self.options.keys()
+        is_script = self.target.endswith(".py") or SCRIPT_FLAGS & self.options.keys()
+        if self.verb != "run" or not is_script or not script.is_file():
+            return None
+        text = script.read_text(encoding="utf-8-sig", errors="replace")
+        block = re.search(r"(?m)^# /// script\n((?:#(?: .*)?\n)*)# ///$", text)
+        return re.sub(r"(?m)^# ?", "", block[1]) if block else None
+
+    def uses_project(self) -> bool:
+        return self.verb in ("run", "sync") and not WITHOUT_PROJECT & self.options.keys()
+
+    def other_python(self) -> str:
+        """The Python that it asks for, unless the environment has it."""
+        python = self.options.get("-p") or self.setting("--python", "UV_PYTHON")
+        return "" if "{}.{}.{}.".format(*sys.version_info).startswith(f"{python}.") else python
 
     def projects(self) -> list[Path]:
         """The projects that uv may use. Depending on its version, it starts from a script or from the current directory."""
@@ -101,9 +116,29 @@ def addresses(pylock: str) -> set[str]:
     return set(re.findall(r'(?:url|path) = "[^"]*\.(?:whl|tar\.gz|zip)"', pylock.replace("../", "")))
 
 
-def declarations(project: Path) -> list[str]:
-    """Without URLs, because the submitted copy lacks their passwords."""
-    return [word for word in project.read_text(encoding="utf-8-sig", errors="replace").split() if "://" not in word]
+def without_urls(text: str) -> list[str]:
+    """The submitted copy of a file lacks the passwords in its URLs."""
+    return [word for word in text.split() if "://" not in word]
+
+
+def declarations(path: Path) -> list[str]:
+    return without_urls(path.read_text(encoding="utf-8-sig", errors="replace"))
+
+
+def is_built_for_script(command: Command, metadata: str) -> bool:
+    built = HERE / "script.txt"
+    has_lock = (command.directory() / f"{command.target}.lock").exists()
+    is_plain = not (has_lock or command.unknown or command.other_python() or set(RESOLVING) & command.options.keys())
+    return is_plain and built.exists() and declarations(built) == without_urls(metadata)
+
+
+def is_outdated(uv: str, directory: Path) -> bool:
+    """The job may lack the settings that name the lock's default index, so each of its indexes is tried."""
+    indexes = set(re.findall(r'registry = "(.*?)"', (directory / "uv.lock").read_text(encoding="utf-8")))
+    line = [uv, "lock", "--check", "--offline", "--python", sys.executable]
+    lines = [line, *([*line, "--default-index", index] for index in sorted(indexes))]
+    # Other failures have the code 2.
+    return all(subprocess.run(line, cwd=directory, capture_output=True, check=False).returncode == 1 for line in lines)
 
 
 def difference(uv: str, command: Command, locked: list[Path]) -> str:
@@ -111,14 +146,14 @@ def difference(uv: str, command: Command, locked: list[Path]) -> str:
     built_for = os.environ.get("MUSTER_UV_LOCK_DIRECTORY")
     if not built_for or locked != [Path(built_for).resolve()] or len(command.projects()) > 1:
         return f"the project {command.projects()[-1].name}"
-    python = command.options.get("-p") or command.setting("--python", "UV_PYTHON")
-    version = "{}.{}.{}.".format(*sys.version_info)
-    if python and not version.startswith(f"{python}."):
-        return f"Python {python}"
+    if command.other_python():
+        return f"Python {command.other_python()}"
     if command.unknown:
         return command.unknown[0]
     if declarations(locked[0] / "pyproject.toml") != declarations(HERE / "project.txt"):
         return "the changed pyproject.toml"
+    if ("--locked" in command.options or os.environ.get("UV_LOCKED") in ("1", "true")) and is_outdated(uv, locked[0]):
+        return "a pyproject.toml that does not match its lock"
 
     def export(*options: str) -> str | None:
         line = [uv, "export", "--frozen", "--offline", "--python", sys.executable, *command.selection, *options]
@@ -158,6 +193,23 @@ def with_shared_environment(uv: str, command: Command, arguments: list[str]) -> 
     return arguments[: command.after_verb] + added + arguments[command.after_verb :]
 
 
+def with_python_as_target(command: Command, arguments: list[str]) -> list[str]:
+    """uv ignores the inline metadata of a script that it does not start itself."""
+    os.environ["VIRTUAL_ENV"] = sys.prefix
+    dropped = SCRIPT_FLAGS | {"--no-project"}
+    options = [word for word in arguments[command.after_verb : command.before_target] if word not in dropped]
+    return [*arguments[: command.after_verb], "--no-project", *options, "python", *arguments[command.before_target :]]
+
+
+def report_own(lacking: str, advice: str) -> None:
+    print(
+        f"muster: the job's environment was not built for {lacking}, so uv creates its own, which is neither cached nor "
+        f"listed by `muster show --packages`. {advice}",
+        file=sys.stderr,
+        flush=True,
+    )
+
+
 def main(arguments: list[str]) -> None:
     directories = [entry for entry in os.get_exec_path() if Path(entry).resolve() != HERE]
     uv = shutil.which("uv", path=os.pathsep.join(directories))
@@ -169,18 +221,19 @@ def main(arguments: list[str]) -> None:
     # The job may have chosen or created an environment itself.
     has_own = any(os.environ.get(name, sys.prefix) != sys.prefix for name in ("UV_PROJECT_ENVIRONMENT", "VIRTUAL_ENV"))
     has_own = has_own or any((project / ".venv/pyvenv.cfg").exists() for project in projects + locked)
-    if not has_own and projects and command.uses_project():
+    metadata = command.script_metadata()
+    if metadata is not None and is_built_for_script(command, metadata):
+        os.execv(uv, [uv, *with_python_as_target(command, arguments)])
+    elif metadata is not None:
+        report_own(f"the script {command.target}", "To fix its versions, run `uv lock --script`.")
+        has_own = True
+    elif not has_own and projects and command.uses_project():
         syncs = command.verb == "sync" or not ("--no-sync" in command.options or os.environ.get("UV_NO_SYNC") in ("1", "true"))
         lacking = difference(uv, command, locked) if locked and syncs else ""
         if command.verb == "sync" and not locked:
             lacking = "a project without a lock"
         if lacking:
-            print(
-                f"muster: the job's environment was not built for {lacking}, so uv creates its own, which is neither cached nor "
-                "listed by `muster show --packages`. To avoid this, choose the packages with --env-extra or --env-file.",
-                file=sys.stderr,
-                flush=True,
-            )
+            report_own(lacking, "To avoid this, choose the packages with --env-extra or --env-file.")
             has_own = True
         elif command.verb == "sync":
             return

@@ -26,6 +26,14 @@ pub(super) fn steps(spec: &EnvironmentSpecV1, uv: &str, places: &Places) -> Vec<
     };
     let install = ["/bin/sh", "-c", INSTALL, "sh", &text(&directory), WRAPPER];
     let mut steps = vec![words(&install)];
+    if has_file(spec, EnvironmentSpec::UV_SCRIPT) {
+        let metadata = text(&places.files().join(EnvironmentSpec::UV_SCRIPT));
+        steps.push(words(&[
+            "cp",
+            &metadata,
+            &text(&directory.join("script.txt")),
+        ]));
+    }
     if spec.kind == EnvironmentKind::UvLock {
         let exported = text(&directory.join("exported.txt"));
         let export = words(&[uv, "export", "--quiet", "--output-file", &exported]);

@@ -174,6 +174,7 @@ pub(super) fn prepare(
     let Workspace {
         mut confinement,
         plan,
+        tool_variables,
         ..
     } = workspace;
     if let Some(packages) = packages {
@@ -193,6 +194,8 @@ pub(super) fn prepare(
         (deadline_boottime_ms, &confinement, &plan),
         packages,
     );
+    // First, so that the job's own variables replace them.
+    order.variables.splice(..0, tool_variables);
     let root = plan.visible_root(directory);
     order
         .variables

@@ -20,13 +20,15 @@ use crate::workspace::layout::{LayoutError, lay_out};
 use crate::workspace::outputs::OUTSIDE;
 use crate::workspace::outputs::walk::{Seen, Walk};
 use crate::workspace::start::{StartAttempt, is_metric_file};
-use crate::workspace::{carry_over, checkpoints, data, mount_point};
+use crate::workspace::{carry_over, checkpoints, data, mount_point, tool_state};
 
 /// A working tree that is ready, except for the installation of the project.
 #[derive(Debug)]
 pub(super) struct Workspace {
     pub(super) confinement: Confinement,
     pub(super) plan: WorkspacePlan,
+    /// Where package managers keep the environments that they create.
+    pub(super) tool_variables: Vec<(String, String)>,
     /// A process without a private `/var/tmp` can mount the tree too.
     has_mount_point: bool,
     /// Paths from the root of the tree that an earlier attempt wrote.
@@ -45,7 +47,8 @@ pub(super) fn materialize(
     mounts::check(&spec.sandbox.mounts, shared).map_err(PrepareError::Mount)?;
     let mut confinement = confinement(shared, start)?;
     let checkpoint = checkpoints::own_directory(start).unwrap_or_default();
-    lay_out_all(directory, start, &confinement, checkpoint).map_err(PrepareError::Layout)?;
+    let tool_variables =
+        lay_out_all(directory, start, &confinement, checkpoint).map_err(PrepareError::Layout)?;
     confinement.visible.extend(data::visible(start, directory));
     let cache =
         hand_over(shared, directory, start, &confinement).map_err(PrepareError::Directory)?;
@@ -60,34 +63,35 @@ pub(super) fn materialize(
             ..WorkspacePlan::default()
         },
         confinement,
+        tool_variables,
         has_mount_point,
         restored: restored_paths(start),
     })
 }
 
-/// Earlier outputs come last, because nothing may be written through the links among them.
+/// Earlier outputs come last, because nothing may be written through the links among them. Returns the tool variables.
 fn lay_out_all(
     directory: &AttemptDirectory,
     start: &StartAttempt,
     confinement: &Confinement,
     checkpoint: &str,
-) -> Result<(), LayoutError> {
+) -> Result<Vec<(String, String)>, LayoutError> {
     let work = directory.work();
+    let mut tool_variables = Vec::new();
     if let Some(tree) = &start.tree {
         lay_out(tree, &start.files, &work)?;
+        // Before restored outputs can replace a file with a link.
+        tool_variables = tool_state::variables(tree, &work, &directory.temporary());
     }
     checkpoints::prepare(start, directory)?;
     let may_link = data::may_link(confinement, &start.data)
         && data::may_link(confinement, &start.prerequisites);
     data::prepare(start, directory, may_link)?;
-    match &start.earlier_outputs {
-        Some(outputs) => carry_over::restore(
-            outputs,
-            (&work, &start.wanted.spec.working_directory),
-            checkpoint,
-        ),
-        None => Ok(()),
+    if let Some(outputs) = &start.earlier_outputs {
+        let below = &start.wanted.spec.working_directory;
+        carry_over::restore(outputs, (&work, below), checkpoint)?;
     }
+    Ok(tool_variables)
 }
 
 fn restored_paths(start: &StartAttempt) -> BTreeSet<String> {

@@ -150,9 +150,7 @@ async fn store_environment(
         .terminal
         .note(&format!("packages: {}", plain(&found.summary)));
     found.check_local_paths(|path| source.is_some_and(|code| code.contains(path)))?;
-    if source.is_some_and(|code| code.has_file_named("uv.lock")) {
-        found.check_uv_commands(packages.file.is_some() || packages.mode == Mode::Live);
-    }
+    found.check_uv_commands(packages.file.is_some() || packages.mode == Mode::Live);
     let captured = found.captured()?;
     if let Some(captured) = &captured {
         let blobs = std::slice::from_ref(&captured.blob);

@@ -371,7 +371,7 @@ pub(crate) fn python_for(directory: &Path) -> String {
 }
 
 /// `.python-version`, else what the lock or project says.
-fn wanted_python(
+pub(super) fn wanted_python(
     root: &Path,
     directory: &str,
     locked: Option<String>,

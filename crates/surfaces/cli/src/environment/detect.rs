@@ -93,7 +93,7 @@ fn unused(warning: String) -> Found {
 }
 
 /// Has it built for the Python that the code runs with here, where that is what the code wants.
-fn with_python(mut found: Found, active: impl FnOnce() -> Option<String>) -> Found {
+pub(super) fn with_python(mut found: Found, active: impl FnOnce() -> Option<String>) -> Found {
     let spec = found.spec.as_mut();
     if let Some(spec) = spec.filter(|spec| spec.kind != EnvironmentKind::Conda) {
         if let Some(minor) = active() {

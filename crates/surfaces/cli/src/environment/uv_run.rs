@@ -5,8 +5,9 @@ use std::path::Path;
 
 use types::{EnvironmentKind, EnvironmentSpecV1};
 
-use super::detect::{below, detect, upwards};
+use super::detect::{below, detect, upwards, with_python};
 use super::requirements::{joined, parent};
+use super::script::Script;
 use super::workspace::{PROJECT, default_groups, lock_of, only_in_venv};
 use super::{EnvironmentOptions, Found, extras};
 use crate::error::Error;
@@ -15,7 +16,7 @@ const APPLIED: [&str; 4] = ["--extra", "--group", "--project", "--directory"];
 /// Other options whose value must not be mistaken for the program.
 const WITH_VALUE: &str = "--with -w --with-editable --with-requirements --env-file --index --default-index --index-url -i \
     --extra-index-url --find-links -f --index-strategy --cache-dir --color --link-mode --package --python -p --only-group \
-    --no-group --no-extra";
+    --no-group --no-extra --exclude-newer --resolution --prerelease";
 /// The environment keeps the packages that these leave out.
 const EXCLUDING: &str = "--only-dev --only-group";
 /// uv's variables that change what a command sees.
@@ -24,12 +25,21 @@ const VARIABLES: &str = "UV_NO_DEV UV_DEV UV_NO_GROUP UV_NO_DEFAULT_GROUPS UV_PR
 
 /// Finds the packages as the command's `uv run` would.
 pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, Error> {
-    let Some(given) = package_options(&options.code.command) else {
+    let is_explicit = options.file.is_some() || !options.extras.is_empty();
+    let command = with_interpreter(options, root);
+    let parsed = parse(&command);
+    if let Some((given, target)) = parsed.as_ref().filter(|_| !is_explicit)
+        && let Some(script) = inline_script(options, root, given, target)
+    {
+        let mut found = with_python(script.describe(root, given)?, options.active_python);
+        warn_of_variables(&mut found, options);
+        return Ok(found);
+    }
+    let Some((given, _)) = parsed else {
         let mut found = detect(options, root)?;
         warn_of_venv(&mut found, root, &[], None);
         return Ok(found);
     };
-    let is_explicit = options.file.is_some() || !options.extras.is_empty();
     let applied = (!is_explicit).then(|| detect(&apply(options, root, &given)?, root));
     // uv reports what is wrong with its options when the job runs.
     let mut found = match applied {
@@ -50,12 +60,7 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
         .any(|(name, _)| ["--project", "--directory"].contains(name));
     let script = script_of(options).filter(|_| !names_project);
     warn_of_venv(&mut found, root, &given, script.as_deref());
-    let unsent = VARIABLES.split(' ').filter(|name| {
-        std::env::var_os(name).is_some() && !options.job_variables.iter().any(|sent| sent == name)
-    });
-    found.warnings.extend(unsent.map(|name| {
-        format!("the job does not get your shell's {name}: pass it with --env {name}")
-    }));
+    warn_of_variables(&mut found, options);
     if options.file.is_some() {
         warn_of_replaced_project(&mut found, options);
     }
@@ -71,12 +76,59 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
     Ok(found)
 }
 
+fn warn_of_variables(found: &mut Found, options: &EnvironmentOptions) {
+    let unsent = VARIABLES.split(' ').filter(|name| {
+        std::env::var_os(name).is_some() && !options.job_variables.iter().any(|sent| sent == name)
+    });
+    found.warnings.extend(unsent.map(|name| {
+        format!("the job does not get your shell's {name}: pass it with --env {name}")
+    }));
+}
+
+/// The command, after the words of its script's shebang if it starts with a script of the code.
+fn with_interpreter(options: &EnvironmentOptions, root: &Path) -> Vec<String> {
+    let command = &options.code.command;
+    let shebang = || {
+        let program = command.first().filter(|word| word.contains('/'))?;
+        let path = joined(&options.working_directory, program).ok()?; // It is outside the code.
+        let text = formats::text::read(&root.join(path)).ok()?; // It is not a script.
+        shlex::split(text.lines().next()?.strip_prefix("#!")?)
+    };
+    [shebang().unwrap_or_default(), command.clone()].concat()
+}
+
+/// The script that `uv run` starts, if it declares its own dependencies.
+fn inline_script(
+    options: &EnvironmentOptions,
+    root: &Path,
+    given: &[(&str, &str)],
+    target: &str,
+) -> Option<Script> {
+    let is_given = |names: &[&str]| given.iter().any(|(name, _)| names.contains(name));
+    let is_script = target.ends_with(".py") || is_given(&["--script", "-s"]);
+    if !is_script || is_given(&["--module", "-m"]) {
+        return None;
+    }
+    let directories = given.iter().filter(|(name, _)| *name == "--directory");
+    let mut parts = directories.map(|(_, value)| *value).chain([target]);
+    let start = options.working_directory.clone();
+    let path = parts.try_fold(start, |path, part| joined(&path, part));
+    Script::read(root, path.ok()?) // It is outside the code.
+}
+
 /// Says so if the user's choice of packages takes the place of what the command's `uv run` would install.
 pub(super) fn warn_of_replaced_project(found: &mut Found, options: &EnvironmentOptions) {
+    let Some((given, target)) = parse(&options.code.command) else {
+        return;
+    };
     let is_unlocked = |spec: &EnvironmentSpecV1| spec.kind != EnvironmentKind::UvLock;
-    if package_options(&options.code.command).is_some()
-        && found.spec.as_ref().is_some_and(is_unlocked)
-    {
+    let root = options.root.as_deref();
+    if let Some(script) = root.and_then(|root| inline_script(options, root, &given, target)) {
+        found.warnings.push(format!(
+            "`uv run` gives {} its inline dependencies, not the packages that you chose: start it with `python` to use those",
+            script.path
+        ));
+    } else if found.spec.as_ref().is_some_and(is_unlocked) {
         let warning = "`uv run` gets the packages that --env-file or --env-mode chose, not those of its lock, --extra, --group or --package";
         found.warnings.push(warning.to_owned());
     }
@@ -146,18 +198,22 @@ fn nearest_project<'a>(root: &Path, directory: &'a str) -> Option<&'a str> {
     upwards(directory).find(|above| root.join(below(above, PROJECT)).is_file())
 }
 
-/// The options of `uv run` or `uv sync`, with their values. It may follow a wrapper such as `env`.
+/// The options of `uv run` or `uv sync`, with their values, and what it runs. It may follow a wrapper such as `env`.
 /// `None` for any other command.
-fn package_options(words: &[String]) -> Option<Vec<(&str, &str)>> {
+fn parse(words: &[String]) -> Option<(Vec<(&str, &str)>, &str)> {
     let mut words = words.iter().map(String::as_str);
     words.find(|word| word.rsplit('/').next() == Some("uv"))?;
-    let (mut found, mut has_verb) = (Vec::new(), false);
+    let (mut found, mut has_verb, mut target) = (Vec::new(), false, "");
     while let Some(word) = words.next() {
         if !has_verb && ["run", "sync"].contains(&word) {
             has_verb = true;
             continue;
         }
         if !word.starts_with('-') || word == "--" {
+            target = match word {
+                "--" => words.next().unwrap_or_default(),
+                _ => word,
+            };
             break;
         }
         let (name, attached) = word
@@ -168,7 +224,7 @@ fn package_options(words: &[String]) -> Option<Vec<(&str, &str)>> {
         let value = attached.or_else(|| takes_value.then(|| words.next())?);
         found.push((name, value.unwrap_or_default()));
     }
-    has_verb.then_some(found)
+    has_verb.then_some((found, target))
 }
 
 /// The options with the project, extras and groups that `uv run` names.

@@ -1,0 +1,50 @@
+//! Keeps jobs from sharing the environments that uv, Poetry and Pipenv create in the home directory.
+//!
+//! These tools name such an environment after the path of its project or script, and every job has the same path.
+
+use std::fs::File;
+use std::io::Read as _;
+use std::path::Path;
+
+use types::{SourceTree, TreeEntry, TreeEntryKind};
+
+/// Inline metadata (PEP 723) is at the top of a script, at most after a license or a docstring.
+const HEAD_BYTES: u64 = 16 << 10;
+
+/// The variables that move those environments into `temporary`, for the tools that the code in `work` may use.
+/// uv can only move its whole cache, so other jobs keep theirs. Blocking.
+pub(crate) fn variables(tree: &SourceTree, work: &Path, temporary: &Path) -> Vec<(String, String)> {
+    let SourceTree::V1 { entries, .. } = tree;
+    let has_file = |name: &str| {
+        let mut paths = entries.iter().map(|entry| &entry.path);
+        paths.any(|path| path.rsplit('/').next() == Some(name))
+    };
+    let has_script = entries.iter().any(|entry| has_inline_metadata(entry, work));
+    let tools = [
+        ("UV_CACHE_DIR", "uv", has_script),
+        ("POETRY_VIRTUALENVS_PATH", "poetry", has_file("poetry.lock")),
+        ("WORKON_HOME", "pipenv", has_file("Pipfile")),
+    ];
+    let used = tools.into_iter().filter(|(_, _, is_used)| *is_used);
+    used.map(|(variable, tool, _)| {
+        let directory = temporary.join(format!(".muster-{tool}"));
+        (
+            variable.to_owned(),
+            directory.to_string_lossy().into_owned(),
+        )
+    })
+    .collect()
+}
+
+fn has_inline_metadata(entry: &TreeEntry, work: &Path) -> bool {
+    let TreeEntryKind::File { executable, .. } = entry.kind else {
+        return false;
+    };
+    if !executable && !entry.path.ends_with(".py") {
+        return false;
+    }
+    let mut head = Vec::with_capacity(HEAD_BYTES as usize);
+    let file = File::open(work.join(&entry.path));
+    let read = file.and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head));
+    read.is_ok() && String::from_utf8_lossy(&head).contains("# /// script")
+}
