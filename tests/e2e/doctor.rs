@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use fake_nvml::{Fake, World};
-use service::view::{CheckView, DoctorView};
+use service::view::{CheckView, DoctorView, SubmitReply};
 
 use crate::environments::Index;
 use crate::gpus::wait_offered;
@@ -52,6 +52,39 @@ fn a_job_runs_on_each_node_and_across_two_but_not_on_a_drained_one() {
         ],
         "{checks:#?}"
     );
+}
+
+#[test]
+fn nodes_with_one_name_each_run_their_own_jobs() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let machines = ["a", "b", "c"].map(|name| {
+        let mut node = index.told(lab.machine(name));
+        node.name = "ubuntu".to_owned();
+        node
+    });
+    let [a, _b, _c] = cluster_of(machines);
+    let view: DoctorView =
+        serde_json::from_str(&a.muster(&["--json", "doctor", "--run"]).out).unwrap();
+    let ran_on = |id: &str| a.wait_end(id).attempts[0].nodes[0].id.clone();
+    let jobs: Vec<_> = a
+        .list()
+        .into_iter()
+        .filter(|job| job.name == "doctor-job")
+        .collect();
+    let used: Vec<_> = jobs.iter().map(|job| ran_on(&job.id)).collect();
+    assert_eq!(view.machines.len(), 3);
+    for machine in &view.machines {
+        let is_passed = |check: &&CheckView| check.name == "test job" && check.state == "ok";
+        assert_eq!(
+            machine.checks.iter().filter(is_passed).count(),
+            1,
+            "{machine:?}"
+        );
+        assert!(used.contains(&machine.id), "{used:?}");
+        let again: SubmitReply = a.ask(&["rerun", &jobs[0].id, "--on", &machine.id]);
+        assert_eq!(ran_on(&again.id), machine.id);
+    }
 }
 
 #[test]

@@ -192,11 +192,12 @@ impl NodeOffer {
         }
     }
 
-    /// It has this label. Its name counts as one: `node=NAME` is that node alone.
+    /// It has this label. Its name and its id count as values of the label `node`.
     #[must_use]
     pub fn carries(&self, label: &(String, String)) -> bool {
         let (name, value) = label;
-        meets_label(&self.labels, label) || name == NODE_LABEL && *value == self.name
+        meets_label(&self.labels, label)
+            || name == NODE_LABEL && (*value == self.name || *value == self.node.to_string())
     }
 
     /// Nothing runs on it, and it is kept for nobody.

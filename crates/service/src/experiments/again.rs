@@ -252,6 +252,11 @@ impl Handle {
             ServiceError::new(ErrorKind::NotFound, "unknown-node", error.to_string())
         })?;
         let name = state.node(&node).map(|record| record.facts.name.clone());
+        // Several nodes may have one name.
+        let name = name.map(|name| match state.resolve_node(&name) {
+            Ok(named) if named == node => name,
+            Ok(_) | Err(_) => node.to_string(),
+        });
         let constraints = &mut spec.resources.constraints;
         // That of an earlier rerun would keep it from everywhere.
         constraints.retain(|(label, _)| label != NODE_LABEL);

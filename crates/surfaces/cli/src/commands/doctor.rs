@@ -41,7 +41,7 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<Exit
         view = parse(&session.read(&path).await?, "a list of checks")?;
         for (node, check) in results {
             let mut machines = view.machines.iter_mut();
-            if let Some(machine) = machines.find(|machine| machine.name == node) {
+            if let Some(machine) = machines.find(|machine| machine.id == node) {
                 machine.checks.push(check);
             }
         }

@@ -138,7 +138,16 @@ impl LogPrinter {
                 Some(Piece::Err(self.err.own_line(&text)))
             }
             LogItem::End { cause } if self.states => {
-                Some(Piece::Err(self.err.own_line(&plain(&cause.text))))
+                // The log does not say why a node refused the job.
+                let reason = cause
+                    .evidence
+                    .first()
+                    .filter(|_| cause.kind == "refused-by-node");
+                let text = reason.map_or_else(
+                    || cause.text.clone(),
+                    |reason| format!("{}: {reason}", cause.text),
+                );
+                Some(Piece::Err(self.err.own_line(&plain(&text))))
             }
             LogItem::State { .. } | LogItem::End { .. } => None,
         }

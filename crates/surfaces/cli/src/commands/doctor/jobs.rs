@@ -39,13 +39,13 @@ enum Kind {
     Gang,
 }
 
-/// A job, and the node under which its result is listed.
+/// A job, and the id of the node under which its result is listed.
 struct Probe {
     kind: Kind,
     node: String,
 }
 
-/// Runs the jobs, and returns each result with the name of its node.
+/// Runs the jobs, and returns each result with the id of its node.
 pub(super) async fn run(
     view: &DoctorView,
     timeout: Duration,
@@ -55,14 +55,14 @@ pub(super) async fn run(
     let chosen = |node: &&NodeView| {
         node.takes_work && view.machines.iter().any(|machine| machine.id == node.id)
     };
-    let mut nodes: Vec<_> = nodes.nodes.iter().filter(chosen).collect();
-    nodes.sort_by_key(|node| &node.name);
-    let (probes, mut checks) = plan(&nodes);
+    let mut tested: Vec<_> = nodes.nodes.iter().filter(chosen).collect();
+    tested.sort_by_key(|node| &node.name);
+    let (probes, mut checks) = plan(&tested);
     let source = upload_scripts(session).await?;
     let packages = environment::store(session).await?;
     let mut submitted = Vec::new();
     for probe in probes {
-        let mut request = probe.request(&source, timeout);
+        let mut request = probe.request(selector(&nodes.nodes, &probe.node), &source, timeout);
         if probe.kind == Kind::Environment {
             request.environment.clone_from(&packages);
         }
@@ -82,13 +82,22 @@ pub(super) async fn run(
     Ok(checks)
 }
 
+/// The name of the node with this id, unless another node has it too. Older leaders select nodes only by name.
+fn selector<'a>(nodes: &'a [NodeView], id: &'a str) -> &'a str {
+    let is_unique = |name: &&str| nodes.iter().filter(|node| node.name == *name).count() == 1;
+    let node = nodes.iter().find(|node| node.id == id);
+    node.map(|node| node.name.as_str())
+        .filter(is_unique)
+        .unwrap_or(id)
+}
+
 /// The jobs, and what cannot be tested now. Nothing is submitted that would wait, because the autoscaler might rent for it.
 fn plan(nodes: &[&NodeView]) -> (Vec<Probe>, Vec<(String, CheckView)>) {
     let (mut probes, mut skipped, mut free) = (Vec::new(), Vec::new(), Vec::new());
     for node in nodes {
         let mut skip = |kind: Kind, state, why: String| {
             skipped.push((
-                node.name.clone(),
+                node.id.clone(),
                 kind.check(state, why, "run this again later"),
             ))
         };
@@ -135,9 +144,9 @@ fn plan(nodes: &[&NodeView]) -> (Vec<Probe>, Vec<(String, CheckView)>) {
         ];
         probes.extend(kinds.into_iter().flatten().map(|kind| Probe {
             kind,
-            node: node.name.clone(),
+            node: node.id.clone(),
         }));
-        free.push(&node.name);
+        free.push(&node.id);
     }
     if let [first, _, ..] = free[..] {
         probes.push(Probe {
@@ -220,11 +229,11 @@ impl Kind {
 }
 
 impl Probe {
-    fn request(&self, source: &SourceView, timeout: Duration) -> SubmitRequest {
+    fn request(&self, node: &str, source: &SourceView, timeout: Duration) -> SubmitRequest {
         let mut resources = ResourcesView {
             cpu_milli: Some(CPU_MILLI),
             memory_bytes: Some(MEMORY_BYTES),
-            constraints: vec![format!("node={}", self.node)],
+            constraints: vec![format!("node={node}")],
             ..ResourcesView::default()
         };
         let (name, command) = match self.kind {
@@ -245,7 +254,7 @@ impl Probe {
             command: command.split(' ').map(str::to_owned).collect(),
             source: Some(source.clone()),
             resources,
-            prefer_nodes: vec![self.node.clone()],
+            prefer_nodes: vec![node.to_owned()],
             retries_node_lost: Some(0),
             lease_ms: Some(LEASE_MS),
             time_limit_ms: u64::try_from(timeout.as_millis()).ok(), // Otherwise unlimited.
