@@ -5,7 +5,7 @@
 
 mod media;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufReader, Read, Seek, SeekFrom};
 
 use prost::Message as _;
@@ -22,6 +22,7 @@ pub const MAX_RECORD_BYTES: u64 = 32 << 20;
 const MAX_BATCH_BYTES: usize = 4 << 20;
 const DT_FLOAT: i32 = 1;
 const DT_DOUBLE: i32 = 2;
+const SESSION_START: i32 = 1;
 
 #[derive(prost::Message)]
 struct Event {
@@ -29,6 +30,16 @@ struct Event {
     step: i64,
     #[prost(message, optional, tag = "5")]
     summary: Option<Summary>,
+    #[prost(message, optional, tag = "4")]
+    graph: Option<()>,
+    #[prost(message, optional, tag = "7")]
+    session: Option<Session>,
+}
+
+#[derive(prost::Message)]
+struct Session {
+    #[prost(int32, tag = "1")]
+    status: i32,
 }
 
 #[derive(prost::Message)]
@@ -139,13 +150,20 @@ pub struct Batch {
     pub items: Vec<Item>,
     /// How many records were larger than [`MAX_RECORD_BYTES`].
     pub oversized: usize,
+    /// What else they hold, by the name of its plugin or else its tag.
+    pub unread: BTreeSet<String>,
+    /// The writer asks to discard what was logged from this step on, before the batch's own values.
+    pub purge_step: Option<i64>,
 }
 
 impl Batch {
-    /// Whether the file had nothing new.
+    /// Whether the file had nothing new to record.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
-        self.scalars.is_empty() && self.items.is_empty() && self.oversized == 0
+        self.scalars.is_empty()
+            && self.items.is_empty()
+            && self.oversized == 0
+            && self.purge_step.is_none()
     }
 }
 
@@ -211,6 +229,15 @@ impl EventReader {
         let Ok(event) = Event::decode(record) else {
             return;
         };
+        if event
+            .session
+            .is_some_and(|session| session.status == SESSION_START)
+        {
+            batch.purge_step = Some(event.step);
+        }
+        batch
+            .unread
+            .extend(event.graph.map(|()| "graph".to_owned()));
         let values = event.summary.into_iter().flat_map(|summary| summary.values);
         for (number, mut value) in (0..).zip(values) {
             if let Some(plugin) = value.metadata.take().and_then(|metadata| metadata.plugin) {
@@ -232,6 +259,14 @@ impl EventReader {
             }
             let tensor = value.tensor.filter(|_| plugin == "scalars");
             let number = value.simple_value.map(widen).or_else(|| tensor?.scalar());
+            if number.is_none() {
+                let name = if plugin.is_empty() {
+                    &value.tag
+                } else {
+                    plugin
+                };
+                batch.unread.insert(name.to_owned());
+            }
             batch.scalars.extend(number.map(|number| Scalar {
                 tag: value.tag,
                 step: event.step,
@@ -251,7 +286,12 @@ mod tests {
         let summary = Some(Summary {
             values: vec![value],
         });
-        let event = Event { step, summary }.encode_to_vec();
+        let event = Event {
+            step,
+            summary,
+            ..Event::default()
+        }
+        .encode_to_vec();
         [
             &(event.len() as u64).to_le_bytes()[..],
             &[0; 4],

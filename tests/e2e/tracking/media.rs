@@ -5,6 +5,7 @@ use service::view::MediaView;
 
 use super::integrity::finished_job;
 use super::{Client, submit_job};
+use crate::harness::skip::say_skipped;
 use crate::harness::{Lab, Node, PATIENCE, leader_and_others, read_lossy, wait_until};
 
 /// A line for each item, with its content.
@@ -119,4 +120,54 @@ fn a_clearml_sample_is_listed_once_and_never_with_the_file_of_a_later_step() {
         listed(&node, &id, &[]),
         [r#"video clip [2,null,"client"] new"#]
     );
+}
+
+#[test]
+fn verify_compares_media_or_names_them_as_left_out() {
+    let Ok(clients) = std::env::var("E2E_CLIENTS") else {
+        return say_skipped("E2E_CLIENTS names no virtual environment with tensorboardX");
+    };
+    let lab = Lab::new();
+    let node = lab.one();
+    let verify = |id: &str| {
+        let output = node.muster(&["verify", id, "--report", lab.path().to_str().unwrap()]);
+        (
+            output.code,
+            output.out.lines().next().unwrap_or(&output.err).to_owned(),
+        )
+    };
+    let python = format!("{clients}/bin/python");
+    let run = |kind: &str| {
+        let id = node.submit(&["--", &python, "-c", include_str!("summaries.py"), kind]);
+        assert_eq!(node.wait_end(&id).summary.state, "finished");
+        id
+    };
+    for (kind, code, end) in [
+        (
+            "none",
+            0,
+            "all 3 metrics and outputs are the same, bit by bit",
+        ),
+        ("histogram", 3, "histogram weights is different"),
+        ("image", 0, "not shown to be the same: image mask"),
+        (
+            "curve",
+            0,
+            "not shown to be the same: TensorBoard's pr_curves",
+        ),
+    ] {
+        let (got, verdict) = verify(&run(kind));
+        assert!(
+            got == code && verdict.ends_with(end),
+            "{kind}: {verdict}"
+        );
+    }
+    let [first, second] =
+        ["a", "b"].map(|figure| finished_job(&node, &[], &json!([[["plot", 1, figure]]])));
+    let report = lab.path().to_str().unwrap();
+    let output = node.muster(&["verify", &first, "--against", &second, "--report", report]);
+    assert!(output.out.contains("the same: plot roc"), "{output:?}");
+
+    let logs = node.muster(&["logs", &run("purge")]);
+    assert!(logs.err.contains("purge_step=2"), "{logs:?}");
 }

@@ -3,6 +3,7 @@
 
 mod files;
 mod judge;
+mod media;
 mod results;
 mod tables;
 
@@ -69,15 +70,14 @@ impl Handle {
             self.results(caller, &original).await?,
             self.results(caller, &repeat).await?,
         );
-        self.replace_event_files(&mut one.files, &mut one.points)
-            .await?;
-        self.replace_event_files(&mut other.files, &mut other.points)
-            .await?;
+        self.replace_event_files(&mut one).await?;
+        self.replace_event_files(&mut other).await?;
         pair_by_pattern(&mut one.files, &mut other.files);
         let metrics = metrics(&one.points, &other.points, &limits);
         let mut outputs = outputs(&one.files, &other.files, &limits);
         leave_out_incidental(&original.spec, &mut outputs);
         self.compare_tables(&original.spec, &mut outputs).await?;
+        outputs.extend(media::judged(&one.media, &other.media, &limits));
         let left_out: BTreeSet<_> = one.left_out.into_iter().chain(other.left_out).collect();
         outputs.extend(left_out.into_iter().map(|path| VerifiedOutput {
             path,

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use api::VerifiedOutput;
-use formats::events::{EventReader, is_event_file};
+use formats::events::{EventReader, Scalar, is_event_file};
 use tokio::io::AsyncReadExt as _;
 use types::ExperimentSpec;
 
 use super::judge::{DIFFERENT, Key, LEFT_OUT, Points};
+use super::results::Results;
 use super::tables;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
@@ -57,12 +58,18 @@ impl Handle {
     }
 
     /// Event files differ in their names and timestamps, so their scalars are compared instead. Most are among the recorded
-    /// metrics already; those of an experiment from release 0.1 are not.
+    /// metrics already; those of an experiment from release 0.1 are not. Whatever else they hold is named as left out, unless
+    /// it is among the recorded media.
     pub(super) async fn replace_event_files(
         &self,
-        files: &mut Files,
-        points: &mut BTreeMap<Key, Points>,
+        results: &mut Results,
     ) -> Result<(), ServiceError> {
+        let Results {
+            files,
+            points,
+            media,
+            left_out,
+        } = results;
         let recorded: BTreeSet<Key> = points.keys().cloned().collect();
         let events: Vec<_> = files
             .extract_if(.., |(_, path), _| is_event_file(path))
@@ -72,13 +79,13 @@ impl Handle {
                 continue; // A link or a directory.
             };
             let file = self.read_blob(hash).await?.1.into_std().await;
-            let read = tokio::task::spawn_blocking(move || {
-                EventReader::default().read(file, super::MAX_POINTS)
-            });
-            let scalars = read.await.map_err(std::io::Error::other).flatten();
-            let scalars = scalars.map_err(|error| {
+            let read = tokio::task::spawn_blocking(move || contents(file));
+            let read = read.await.map_err(std::io::Error::other).flatten();
+            let (scalars, others) = read.map_err(|error| {
                 ServiceError::new(ErrorKind::Internal, "outputs", error.to_string())
             })?;
+            let is_compared = |name: &String| media.contains_key(&(rank, name.clone()));
+            left_out.extend(others.into_iter().filter(|name| !is_compared(name)));
             let mut by_tag: BTreeMap<String, Points> = BTreeMap::new();
             for scalar in scalars {
                 by_tag
@@ -102,8 +109,37 @@ impl Handle {
     }
 }
 
+/// The scalars of an event file, and the names of everything else in it.
+fn contents(mut file: std::fs::File) -> std::io::Result<(Vec<Scalar>, BTreeSet<String>)> {
+    let (mut reader, mut scalars, mut others) =
+        (EventReader::default(), Vec::new(), BTreeSet::new());
+    loop {
+        let batch = reader.read_batch(&mut file, super::MAX_POINTS)?;
+        others.extend(
+            batch
+                .unread
+                .iter()
+                .map(|name| format!("TensorBoard's {name}")),
+        );
+        if batch.is_empty() {
+            return Ok((scalars, others));
+        }
+        if batch.oversized > 0 {
+            others.insert("TensorBoard's entries over 32 MiB".to_owned());
+        }
+        others.extend(batch.items.iter().map(|item| {
+            let kind = format!("{:?}", item.kind).to_lowercase();
+            let tag = item.tag.strip_suffix("/text_summary").unwrap_or(&item.tag);
+            format!("{kind} {tag}")
+        }));
+        if scalars.len() < super::MAX_POINTS {
+            scalars.extend(batch.scalars);
+        }
+    }
+}
+
 /// A path without its times and ids, which differ from run to run.
-fn pattern_of(path: &str) -> String {
+pub(super) fn pattern_of(path: &str) -> String {
     let is_varying = |part: &str| part.chars().filter(char::is_ascii_digit).count() >= 6;
     let (directory, name) = path.rsplit_once('/').unwrap_or(("", path));
     let (mut parts, mut previous) = (Vec::new(), "");

@@ -23,6 +23,8 @@ pub(super) struct Results {
     pub(super) points: BTreeMap<Key, Points>,
     /// The hash of each file, or where a link leads.
     pub(super) files: BTreeMap<Key, String>,
+    /// The hash of each series of media.
+    pub(super) media: BTreeMap<Key, String>,
     /// What cannot be compared, each with the reason.
     pub(super) left_out: Vec<String>,
 }
@@ -46,6 +48,10 @@ impl Handle {
                 &mut results,
             )
             .await?;
+            if !subject.entity.as_ref().is_some_and(is_edited) {
+                self.add_media_of(caller, job.id, (rank, ""), &mut results)
+                    .await?;
+            }
         }
         let attempt = last.map(|one| one.token.attempt);
         let written = match self.kept_outputs(job, attempt).await {
@@ -55,7 +61,7 @@ impl Handle {
         // What was changed after the end is no result of the job.
         if subject.entity.as_ref().is_some_and(is_edited) {
             results.left_out.push(format!(
-                "uploads and later points of {} (it was edited)",
+                "uploads, media and later points of {} (it was edited)",
                 job.id
             ));
             results.add_outputs(written, "");
@@ -73,6 +79,8 @@ impl Handle {
             }
             let prefix = format!("run {number}/");
             self.add_points_of((run.id, Some(&run), None), (0, &prefix), &mut results)
+                .await?;
+            self.add_media_of(caller, run.id, (0, &prefix), &mut results)
                 .await?;
             results.add_outputs(self.outputs_if_any(caller, run.id, None).await?, &prefix);
         }

@@ -62,6 +62,7 @@ impl MetricFiles {
             sender,
             files: BTreeMap::new(),
             owners: BTreeMap::new(),
+            highest_steps: BTreeMap::new(),
         };
         std::thread::Builder::new()
             .name("metric-files".to_owned())
@@ -93,6 +94,8 @@ struct Follower {
     files: BTreeMap<String, (Reader, Option<u64>)>,
     /// For each name, the directory that logged it first and whether it came from events.
     owners: BTreeMap<String, (String, bool)>,
+    /// By directory, in this attempt.
+    highest_steps: BTreeMap<String, i64>,
 }
 
 impl Follower {
@@ -187,18 +190,35 @@ impl Follower {
                     .iter()
                     .map(|item| self.media(path, item))
                     .collect(),
-                warning: (batch.oversized > 0).then(|| {
-                    format!(
-                        "warning: skipped an entry of more than {} in {path}",
-                        types::Bytes(MAX_RECORD_BYTES)
-                    )
-                }),
+                warning: self.warning(path, &batch),
             };
             if self.sender.send(logged).is_err() {
                 break;
             }
         }
         self.files.insert(path.to_owned(), (reader, fingerprint));
+    }
+
+    fn warning(&mut self, path: &str, batch: &Batch) -> Option<String> {
+        let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
+        let before = self.highest_steps.get(directory).copied();
+        let steps = batch.scalars.iter().map(|scalar| scalar.step);
+        if let Some(highest) = steps.chain(before).max() {
+            self.highest_steps.insert(directory.to_owned(), highest);
+        }
+        if let Some((step, highest)) = batch
+            .purge_step
+            .zip(before)
+            .filter(|(step, highest)| step <= highest)
+        {
+            return Some(format!(
+                "warning: {path} has purge_step={step}, but muster keeps every point of an attempt: \
+                the metrics include the earlier values up to step {highest}, which TensorBoard hides"
+            ));
+        }
+        let limit = types::Bytes(MAX_RECORD_BYTES);
+        (batch.oversized > 0)
+            .then(|| format!("warning: skipped an entry of more than {limit} in {path}"))
     }
 
     fn media(&self, path: &str, item: &Item) -> Media {
@@ -283,6 +303,7 @@ mod tests {
             sender: sync_channel(0).0,
             files: BTreeMap::new(),
             owners: BTreeMap::new(),
+            highest_steps: BTreeMap::new(),
         };
         let scalar = Scalar {
             tag: "loss".to_owned(),

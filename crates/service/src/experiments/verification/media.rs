@@ -1,0 +1,73 @@
+//! Compares the series of media that are no files of their own: `TensorBoard`'s items and `ClearML`'s plots.
+
+use std::collections::BTreeMap;
+
+use ::tracking::Id;
+use api::VerifiedOutput;
+use types::BlobHash;
+
+use super::files::pattern_of;
+use super::judge::{DIFFERENT, Key, LEFT_OUT, Limits, is_timing, outputs};
+use super::results::Results;
+use crate::error::ServiceError;
+use crate::handle::Handle;
+use crate::records::media::MediaOptions;
+use crate::rpc::caller::Caller;
+
+impl Handle {
+    /// Adds one hash for each kind and name, as in `histogram weights`.
+    pub(super) async fn add_media_of(
+        &self,
+        caller: &Caller,
+        id: Id,
+        (rank, prefix): (u32, &str),
+        results: &mut Results,
+    ) -> Result<(), ServiceError> {
+        let options = MediaOptions {
+            rank: Some(rank),
+            ..MediaOptions::default()
+        };
+        let items = self.media(caller, &id.to_string(), &options).await?.items;
+        let mut series = BTreeMap::<_, Vec<_>>::new();
+        for item in items.into_iter().filter(|item| item.path.is_empty()) {
+            let name = format!("{prefix}{} {}", item.kind, item.name);
+            if item.hash.is_empty() {
+                results.left_out.push(format!("{name} (stored elsewhere)"));
+            } else {
+                let place = pattern_of(&format!("{}/", item.series));
+                let line = format!("{place:?} {:?} {}\n", item.step, item.hash);
+                series.entry(name).or_default().push(line);
+            }
+        }
+        for (name, mut lines) in series {
+            lines.sort();
+            let hash = BlobHash::of(lines.concat().as_bytes());
+            results.media.insert((rank, name), hash.to_string());
+        }
+        Ok(())
+    }
+}
+
+/// Only histograms decide the verdict, because text, plots and images often hold times or ids. A series that one run lacks does
+/// not decide either: runs from before data level 9 recorded none.
+pub(super) fn judged(
+    original: &BTreeMap<Key, String>,
+    repeat: &BTreeMap<Key, String>,
+    limits: &Limits,
+) -> Vec<VerifiedOutput> {
+    let mut all = outputs(original, repeat, limits);
+    for series in all.iter_mut().filter(|series| series.verdict == DIFFERENT) {
+        let of_run = series
+            .path
+            .strip_prefix("run ")
+            .and_then(|rest| rest.split_once('/'));
+        let name = of_run.map_or(series.path.as_str(), |(_, name)| name);
+        let is_result = name
+            .strip_prefix("histogram ")
+            .is_some_and(|name| !is_timing(name));
+        if !is_result || series.original.is_empty() || series.repeat.is_empty() {
+            LEFT_OUT.clone_into(&mut series.verdict);
+        }
+    }
+    all
+}
