@@ -221,10 +221,12 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("toml_edit", &["cli"]),
     ("shlex", &["cli", "executor"]),
     ("ignore", &["executor"]),
+    ("crc-fast", &["formats"]),
     ("csv", &["formats"]),
     ("encoding_rs", &["formats"]),
     ("globset", &["formats"]),
     ("prost", &["formats"]),
+    ("zip", &["formats"]),
     ("regex", &["formats", "clearml"]),
     // settings of programs beside the node
     ("plotters", &["capacity"]),
