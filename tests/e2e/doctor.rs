@@ -200,6 +200,9 @@ fn a_node_without_pip_installs_uv_and_builds_a_locked_project() {
         .arg(lab.path().join("index/simple/uv"));
     run(pack.arg(format!("{uv}/uv")), "python3").success();
     let node = node_without_pip(&lab, &index);
+    // Also for a job without an environment.
+    let version = node.muster(&["run", "-f", "--no-source", "--", "uv", "--version"]);
+    assert!(version.success().starts_with("uv "));
     let check = environment_check(&node);
     assert!(
         check.state == "missing" && check.found.contains("six"),

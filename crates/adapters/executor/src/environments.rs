@@ -287,6 +287,14 @@ impl Environments {
         }
     }
 
+    /// Provides uv to a job without an environment. Returns its directory, unless the job finds it already or it cannot be installed.
+    pub(crate) async fn uv_directory(&self, variables: &[(String, String)]) -> Option<PathBuf> {
+        let uv = self.tools.any_uv(variables).await.ok()?; // The node's log has the reason.
+        self.tools
+            .own_uv_directory()
+            .filter(|own| uv.starts_with(own))
+    }
+
     /// A Python of the machine that fits, else one that uv installs for the node.
     async fn python(
         &self,

@@ -148,6 +148,7 @@ impl EnvironmentSpec {
         if spec.kind == EnvironmentKind::UvLock {
             return Self::V1(spec);
         }
+        spec.files.retain(|file| file.path != Self::PINS);
         spec.files.push(EnvironmentFile {
             path: Self::PINS.to_owned(),
             content: pins,

@@ -47,10 +47,18 @@ pub(super) async fn find(
     let path = variables.iter().rev().find(|(name, _)| name == "PATH");
     let path = path.map_or("", |(_, value)| value.as_str());
     let mut others = Vec::new();
-    for name in NAMES {
-        let Some(program) = on_path(name, path) else {
-            continue;
-        };
+    // A later directory counts only if no name fits where the shell would find it.
+    let searches = std::iter::once(path).chain(path.split(':'));
+    let mut programs: Vec<PathBuf> = Vec::new();
+    for program in searches
+        .flat_map(|path| NAMES.map(|name| on_path(name, path)))
+        .flatten()
+    {
+        if !programs.contains(&program) {
+            programs.push(program);
+        }
+    }
+    for program in programs {
         let Some(python) = ask(&program, variables).await else {
             others.push(format!("{} does not answer", program.display()));
             continue;

@@ -15,8 +15,8 @@ use crate::os::remove_tree::remove_tree;
 
 /// Longest time for its download: 20 MB.
 const TOOL_TIMEOUT: Duration = Duration::from_secs(300);
-/// After a failure it is not tried again for so long: pip and venv do as well.
-const REST: Duration = Duration::from_secs(600);
+/// After a failure, builds use pip for this many times as long as the failed installation took.
+const BACKOFF_FACTOR: u32 = 3;
 
 /// Longest time for the download of a Python: 40 MB.
 const PYTHON_INSTALL_TIMEOUT: Duration = Duration::from_secs(600);
@@ -28,6 +28,7 @@ const REACH: [&str; 4] = ["UV_PYTHON_", "SSL_CERT_", "_PROXY", "_proxy"];
 pub(crate) struct Tools {
     /// Where tools of the node's own are.
     pub(super) directory: PathBuf,
+    /// When to try again, and why the last installation failed.
     failed: Mutex<Option<(Instant, String)>>,
     /// Who installs a Python.
     installing: Mutex<()>,
@@ -56,16 +57,7 @@ impl Tools {
         wanted: &str,
         variables: &[(String, String)],
     ) -> Result<Python, String> {
-        let uv = match self.known(variables) {
-            Some(uv) => uv,
-            None => {
-                let any = python::find("", variables).await;
-                let any =
-                    any.map_err(|_none| "uv is not there, and cannot be installed".to_owned())?;
-                let settings = index::settings(&any, &index::of_node(), variables).await;
-                self.uv(&any, &[variables, &settings].concat()).await?
-            }
-        };
+        let uv = self.any_uv(variables).await?;
         let _installing = self.installing.lock().await;
         let wanted = if wanted.is_empty() { "3" } else { wanted };
         let find = ["python", "find", "--no-project", wanted];
@@ -80,6 +72,17 @@ impl Tools {
         let program = PathBuf::from(found.trim());
         let python = python::ask(&program, variables).await;
         python.ok_or_else(|| format!("{} does not answer", program.display()))
+    }
+
+    /// uv, which is installed with any Python of the node if necessary.
+    pub(super) async fn any_uv(&self, variables: &[(String, String)]) -> Result<PathBuf, String> {
+        if let Some(uv) = self.known(variables) {
+            return Ok(uv);
+        }
+        let any = python::find("", variables).await;
+        let any = any.map_err(|_none| "uv is not there, and cannot be installed".to_owned())?;
+        let settings = index::settings(&any, &index::of_node(), variables).await;
+        self.uv(&any, &[variables, &settings].concat()).await
     }
 
     async fn ask_uv(
@@ -169,11 +172,12 @@ impl Tools {
         if program.is_file() {
             return Ok(program);
         }
-        if let Some((at, why)) = &*failed
-            && at.elapsed() < REST
+        if let Some((retry_at, why)) = &*failed
+            && Instant::now() < *retry_at
         {
             return Err(why.clone());
         }
+        let began = Instant::now();
         match install(python, &own, variables).await {
             Ok(()) => {
                 tracing::info!(path = %program.display(), "uv is installed for building environments");
@@ -182,7 +186,10 @@ impl Tools {
             }
             Err(why) => {
                 tracing::warn!(why, "uv cannot be installed: environments are built by pip");
-                *failed = Some((Instant::now(), why.clone()));
+                *failed = Some((
+                    Instant::now() + began.elapsed() * BACKOFF_FACTOR,
+                    why.clone(),
+                ));
                 Err(why)
             }
         }

@@ -25,6 +25,7 @@ NEUTRAL_FLAGS = """--module -m --script -s --gui-script --no-env-file --locked -
     --compile-bytecode --no-cache -n --offline --quiet -q -qq --verbose -v -vv -vvv --no-progress --no-config --native-tls
     --system-certs --no-python-downloads --preview --active --no-sync --no-project --help -h""".split()
 EXCLUDING = "--no-extra --no-group --only-group --no-dev --only-dev --no-default-groups".split()
+ADDING = {"--with", "-w", "--with-editable", "--with-requirements"}
 PYTHON = ["--python", "-p"]
 # With these, uv does not use the project's environment.
 SCRIPT_FLAGS = {"--script", "-s", "--gui-script"}
@@ -96,6 +97,10 @@ class Command:
             starts.append((start / self.target).parent)
         found = (nearest(directory.resolve(), "pyproject.toml") for directory in starts)
         return list(dict.fromkeys(project for project in found if project))
+
+
+def say(notice: str) -> None:
+    print(f"muster: {notice}", file=sys.stderr, flush=True)
 
 
 def nearest(start: Path, name: str) -> Path | None:
@@ -177,7 +182,7 @@ def difference(uv: str, command: Command, locked: list[Path]) -> str:
     excluding = [name for name in command.options if name in EXCLUDING]
     excluding += [name for name in EXCLUDING_VARIABLES if os.environ.get(name)]
     if excluding and built - wanted:
-        print(f"muster: the job's environment also has the packages that {excluding[0]} leaves out", file=sys.stderr, flush=True)
+        say(f"the job's environment also has the packages that {excluding[0]} leaves out")
     return ""
 
 
@@ -202,11 +207,9 @@ def with_python_as_target(command: Command, arguments: list[str]) -> list[str]:
 
 
 def report_own(lacking: str, advice: str) -> None:
-    print(
-        f"muster: the job's environment was not built for {lacking}, so uv creates its own, which is neither cached nor "
-        f"listed by `muster show --packages`. {advice}",
-        file=sys.stderr,
-        flush=True,
+    say(
+        f"the job's environment was not built for {lacking}, so uv creates its own, which is neither cached nor "
+        f"listed by `muster show --packages`. {advice}"
     )
 
 
@@ -221,11 +224,17 @@ def main(arguments: list[str]) -> None:
     # The job may have chosen or created an environment itself.
     has_own = any(os.environ.get(name, sys.prefix) != sys.prefix for name in ("UV_PROJECT_ENVIRONMENT", "VIRTUAL_ENV"))
     has_own = has_own or any((project / ".venv/pyvenv.cfg").exists() for project in projects + locked)
+    added = sorted(ADDING & command.options.keys()) if command.verb == "run" else []
+    if added:
+        say(f"the packages of {added[0]} are not listed by `muster show --packages`, and a rerun may get other versions.")
+    if command.verb in ("add", "remove") and projects:
+        report_own(f"what `uv {command.verb}` changes", "To avoid this, run that command in your checkout.")
+        has_own = True
     metadata = command.script_metadata()
     if metadata is not None and is_built_for_script(command, metadata):
         os.execv(uv, [uv, *with_python_as_target(command, arguments)])
     elif metadata is not None:
-        report_own(f"the script {command.target}", "To fix its versions, run `uv lock --script`.")
+        report_own(f"the script {command.target}", "Only a lock from `uv lock --script` fixes its versions.")
         has_own = True
     elif not has_own and projects and command.uses_project():
         syncs = command.verb == "sync" or not ("--no-sync" in command.options or os.environ.get("UV_NO_SYNC") in ("1", "true"))

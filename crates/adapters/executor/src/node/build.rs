@@ -117,7 +117,14 @@ pub(super) async fn workspace_and_packages(
         blocking(move || workspace::materialize(&shared, &attempt.directory, &start))
     };
     let Some(spec) = &start.environment else {
-        return Ok((materialize().await?, None));
+        let mut workspace = materialize().await?;
+        if workspace.may_use_uv(start) {
+            let variables = shared.variables_for(workspace.confinement.account.as_ref());
+            let provide = async { Ok(shared.environments.uv_directory(&variables).await) };
+            let directory = unless_stopped(shared, attempt, requests, Box::pin(provide)).await?;
+            workspace.uv_directory = directory.as_deref().map(text);
+        }
+        return Ok((workspace, None));
     };
     let (say, lines) = mpsc::channel(LINES_WAITING);
     let notes = Notes::new(shared, attempt);

@@ -175,8 +175,10 @@ pub(super) fn prepare(
         mut confinement,
         plan,
         tool_variables,
+        uv_directory,
         ..
     } = workspace;
+    confinement.visible.extend(uv_directory.clone());
     if let Some(packages) = packages {
         let tools = [&packages.python_directory, &packages.uv_directory]
             .into_iter()
@@ -196,6 +198,10 @@ pub(super) fn prepare(
     );
     // First, so that the job's own variables replace them.
     order.variables.splice(..0, tool_variables);
+    let path = order.variables.iter_mut().find(|(name, _)| name == "PATH");
+    if let Some(((_, path), uv)) = path.zip(uv_directory) {
+        path.extend([":", &uv]);
+    }
     let root = plan.visible_root(directory);
     order
         .variables

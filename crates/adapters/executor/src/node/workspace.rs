@@ -29,6 +29,8 @@ pub(super) struct Workspace {
     pub(super) plan: WorkspacePlan,
     /// Where package managers keep the environments that they create.
     pub(super) tool_variables: Vec<(String, String)>,
+    /// Where the node has installed uv, for a job without an environment.
+    pub(super) uv_directory: Option<String>,
     /// A process without a private `/var/tmp` can mount the tree too.
     has_mount_point: bool,
     /// Paths from the root of the tree that an earlier attempt wrote.
@@ -64,6 +66,7 @@ pub(super) fn materialize(
         },
         confinement,
         tool_variables,
+        uv_directory: None,
         has_mount_point,
         restored: restored_paths(start),
     })
@@ -188,6 +191,17 @@ fn project_prefix(directory: &AttemptDirectory) -> PathBuf {
 }
 
 impl Workspace {
+    /// Whether the command names uv, or the code has a lock or script for it. An image brings its own programs.
+    pub(super) fn may_use_uv(&self, start: &StartAttempt) -> bool {
+        let command = start.wanted.spec.command.iter();
+        let mut words = command.flat_map(|word| word.split([' ', '\n', ';', '&', '|', '(']));
+        let has_lock =
+            (start.tree.as_ref()).is_some_and(|tree| tool_state::has_file(tree, "uv.lock"));
+        let has_script = (self.tool_variables.iter()).any(|(name, _)| name == tool_state::UV_CACHE);
+        self.confinement.container.is_none()
+            && (has_lock || has_script || words.any(|word| word == "uv" || word == "uvx"))
+    }
+
     pub(super) fn project_paths(&self, directory: &AttemptDirectory) -> ProjectPaths {
         ProjectPaths {
             work: directory.work(),

@@ -8,22 +8,23 @@ use std::path::Path;
 
 use types::{SourceTree, TreeEntry, TreeEntryKind};
 
+pub(crate) const UV_CACHE: &str = "UV_CACHE_DIR";
 /// Inline metadata (PEP 723) is at the top of a script, at most after a license or a docstring.
-const HEAD_BYTES: u64 = 16 << 10;
+const HEAD_BYTES: usize = 16 << 10;
 
 /// The variables that move those environments into `temporary`, for the tools that the code in `work` may use.
 /// uv can only move its whole cache, so other jobs keep theirs. Blocking.
 pub(crate) fn variables(tree: &SourceTree, work: &Path, temporary: &Path) -> Vec<(String, String)> {
     let SourceTree::V1 { entries, .. } = tree;
-    let has_file = |name: &str| {
-        let mut paths = entries.iter().map(|entry| &entry.path);
-        paths.any(|path| path.rsplit('/').next() == Some(name))
-    };
     let has_script = entries.iter().any(|entry| has_inline_metadata(entry, work));
     let tools = [
-        ("UV_CACHE_DIR", "uv", has_script),
-        ("POETRY_VIRTUALENVS_PATH", "poetry", has_file("poetry.lock")),
-        ("WORKON_HOME", "pipenv", has_file("Pipfile")),
+        (UV_CACHE, "uv", has_script),
+        (
+            "POETRY_VIRTUALENVS_PATH",
+            "poetry",
+            has_file(tree, "poetry.lock"),
+        ),
+        ("WORKON_HOME", "pipenv", has_file(tree, "Pipfile")),
     ];
     let used = tools.into_iter().filter(|(_, _, is_used)| *is_used);
     used.map(|(variable, tool, _)| {
@@ -36,6 +37,14 @@ pub(crate) fn variables(tree: &SourceTree, work: &Path, temporary: &Path) -> Vec
     .collect()
 }
 
+/// Whether any directory has a file of this name.
+pub(crate) fn has_file(tree: &SourceTree, name: &str) -> bool {
+    let SourceTree::V1 { entries, .. } = tree;
+    entries
+        .iter()
+        .any(|entry| entry.path.rsplit('/').next() == Some(name))
+}
+
 fn has_inline_metadata(entry: &TreeEntry, work: &Path) -> bool {
     let TreeEntryKind::File { executable, .. } = entry.kind else {
         return false;
@@ -43,8 +52,8 @@ fn has_inline_metadata(entry: &TreeEntry, work: &Path) -> bool {
     if !executable && !entry.path.ends_with(".py") {
         return false;
     }
-    let mut head = Vec::with_capacity(HEAD_BYTES as usize);
+    let mut head = Vec::with_capacity(HEAD_BYTES);
     let file = File::open(work.join(&entry.path));
-    let read = file.and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head));
+    let read = file.and_then(|file| file.take(HEAD_BYTES as u64).read_to_end(&mut head));
     read.is_ok() && String::from_utf8_lossy(&head).contains("# /// script")
 }

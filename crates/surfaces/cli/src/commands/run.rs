@@ -134,6 +134,7 @@ async fn store_environment(
         code: Code {
             scripts: source.map(scripts).unwrap_or_default(),
             command: arguments.command.clone(),
+            interpreter: None,
         },
         job_variables: (arguments.options.variables.iter())
             .map(|(name, _)| name.clone())

@@ -53,7 +53,7 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
 
 fn packages(view: &InstalledView, _look: &output::Look) -> String {
     if view.packages.is_empty() {
-        return "it ran with the packages of its machine, or has not started".to_owned();
+        return "no packages are listed: it has not started, or used only local packages or those of its node".to_owned();
     }
     let lines = view
         .packages

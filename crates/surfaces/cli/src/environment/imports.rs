@@ -17,6 +17,8 @@ pub(crate) struct Code {
     pub(crate) scripts: Vec<PathBuf>,
     /// The words of the command.
     pub(crate) command: Vec<String>,
+    /// The Python that runs it here, if that is not the one on `PATH`.
+    pub(crate) interpreter: Option<PathBuf>,
 }
 
 /// What it needs from outside.
@@ -163,6 +165,7 @@ mod tests {
         let train = "import os, torch.nn as nn\nfrom .near import x\n    from model.net import Net\nimport helper\n# import no\nfrom the start\nimport no data\n";
         let notebook = r#"{"cells":[{"source":["import pandas as pd\n","x = 1"]}]}"#;
         let code = Code {
+            interpreter: None,
             scripts: vec![
                 write("train.py", train),
                 write("helper.py", "import yaml"),

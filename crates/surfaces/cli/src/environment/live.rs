@@ -140,7 +140,7 @@ enum Way {
 
 /// All that the Python has that this shell would run.
 pub(super) fn capture(root: Option<&Path>) -> Result<Found, Error> {
-    describe(&ask(&BTreeSet::new())?, root)
+    describe(&ask(&BTreeSet::new(), None)?, root)
 }
 
 /// What the code needs of that: all of a virtual environment, which is made for it; of another Python the packages that it
@@ -152,7 +152,7 @@ pub(super) fn capture_needed(root: &Path, code: &Code) -> Result<Found, Error> {
             "the node's own: the code has no list of packages, and imports none",
         ));
     }
-    let Ok(mut live) = ask(&needs.all) else {
+    let Ok(mut live) = ask(&needs.all, code.interpreter.as_deref()) else {
         return Ok(Found::machine("the node's own: no Python is active here"));
     };
     let mut missing = live.missing.iter();
@@ -279,9 +279,13 @@ fn pytorch_index(version: &str) -> Option<String> {
 }
 
 /// Asks the Python that this shell would run.
-fn ask(modules: &BTreeSet<String>) -> Result<Live, Error> {
+fn ask(modules: &BTreeSet<String>, interpreter: Option<&Path>) -> Result<Live, Error> {
     let mut last = String::new();
-    for program in ["python3", "python"] {
+    for program in interpreter
+        .and_then(Path::to_str)
+        .into_iter()
+        .chain(["python3", "python"])
+    {
         let run = Command::new(program)
             .args(["-c", QUESTION])
             .args(modules)

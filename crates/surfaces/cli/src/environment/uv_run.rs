@@ -5,7 +5,7 @@ use std::path::Path;
 
 use types::{EnvironmentKind, EnvironmentSpecV1};
 
-use super::detect::{below, detect, upwards, with_python};
+use super::detect::{below, detect, upwards};
 use super::requirements::{joined, parent};
 use super::script::Script;
 use super::workspace::{PROJECT, default_groups, lock_of, only_in_venv};
@@ -31,15 +31,24 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
     if let Some((given, target)) = parsed.as_ref().filter(|_| !is_explicit)
         && let Some(script) = inline_script(options, root, given, target)
     {
-        let mut found = with_python(script.describe(root, given)?, options.active_python);
+        let mut found = script.describe(options, root, given)?;
         warn_of_variables(&mut found, options);
         return Ok(found);
     }
     let Some((given, _)) = parsed else {
         let mut found = detect(options, root)?;
-        warn_of_venv(&mut found, root, &[], None);
+        warn_of_venv(&mut found, root, None, None);
+        // Shell code such as `uv run train.py | tee log` needs uv even if nothing else has packages.
+        for words in command.iter().filter_map(|word| shlex::split(word)) {
+            if let Some((given, target)) = parse(&words).filter(|_| found.spec.is_none())
+                && let Some(script) = inline_script(options, root, &given, target)
+            {
+                return script.describe(options, root, &given);
+            }
+        }
         return Ok(found);
     };
+    let options = &with_own_venv(options, root);
     let applied = (!is_explicit).then(|| detect(&apply(options, root, &given)?, root));
     // uv reports what is wrong with its options when the job runs.
     let mut found = match applied {
@@ -59,7 +68,13 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
         .iter()
         .any(|(name, _)| ["--project", "--directory"].contains(name));
     let script = script_of(options).filter(|_| !names_project);
-    warn_of_venv(&mut found, root, &given, script.as_deref());
+    let is_synced = given.iter().all(|(name, _)| *name != "--no-sync");
+    warn_of_venv(
+        &mut found,
+        root,
+        Some((&given, is_synced)),
+        script.as_deref(),
+    );
     warn_of_variables(&mut found, options);
     if options.file.is_some() {
         warn_of_replaced_project(&mut found, options);
@@ -74,6 +89,18 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
         found.warnings.push(warning.to_owned());
     }
     Ok(found)
+}
+
+/// Without a project or an active environment, `uv run` uses the nearest `.venv`.
+fn with_own_venv(options: &EnvironmentOptions, root: &Path) -> EnvironmentOptions {
+    let mut own = options.clone();
+    let start = root.join(&options.working_directory);
+    let mut candidates = start
+        .ancestors()
+        .map(|above| above.join(".venv/bin/python"));
+    own.code.interpreter =
+        candidates.find(|python| std::env::var_os("VIRTUAL_ENV").is_none() && python.is_file());
+    own
 }
 
 fn warn_of_variables(found: &mut Found, options: &EnvironmentOptions) {
@@ -145,7 +172,14 @@ fn script_of(options: &EnvironmentOptions) -> Option<String> {
 }
 
 /// Names what only the checkout's `.venv` has: that of the script's project if there is one, else that of the chosen lock.
-fn warn_of_venv(found: &mut Found, root: &Path, given: &[(&str, &str)], script: Option<&str>) {
+/// `of_uv` has the options of the command's `uv run`, and whether that synchronizes the `.venv`.
+fn warn_of_venv(
+    found: &mut Found,
+    root: &Path,
+    of_uv: Option<(&[(&str, &str)], bool)>,
+    script: Option<&str>,
+) {
+    let (given, is_synced) = of_uv.unwrap_or_default();
     let Some(spec) = found
         .spec
         .as_ref()
@@ -183,11 +217,11 @@ fn warn_of_venv(found: &mut Found, root: &Path, given: &[(&str, &str)], script: 
         selection.extend(spec.extras.iter().map(|name| format!("--extra={name}")));
         selection.extend(spec.groups.iter().map(|name| format!("--group={name}")));
     }
-    let mut names = only_in_venv(root, directory, &selection);
+    let mut names = only_in_venv(root, directory, &selection, is_synced);
     names.truncate(5);
     if !names.is_empty() {
         found.warnings.push(format!(
-            "your .venv has packages that the job does not get, such as {}: if it needs them, select them with uv's --extra or --group, or with --env-extra",
+            "your .venv has packages or versions that the job does not get, such as {}: if it needs them, lock them, and select them with uv's --extra or --group, or with --env-extra",
             names.join(", ")
         ));
     }

@@ -207,7 +207,12 @@ pub(super) fn is_outdated(directory: &Path) -> bool {
 
 /// The packages that the `.venv` of the project in `directory` has beyond those that uv's `selection` options give. `uv run` leaves
 /// them there, so the code may rely on them.
-pub(super) fn only_in_venv(root: &Path, directory: &str, selection: &[String]) -> Vec<String> {
+pub(super) fn only_in_venv(
+    root: &Path,
+    directory: &str,
+    selection: &[String],
+    is_synced: bool,
+) -> Vec<String> {
     if !lock_of(root, directory).is_some_and(|above| root.join(above).join(".venv").is_dir()) {
         return Vec::new();
     }
@@ -232,8 +237,9 @@ pub(super) fn only_in_venv(root: &Path, directory: &str, selection: &[String]) -
             .lines()
             .filter_map(move |line| line.strip_prefix(sign)?.split(['=', ' ']).next())
     };
-    // uv replaces an outdated package in the checkout too.
-    let removed = changes(" - ").filter(|name| changes(" + ").all(|added| added != *name));
+    // `uv run` replaces an outdated package in the checkout too.
+    let removed =
+        changes(" - ").filter(|name| !is_synced || changes(" + ").all(|added| added != *name));
     removed.map(str::to_owned).collect()
 }
 
@@ -264,7 +270,12 @@ pub(super) fn build_settings(mut settings: toml::Table) -> toml::Table {
 
 /// The minor version of Python in the `.venv` of `directory`, which uv keeps using.
 pub(super) fn venv_python(directory: &Path) -> Option<String> {
-    let config = formats::text::read(&directory.join(".venv/pyvenv.cfg")).ok()?; // Often absent.
+    python_of(&directory.join(".venv"))
+}
+
+/// The minor version of Python in a virtual environment.
+pub(super) fn python_of(environment: &Path) -> Option<String> {
+    let config = formats::text::read(&environment.join("pyvenv.cfg")).ok()?; // Often absent.
     let version = config.lines().find_map(|line| {
         let (name, value) = line.split_once('=')?;
         ["version", "version_info"]
