@@ -195,7 +195,7 @@ for step in (1, 2):
     pathlib.Path(f"plots/{step}.png").write_text(f"plot {step}")
     print(f"artifact: plots/{step}.png step={step} caption=loss by epoch", flush=True)
 print(json.dumps({"name": "sample", "text": "Once upon a time", "step": 2}))
-print(json.dumps({"name": "wrong", "table": [["cat", 3], ["dog", 1]]}))
+print(json.dumps({"name": "wrong", "table": [["cat", 2**64 + 1], ["dog", float("nan")]]}))
 print("artifact: " + str(pathlib.Path("plots/1.png").absolute()))
 print("artifact: none.png")
 print("artifact: ../../order")
@@ -237,7 +237,10 @@ fn a_program_names_and_prints_artifacts_on_standard_output() {
     for (path, content) in [
         ("plots/1.png", "plot 1"),
         ("sample/2.txt", "Once upon a time"),
-        ("wrong.json", "[[\"cat\",3],[\"dog\",1]]"),
+        (
+            "wrong.json",
+            r#"[["cat", 18446744073709551617], ["dog", NaN]]"#,
+        ),
     ] {
         let path = to.join("artifacts").join(path);
         assert_eq!(fs::read_to_string(path).unwrap(), content);

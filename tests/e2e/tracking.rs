@@ -9,6 +9,7 @@ mod model;
 mod runs;
 mod search;
 mod space;
+mod unseen;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -113,6 +113,13 @@ fn widen(value: f32) -> f64 {
     value.to_string().parse().unwrap_or(f64::from(value))
 }
 
+/// The footer is a rotated CRC-32C plus a constant, or zero from a writer that computes none.
+fn has_checksum(record: &[u8], footer: [u8; 4]) -> bool {
+    let stored = u32::from_le_bytes(footer);
+    let crc = stored.wrapping_sub(0xa282_ead8).rotate_left(15);
+    stored == 0 || u64::from(crc) == crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, record)
+}
+
 /// A logged value.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Scalar {
@@ -150,6 +157,8 @@ pub struct Batch {
     pub items: Vec<Item>,
     /// How many records were larger than [`MAX_RECORD_BYTES`].
     pub oversized: usize,
+    /// How many records had a wrong checksum or were malformed.
+    pub damaged: usize,
     /// What else they hold, by the name of its plugin or else its tag.
     pub unread: BTreeSet<String>,
     /// The writer asks to discard what was logged from this step on, before the batch's own values.
@@ -162,7 +171,7 @@ impl Batch {
     pub const fn is_empty(&self) -> bool {
         self.scalars.is_empty()
             && self.items.is_empty()
-            && self.oversized == 0
+            && self.oversized + self.damaged == 0
             && self.purge_step.is_none()
     }
 }
@@ -212,9 +221,13 @@ impl EventReader {
             } else {
                 record.clear();
                 file.by_ref().take(length).read_to_end(&mut record)?;
-                file.seek_relative(FOOTER_BYTES.cast_signed())?;
+                let mut footer = [0; 4];
+                file.read_exact(&mut footer)?;
                 let known = batch.items.len();
-                self.collect(&record, &mut batch);
+                match Event::decode(record.as_slice()) {
+                    Ok(event) if has_checksum(&record, footer) => self.collect(event, &mut batch),
+                    Ok(_) | Err(_) => batch.damaged += 1,
+                }
                 content_bytes += batch.items[known..]
                     .iter()
                     .map(|item| item.content.len())
@@ -225,10 +238,7 @@ impl EventReader {
         Ok(batch)
     }
 
-    fn collect(&mut self, record: &[u8], batch: &mut Batch) {
-        let Ok(event) = Event::decode(record) else {
-            return;
-        };
+    fn collect(&mut self, event: Event, batch: &mut Batch) {
         if event
             .session
             .is_some_and(|session| session.status == SESSION_START)

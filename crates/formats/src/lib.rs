@@ -1,5 +1,6 @@
 //! Readers for the files and patterns that users bring. Each format has one reader, shared by every crate that needs it.
 
+pub mod archive;
 pub mod events;
 pub mod metric_pattern;
 pub mod path_pattern;

@@ -8,6 +8,7 @@ import time
 import urllib.error
 import urllib.parse
 import urllib.request
+import zipfile
 
 opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
@@ -43,6 +44,15 @@ run = os.environ["MUSTER_EXPERIMENT_ID"]
 for kind, *given in attempts[number - 1]:
     if kind == "start":
         run = mlflow("create", experiment_id="0", run_name=given[0])["run"]["info"]["run_id"]
+    elif kind == "use":
+        run = given[0]
+    elif kind == "model":
+        model = post("/api/2.0/mlflow/logged-models", {"experiment_id": "0", "name": "m"})["model"]["info"]["model_id"]
+        post(f"/api/2.0/mlflow-artifacts/artifacts/0/models/{model}/artifacts/model.pt", time.time(), "PUT")
+    elif kind == "skops":
+        with zipfile.ZipFile("model.skops", "w") as archive:
+            archive.writestr(f"{time.time_ns()}.npy", given[0])
+            archive.writestr("schema.json", str(time.time_ns()))
     elif kind == "finish":
         mlflow("update", run_id=run, status="FINISHED")
     elif kind == "param":

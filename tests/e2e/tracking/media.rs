@@ -55,6 +55,16 @@ fn a_resume_replaces_the_steps_that_it_repeats_whatever_their_source() {
     ];
     assert_eq!(listed(&node, &id, &[]), expected);
     assert_eq!(listed(&node, &id, &["--attempt", "1"]).len(), 10);
+    for (attempt, uploads) in [("1", [true, false]), ("2", [false, true])] {
+        let files = node
+            .muster(&["get", &id, "--list", "--attempt", attempt])
+            .success();
+        assert_eq!(
+            ["a.mp4", "b.mp4"].map(|name| files.contains(name)),
+            uploads,
+            "{files}"
+        );
+    }
     let plots = Client::of(&node).post("/v2.23/events.get_task_plots", &json!({"task": id}));
     assert_eq!(plots["data"]["plots"][0]["plot_str"], "b");
 
@@ -148,6 +158,7 @@ fn verify_compares_media_or_names_them_as_left_out() {
             0,
             "all 3 metrics and outputs are the same, bit by bit",
         ),
+        ("rounded", 3, "loss (TensorBoard) is different"),
         ("histogram", 3, "histogram weights is different"),
         ("image", 0, "not shown to be the same: image mask"),
         (
@@ -157,10 +168,7 @@ fn verify_compares_media_or_names_them_as_left_out() {
         ),
     ] {
         let (got, verdict) = verify(&run(kind));
-        assert!(
-            got == code && verdict.ends_with(end),
-            "{kind}: {verdict}"
-        );
+        assert!(got == code && verdict.ends_with(end), "{kind}: {verdict}");
     }
     let [first, second] =
         ["a", "b"].map(|figure| finished_job(&node, &[], &json!([[["plot", 1, figure]]])));
@@ -170,4 +178,43 @@ fn verify_compares_media_or_names_them_as_left_out() {
 
     let logs = node.muster(&["logs", &run("purge")]);
     assert!(logs.err.contains("purge_step=2"), "{logs:?}");
+    let damaged = run("damaged");
+    let logs = node.muster(&["logs", &damaged]);
+    assert!(logs.err.contains("skipped damaged entries"), "{logs:?}");
+    assert!(
+        !node
+            .muster(&["metrics", &damaged])
+            .success()
+            .contains("lost")
+    );
+}
+
+#[test]
+fn a_renamed_log_directory_is_read_once() {
+    let Ok(clients) = std::env::var("E2E_CLIENTS") else {
+        return say_skipped("E2E_CLIENTS names no virtual environment with tensorboardX");
+    };
+    let lab = Lab::new();
+    let node = lab.one();
+    let python = format!("{clients}/bin/python");
+    let signal = lab.path().join("rename");
+    let script = include_str!("summaries.py");
+    let renamed = node.submit(&[
+        "--",
+        &python,
+        "-c",
+        script,
+        "renamed",
+        signal.to_str().unwrap(),
+    ]);
+    wait_until(PATIENCE, "the image is recorded", || {
+        node.muster(&["media", &renamed])
+            .out
+            .contains("mask")
+            .then_some(())
+    });
+    std::fs::write(signal, "").unwrap();
+    node.wait_end(&renamed);
+    assert_eq!(super::steps(&node, &renamed, "loss"), [0, 1, 2, 3]);
+    assert_eq!(listed(&node, &renamed, &["--kind", "histogram"]).len(), 1);
 }

@@ -43,6 +43,21 @@ impl Plan {
         Self::of_lineage(survey, timeline, false)
     }
 
+    /// The result as it would be without clients: their points hide printed ones of the same name.
+    #[must_use]
+    pub fn result_without_clients(survey: &Survey, timeline: &Timeline) -> Self {
+        let of_job = lineage(survey, timeline, false);
+        Self::of(survey, |stream| {
+            stream.source != Source::Client && of_job.contains(&stream.attempt)
+        })
+    }
+
+    /// Where a metric comes from.
+    #[must_use]
+    pub fn source(&self, name: &str) -> Option<Source> {
+        Some(self.0.get(name)?.first()?.0.source)
+    }
+
     /// What one attempt recorded.
     #[must_use]
     pub fn attempt(survey: &Survey, number: u32) -> Self {

@@ -305,6 +305,8 @@ impl Entity {
     pub const REPLACED: &str = "replaced";
     /// Attribute: present once a result was changed after the run's end.
     pub const EDITED: &str = "edited";
+    /// Prefix of a job's attributes that name the runs to which it logged, other than its own and its children.
+    pub const LOGGED_TO: &str = "logged_to/";
     /// Attribute: why it has its status.
     pub const REASON: &str = "reason";
 

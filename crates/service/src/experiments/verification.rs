@@ -1,6 +1,7 @@
 //! Whether a repetition of an experiment came to the same: what both left is read, judged, and signed by this node, so that
 //! the answer can be kept and checked anywhere.
 
+mod archives;
 mod files;
 mod judge;
 mod media;
@@ -11,15 +12,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::verification::{VERSION, signed_bytes};
 use api::{
-    Attestation, Difference, FactsView, SignedVerification, Verification, VerifiedOutput,
-    VerifiedRun,
+    Attestation, Difference, FactsView, SignedVerification, Verification, VerifiedMetric,
+    VerifiedOutput, VerifiedRun,
 };
 use signature::to_hex;
 use state_machine::{Attempt, Experiment, ExperimentPhase};
 use types::{Environment, NodeId};
 
 use self::files::{leave_out_incidental, pair_by_pattern};
-use self::judge::{LEFT_OUT, Limits, metrics, outputs, verdict};
+use self::judge::{LEFT_OUT, Limits, hidden_metrics, metrics, outputs, verdict};
+use self::results::Results;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, now};
 use crate::rpc::call::ReadOptions;
@@ -66,24 +68,8 @@ impl Handle {
             );
         }
         let (first, second) = (last_attempt(&original)?, last_attempt(&repeat)?);
-        let (mut one, mut other) = (
-            self.results(caller, &original).await?,
-            self.results(caller, &repeat).await?,
-        );
-        self.replace_event_files(&mut one).await?;
-        self.replace_event_files(&mut other).await?;
-        pair_by_pattern(&mut one.files, &mut other.files);
-        let metrics = metrics(&one.points, &other.points, &limits);
-        let mut outputs = outputs(&one.files, &other.files, &limits);
-        leave_out_incidental(&original.spec, &mut outputs);
-        self.compare_tables(&original.spec, &mut outputs).await?;
-        outputs.extend(media::judged(&one.media, &other.media, &limits));
-        let left_out: BTreeSet<_> = one.left_out.into_iter().chain(other.left_out).collect();
-        outputs.extend(left_out.into_iter().map(|path| VerifiedOutput {
-            path,
-            verdict: LEFT_OUT.to_owned(),
-            ..VerifiedOutput::default()
-        }));
+        let (metrics, outputs) =
+            Box::pin(self.judge(caller, (&original, &repeat), &limits)).await?;
         let end = different_end(&original, &repeat);
         let (verdict, summary) = verdict(end.as_ref(), &metrics, &outputs);
         let runs = (
@@ -119,6 +105,36 @@ impl Handle {
                 signature: to_hex(&signature),
             },
         })
+    }
+
+    async fn judge(
+        &self,
+        caller: &Caller,
+        (original, repeat): (&Experiment, &Experiment),
+        limits: &Limits,
+    ) -> Result<(Vec<VerifiedMetric>, Vec<VerifiedOutput>), ServiceError> {
+        let mut one = self.results(caller, original, &Results::default()).await?;
+        let mut other = self.results(caller, repeat, &one).await?;
+        for (results, job) in [(&mut one, original), (&mut other, repeat)] {
+            self.replace_event_files(results, job.attempts.len() > 1)
+                .await?;
+        }
+        pair_by_pattern(&mut one.files, &mut other.files);
+        let mut metrics = metrics(&one.points, &other.points, limits);
+        metrics.extend(hidden_metrics(&one.hidden, &other.hidden, limits));
+        let mut outputs = outputs(&one.files, &other.files, limits);
+        leave_out_incidental(&original.spec, &mut outputs);
+        self.compare_tables(&original.spec, &mut outputs).await?;
+        self.compare_archives(&mut outputs).await?;
+        outputs.extend(media::judged(&one.media, &other.media, limits));
+        let left_out = [one.other_parameters(&other), one.left_out, other.left_out];
+        let left_out: BTreeSet<_> = left_out.into_iter().flatten().collect();
+        outputs.extend(left_out.into_iter().map(|path| VerifiedOutput {
+            path,
+            verdict: LEFT_OUT.to_owned(),
+            ..VerifiedOutput::default()
+        }));
+        Ok((metrics, outputs))
     }
 
     async fn run_of(

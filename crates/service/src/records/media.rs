@@ -192,7 +192,6 @@ impl Handle {
             recorded: BTreeSet::new(),
             items: BTreeMap::new(),
         };
-        // Uploads are listed only with the last attempt.
         for attempt in BTreeSet::from([None, options.attempt]) {
             let wanted = OutputOptions {
                 attempt,

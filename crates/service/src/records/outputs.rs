@@ -2,8 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ::tracking::query::{Field, Query};
-use ::tracking::{Entity, File, Kind, Part};
+use ::tracking::{File, Part};
 use api::{OutputView, OutputsView};
 use bytes::Bytes;
 use executor::{Left, LeftEntry, LeftKind};
@@ -198,23 +197,35 @@ impl Handle {
         id: &str,
         options: OutputOptions,
     ) -> Result<OutputsView, ServiceError> {
+        self.outputs_with(caller, id, options, options.attempt)
+            .await
+    }
+
+    /// With the uploads of `uploader`, or of all attempts.
+    pub(crate) async fn outputs_with(
+        &self,
+        caller: &Caller,
+        id: &str,
+        options: OutputOptions,
+        uploader: Option<u32>,
+    ) -> Result<OutputsView, ServiceError> {
         let read = ReadOptions {
             stale: options.stale,
             min_index: 0,
         };
         let subject = self
-            .subject(caller, id, vec![Part::Files(String::new())], read)
+            .subject(
+                caller,
+                id,
+                vec![Part::Files(String::new()), Part::Events],
+                read,
+            )
             .await?;
-        // A later upload replaces an earlier one, so they belong to no earlier attempt.
         let last = subject
             .experiment
             .as_ref()
             .and_then(|one| Some(one.attempts.last()?.token.attempt));
-        let is_last = options.attempt.is_none() || options.attempt == last.or(Some(1));
-        let mut uploaded = match subject.entity.filter(|_| is_last) {
-            Some(entity) => self.uploaded_files(caller, entity).await?,
-            None => Vec::new(),
-        };
+        let mut uploaded = Box::pin(self.uploads(caller, &subject, uploader)).await?;
         let kept = match &subject.experiment {
             Some(experiment) => self.kept_outputs(experiment, options.attempt).await,
             None => Err(ServiceError::new(
@@ -267,39 +278,6 @@ impl Handle {
                 .sort_by(|one, other| (one.rank, &one.path).cmp(&(other.rank, &other.path)));
         }
         Ok(view)
-    }
-
-    /// The files that tracking clients uploaded for a run, with those of its models below `models/<id>/`.
-    async fn uploaded_files(
-        &self,
-        caller: &Caller,
-        run: Entity,
-    ) -> Result<Vec<OutputView>, ServiceError> {
-        let query = Query::all(Kind::Model, vec![Field::Parent.equals(run.id)])
-            .with(vec![Part::Files(String::new())]);
-        let models = self
-            .ask_page(caller, TrackingRequest::Search(query))
-            .await?
-            .entities;
-        let of_models = models.into_iter().flat_map(|model| {
-            let files = model.files.into_iter();
-            files.map(move |(path, file)| {
-                (
-                    format!(
-                        "models/{}/{}",
-                        model.id,
-                        path.strip_prefix("artifacts/").unwrap_or(&path)
-                    ),
-                    file,
-                )
-            })
-        });
-        Ok(run
-            .files
-            .into_iter()
-            .chain(of_models)
-            .map(file_view)
-            .collect())
     }
 
     pub(crate) async fn kept_outputs(
@@ -369,7 +347,7 @@ impl Handle {
     }
 }
 
-fn file_view((path, file): (String, File)) -> OutputView {
+pub(super) fn file_view((path, file): (String, File)) -> OutputView {
     let kind = TreeEntryKind::File {
         hash: file.hash,
         bytes: file.bytes,

@@ -50,7 +50,8 @@ fn covers(uri: &str, id: Id, path: &str) -> bool {
         std::path::Path::new(path),
     );
     let inner = |path| std::path::Path::strip_prefix(path, "artifacts").unwrap_or(path);
-    path.starts_with(named) || inner(path).starts_with(inner(named))
+    // muster's own URIs have the whole path.
+    path.starts_with(named) || !uri.starts_with("muster:/") && inner(path).starts_with(inner(named))
 }
 
 impl Handle {

@@ -233,6 +233,14 @@ impl Run<'_> {
         self.plan = Plan::result_of_job(&self.survey, &self.timeline);
     }
 
+    pub(crate) fn without_clients(&mut self) {
+        self.plan = Plan::result_without_clients(&self.survey, &self.timeline);
+    }
+
+    pub(crate) fn source(&self, name: &str) -> Option<Source> {
+        self.plan.source(name)
+    }
+
     pub(crate) fn has(&self, name: &str) -> bool {
         self.plan.has(name)
     }

@@ -140,6 +140,29 @@ impl Tracker {
         Ok(true)
     }
 
+    /// Notes that the job logs to this run, or to the run of this model, so that a verification can name it.
+    pub(super) async fn note_other_run(&self, entity: &Entity) -> Result<(), ServiceError> {
+        let run = if entity.kind == Kind::Model {
+            entity.parent
+        } else {
+            Some(entity.id)
+        };
+        let is_other = |job: &Id| entity.parent != Some(*job) && entity.execution != Some(*job);
+        let (Some(job), Some(run)) = (self.job().filter(is_other), run) else {
+            return Ok(());
+        };
+        let name = format!("{}{run}", Entity::LOGGED_TO);
+        let note = |own: &Entity| {
+            Ok::<_, ServiceError>(Vec::from_iter(
+                (!own.attributes.contains_key(&name)).then(|| Edit::attribute(&name, "")),
+            ))
+        };
+        let parts = vec![Part::Attributes(name.clone())];
+        Box::pin(self.update(Kind::Run, &job.to_string(), parts, note))
+            .await
+            .map(drop)
+    }
+
     /// Notes in `edits` that the job has finished its own run.
     pub(super) fn note_finish(&self, id: Id, edits: &mut Vec<Edit>) {
         if self.job() == Some(id) && edits.contains(&Edit::Status(Status::Finished)) {

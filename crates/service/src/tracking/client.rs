@@ -225,6 +225,7 @@ impl Tracker {
         let entity = entity.filter(|entity| matches!(entity.kind, Kind::Run | Kind::Model));
         let entity = entity.ok_or_else(|| unknown_entity(Kind::Run, &id.to_string()))?;
         may_edit(self.user(), self.caller.role, &entity, &[])?;
+        self.note_other_run(&entity).await?;
         let stored = self.handle.inner.blobs.put_stream(None, content).await;
         let (hash, bytes) = stored.map_err(|error| blob_error(&error))?;
         self.handle.copy_to_storage(&hash, &[hash]).await?;

@@ -19,7 +19,7 @@ use crate::tracking::review::joined;
     reason = "the type lists the errors, which are the same for all methods"
 )]
 impl Tracker {
-    /// Stores events. Points and figures for a run that has ended are audited first.
+    /// Stores events. Those for a run that has ended are audited first.
     pub async fn append(&self, id: Id, events: &[Event]) -> Result<(), ServiceError> {
         if !events.is_empty() {
             events
@@ -50,32 +50,33 @@ impl Tracker {
         let Some(run) = self.handle.entity(id, Vec::new()).await? else {
             return Ok(None);
         };
+        self.note_other_run(&run).await?;
         let is_over = match run.execution {
             Some(execution) if self.job() == Some(execution) => return Ok(Some(true)),
             Some(execution) => {
                 let (text, read) = (execution.to_string(), ReadOptions::default());
-                run.status.is_final()
-                    && !self
-                        .handle
-                        .record(&self.caller, &text, read)
-                        .await?
-                        .is_live()
+                let job = self.handle.record(&self.caller, &text, read).await?;
+                !job.is_live()
             }
             None if run.parent.is_some() && run.parent == self.job() => return Ok(Some(false)),
             None if run.kind == Kind::Run && run.status.is_final() => true,
             None => return Ok(Some(false)),
         };
-        if is_over
-            && events
-                .iter()
-                .any(|event| !matches!(event, Event::Console(..)))
-        {
+        // A job's console is the one that muster recorded, so nobody sees what a client adds.
+        let has_results = events
+            .iter()
+            .any(|event| !matches!(event, Event::Console(..)));
+        if is_over && (has_results || run.execution.is_none()) {
             let before = self
                 .get(Kind::Run, &id.to_string(), vec![Part::Metrics])
                 .await?;
-            let description = Edit::attribute(Entity::REPLACED, describe_late(&before, events));
-            self.edit(id, vec![description, Edit::attribute(Entity::EDITED, "")])
-                .await?;
+            let mut edits = vec![Edit::attribute(
+                Entity::REPLACED,
+                describe_late(&before, events),
+            )];
+            // Clients send their last lines after the end.
+            edits.extend(has_results.then(|| Edit::attribute(Entity::EDITED, "")));
+            self.edit(id, edits).await?;
         }
         Ok(None)
     }
@@ -220,7 +221,7 @@ fn describe_late(run: &Entity, events: &[Event]) -> String {
                     figure.title, figure.series, figure.step
                 ));
             }
-            Event::Console(..) => {}
+            Event::Console(_, text) => figures.push(format!("console: {} bytes added", text.len())),
         }
     }
     let last =

@@ -16,6 +16,19 @@ const LOGGED: &str = "logged/";
 const MAX_VALUE_CHARACTERS: usize = 200;
 const MAX_DESCRIPTION_BYTES: usize = 16 << 10;
 
+/// Prefixes of the attributes of a run that say what it ran or produced.
+const RECORDED: [&str; 5] = [
+    Entity::SCRIPT,
+    "clearml/configuration/",
+    "clearml/artifacts/",
+    "clearml/fields/container",
+    "clearml/fields/models",
+];
+
+fn is_recorded(attribute: &str) -> bool {
+    RECORDED.iter().any(|prefix| attribute.starts_with(prefix))
+}
+
 /// An entity before a change.
 pub(super) struct Before {
     pub(super) entity: Entity,
@@ -85,7 +98,8 @@ impl Handle {
         let is_described =
             (is_registry || before.has_history()) && !edits.iter().all(Edit::is_bookkeeping);
         if is_described {
-            let mut parts = if is_registry {
+            let has_recorded = |edit: &Edit| matches!(edit, Edit::Set(Section::Attribute, name, _) if is_recorded(name));
+            let mut parts = if is_registry || edits.iter().any(has_recorded) {
                 Part::metadata()
             } else {
                 vec![Part::Parameters, Part::Tags]
@@ -269,6 +283,7 @@ fn attribute_title(entity: &Entity, name: &str) -> String {
 fn describe(before: &Before, edit: &Edit) -> Option<(String, bool)> {
     let entity = &before.entity;
     let is_settled = before.is_over() || entity.kind != Kind::Run;
+    let has_ended_before = is_settled || entity.attributes.contains_key(Entity::EDITED);
     // While a run goes on, new values are its record, and only replacements are changes.
     let change = |what: String, old: Option<&String>, new: Option<&String>| {
         (old != new && (is_settled || old.is_some()))
@@ -296,15 +311,9 @@ fn describe(before: &Before, edit: &Edit) -> Option<(String, bool)> {
                 && entity.status != Status::Queued
                 && (is_settled || new.is_final()) =>
         {
-            (
-                format!(
-                    "status: {} -> {}, with the last values [{}]",
-                    entity.status.word(),
-                    new.word(),
-                    last_values(entity)
-                ),
-                true,
-            )
+            let (old, new, values) = (entity.status.word(), new.word(), last_values(entity));
+            let text = format!("status: {old} -> {new}, with the last values [{values}]");
+            (text, true)
         }
         Edit::Ended(Some(new)) if before.is_over() => {
             let [old, new] = [entity.ended, Some(*new)].map(|at| at.map(|at| at.0.to_string()));
@@ -314,23 +323,25 @@ fn describe(before: &Before, edit: &Edit) -> Option<(String, bool)> {
             )
         }
         Edit::ClearEvents => (format!("cleared [{}]", last_values(entity)), true),
-        Edit::Set(Section::Tag, name, new) if is_settled => (
+        Edit::Set(Section::Tag, name, new) if has_ended_before => (
             change(format!("tag {name}"), entity.tags.get(name), new.as_ref())?,
             false,
         ),
-        Edit::Name(new) if is_settled => (
+        Edit::Name(new) if has_ended_before => (
             change("name".to_owned(), Some(&entity.name), Some(new))?,
             false,
         ),
-        Edit::Notes(new) if is_settled => (
+        Edit::Notes(new) if has_ended_before => (
             change("notes".to_owned(), Some(&entity.notes), Some(new))?,
             false,
         ),
-        Edit::Set(Section::Attribute, name, new) if entity.kind != Kind::Run => {
+        Edit::Set(Section::Attribute, name, new)
+            if entity.kind != Kind::Run || has_ended_before && is_recorded(name) =>
+        {
             let what = attribute_title(entity, name);
             (
                 change(what, entity.attributes.get(name), new.as_ref())?,
-                false,
+                entity.kind == Kind::Run,
             )
         }
         _ => return None,

@@ -151,7 +151,9 @@ async fn create(tracker: &Tracker, input: Input<'_>) -> Result<Id, Error> {
         Edit::Parent(
             input
                 .text("source_run_id")
-                .and_then(|id| id.parse().into_iter().next()),
+                .and_then(|id| id.parse().into_iter().next())
+                // A job's model is among its outputs also without an active run.
+                .or(tracker.job()),
         ),
         Edit::Status(Status::Running),
         Edit::attribute(Entity::CLIENT, "mlflow"),
@@ -169,5 +171,14 @@ async fn create(tracker: &Tracker, input: Input<'_>) -> Result<Id, Error> {
     );
     edits.extend(input.edits("params", Section::Parameter)?);
     edits.extend(input.edits("tags", Section::Tag)?);
+    // Readers look for models only if the job has tracked data.
+    if let Some(job) = tracker
+        .job()
+        .filter(|job| edits.contains(&Edit::Parent(Some(*job))))
+    {
+        tracker
+            .edit(job, vec![Edit::attribute("mlflow/has_models", "")])
+            .await?;
+    }
     Ok(tracker.create(Kind::Model, edits).await?)
 }

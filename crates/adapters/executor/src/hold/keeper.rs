@@ -5,6 +5,7 @@ use std::io::{Seek as _, Write as _};
 use std::path::Path;
 use std::sync::mpsc::{Receiver, Sender, SyncSender, TrySendError, channel, sync_channel};
 use std::thread::{Builder, JoinHandle};
+use std::time::SystemTime;
 
 use serde_json::Value;
 use types::{BlobHash, Media};
@@ -29,7 +30,7 @@ pub(super) struct Keeper {
 
 #[derive(Debug)]
 struct Running {
-    orders: SyncSender<Printed>,
+    orders: SyncSender<(Printed, SystemTime)>,
     /// Each artifact, or why it was not kept.
     outcomes: Receiver<Result<Media, String>>,
     thread: JoinHandle<()>,
@@ -58,7 +59,7 @@ impl Keeper {
         };
         running
             .orders
-            .try_send(printed)
+            .try_send((printed, SystemTime::now()))
             .map_err(|error| match error {
                 TrySendError::Full(_) => left_out(&name, &"too many at a time"),
                 TrySendError::Disconnected(_) => left_out(&name, &"the copying thread has stopped"),
@@ -110,11 +111,22 @@ fn start(directory: &AttemptDirectory, below: &str) -> std::io::Result<Running> 
 fn work(
     directory: &AttemptDirectory,
     below: &str,
-    to_do: &Receiver<Printed>,
+    to_do: &Receiver<(Printed, SystemTime)>,
     say: &Sender<Result<Media, String>>,
 ) {
-    for printed in to_do {
+    for (printed, named_at) in to_do {
         let kept = keep(directory, below, &printed);
+        let modified = std::fs::metadata(directory.work().join(below).join(&printed.name))
+            .and_then(|file| file.modified());
+        let is_rewritten =
+            kept.is_ok() && printed.content.is_none() && modified.is_ok_and(|at| at > named_at);
+        let warning = format!(
+            "warning: {:?} changed after the line that named it, so the artifact may have later content: give each step its own file",
+            printed.name
+        );
+        if is_rewritten && say.send(Err(warning)).is_err() {
+            return;
+        }
         if say
             .send(kept.map_err(|why| left_out(&printed.name, &why)))
             .is_err()

@@ -46,8 +46,11 @@ pub(super) fn parse(line: &str) -> Option<Printed> {
     (!path.is_empty()).then(|| Printed::file(path, step, caption))
 }
 
-/// The artifact that an object names or holds.
-pub(super) fn of_object(object: &Map<String, Value>) -> Option<Printed> {
+/// The artifact that an object names or holds. `printed_table` gives its table as it was printed.
+pub(super) fn of_object(
+    object: &Map<String, Value>,
+    printed_table: impl FnOnce() -> Option<String>,
+) -> Option<Printed> {
     let text = |key: &str| object.get(key).and_then(Value::as_str);
     let step = object.get("step").and_then(Value::as_u64);
     let caption = text("caption").unwrap_or_default();
@@ -57,7 +60,7 @@ pub(super) fn of_object(object: &Map<String, Value>) -> Option<Printed> {
     let (name, table) = (text("name")?, object.get("table"));
     let (content, extension) = match (text("text"), table) {
         (Some(text), _) => (text.to_owned(), "txt"),
-        (None, Some(table @ (Value::Array(_) | Value::Object(_)))) => (table.to_string(), "json"),
+        (None, Some(Value::Array(_) | Value::Object(_))) => (printed_table()?, "json"),
         (None, _) => return None,
     };
     let holds = if table.is_some() { "table" } else { "text" };
@@ -82,6 +85,7 @@ mod tests {
                 .unwrap()
                 .as_object()
                 .unwrap(),
+            || Some(r#"[["cat",3]]"#.to_owned()),
         )
     }
 

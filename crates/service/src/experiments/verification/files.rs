@@ -8,7 +8,7 @@ use formats::events::{EventReader, Scalar, is_event_file};
 use tokio::io::AsyncReadExt as _;
 use types::ExperimentSpec;
 
-use super::judge::{DIFFERENT, Key, LEFT_OUT, Points};
+use super::judge::{DIFFERENT, IN_FILE, Key, LEFT_OUT, Points};
 use super::results::Results;
 use super::tables;
 use crate::error::{ErrorKind, ServiceError};
@@ -63,12 +63,16 @@ impl Handle {
     pub(super) async fn replace_event_files(
         &self,
         results: &mut Results,
+        was_retried: bool,
     ) -> Result<(), ServiceError> {
         let Results {
             files,
             points,
+            from_files,
+            hidden,
             media,
             left_out,
+            ..
         } = results;
         let recorded: BTreeSet<Key> = points.keys().cloned().collect();
         let events: Vec<_> = files
@@ -94,15 +98,28 @@ impl Handle {
                     .push((scalar.step, scalar.value));
             }
             // A recorded name may have a directory before or after its tag.
-            let is_recorded = |tag: &str| {
+            let is_among = |names: &BTreeSet<Key>, tag: &str| {
                 let (prefix, suffix) = (format!("{tag}/"), format!("/{tag}"));
-                recorded.iter().any(|(of, name)| {
+                names.iter().any(|(of, name)| {
                     *of == rank
                         && (name == tag || name.starts_with(&prefix) || name.ends_with(&suffix))
                 })
             };
-            for (tag, scalars) in by_tag.into_iter().filter(|(tag, _)| !is_recorded(tag)) {
-                points.entry((rank, tag)).or_default().extend(scalars);
+            for (tag, scalars) in by_tag {
+                if !is_among(&recorded, &tag) {
+                    points.entry((rank, tag)).or_default().extend(scalars);
+                } else if from_files.contains(&(rank, tag.clone()))
+                    || is_among(from_files, &tag) && !recorded.contains(&(rank, tag.clone()))
+                {
+                    // They are the recorded points.
+                } else if was_retried {
+                    left_out.push(format!("{tag}{IN_FILE}"));
+                } else {
+                    hidden
+                        .entry((rank, format!("{tag}{IN_FILE}")))
+                        .or_default()
+                        .extend(scalars);
+                }
             }
         }
         Ok(())
@@ -124,8 +141,8 @@ fn contents(mut file: std::fs::File) -> std::io::Result<(Vec<Scalar>, BTreeSet<S
         if batch.is_empty() {
             return Ok((scalars, others));
         }
-        if batch.oversized > 0 {
-            others.insert("TensorBoard's entries over 32 MiB".to_owned());
+        if batch.oversized + batch.damaged > 0 {
+            others.insert("TensorBoard's damaged entries or those over 32 MiB".to_owned());
         }
         others.extend(batch.items.iter().map(|item| {
             let kind = format!("{:?}", item.kind).to_lowercase();

@@ -22,6 +22,10 @@ pub(crate) const LEFT_OUT: &str = "left-out";
 /// Neither metrics nor outputs.
 pub(crate) const NOTHING: &str = "nothing-to-compare";
 
+/// These end the name of points that another source of the same metric hides.
+pub(crate) const PRINTED: &str = " (printed)";
+pub(crate) const IN_FILE: &str = " (TensorBoard)";
+
 /// The tolerances that are asked for, read.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Limits {
@@ -72,6 +76,28 @@ pub(crate) fn metrics(
     judged.collect()
 }
 
+/// The hidden points of both. Older releases did not record sources, so one that only one run has decides nothing.
+pub(crate) fn hidden_metrics(
+    original: &BTreeMap<Key, Points>,
+    repeat: &BTreeMap<Key, Points>,
+    limits: &Limits,
+) -> Vec<VerifiedMetric> {
+    let mut all = metrics(original, repeat, limits);
+    for metric in all
+        .iter_mut()
+        .filter(|metric| metric.original_points.min(metric.repeat_points) == 0)
+    {
+        LEFT_OUT.clone_into(&mut metric.verdict);
+    }
+    all
+}
+
+fn without_source(name: &str) -> &str {
+    name.strip_suffix(PRINTED)
+        .or(name.strip_suffix(IN_FILE))
+        .unwrap_or(name)
+}
+
 fn metric((rank, name): &Key, first: &Points, second: &Points, limits: &Limits) -> VerifiedMetric {
     let last = |points: &Points| points.last().map_or(String::new(), |(_, v)| v.to_string());
     let mut seen = VerifiedMetric {
@@ -83,7 +109,8 @@ fn metric((rank, name): &Key, first: &Points, second: &Points, limits: &Limits) 
         repeat_last: last(second),
         ..VerifiedMetric::default()
     };
-    if limits.ignores(name) {
+    let name = without_source(name);
+    if limits.ignores(name) || limits.ignores(&seen.name) {
         IGNORED.clone_into(&mut seen.verdict);
         return seen;
     }
@@ -135,10 +162,8 @@ fn metric((rank, name): &Key, first: &Points, second: &Points, limits: &Limits) 
             (a, b) => format!("{a} points, then {b}"),
         };
     }
-    if verdict == DIFFERENT
-        && is_timing(name)
-        && limits.metrics.iter().all(|(known, _)| known != name)
-    {
+    let has_own_tolerance = limits.metrics.iter().any(|(known, _)| known == name);
+    if verdict == DIFFERENT && is_timing(name) && !has_own_tolerance {
         verdict = LEFT_OUT;
         "it measures time or the machine".clone_into(&mut seen.note);
     }
@@ -148,7 +173,7 @@ fn metric((rank, name): &Key, first: &Points, second: &Points, limits: &Limits) 
 
 /// Whether a metric's name says that it measures a duration, a speed or the machine.
 pub(crate) fn is_timing(name: &str) -> bool {
-    const LAST_WORDS: &str = "time runtime walltime clock duration elapsed took latency throughput second seconds sec secs ms fps";
+    const LAST_WORDS: &str = "time runtime walltime clock duration elapsed took latency throughput second seconds sec secs ms fps sps wall dt";
     const GROUPS: [&str; 7] = [
         "time/",
         "timing/",
@@ -166,6 +191,10 @@ pub(crate) fn is_timing(name: &str) -> bool {
     let is_duration = words
         .last()
         .is_some_and(|last| LAST_WORDS.split(' ').any(|word| word == last));
+    let is_duration = is_duration
+        || words
+            .iter()
+            .any(|word| word == "latency" || word == "throughput");
     is_duration || lower.ends_with("/s") || GROUPS.iter().any(|group| lower.starts_with(group))
 }
 

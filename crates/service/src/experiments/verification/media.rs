@@ -27,7 +27,9 @@ impl Handle {
             rank: Some(rank),
             ..MediaOptions::default()
         };
-        let items = self.media(caller, &id.to_string(), &options).await?.items;
+        let items = Box::pin(self.media(caller, &id.to_string(), &options))
+            .await?
+            .items;
         let mut series = BTreeMap::<_, Vec<_>>::new();
         for item in items.into_iter().filter(|item| item.path.is_empty()) {
             let name = format!("{prefix}{} {}", item.kind, item.name);

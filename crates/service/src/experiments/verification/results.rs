@@ -1,26 +1,38 @@
 //! Gathers what a verification compares: the metrics and files of a job, and of the runs that it started.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ::records::Point;
 use ::tracking::query::{Field, Order, Query};
 use ::tracking::{Entity, Id, Kind, Part, Status};
 use api::OutputsView;
 use state_machine::Experiment;
+use types::Source;
 
 use super::MAX_POINTS;
-use super::judge::{Key, Points};
+use super::judge::{Key, PRINTED, Points};
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::records::outputs::OutputOptions;
-use crate::records::run::Selection;
+use crate::records::run::{Run, Selection};
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
 use crate::rpc::tracking::TrackingRequest;
 
+/// The most metric names that a supervisor records.
+const MAX_NAMES: usize = 2_000;
+
+type Parameters = BTreeMap<String, String>;
+
 #[derive(Default)]
 pub(super) struct Results {
     pub(super) points: BTreeMap<Key, Points>,
+    /// The metrics that were read from log files.
+    pub(super) from_files: BTreeSet<Key>,
+    /// Points that another source of the same name hides, under names such as `loss (printed)`.
+    pub(super) hidden: BTreeMap<Key, Points>,
+    /// The parameters of the job's own run, and then of its further runs.
+    pub(super) parameters: Vec<Parameters>,
     /// The hash of each file, or where a link leads.
     pub(super) files: BTreeMap<Key, String>,
     /// The hash of each series of media.
@@ -30,11 +42,13 @@ pub(super) struct Results {
 }
 
 impl Handle {
-    /// The names of a further run begin with its place among them, as in `run 2/loss`.
+    /// The names of a further run begin with its place among them, as in `run 2/loss`. A run takes the place of one in `other` that
+    /// has the same parameters.
     pub(super) async fn results(
         &self,
         caller: &Caller,
         job: &Experiment,
+        other: &Results,
     ) -> Result<Results, ServiceError> {
         let mut results = Results::default();
         let subject = self
@@ -68,7 +82,24 @@ impl Handle {
         } else {
             results.add_outputs(self.outputs_if_any(caller, job.id, attempt).await?, "");
         }
-        for (number, run) in (2..).zip(self.further_runs(caller, job).await?) {
+        let own = subject.entity.as_ref();
+        let runs = self.further_runs(caller, job).await?;
+        let logged_to = own
+            .iter()
+            .flat_map(|own| own.attributes_under(Entity::LOGGED_TO))
+            .map(|(id, _)| id);
+        let others = logged_to.filter(|id| runs.iter().all(|run| run.id.to_string() != *id));
+        results
+            .left_out
+            .extend(others.map(|id| format!("what it logged to the run {id}")));
+        results
+            .parameters
+            .push(own.map(|own| own.parameters.clone()).unwrap_or_default());
+        for (number, run) in (2..).zip(in_places(
+            runs,
+            other.parameters.get(1..).unwrap_or_default(),
+        )) {
+            results.parameters.push(run.parameters.clone());
             if is_edited(&run) {
                 let message = format!(
                     "{}, which {} started, was edited after its end",
@@ -177,13 +208,24 @@ impl Handle {
                 "compare summaries instead: `muster compare` shows the last value of each metric",
             ));
         }
-        for (name, mut points) in all {
-            // Within a step, a client's points stay in the order of their arrival, because their times differ from run to run.
-            points.sort_by_key(|point| point.step);
-            let points = points.iter().map(|point| (point.step, point.value));
+        let mut of_clients = BTreeSet::new();
+        let names = all.len();
+        for (name, points) in all {
+            let key = (rank, format!("{prefix}{name}"));
+            match run.source(&name) {
+                Some(Source::File) => drop(results.from_files.insert(key.clone())),
+                Some(Source::Client) => drop(of_clients.insert(name)),
+                _ => {}
+            }
+            results.points.insert(key, in_step_order(points));
+        }
+        if names - of_clients.len() >= MAX_NAMES {
             results
-                .points
-                .insert((rank, format!("{prefix}{name}")), points.collect());
+                .left_out
+                .push(format!("any metrics beyond the limit of {MAX_NAMES} names"));
+        }
+        if job.is_some() && !of_clients.is_empty() {
+            results.add_hidden(&mut run, &of_clients).await?;
         }
         Ok(())
     }
@@ -198,7 +240,10 @@ impl Handle {
             attempt,
             ..OutputOptions::default()
         };
-        match self.outputs(caller, &id.to_string(), options).await {
+        match self
+            .outputs_with(caller, &id.to_string(), options, None)
+            .await
+        {
             Err(error) if error.code == "no-outputs" => Ok(OutputsView::default()),
             view => view,
         }
@@ -206,7 +251,33 @@ impl Handle {
 }
 
 fn parts() -> Vec<Part> {
-    vec![Part::Events, Part::Attributes(Entity::EDITED.to_owned())]
+    let [edited, logged_to] =
+        [Entity::EDITED, Entity::LOGGED_TO].map(|name| Part::Attributes(name.to_owned()));
+    vec![Part::Events, Part::Parameters, edited, logged_to]
+}
+
+/// Within a step, a client's points stay in the order of their arrival, because their times differ from run to run.
+fn in_step_order(mut points: Vec<Point>) -> Points {
+    points.sort_by_key(|point| point.step);
+    points
+        .iter()
+        .map(|point| (point.step, point.value))
+        .collect()
+}
+
+/// Gives each place to a run with its parameters. The other runs fill the remaining places in their order.
+fn in_places(mut runs: Vec<Entity>, places: &[Parameters]) -> Vec<Entity> {
+    let mut take = |wanted: &Parameters| {
+        Some(runs.remove(runs.iter().position(|run| run.parameters == *wanted)?))
+    };
+    let matched: Vec<_> = places.iter().map(&mut take).collect();
+    let mut rest = runs.into_iter();
+    let mut placed: Vec<_> = matched
+        .into_iter()
+        .filter_map(|run| run.or_else(|| rest.next()))
+        .collect();
+    placed.extend(rest);
+    placed
 }
 
 fn is_edited(run: &Entity) -> bool {
@@ -214,6 +285,55 @@ fn is_edited(run: &Entity) -> bool {
 }
 
 impl Results {
+    async fn add_hidden(
+        &mut self,
+        run: &mut Run<'_>,
+        names: &BTreeSet<String>,
+    ) -> Result<(), ServiceError> {
+        let (mut all, mut count) = (BTreeMap::<String, Vec<Point>>::new(), 0);
+        run.without_clients();
+        run.scan(|name, point| {
+            count += usize::from(names.contains(name));
+            if names.contains(name) && count <= MAX_POINTS {
+                all.entry(name.to_owned()).or_default().push(point);
+            }
+        })
+        .await?;
+        if count > MAX_POINTS {
+            self.left_out
+                .push("some printed points that a client's points hide".to_owned());
+        }
+        // Event files are read separately.
+        for (name, points) in all
+            .into_iter()
+            .filter(|(name, _)| run.source(name) != Some(Source::File))
+        {
+            self.hidden.insert(
+                (run.rank, format!("{name}{PRINTED}")),
+                in_step_order(points),
+            );
+        }
+        Ok(())
+    }
+
+    /// The parameters that differ. They are inputs or results, so they are named but do not decide the verdict.
+    pub(super) fn other_parameters(&self, other: &Self) -> Vec<String> {
+        let mut names = Vec::new();
+        for (number, (own, other)) in (1..).zip(self.parameters.iter().zip(&other.parameters)) {
+            let prefix = if number > 1 {
+                format!("run {number}/")
+            } else {
+                String::new()
+            };
+            let changed = own
+                .keys()
+                .chain(other.keys())
+                .filter(|name| own.get(*name) != other.get(*name));
+            names.extend(changed.map(|name| format!("{prefix}parameter {name}")));
+        }
+        names
+    }
+
     fn add_outputs(&mut self, view: OutputsView, prefix: &str) {
         self.left_out.extend(view.left_out);
         for entry in view.entries {

@@ -152,10 +152,12 @@ impl Handle {
                 .await
             {
                 Ok(view) => {
+                    // The job may have renamed its directory.
+                    let name = |path| std::path::Path::file_name(std::path::Path::new(path));
                     let file = view
                         .entries
                         .iter()
-                        .filter(|file| file.rank == rank && file.path == *path);
+                        .filter(|file| file.rank == rank && name(&file.path) == name(path));
                     holders.extend(file.flat_map(|file| file.hash.parse()).map(Holder::Stored));
                 }
                 Err(error) if error.code == "no-outputs" => {}

@@ -93,6 +93,16 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
     list.warnings
         .iter()
         .for_each(|warning| session.terminal.warn(warning));
+    // Only the default table has a column that says so.
+    let edited = list.experiments.iter().filter(|one| one.edited);
+    let edited: Vec<_> = edited.map(|one| one.id.as_str()).collect();
+    if !edited.is_empty() && (arguments.csv || !list.columns.is_empty()) {
+        let warning = format!(
+            "edited after their end (see `muster audit -e ID`): {}",
+            edited.join(", ")
+        );
+        session.terminal.warn(&warning);
+    }
     let look = session.terminal.look();
     session.terminal.print(&if session.terminal.json {
         serde_json::to_string(&list).expect("wire types have string keys only")

@@ -26,7 +26,7 @@ pub(crate) fn metrics(view: &MetricsView, look: &Look) -> String {
         let points = &metric.points;
         sheet.short_row(vec![
             word(&metric.name),
-            cell(points.count.to_string()),
+            cell(count(points)),
             cell(steps(points)),
             cell(number(points.last)),
             cell(number(points.min)),
@@ -65,12 +65,20 @@ pub(crate) fn series(view: &SeriesView, look: &Look) -> String {
             cell(number(points.min)),
             cell(number(points.mean)),
             cell(number(points.max)),
-            cell(points.count.to_string()),
+            cell(count(points)),
         ]);
     }
     sheet.squeeze(&[]);
     text.push_str(&sheet.text());
     text
+}
+
+/// The least, mean and greatest value do not show NaNs.
+fn count(points: &PointsView) -> String {
+    match points.nans {
+        0 => points.count.to_string(),
+        nans => format!("{} ({nans} NaN)", points.count),
+    }
 }
 
 /// `3`, or `3 to 90`.
@@ -164,7 +172,7 @@ pub(crate) fn sweep_metrics(
             word(&metric.name),
             word(&member.id),
             cell(parameters.join(" ")),
-            cell(points.count.to_string()),
+            cell(count(points)),
         ];
         cells.extend([points.last, points.min, points.max].map(|value| cell(number(value))));
         sheet.short_row(cells);

@@ -73,5 +73,14 @@ pub(crate) fn plot(view: &SeriesView, look: &Look) -> String {
         .x_label_format(label())
         .y_label_format(label());
     chart.figures();
-    format!("{}\n{chart}", look.bold(&title))
+    let is_finite =
+        |points: &&PointsView| points.nans == 0 && points.min.is_finite() && points.max.is_finite();
+    let gap = view.points.iter().find(|points| !is_finite(points));
+    let note = gap.map_or_else(String::new, |points| {
+        format!(
+            "NaN and infinite values are not drawn; the first is in steps {} to {}\n",
+            points.first_step, points.last_step
+        )
+    });
+    format!("{}\n{chart}{note}", look.bold(&title))
 }

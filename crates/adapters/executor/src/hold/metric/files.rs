@@ -155,7 +155,8 @@ impl Follower {
 
     /// Without a fingerprint, skips to the end of a file whose points an earlier attempt has recorded.
     fn read(&mut self, path: &str, fingerprint: Option<u64>) {
-        let known = self.files.remove(path).map(|(reader, _)| reader);
+        let former = self.former_path(path).unwrap_or_else(|| path.to_owned());
+        let known = self.files.remove(&former).map(|(reader, _)| reader);
         if self.files.len() >= MAX_FILES {
             return;
         }
@@ -168,6 +169,7 @@ impl Follower {
                 Reader::Events(events) => events.read_batch(file, BATCH_POINTS),
                 Reader::Csv(log) => log.read(file, BATCH_POINTS).map(|scalars| Batch {
                     scalars,
+                    damaged: std::mem::take(&mut log.malformed),
                     ..Batch::default()
                 }),
             });
@@ -199,6 +201,24 @@ impl Follower {
         self.files.insert(path.to_owned(), (reader, fingerprint));
     }
 
+    /// Where a new event file was before its directory was renamed. Its own name has a time, a host and usually a process id.
+    fn former_path(&mut self, path: &str) -> Option<String> {
+        if !is_event_file(path) || self.files.contains_key(path) {
+            return None;
+        }
+        let is_moved = |known: &&String| {
+            Path::new(known).file_name() == Path::new(path).file_name()
+                && !self.work.join(known).exists()
+        };
+        let former = self.files.keys().find(is_moved)?.clone();
+        let [from, to] = [&former, path]
+            .map(|path| path.rsplit_once('/').map_or("", |(directory, _)| directory));
+        for (owner, _) in self.owners.values_mut().filter(|(owner, _)| owner == from) {
+            to.clone_into(owner);
+        }
+        Some(former)
+    }
+
     fn warning(&mut self, path: &str, batch: &Batch) -> Option<String> {
         let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
         let before = self.highest_steps.get(directory).copied();
@@ -214,6 +234,12 @@ impl Follower {
             return Some(format!(
                 "warning: {path} has purge_step={step}, but muster keeps every point of an attempt: \
                 the metrics include the earlier values up to step {highest}, which TensorBoard hides"
+            ));
+        }
+        if batch.damaged > 0 {
+            return Some(format!(
+                "warning: skipped damaged entries in {path}: {}",
+                batch.damaged
             ));
         }
         let limit = types::Bytes(MAX_RECORD_BYTES);

@@ -1,6 +1,9 @@
 //! Metrics in a line of JSON. Python writes NaN and infinities as bare words, which JSON does not have; a loss that is none
 //! any more is what people look for, so they are read too.
 
+use std::collections::BTreeMap;
+
+use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 use types::{MetricPoint, RecordBody};
 
@@ -26,7 +29,7 @@ pub(super) fn parse(line: &str) -> Vec<Told> {
     let Some(object) = read(line) else {
         return Vec::new();
     };
-    if let Some(printed) = printed::of_object(&object) {
+    if let Some(printed) = printed::of_object(&object, || printed_table(line)) {
         return vec![Told::Artifact(printed)];
     }
     let Some(step) = object.get(STEP).and_then(whole) else {
@@ -50,6 +53,17 @@ fn read(line: &str) -> Option<Map<String, Value>> {
         Ok(_) | Err(_) => None, // No line of metrics, whatever it is.
     };
     object(line).or_else(|| object(&with_quotes(line)?))
+}
+
+/// The text of the member `table`. Parsing it would round large integers and reorder columns.
+fn printed_table(line: &str) -> Option<String> {
+    let quoted = with_quotes(line);
+    let members: BTreeMap<String, &RawValue> =
+        serde_json::from_str(quoted.as_deref().unwrap_or(line)).ok()?; // It was read before.
+    let table = members.get("table")?.get().to_owned();
+    Some(BARE_WORDS.iter().fold(table, |text, (word, _)| {
+        text.replace(&format!("\"\\u0001{word}\""), word)
+    }))
 }
 
 /// The line with bare words in quotes, if it has any outside of strings.

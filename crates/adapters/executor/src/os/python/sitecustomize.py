@@ -30,4 +30,35 @@ def _step_aside():
     spec.loader.exec_module(module)
 
 
+class _ClearmlText:
+    """Has ClearML print the text that it would only send. A job's log is its console, where secrets are masked."""
+
+    def find_spec(self, name, path, target=None):
+        if name != "clearml.logger":
+            return None
+        from importlib.machinery import PathFinder
+
+        spec = PathFinder.find_spec(name, path)
+        if spec is None or spec.loader is None:
+            return None
+        execute = spec.loader.exec_module
+
+        def exec_module(module):
+            execute(module)
+            send = getattr(getattr(module, "Logger", None), "report_text", None)
+
+            def report_text(self, msg, level=20, print_console=True, *args, **kwargs):
+                from os import environ
+
+                is_own = getattr(getattr(self, "_task", None), "id", None) == environ.get("MUSTER_EXPERIMENT_ID")
+                return send(self, msg, level, print_console or is_own, *args, **kwargs)
+
+            if send is not None:
+                module.Logger.report_text = report_text
+
+        spec.loader.exec_module = exec_module
+        return spec
+
+
+sys.meta_path.insert(0, _ClearmlText())
 _step_aside()

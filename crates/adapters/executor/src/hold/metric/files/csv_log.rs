@@ -26,6 +26,8 @@ pub(super) struct CsvLog {
     is_paused: bool,
     /// The job has ended, so a last row needs no line break.
     pub(super) is_complete: bool,
+    /// Rows that were skipped since the caller reset this.
+    pub(super) malformed: usize,
 }
 
 impl CsvLog {
@@ -67,7 +69,12 @@ impl CsvLog {
                 }
             };
             if !is_reported {
-                scalars.extend(self.values(&line).into_iter().flatten());
+                let values = self.values(&line);
+                let has_steps =
+                    || Table::parse(&self.header).is_ok_and(|table| table.column("step").is_some());
+                self.malformed +=
+                    usize::from(values.is_none() && !line.trim().is_empty() && has_steps());
+                scalars.extend(values.into_iter().flatten());
             }
             self.offset += line.len() as u64;
             self.rows += 1;
@@ -93,7 +100,7 @@ impl CsvLog {
             .header
             .iter()
             .enumerate()
-            .filter(|(column, _)| *column != step_column);
+            .filter(|(column, name)| *column != step_column && !name.is_empty());
         let scalar = |(column, tag): (usize, &String)| {
             let value = row.number(column)?;
             Some(Scalar {

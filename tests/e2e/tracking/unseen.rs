@@ -1,0 +1,213 @@
+//! Results and edits that are easy to overlook show in verdicts, lists and the audit log.
+
+use serde_json::{Value, json};
+
+use super::Client;
+use super::integrity::finished_job;
+use crate::harness::Lab;
+use crate::harness::skip::say_skipped;
+
+#[test]
+fn verify_compares_or_names_everything_that_a_job_logged() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let existing = Client::of(&node).start("existing");
+    let same = json!(["print", "rate", 1, 0.1]);
+    let trials = |sizes: [&str; 2]| {
+        let trial = |size: &str| {
+            let score: f64 = size.parse().unwrap();
+            [
+                json!(["start", "trial"]),
+                json!(["param", "size", size]),
+                json!(["mlflow", "score", 0, score]),
+                json!(["finish"]),
+            ]
+        };
+        Value::from_iter(
+            [json!(["start", "search"])]
+                .into_iter()
+                .chain(sizes.into_iter().flat_map(trial)),
+        )
+    };
+    let hidden = json!([["print", "acc", 5, "random"], ["mlflow", "acc", 0, 1]]);
+    let elsewhere = json!([same, ["use", existing], ["mlflow", "acc", 0, "random"]]);
+    let timings = json!([same, ["print", "latency_p99", 0, "random"]]);
+    let with = |step: Value| json!([same, step]);
+
+    for (first, second, code, text) in [
+        (hidden.clone(), hidden, 3, "acc (printed) is different"),
+        (
+            with(json!(["model"])),
+            with(json!(["model"])),
+            3,
+            "models/*/model.pt is different",
+        ),
+        (
+            elsewhere.clone(),
+            elsewhere,
+            0,
+            &format!("the same: what it logged to the run {existing}"),
+        ),
+        (
+            with(json!(["param", "best", "1"])),
+            with(json!(["param", "best", "2"])),
+            0,
+            "the same: parameter best",
+        ),
+        (
+            trials(["1", "2"]),
+            trials(["2", "1"]),
+            0,
+            "all 2 metrics and outputs are the same",
+        ),
+        (
+            with(json!(["skops", "a"])),
+            with(json!(["skops", "a"])),
+            0,
+            "the same: model.skops",
+        ),
+        (
+            with(json!(["skops", "a"])),
+            with(json!(["skops", "b"])),
+            3,
+            "model.skops is different",
+        ),
+        (timings.clone(), timings, 0, "the same: latency_p99"),
+    ] {
+        let [first, second] =
+            [first, second].map(|steps| finished_job(&node, &[], &json!([steps])));
+        let report = lab.path().to_str().unwrap();
+        let output = node.muster(&["verify", &first, "--against", &second, "--report", report]);
+        assert!(
+            output.code == code && output.out.contains(text),
+            "{text}: {output:?}"
+        );
+    }
+}
+
+#[test]
+fn what_changes_in_an_ended_or_reopened_run_is_audited_and_marked_in_every_list() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let clearml = |call: &str, body: Value| client.post(&format!("/v2.23/{call}"), &body);
+    let audit = |id: &str| node.muster(&["audit", "-e", id]).success();
+    let id = client.start("train");
+    client.mlflow(
+        "runs/set-tag",
+        &json!({"run_id": id, "key": "site", "value": "east"}),
+    );
+    clearml(
+        "tasks.edit",
+        json!({"task": id, "script": {"entry_point": "train.py"}, "force": true}),
+    );
+    client.finish(&id);
+
+    clearml(
+        "events.add",
+        json!({"task": id, "type": "log", "msg": "late"}),
+    );
+    assert!(
+        audit(&id).contains("console: 4 bytes added"),
+        "{}",
+        audit(&id)
+    );
+    assert!(!node.show(&id).summary.edited);
+    clearml("tasks.started", json!({"task": id, "force": true}));
+    clearml(
+        "tasks.edit",
+        json!({"task": id, "script": {"entry_point": "other.py"}, "force": true}),
+    );
+    client.mlflow(
+        "runs/set-tag",
+        &json!({"run_id": id, "key": "site", "value": "west"}),
+    );
+    let entries = audit(&id);
+    assert!(
+        ["train.py", "other.py", "east", "west"]
+            .iter()
+            .all(|word| entries.contains(word)),
+        "{entries}"
+    );
+    for options in [&["--csv"][..], &["--columns", "tags.site"]] {
+        let list = node.muster(&[&["ls", "--all"], options].concat());
+        assert!(
+            list.err.contains("edited") && list.err.contains(&id),
+            "{list:?}"
+        );
+    }
+}
+
+#[test]
+fn a_plot_for_a_reopened_job_is_audited_and_text_views_show_nans() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let clearml = |call: &str, body: Value| client.post(&format!("/v2.23/{call}"), &body);
+    let audit = |id: &str| node.muster(&["audit", "-e", id]).success();
+    let job = finished_job(
+        &node,
+        &[],
+        &json!([[
+            ["plot", 1, "a"],
+            [
+                "shell",
+                "echo metric: loss=nan step=1; echo metric: loss=1 step=2"
+            ]
+        ]]),
+    );
+    clearml("tasks.started", json!({"task": job, "force": true}));
+    clearml(
+        "events.add",
+        json!({"task": job, "type": "plot", "metric": "roc", "variant": "", "iter": 1, "plot_str": "b"}),
+    );
+    assert!(
+        audit(&job).contains("figure roc/ at step 1"),
+        "{}",
+        audit(&job)
+    );
+    assert!(
+        node.muster(&["metrics", &job])
+            .success()
+            .contains("2 (1 NaN)")
+    );
+    assert!(
+        node.muster(&["metrics", &job, "loss", "--plot"])
+            .success()
+            .contains("not drawn")
+    );
+}
+
+#[test]
+fn purge_spares_only_the_file_that_a_version_names() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let id = finished_job(
+        &node,
+        &[],
+        &json!([[["shell", "echo own > model.pt"], ["upload", "model.pt", 1]]]),
+    );
+    node.muster(&["model", "register", "net", &id, "model.pt"])
+        .success();
+    node.muster(&["purge", &id]).success();
+    let files = node.muster(&["get", &id, "--list"]).success();
+    assert!(
+        files.contains("model.pt") && !files.contains("artifacts/"),
+        "{files}"
+    );
+}
+
+#[test]
+fn text_that_clearml_only_sends_is_in_the_log_of_its_job() {
+    let Ok(clients) = std::env::var("E2E_CLIENTS") else {
+        return say_skipped("E2E_CLIENTS names no virtual environment with clearml");
+    };
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "from clearml import Task
+task = Task.init('p', 'n', auto_resource_monitoring=False, auto_connect_frameworks={'detect_repository': False})
+task.get_logger().report_text('only' + ' sent', print_console=False)";
+    let id = node.submit(&["--", &format!("{clients}/bin/python"), "-c", script]);
+    assert_eq!(node.wait_end(&id).summary.state, "finished");
+    assert_eq!(node.logs(&id).matches("only sent").count(), 1);
+}
