@@ -210,18 +210,23 @@ fn memory_levels_off_once_the_hot_state_is_full() {
     // Most experiments end in the queue, which is a hundred times faster than running them.
     let work = |node: &Node| {
         let client = Client::of(node);
+        let post = |path: &str, body: &str| {
+            let (status, answer) =
+                node.door("POST", path, &[("Content-Type", "application/json")], body);
+            assert!(status < 300, "{answer}");
+            answer
+        };
         for number in 0..PER_SAMPLE / THREADS {
             let runs = number % 128 == 0;
             let cpus = if runs { "0.1" } else { "64" };
             let request =
                 json!({"command": ["echo", "metric: loss=1"], "resources": {"cpus": cpus}});
-            let (status, answer) = client.send("POST", "/api/v1/experiments", &request.to_string());
-            assert!(status < 300, "{answer}");
+            let answer = post("/api/v1/experiments", &request.to_string());
             let id = serde_json::from_str::<SubmitReply>(&answer).unwrap().id;
             if runs {
                 node.wait_end(&id);
             } else {
-                client.send("POST", &format!("/api/v1/experiments/{id}/stop"), "{}");
+                post(&format!("/api/v1/experiments/{id}/stop"), "{}");
             }
             if number % 16 == 0 {
                 let run = client.start("tracked");

@@ -56,7 +56,10 @@ fn submit_job(node: &Node, options: &[&str], attempts: &Value) -> String {
         "--",
         "python3",
         "-c",
-        include_str!("tracking/job.py"),
+        concat!(
+            include_str!("tracking/event_file.py"),
+            include_str!("tracking/job.py")
+        ),
         &attempts.to_string(),
     ];
     node.submit(&[options, &command].concat())

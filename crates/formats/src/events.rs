@@ -113,11 +113,12 @@ fn widen(value: f32) -> f64 {
     value.to_string().parse().unwrap_or(f64::from(value))
 }
 
-/// The footer is a rotated CRC-32C plus a constant, or zero from a writer that computes none.
-fn has_checksum(record: &[u8], footer: [u8; 4]) -> bool {
-    let stored = u32::from_le_bytes(footer);
-    let crc = stored.wrapping_sub(0xa282_ead8).rotate_left(15);
-    stored == 0 || u64::from(crc) == crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, record)
+/// A rotated CRC-32C plus a constant.
+fn checksum(data: &[u8]) -> [u8; 4] {
+    let [.., a, b, c, d] =
+        crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, data).to_be_bytes();
+    let crc = u32::from_be_bytes([a, b, c, d]);
+    crc.rotate_right(15).wrapping_add(0xa282_ead8).to_le_bytes()
 }
 
 /// A logged value.
@@ -146,6 +147,8 @@ pub struct EventReader {
     offset: u64,
     /// The plugin of each tag whose values are tensors.
     plugins: BTreeMap<String, String>,
+    /// Whether it is looking for the next record after damage.
+    is_in_damage: bool,
 }
 
 /// What some records hold.
@@ -208,7 +211,12 @@ impl EventReader {
         {
             let mut header = [0; HEADER_BYTES];
             file.read_exact(&mut header)?;
-            let [length @ .., _, _, _, _] = header;
+            let [length @ .., a, b, c, d] = header;
+            if checksum(&length) != [a, b, c, d] {
+                self.skip_damaged_byte(&mut batch);
+                file.seek_relative(1 - (HEADER_BYTES as u64).cast_signed())?;
+                continue;
+            }
             let length = u64::from_le_bytes(length);
             let start = self.offset + HEADER_BYTES as u64;
             let end = start.saturating_add(length).saturating_add(FOOTER_BYTES);
@@ -223,19 +231,30 @@ impl EventReader {
                 file.by_ref().take(length).read_to_end(&mut record)?;
                 let mut footer = [0; 4];
                 file.read_exact(&mut footer)?;
+                // A record that was cut short ends before its length says.
+                if checksum(&record) != footer {
+                    self.skip_damaged_byte(&mut batch);
+                    file.seek(SeekFrom::Start(self.offset))?;
+                    continue;
+                }
                 let known = batch.items.len();
                 match Event::decode(record.as_slice()) {
-                    Ok(event) if has_checksum(&record, footer) => self.collect(event, &mut batch),
-                    Ok(_) | Err(_) => batch.damaged += 1,
+                    Ok(event) => self.collect(event, &mut batch),
+                    Err(_) => batch.damaged += 1,
                 }
                 content_bytes += batch.items[known..]
                     .iter()
                     .map(|item| item.content.len())
                     .sum::<usize>();
             }
-            self.offset = end;
+            (self.offset, self.is_in_damage) = (end, false);
         }
         Ok(batch)
+    }
+
+    fn skip_damaged_byte(&mut self, batch: &mut Batch) {
+        batch.damaged += usize::from(!std::mem::replace(&mut self.is_in_damage, true));
+        self.offset += 1;
     }
 
     fn collect(&mut self, event: Event, batch: &mut Batch) {
@@ -302,13 +321,12 @@ mod tests {
             ..Event::default()
         }
         .encode_to_vec();
-        [
-            &(event.len() as u64).to_le_bytes()[..],
-            &[0; 4],
-            &event,
-            &[0; 4],
-        ]
-        .concat()
+        framed(&event)
+    }
+
+    fn framed(event: &[u8]) -> Vec<u8> {
+        let length = (event.len() as u64).to_le_bytes();
+        [&length[..], &checksum(&length), event, &checksum(event)].concat()
     }
 
     fn tensor(tag: &str, plugin: Option<&str>) -> Value {
@@ -389,8 +407,8 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn arbitrary_bytes_are_read_without_an_error(length in 0_u64..40, rest: Vec<u8>) {
-            let file = [&length.to_le_bytes()[..], &rest].concat();
+        fn arbitrary_bytes_are_read_without_an_error(event: Vec<u8>, rest: Vec<u8>) {
+            let file = [framed(&event), rest].concat();
             assert!(EventReader::default().read(Cursor::new(file), 100).is_ok());
         }
     }

@@ -3,8 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use serde_json::json;
 use service::view::ErasureView;
 
+use super::integrity::finished_job;
 use super::{Client, names};
 use crate::harness::{Lab, Node, PATIENCE, entries, leader_and_others, wait_until};
 
@@ -122,4 +124,18 @@ fn an_erased_experiment_is_in_no_file_of_any_node_even_one_that_was_down() {
     let again: service::view::SubmitReply = leader.ask(&["rerun", &kept]);
     leader.wait_end(&again.id);
     assert_eq!(leader.logs(&again.id), "in both experiments");
+}
+
+#[test]
+fn erasing_a_job_erases_a_model_that_it_logged_without_a_run() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let job = finished_job(&node, &[], &json!([[["model"]]]));
+    let client = Client::of(&node);
+    let models = || {
+        client.mlflow("logged-models/search", &json!({"experiment_ids": ["0"]}))["models"].take()
+    };
+    assert!(models()[0].is_object());
+    node.muster(&["delete", &job]).success();
+    assert!(models()[0].is_null(), "{}", models());
 }

@@ -2,7 +2,6 @@
 
 import json
 import os
-import struct
 import sys
 import time
 import urllib.error
@@ -30,13 +29,9 @@ def mlflow(endpoint, **body):
 
 
 def log_image(step, content):
-    def field(tag, body):
-        return bytes([tag << 3 | 2, len(body)]) + body
-
-    event = bytes([0x10, step]) + field(5, field(1, field(1, b"mask") + field(4, field(4, content.encode()))))
     os.makedirs(f"runs/{number}", exist_ok=True)
     with open(f"runs/{number}/events.out.tfevents.1", "ab") as file:
-        file.write(struct.pack("<QI", len(event), 0) + event + bytes(4))
+        file.write(record(step, b"mask", field(4, field(4, content.encode()))))  # noqa: F821 (event_file.py)
 
 
 attempts, number = json.loads(sys.argv[1]), int(os.environ["MUSTER_ATTEMPT"])

@@ -211,3 +211,104 @@ task.get_logger().report_text('only' + ' sent', print_console=False)";
     assert_eq!(node.wait_end(&id).summary.state, "finished");
     assert_eq!(node.logs(&id).matches("only sent").count(), 1);
 }
+
+#[test]
+fn every_field_of_an_ended_run_is_audited_and_only_annotations_leave_it_unmarked() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let other = client.start("other");
+    let (edit, inputs) = ("/v2.23/tasks.edit", "/api/2.0/mlflow/runs/log-inputs");
+    let dataset =
+        json!({"name": "holdout", "digest": "d1", "source_type": "local", "source": "{}"});
+    for (path, mut body, text, is_marked) in [
+        (
+            inputs,
+            json!({"datasets": [{"dataset": dataset}]}),
+            "holdout",
+            true,
+        ),
+        (
+            edit,
+            json!({"execution": {"model_labels": {"polyp": 1}}}),
+            "polyp",
+            true,
+        ),
+        (edit, json!({"type": "testing"}), "testing", true),
+        (
+            edit,
+            json!({"parent": other}),
+            &format!("parent: none -> \"{other}\""),
+            true,
+        ),
+        (
+            edit,
+            json!({"runtime": {"hostname": "gpu-7"}}),
+            "gpu-7",
+            false,
+        ),
+        (edit, json!({"system_tags": ["pinned"]}), "pinned", false),
+    ] {
+        let id = client.start("train");
+        client.finish(&id);
+        body[if path == edit { "task" } else { "run_id" }] = json!(id);
+        if path == edit {
+            body["force"] = json!(true);
+        }
+        client.post(path, &body);
+        let entries = node.muster(&["audit", "-e", &id]).success();
+        assert!(entries.contains(text), "{text}: {entries}");
+        assert_eq!(node.show(&id).summary.edited, is_marked, "{body}");
+    }
+}
+
+#[test]
+fn whatever_a_log_file_loses_is_named_in_the_log_or_the_verdict() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let run = |script: &str| {
+        let script = format!("{}{script}", include_str!("event_file.py"));
+        let id = node.submit(&["--", "python3", "-c", &script]);
+        assert_eq!(node.wait_end(&id).summary.state, "finished");
+        id
+    };
+    let events = |second: &str| {
+        format!(
+            "one, two, three = (scalar(step, b'loss', step + 0.1) for step in (1, 2, 3))
+open('events.out.tfevents.1', 'wb').write(one + {second} + three)"
+        )
+    };
+    for script in [
+        // A crash leaves zeros where data was not written.
+        events("two[:-6] + bytes(6)"),
+        events("two[:3] + b'x' + two[4:]"),
+        events("two[:20]"),
+        "open('metrics.csv', 'w').write('step,loss\\n1,1.1\\n2,2.1,7\\n3,3.1\\n')".to_owned(),
+    ] {
+        let id = run(&script);
+        let values = node.muster(&["metrics", &id, "loss", "--csv"]).success();
+        let has = ["1.1", "3.1"].map(|value| values.contains(value));
+        assert!(
+            has == [true; 2] && values.lines().count() == 3,
+            "{script}: {values}"
+        );
+        assert!(
+            node.muster(&["logs", &id])
+                .err
+                .contains("skipped damaged entries"),
+            "{script}"
+        );
+    }
+
+    let many_files = run("for n in range(4100): open(f'events.out.tfevents.{n}', 'wb').close()");
+    let log = node.muster(&["logs", &many_files]).err;
+    assert_eq!(log.matches("more than 4096 log files").count(), 1, "{log}");
+
+    let [first, second] = [(); 2].map(|()| run("for n in range(2001): print(f'metric: m{n}=1')"));
+    let report = lab.path().to_str().unwrap();
+    let verdict = node.muster(&["verify", &first, "--against", &second, "--report", report]);
+    assert!(
+        verdict.out.contains("beyond the limit of 2000 names"),
+        "{verdict:?}"
+    );
+}

@@ -4,18 +4,20 @@ use super::{points, ran, write};
 use crate::harness::{Lab, PATIENCE, wait_until};
 
 /// Writes `TensorBoard` records under a name that differs in every run, then waits for the file in its argument.
-const LOGGER: &str = r"
-import os, struct, sys, time
-def field(tag, body): return bytes([tag << 3 | 2, len(body)]) + body
+const LOGGER: &str = concat!(
+    include_str!("../tracking/event_file.py"),
+    r"
+import os, sys, time
 for directory, value in [('train', 0.5), ('validation', 0.75)]:
     os.makedirs(f'logs/{directory}')
     with open(f'logs/{directory}/events.out.tfevents.{time.time_ns()}', 'wb') as file:
+        started = b'\x09' + struct.pack('<d', time.time())
+        file.write(with_checksum(struct.pack('<Q', len(started))) + with_checksum(started))
         for step in (1, 2):
-            scalar = field(1, b'loss') + b'\x15' + struct.pack('<f', value / step)
-            event = b'\x09' + struct.pack('<d', time.time()) + bytes([0x10, step]) + field(5, field(1, scalar))
-            file.write(struct.pack('<QI', len(event), 0) + event + bytes(4))
+            file.write(scalar(step, b'loss', value / step))
 while not os.path.exists(sys.argv[1]): time.sleep(0.05)
-";
+"
+);
 
 #[test]
 fn event_files_are_read_live_and_verified_by_their_scalars() {

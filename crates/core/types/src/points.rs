@@ -14,6 +14,8 @@ pub struct MetricPoint {
 }
 
 impl MetricPoint {
+    /// The most names that an attempt records: one for each layer of a large model, but not for each sample.
+    pub const MAX_NAMES: usize = 2_000;
     /// Longest name.
     pub const MAX_NAME_BYTES: usize = 128;
 

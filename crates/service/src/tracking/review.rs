@@ -1,9 +1,13 @@
 //! The leader's review of a change: what muster recorded of a job stays as it is, a registered file is never replaced, and the audit
 //! log gets the old and new values of whatever changes after a run's end.
 
+mod describe;
+
 use ::tracking::{Edit, Entity, File, Id, Kind, Part, Section, Status};
 use state_machine::{Experiment, ExperimentPhase};
 
+pub(super) use self::describe::joined;
+use self::describe::{describe, is_of_client};
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::replica::index::experiment_in;
@@ -12,22 +16,6 @@ use crate::tracking::registry::ALIAS;
 
 /// Where a job's own value for a submitted parameter goes.
 const LOGGED: &str = "logged/";
-/// Characters of one value, and bytes of all, in an audit entry.
-const MAX_VALUE_CHARACTERS: usize = 200;
-const MAX_DESCRIPTION_BYTES: usize = 16 << 10;
-
-/// Prefixes of the attributes of a run that say what it ran or produced.
-const RECORDED: [&str; 5] = [
-    Entity::SCRIPT,
-    "clearml/configuration/",
-    "clearml/artifacts/",
-    "clearml/fields/container",
-    "clearml/fields/models",
-];
-
-fn is_recorded(attribute: &str) -> bool {
-    RECORDED.iter().any(|prefix| attribute.starts_with(prefix))
-}
 
 /// An entity before a change.
 pub(super) struct Before {
@@ -98,8 +86,8 @@ impl Handle {
         let is_described =
             (is_registry || before.has_history()) && !edits.iter().all(Edit::is_bookkeeping);
         if is_described {
-            let has_recorded = |edit: &Edit| matches!(edit, Edit::Set(Section::Attribute, name, _) if is_recorded(name));
-            let mut parts = if is_registry || edits.iter().any(has_recorded) {
+            let has_attribute = |edit: &Edit| matches!(edit, Edit::Set(Section::Attribute, name, _) if is_of_client(name));
+            let mut parts = if is_registry || edits.iter().any(has_attribute) {
                 Part::metadata()
             } else {
                 vec![Part::Parameters, Part::Tags]
@@ -228,125 +216,6 @@ fn keep_record_of_job(
         }
     }
     Ok(())
-}
-
-fn quoted(value: Option<&String>) -> String {
-    match value {
-        Some(value) if value.chars().count() > MAX_VALUE_CHARACTERS => {
-            format!(
-                "{:?}… ({} bytes)",
-                value.chars().take(MAX_VALUE_CHARACTERS).collect::<String>(),
-                value.len()
-            )
-        }
-        Some(value) => format!("{value:?}"),
-        None => "none".to_owned(),
-    }
-}
-
-/// Joins the parts of a description, and counts those that do not fit.
-pub(super) fn joined(parts: impl Iterator<Item = String>) -> String {
-    let (mut text, mut more) = (String::new(), 0);
-    for part in parts {
-        match text.len() {
-            0 => text = part,
-            1..MAX_DESCRIPTION_BYTES => text.extend(["; ", &part]),
-            _ => more += 1,
-        }
-    }
-    if more > 0 {
-        format!("{text}; and {more} more")
-    } else {
-        text
-    }
-}
-
-fn last_values(run: &Entity) -> String {
-    joined(run.metrics.iter().map(|(name, summary)| {
-        format!(
-            "{name} = {} ({} to {})",
-            summary.last.value(),
-            summary.min(),
-            summary.max()
-        )
-    }))
-}
-
-fn attribute_title(entity: &Entity, name: &str) -> String {
-    match name.strip_prefix(ALIAS) {
-        Some(alias) => format!("version of {}@{alias}", entity.name),
-        None => format!("{name} of {}", entity.name),
-    }
-}
-
-/// What an edit changes, and whether that is a result of the run.
-fn describe(before: &Before, edit: &Edit) -> Option<(String, bool)> {
-    let entity = &before.entity;
-    let is_settled = before.is_over() || entity.kind != Kind::Run;
-    let has_ended_before = is_settled || entity.attributes.contains_key(Entity::EDITED);
-    // While a run goes on, new values are its record, and only replacements are changes.
-    let change = |what: String, old: Option<&String>, new: Option<&String>| {
-        (old != new && (is_settled || old.is_some()))
-            .then(|| format!("{what}: {} -> {}", quoted(old), quoted(new)))
-    };
-    let (text, is_result) = match edit {
-        Edit::Set(Section::Parameter, name, new) => (
-            change(
-                format!("parameter {name}"),
-                entity.parameters.get(name),
-                new.as_ref(),
-            )?,
-            true,
-        ),
-        Edit::File(path, new) => {
-            let [old, new] = [entity.files.get(path), new.as_ref()]
-                .map(|file| file.map(|file| file.hash.to_string()));
-            (
-                change(format!("file {path}"), old.as_ref(), new.as_ref())?,
-                true,
-            )
-        }
-        Edit::Status(new)
-            if *new != entity.status
-                && entity.status != Status::Queued
-                && (is_settled || new.is_final()) =>
-        {
-            let (old, new, values) = (entity.status.word(), new.word(), last_values(entity));
-            let text = format!("status: {old} -> {new}, with the last values [{values}]");
-            (text, true)
-        }
-        Edit::Ended(Some(new)) if before.is_over() => {
-            let [old, new] = [entity.ended, Some(*new)].map(|at| at.map(|at| at.0.to_string()));
-            (
-                change("end time".to_owned(), old.as_ref(), new.as_ref())?,
-                false,
-            )
-        }
-        Edit::ClearEvents => (format!("cleared [{}]", last_values(entity)), true),
-        Edit::Set(Section::Tag, name, new) if has_ended_before => (
-            change(format!("tag {name}"), entity.tags.get(name), new.as_ref())?,
-            false,
-        ),
-        Edit::Name(new) if has_ended_before => (
-            change("name".to_owned(), Some(&entity.name), Some(new))?,
-            false,
-        ),
-        Edit::Notes(new) if has_ended_before => (
-            change("notes".to_owned(), Some(&entity.notes), Some(new))?,
-            false,
-        ),
-        Edit::Set(Section::Attribute, name, new)
-            if entity.kind != Kind::Run || has_ended_before && is_recorded(name) =>
-        {
-            let what = attribute_title(entity, name);
-            (
-                change(what, entity.attributes.get(name), new.as_ref())?,
-                entity.kind == Kind::Run,
-            )
-        }
-        _ => return None,
-    };
-    Some((text, is_result))
 }
 
 /// What a running process logs is the record itself; the audit log gets changes of status and every later edit.

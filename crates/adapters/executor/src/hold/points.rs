@@ -9,8 +9,7 @@ use types::RecordBody;
 const BURST_POINTS: u64 = 4_000_000;
 /// Kept on average beyond that.
 const POINTS_PER_SECOND: u64 = 2_000;
-/// Different names: a metric for each layer of a large model, and no name for each sample.
-pub(super) const MAX_NAMES: usize = 2_000;
+pub(super) const MAX_NAMES: usize = types::MetricPoint::MAX_NAMES;
 
 /// What an attempt may still report.
 #[derive(Debug)]

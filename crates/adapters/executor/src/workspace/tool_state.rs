@@ -3,14 +3,14 @@
 //! These tools name such an environment after the path of its project or script, and every job has the same path.
 
 use std::fs::File;
-use std::io::Read as _;
+use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::Path;
 
 use types::{SourceTree, TreeEntry, TreeEntryKind};
 
 pub(crate) const UV_CACHE: &str = "UV_CACHE_DIR";
-/// Inline metadata (PEP 723) is at the top of a script, at most after a license or a docstring.
-const HEAD_BYTES: usize = 16 << 10;
+/// Inline metadata (PEP 723) may be anywhere in a script. This bounds the search in compiled programs.
+const MAX_SCRIPT_BYTES: u64 = 1 << 20;
 
 /// The variables that move those environments into `temporary`, for the tools that the code in `work` may use.
 /// uv can only move its whole cache, so other jobs keep theirs. Blocking.
@@ -52,8 +52,11 @@ fn has_inline_metadata(entry: &TreeEntry, work: &Path) -> bool {
     if !executable && !entry.path.ends_with(".py") {
         return false;
     }
-    let mut head = Vec::with_capacity(HEAD_BYTES);
-    let file = File::open(work.join(&entry.path));
-    let read = file.and_then(|file| file.take(HEAD_BYTES as u64).read_to_end(&mut head));
-    read.is_ok() && String::from_utf8_lossy(&head).contains("# /// script")
+    let Ok(file) = File::open(work.join(&entry.path)) else {
+        return false;
+    };
+    let lines = BufReader::new(file.take(MAX_SCRIPT_BYTES)).split(b'\n');
+    lines
+        .map_while(Result::ok)
+        .any(|line| line.trim_ascii_end().ends_with(b"# /// script"))
 }

@@ -7,7 +7,7 @@ use ::tracking::query::{Field, Order, Query};
 use ::tracking::{Entity, Id, Kind, Part, Status};
 use api::OutputsView;
 use state_machine::Experiment;
-use types::Source;
+use types::{MetricPoint, Source};
 
 use super::MAX_POINTS;
 use super::judge::{Key, PRINTED, Points};
@@ -18,9 +18,6 @@ use crate::records::run::{Run, Selection};
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
 use crate::rpc::tracking::TrackingRequest;
-
-/// The most metric names that a supervisor records.
-const MAX_NAMES: usize = 2_000;
 
 type Parameters = BTreeMap<String, String>;
 
@@ -219,10 +216,11 @@ impl Handle {
             }
             results.points.insert(key, in_step_order(points));
         }
-        if names - of_clients.len() >= MAX_NAMES {
-            results
-                .left_out
-                .push(format!("any metrics beyond the limit of {MAX_NAMES} names"));
+        if names - of_clients.len() >= MetricPoint::MAX_NAMES {
+            results.left_out.push(format!(
+                "any metrics beyond the limit of {} names",
+                MetricPoint::MAX_NAMES
+            ));
         }
         if job.is_some() && !of_clients.is_empty() {
             results.add_hidden(&mut run, &of_clients).await?;

@@ -224,14 +224,12 @@ test("every page is accessible, also when dark and narrow", async ({ page, node,
 test("a histogram of TensorBoard is shown at each of its steps", async ({ page, node, cluster }) => {
   cluster.write(
     "histograms.py",
-    `import struct
-def field(tag, body): return bytes([tag << 3 | 2, len(body)]) + body
+    `${readFileSync("../../../../tests/e2e/tracking/event_file.py", "utf8")}
 with open("events.out.tfevents.1", "wb") as file:
     for step, counts in [(3, [4, 6]), (9, [1, 2, 7])]:
         pack = lambda values: struct.pack(f"<{len(values)}d", *values)
         histogram = b"\\x11" + pack([len(counts)]) + field(6, pack(range(1, len(counts) + 1))) + field(7, pack(counts))
-        event = bytes([0x10, step]) + field(5, field(1, field(1, b"weights") + field(5, histogram)))
-        file.write(struct.pack("<QI", len(event), 0) + event + bytes(4))
+        file.write(record(step, b"weights", field(5, histogram)))
 `,
   );
   const { id } = node.ask("run", "--", "python3", "histograms.py");

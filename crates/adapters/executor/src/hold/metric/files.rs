@@ -63,6 +63,7 @@ impl MetricFiles {
             files: BTreeMap::new(),
             owners: BTreeMap::new(),
             highest_steps: BTreeMap::new(),
+            has_too_many: false,
         };
         std::thread::Builder::new()
             .name("metric-files".to_owned())
@@ -96,6 +97,7 @@ struct Follower {
     owners: BTreeMap<String, (String, bool)>,
     /// By directory, in this attempt.
     highest_steps: BTreeMap<String, i64>,
+    has_too_many: bool,
 }
 
 impl Follower {
@@ -158,6 +160,17 @@ impl Follower {
         let former = self.former_path(path).unwrap_or_else(|| path.to_owned());
         let known = self.files.remove(&former).map(|(reader, _)| reader);
         if self.files.len() >= MAX_FILES {
+            if !std::mem::replace(&mut self.has_too_many, true) {
+                let warning = format!(
+                    "warning: more than {MAX_FILES} log files: further ones, such as {path}, give no metrics"
+                );
+                // The receiver is gone only when the attempt has ended.
+                drop(self.sender.send(Logged {
+                    points: Vec::new(),
+                    media: Vec::new(),
+                    warning: Some(warning),
+                }));
+            }
             return;
         }
         let mut reader = known.unwrap_or_else(|| match is_event_file(path) {
@@ -330,6 +343,7 @@ mod tests {
             files: BTreeMap::new(),
             owners: BTreeMap::new(),
             highest_steps: BTreeMap::new(),
+            has_too_many: false,
         };
         let scalar = Scalar {
             tag: "loss".to_owned(),

@@ -1,0 +1,164 @@
+//! The old and new values of an edit, as the audit log shows them.
+
+use ::tracking::{Edit, Entity, Kind, Section, Status};
+
+use super::Before;
+use crate::tracking::registry::ALIAS;
+
+/// Characters of one value, and bytes of all, in an audit entry.
+const MAX_VALUE_CHARACTERS: usize = 200;
+const MAX_DESCRIPTION_BYTES: usize = 16 << 10;
+
+/// The attributes of a run that only describe its state. Every other that a client sets says what it ran or produced.
+const ANNOTATIONS: [&str; 7] = [
+    "clearml/enqueued",
+    "clearml/fields/deleted",
+    "clearml/fields/published",
+    "clearml/fields/status_",
+    "clearml/fields/system_tags",
+    "clearml/hyperparams/",
+    "clearml/runtime/",
+];
+
+/// muster's own attributes have other prefixes.
+pub(super) fn is_of_client(attribute: &str) -> bool {
+    attribute.starts_with("clearml/") || attribute.starts_with("mlflow/")
+}
+
+fn is_annotation(attribute: &str) -> bool {
+    ANNOTATIONS
+        .iter()
+        .any(|prefix| attribute.starts_with(prefix))
+}
+
+fn quoted(value: Option<&String>) -> String {
+    match value {
+        Some(value) if value.chars().count() > MAX_VALUE_CHARACTERS => {
+            format!(
+                "{:?}… ({} bytes)",
+                value.chars().take(MAX_VALUE_CHARACTERS).collect::<String>(),
+                value.len()
+            )
+        }
+        Some(value) => format!("{value:?}"),
+        None => "none".to_owned(),
+    }
+}
+
+/// Joins the parts of a description, and counts those that do not fit.
+pub(in crate::tracking) fn joined(parts: impl Iterator<Item = String>) -> String {
+    let (mut text, mut more) = (String::new(), 0);
+    for part in parts {
+        match text.len() {
+            0 => text = part,
+            1..MAX_DESCRIPTION_BYTES => text.extend(["; ", &part]),
+            _ => more += 1,
+        }
+    }
+    if more > 0 {
+        format!("{text}; and {more} more")
+    } else {
+        text
+    }
+}
+
+fn last_values(run: &Entity) -> String {
+    joined(run.metrics.iter().map(|(name, summary)| {
+        format!(
+            "{name} = {} ({} to {})",
+            summary.last.value(),
+            summary.min(),
+            summary.max()
+        )
+    }))
+}
+
+fn attribute_title(entity: &Entity, name: &str) -> String {
+    match name.strip_prefix(ALIAS) {
+        Some(alias) => format!("version of {}@{alias}", entity.name),
+        None => format!("{name} of {}", entity.name),
+    }
+}
+
+/// What an edit changes, and whether that is a result of the run.
+pub(super) fn describe(before: &Before, edit: &Edit) -> Option<(String, bool)> {
+    let entity = &before.entity;
+    let is_settled = before.is_over() || entity.kind != Kind::Run;
+    let has_ended_before = is_settled || entity.attributes.contains_key(Entity::EDITED);
+    let (what, [old, new], is_result) = match edit {
+        Edit::Status(new)
+            if *new != entity.status
+                && entity.status != Status::Queued
+                && (is_settled || new.is_final()) =>
+        {
+            let (old, new, values) = (entity.status.word(), new.word(), last_values(entity));
+            let text = format!("status: {old} -> {new}, with the last values [{values}]");
+            return Some((text, true));
+        }
+        Edit::ClearEvents => return Some((format!("cleared [{}]", last_values(entity)), true)),
+        Edit::Set(Section::Parameter, name, new) => {
+            let values = [entity.parameters.get(name).cloned(), new.clone()];
+            (format!("parameter {name}"), values, true)
+        }
+        Edit::File(path, new) => {
+            let files = [entity.files.get(path), new.as_ref()];
+            (
+                format!("file {path}"),
+                texts(files.map(|file| Some(file?.hash))),
+                true,
+            )
+        }
+        Edit::Ended(Some(new)) if before.is_over() => {
+            let times = [entity.ended.map(|at| at.0), Some(new.0)];
+            ("end time".to_owned(), texts(times), false)
+        }
+        _ if has_ended_before => later_change(entity, edit)?,
+        _ => return None,
+    };
+    // While a run goes on, new values are its record, and only replacements are changes.
+    let is_change = old != new && (is_settled || old.is_some());
+    is_change.then(|| {
+        (
+            format!(
+                "{what}: {} -> {}",
+                quoted(old.as_ref()),
+                quoted(new.as_ref())
+            ),
+            is_result,
+        )
+    })
+}
+
+/// What counts as a change only once a run has ended: its title, the old and new value, and whether it is a result.
+fn later_change(entity: &Entity, edit: &Edit) -> Option<(String, [Option<String>; 2], bool)> {
+    let is_run = entity.kind == Kind::Run;
+    let (what, values, is_result) = match edit {
+        Edit::Name(new) => ("name", texts([Some(&entity.name), Some(new)]), false),
+        Edit::Notes(new) => ("notes", texts([Some(&entity.notes), Some(new)]), false),
+        Edit::Project(new) => ("project", texts([entity.project, *new]), false),
+        // The parent decides which job's result a run is.
+        Edit::Parent(new) => ("parent", texts([entity.parent, *new]), is_run),
+        Edit::Started(new) => {
+            let times = [entity.started, *new].map(|at| Some(at?.0));
+            ("start time", texts(times), false)
+        }
+        Edit::Set(Section::Tag, name, new) => {
+            let values = [entity.tags.get(name).cloned(), new.clone()];
+            return Some((format!("tag {name}"), values, false));
+        }
+        Edit::Set(Section::Attribute, name, new) if !is_run || is_of_client(name) => {
+            let values = [entity.attributes.get(name).cloned(), new.clone()];
+            return Some((
+                attribute_title(entity, name),
+                values,
+                is_run && !is_annotation(name),
+            ));
+        }
+        _ => return None,
+    };
+    Some((what.to_owned(), values, is_result))
+}
+
+fn texts(values: [Option<impl ToString>; 2]) -> [Option<String>; 2] {
+    values.map(|value| value.map(|value| value.to_string()))
+}
