@@ -640,7 +640,7 @@ fn a_conda_environment_is_activated_and_explicit_variables_win() {
     let code = lab.path().join("conda-code");
     fs::create_dir(&code).unwrap();
     let text = format!(
-        "channels:\n  - file://{}\n  - nodefaults\ndependencies:\n  - solver\nvariables:\n  FROM_FILE: a b\n",
+        "channels:\n  - file://{}\n  - nodefaults\ndependencies:\n  - solver\nvariables:\n  FROM_FILE: lr='0.1' Ada's $a \"b\"\n",
         channel.display()
     );
     fs::write(code.join("environment.yml"), text).unwrap();
@@ -649,7 +649,7 @@ fn a_conda_environment_is_activated_and_explicit_variables_win() {
     node.wait_end(&id);
     let logs = node.muster(&["logs", &id]);
     assert_eq!(
-        logs.out, "solver 1.0 a\na b,package,/solver,job\n",
+        logs.out, "solver 1.0 a\nlr='0.1' Ada's $a \"b\",package,/solver,job\n",
         "{logs:?}"
     );
 }

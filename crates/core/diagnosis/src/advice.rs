@@ -59,9 +59,9 @@ fn of_resources(kind: &CauseKind) -> &'static [&'static str] {
         CauseKind::VramOveruse => &[
             "ask for more with `--vram`, or for a whole GPU with `--gpus 1`; the driver's figure includes the CUDA context",
         ],
-        CauseKind::GpuFailed { .. } => {
-            &["`muster top` shows the GPU's state and the remedy; a retry takes another GPU"]
-        }
+        CauseKind::GpuFailed { .. } => &[
+            "`muster top` shows the GPU's state and the remedy; a retry avoids a GPU for as long as the driver reports a fault",
+        ],
         CauseKind::DiskFull => {
             &["request more disk space (`--disk`), write less, or free space on that node"]
         }

@@ -27,15 +27,15 @@ pub fn may_be_of_gpus(cause: &Cause) -> bool {
 /// Whether the job failed with CUDA error 802, in the words of the runtime or the driver API.
 #[must_use]
 pub fn met_unready_fabric(cause: &Cause) -> bool {
-    let words = [
-        "system not yet initialized",
-        "CUDA_ERROR_SYSTEM_NOT_READY",
-        "cudaErrorSystemNotReady",
-    ];
-    cause
-        .evidence
-        .iter()
-        .any(|line| words.iter().any(|words| line.contains(words)))
+    let says = |words: &str| {
+        cause
+            .evidence
+            .iter()
+            .any(|line| line.to_lowercase().contains(words))
+    };
+    // Other programs use that phrase too.
+    let is_of_cuda = says("system not yet initialized") && (says("cuda") || says("error 802"));
+    is_of_cuda || says("cuda_error_system_not_ready") || says("cudaerrorsystemnotready")
 }
 
 /// The cause with what the node knows of the attempt's GPUs: one that failed, or an error that its driver reported, is why
@@ -195,6 +195,21 @@ mod tests {
         }
         let done = Cause::new(CauseKind::Finished, vec!["well".to_owned()]);
         assert_eq!(with_gpus(done.clone(), &[gpu(&[79])]), done);
+    }
+
+    #[test]
+    fn only_cuda_can_say_that_the_fabric_is_not_ready() {
+        for (program, is_of_fabric) in [
+            ("CUDA error:", true),
+            ("Error 802:", true),
+            ("database", false),
+        ] {
+            let line = format!("RuntimeError: {program} system not yet initialized");
+            assert_eq!(
+                met_unready_fabric(&Cause::new(CauseKind::ExitCode(1), vec![line])),
+                is_of_fabric
+            );
+        }
     }
 
     #[test]

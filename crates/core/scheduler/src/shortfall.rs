@@ -234,7 +234,7 @@ impl fmt::Display for GpuShortfall {
             return write!(f, ", has none of model {}", self.models.join(" or "));
         }
         if self.suitable < self.need {
-            write!(f, ", has {} such in all", self.suitable)?;
+            write!(f, ", has {} usable", self.suitable)?;
             if self.instances > 0 {
                 let count = self.instances;
                 write!(

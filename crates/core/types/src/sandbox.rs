@@ -172,7 +172,7 @@ pub(crate) fn describe_label(wanted: &(String, String)) -> String {
     match HostMount::of_label(wanted) {
         Some(mount) => format!("--mount {mount}"),
         None if Sandbox::is_own_label(wanted) => "a program for images".to_owned(),
-        None if *wanted == conda_label() => "a program of conda".to_owned(),
+        None if *wanted == conda_label() => "micromamba, mamba or conda".to_owned(),
         None => format!("{}={}", wanted.0, wanted.1),
     }
 }

@@ -13,11 +13,16 @@ const MAX_BYTES: u64 = 1 << 20;
 /// Activation scripts may use bash syntax. They get none of the build's secrets, because their result is stored.
 const CLEAN_SHELL: &str = r#"exec env -i "PATH=$PATH" "HOME=$HOME" "TMPDIR=$TMPDIR" "MAMBA_ROOT_PREFIX=$MAMBA_ROOT_PREFIX" \
     "$(command -v bash || echo /bin/sh)" -c "$@""#;
-/// conda and mamba 1 have `shell.posix`; micromamba and mamba 2 have `shell`.
-const RECORD: &str = r#"muster_after=$4
+/// conda and mamba 1 have `shell.posix`; micromamba and mamba 2 have `shell`. The latter do not quote an apostrophe in the
+/// `variables` of environment.yml, so such values are hidden from them and read from their file afterwards.
+const RECORD: &str = r#"muster_after=$4 muster_state=$2/conda-meta/state
 env -0 >"$3" || exit
-muster_script=$("$1" shell.posix activate "$2" 2>/dev/null) ||
+muster_script=$("$1" shell.posix activate "$2" 2>/dev/null) || {
+    ! grep -qs "'" "$muster_state" || mv "$muster_state" "$muster_state.hidden" || exit
     muster_script=$("$1" shell activate --shell bash --prefix "$2") || exit
+    [ ! -e "$muster_state.hidden" ] || mv "$muster_state.hidden" "$muster_state" || exit
+}
+"${BASH:-/bin/sh}" -n -c "$muster_script" || exit
 set --
 eval "$muster_script"
 env -0 >"$muster_after""#;
@@ -33,6 +38,13 @@ pub(super) fn step(program: &Path, environment: &Path) -> Vec<String> {
     let mut step = words(&["/bin/sh", "-c", CLEAN_SHELL, "sh", RECORD, "activate"]);
     step.extend([text(program), text(environment), before, after]);
     step
+}
+
+/// The file in which conda keeps the `variables` of environment.yml.
+#[derive(serde::Deserialize)]
+struct State {
+    #[serde(default)]
+    env_vars: BTreeMap<String, String>,
 }
 
 /// The build's variables before and after activation.
@@ -55,10 +67,15 @@ impl Activation {
                 .map(|(name, value)| (name.to_owned(), value.to_owned()))
                 .collect())
         };
-        Ok(Self {
-            before: read(BEFORE)?,
-            after: read(AFTER)?,
-        })
+        let (before, mut after) = (read(BEFORE)?, read(AFTER)?);
+        let state = durable_file::read_of_others(environment, "conda-meta/state", MAX_BYTES)?;
+        let state: State = serde_json::from_str(state.as_deref().unwrap_or("{}"))?;
+        for (name, value) in state.env_vars {
+            if after.get(&name) == before.get(&name) {
+                after.insert(name, value);
+            }
+        }
+        Ok(Self { before, after })
     }
 
     /// The variables that activation sets for a job which has `variables`.

@@ -22,10 +22,9 @@ pub(crate) fn allowed(confinement: &Confinement, minors: &[u32]) -> Option<Strin
         .map(|minor| format!("{DEVICES}/nvidia{minor}"));
     let files: Vec<String> = files.collect();
     // WSL and Jetson reach their GPUs through other files.
-    let control = format!("{DEVICES}/nvidiactl");
-    let mut needed = files.iter().chain([&control]);
-    needed
-        .all(|file| Path::new(file).exists())
+    Path::new(DEVICES)
+        .join("nvidiactl")
+        .exists()
         .then(|| files.join(","))
 }
 

@@ -120,8 +120,8 @@ fn gpus_of_others_of_another_model_or_too_small() {
         "has 1 of 2 free (processes outside muster use 30.0 GiB",
         false,
     );
-    refused(one(), ask_gpu(1_000, 90), "has 0 such in all", true);
-    refused(one(), ask_gpu(3_000, 0), "has 2 such in all", true);
+    refused(one(), ask_gpu(1_000, 90), "has 0 usable", true);
+    refused(one(), ask_gpu(3_000, 0), "has 2 usable", true);
     let model = ResourceRequest {
         gpu_models: vec!["A100".to_owned()],
         ..ask_gpu(1_000, 0)
@@ -213,7 +213,8 @@ fn mig_instances_serve_one_at_a_time_and_never_together() {
         gpu.uuid = format!("MIG-c6d4f1ef-0000-5000-8000-00000000000{number}");
     }
     let two = ask_gpu(2_000, 0);
-    let says = "needs 2 gpus, has 1 such in all (2 MIG instances do not count: CUDA gives a process only one)";
+    let says =
+        "needs 2 gpus, has 1 usable (2 MIG instances do not count: CUDA gives a process only one)";
     refused(Leader::of(vec![split.clone()]), two, says, true);
     let mut leader = Leader::of(vec![split]);
     leader.submit(ask_gpu(0, 15));

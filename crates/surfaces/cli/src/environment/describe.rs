@@ -55,7 +55,13 @@ fn describe_conda(root: &Path, path: &str) -> Result<Found, Error> {
                 "{path} is installed without conda, so its `variables` are not set: pass them with --env"
             ));
         }
-        spec.python = wanted_python(root, directory, Some(conda.python), &mut warnings);
+        spec.python = wanted_python(root, directory, Some(conda.python.clone()), &mut warnings);
+        if spec.python != conda.python && python_fits(&conda.python, &spec.python) == Some(false) {
+            warnings.push(format!(
+                "{path} asks for Python {}, but .python-version wins with {}",
+                conda.python, spec.python
+            ));
+        }
         format!("{} requirements of pip", conda.pip.len())
     } else {
         let (own, pip) = (conda.packages.len(), conda.pip.len());

@@ -48,7 +48,12 @@ pub(super) fn detect(options: &EnvironmentOptions, root: &Path) -> Result<Found,
     });
     match candidate {
         Some(Candidate::File(path, kind)) => {
-            let found = describe(root, &path, kind, &options.extras)?;
+            let mut found = describe(root, &path, kind, &options.extras)?;
+            let conda = CONDA.map(|name| below(parent(&path), name));
+            let passed_over = conda.iter().find(|conda| **conda != path && root.join(conda).is_file());
+            found.warnings.extend(passed_over.filter(|_| options.file.is_none()).map(|conda| {
+                format!("{conda} is not used, because {path} comes first: choose one with --env-file")
+            }));
             let directory = lock_of(root, parent(&path));
             let of_uv = directory.and_then(|directory| venv_python(&root.join(directory)));
             Ok(with_python(found, || of_uv.or_else(options.active_python)))

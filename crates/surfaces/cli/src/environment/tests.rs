@@ -352,3 +352,27 @@ fn conda_variables_that_will_not_be_set_are_reported() {
         "{warnings:?}"
     );
 }
+
+#[test]
+fn a_conda_file_that_another_file_overrules_is_named() {
+    let root = tempfile::tempdir().unwrap();
+    let warnings = || find(&options(root.path(), "")).unwrap().warnings.concat();
+    write(
+        root.path(),
+        "environment.yml",
+        "dependencies:\n  - python=3.10\n",
+    );
+    assert_eq!(warnings(), "");
+    write(root.path(), ".python-version", "3.11\n");
+    assert!(
+        warnings().contains("asks for Python 3.10"),
+        "{}",
+        warnings()
+    );
+    write(root.path(), "requirements.txt", "six\n");
+    assert!(
+        warnings().contains("environment.yml is not used"),
+        "{}",
+        warnings()
+    );
+}
