@@ -279,3 +279,32 @@ fn a100s_are_withheld_while_cuda_fails_with_802_and_a_job_that_meets_it_is_retri
         ("finished", 2)
     );
 }
+
+#[test]
+fn a_submission_that_names_a_gpu_beyond_its_own_is_warned() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (gpus, visible, is_warned) in [
+        ("0", "0", true),
+        ("1", "3", true),
+        ("2", "1", false),
+        ("0", "", false),
+    ] {
+        let variable = format!("CUDA_VISIBLE_DEVICES={visible}");
+        let said = node.muster(&[
+            "run",
+            "--no-source",
+            "--gpus",
+            gpus,
+            "--env",
+            &variable,
+            "--",
+            "true",
+        ]);
+        assert_eq!(
+            said.err.contains("not reserved for this job"),
+            is_warned,
+            "{said:?}"
+        );
+    }
+}

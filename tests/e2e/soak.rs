@@ -218,9 +218,9 @@ fn memory_levels_off_once_the_hot_state_is_full() {
         };
         for number in 0..PER_SAMPLE / THREADS {
             let runs = number % 128 == 0;
-            let cpus = if runs { "0.1" } else { "64" };
+            let cpus = if runs { 100 } else { 64_000 };
             let request =
-                json!({"command": ["echo", "metric: loss=1"], "resources": {"cpus": cpus}});
+                json!({"command": ["echo", "metric: loss=1"], "resources": {"cpu_milli": cpus}});
             let answer = post("/api/v1/experiments", &request.to_string());
             let id = serde_json::from_str::<SubmitReply>(&answer).unwrap().id;
             if runs {

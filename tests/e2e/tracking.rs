@@ -6,6 +6,7 @@ mod integrity;
 mod malformed;
 mod media;
 mod model;
+mod resumes;
 mod runs;
 mod search;
 mod space;

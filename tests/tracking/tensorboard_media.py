@@ -26,5 +26,6 @@ for step in range(3):
     assert (media / f"note/{step}.txt").read_bytes() == events.Tensors("note/text_summary")[step].tensor_proto.string_val[0]
     logged = events.Histograms("weights")[step].histogram_value
     expected = {"min": logged.min, "max": logged.max, "limits": logged.bucket_limit, "counts": logged.bucket}
+    expected.update(sum=logged.sum, sum_squares=logged.sum_squares)
     assert json.loads((media / f"weights/{step}.json").read_text()) == expected
 print(len([path for path in media.rglob("*") if path.is_file()]))

@@ -22,6 +22,8 @@ pub const MAX_RECORD_BYTES: u64 = 32 << 20;
 const MAX_BATCH_BYTES: usize = 4 << 20;
 const DT_FLOAT: i32 = 1;
 const DT_DOUBLE: i32 = 2;
+const DT_INT32: i32 = 3;
+const DT_INT64: i32 = 9;
 const SESSION_START: i32 = 1;
 
 #[derive(prost::Message)]
@@ -92,6 +94,10 @@ struct Tensor {
     doubles: Vec<f64>,
     #[prost(bytes = "vec", repeated, tag = "8")]
     strings: Vec<Vec<u8>>,
+    #[prost(int64, repeated, tag = "7")]
+    integers: Vec<i64>,
+    #[prost(int64, repeated, tag = "10")]
+    long_integers: Vec<i64>,
 }
 
 impl Tensor {
@@ -103,6 +109,14 @@ impl Tensor {
             (DT_DOUBLE, _, [only]) => Some(*only),
             (DT_FLOAT, ..) => Some(widen(f32::from_le_bytes(content.try_into().ok()?))),
             (DT_DOUBLE, ..) => Some(f64::from_le_bytes(content.try_into().ok()?)),
+            (DT_INT32 | DT_INT64, ..) => {
+                let whole = match (&self.integers[..], &self.long_integers[..], self.dtype) {
+                    ([only], _, _) | (_, [only], _) => *only,
+                    (_, _, DT_INT32) => i32::from_le_bytes(content.try_into().ok()?).into(),
+                    _ => i64::from_le_bytes(content.try_into().ok()?),
+                };
+                whole.to_string().parse().into_iter().next()
+            }
             _ => None,
         }
     }
@@ -160,7 +174,7 @@ pub struct Batch {
     pub items: Vec<Item>,
     /// How many records were larger than [`MAX_RECORD_BYTES`].
     pub oversized: usize,
-    /// How many records had a wrong checksum or were malformed.
+    /// How many records had a wrong checksum, were malformed, or held a scalar of an unknown type.
     pub damaged: usize,
     /// What else they hold, by the name of its plugin or else its tag.
     pub unread: BTreeSet<String>,
@@ -289,6 +303,7 @@ impl EventReader {
             let tensor = value.tensor.filter(|_| plugin == "scalars");
             let number = value.simple_value.map(widen).or_else(|| tensor?.scalar());
             if number.is_none() {
+                batch.damaged += usize::from(plugin == "scalars");
                 let name = if plugin.is_empty() {
                     &value.tag
                 } else {
@@ -306,110 +321,4 @@ impl EventReader {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::io::Cursor;
-
-    use super::*;
-
-    fn record(step: i64, value: Value) -> Vec<u8> {
-        let summary = Some(Summary {
-            values: vec![value],
-        });
-        let event = Event {
-            step,
-            summary,
-            ..Event::default()
-        }
-        .encode_to_vec();
-        framed(&event)
-    }
-
-    fn framed(event: &[u8]) -> Vec<u8> {
-        let length = (event.len() as u64).to_le_bytes();
-        [&length[..], &checksum(&length), event, &checksum(event)].concat()
-    }
-
-    fn tensor(tag: &str, plugin: Option<&str>) -> Value {
-        Value {
-            tag: tag.to_owned(),
-            tensor: Some(Tensor {
-                dtype: DT_FLOAT,
-                content: 0.25_f32.to_le_bytes().to_vec(),
-                ..Tensor::default()
-            }),
-            metadata: plugin.map(|name| Metadata {
-                plugin: Some(Plugin {
-                    name: name.to_owned(),
-                }),
-            }),
-            ..Value::default()
-        }
-    }
-
-    #[test]
-    fn a_growing_file_yields_each_scalar_once() {
-        let simple = Value {
-            tag: "loss".to_owned(),
-            simple_value: Some(0.1),
-            ..Value::default()
-        };
-        let file = [
-            record(1, simple),
-            record(2, tensor("epoch_loss", Some("scalars"))),
-            record(2, tensor("weights", Some("histograms"))),
-            record(3, tensor("epoch_loss", None)),
-        ]
-        .concat();
-        let mut reader = EventReader::default();
-        let read = |end| reader.read(Cursor::new(&file[..end]), 100).unwrap();
-        let found = (0..=file.len()).flat_map(read);
-        let found: Vec<_> = found
-            .map(|one| format!("{} {} {}", one.tag, one.step, one.value))
-            .collect();
-        assert_eq!(
-            found,
-            ["loss 1 0.1", "epoch_loss 2 0.25", "epoch_loss 3 0.25"]
-        );
-    }
-
-    #[test]
-    fn the_tensors_that_keras_writes_yield_each_image_and_histogram() {
-        let mut images = tensor("masks", Some("images"));
-        let strings = ["8", "8", "first", "second"].map(|text| text.as_bytes().to_vec());
-        images.tensor.as_mut().unwrap().strings = strings.into();
-        let mut weights = tensor("weights", Some("histograms"));
-        let buckets = [-1.0, 0.1, 3.0, 0.1, 2.0, 4.0].map(f64::to_le_bytes);
-        weights.tensor = Some(Tensor {
-            dtype: DT_DOUBLE,
-            content: buckets.concat(),
-            ..Tensor::default()
-        });
-        let file = [record(1, images), record(2, weights)].concat();
-
-        let batch = EventReader::default()
-            .read_batch(Cursor::new(&file), 100)
-            .unwrap();
-        let read_again = |item: &Item| {
-            let record = &file[usize::try_from(item.offset).unwrap()..];
-            let message = &record[HEADER_BYTES..][..usize::from(record[0])];
-            assert_eq!(
-                content_of(message, item.kind, item.place).as_ref(),
-                Some(&item.content)
-            );
-            String::from_utf8(item.content.clone()).unwrap()
-        };
-        let histogram = r#"{"min":-1.0,"max":2.0,"limits":[0.1,2.0],"counts":[3.0,4.0]}"#;
-        assert_eq!(
-            batch.items.iter().map(read_again).collect::<Vec<_>>(),
-            ["first", "second", histogram]
-        );
-    }
-
-    proptest::proptest! {
-        #[test]
-        fn arbitrary_bytes_are_read_without_an_error(event: Vec<u8>, rest: Vec<u8>) {
-            let file = [framed(&event), rest].concat();
-            assert!(EventReader::default().read(Cursor::new(file), 100).is_ok());
-        }
-    }
-}
+mod tests;

@@ -15,7 +15,7 @@ pub(crate) mod series;
 mod summaries;
 pub(crate) mod tails;
 pub(crate) mod tracked;
-mod uploads;
+pub(crate) mod uploads;
 
 use std::sync::{Arc, Mutex};
 

@@ -139,3 +139,47 @@ fn erasing_a_job_erases_a_model_that_it_logged_without_a_run() {
     node.muster(&["delete", &job]).success();
     assert!(models()[0].is_null(), "{}", models());
 }
+
+#[test]
+fn a_deleted_version_stays_in_the_audit_log_until_its_run_is_erased() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let job = finished_job(
+        &node,
+        &[],
+        &json!([[["draft"], ["upload", "model/a.pt", 1]]]),
+    );
+    let draft = node.logs(&job).trim().to_owned();
+    let version = |more: serde_json::Value| {
+        let mut body = json!({"name": "net", "version": "1"});
+        body.as_object_mut()
+            .unwrap()
+            .extend(more.as_object().unwrap().clone());
+        body
+    };
+    client.mlflow("registered-models/create", &json!({"name": "net"}));
+    client.mlflow(
+        "model-versions/create",
+        &version(json!({"source": format!("runs:/{job}/model"), "description": MARK})),
+    );
+    client.mlflow(
+        "model-versions/transition-stage",
+        &version(json!({"stage": "Production"})),
+    );
+    let deleted = client.send(
+        "DELETE",
+        "/api/2.0/mlflow/model-versions/delete",
+        &version(json!({})).to_string(),
+    );
+    assert_eq!(deleted.0, 200);
+    let audit = node.muster(&["audit"]).success();
+    assert!(
+        audit.contains("Production") && audit.contains("with the source"),
+        "{audit}"
+    );
+
+    let report: ErasureView = node.ask(&["delete", &job]);
+    assert!(report.not_reached.concat().contains(&draft), "{report:?}");
+    wait_clean(&node);
+}

@@ -333,9 +333,10 @@ fn the_files_of_a_model_version_outlive_a_purge_and_cannot_be_replaced() {
         [
             upload("model/a.pt", "2"),
             upload("model/a.pt", "1"),
-            upload("model2/a.pt", "2")
+            upload("model2/a.pt", "2"),
+            upload("model/adapter.pt", "1")
         ],
-        [403, 200, 200]
+        [403, 200, 200, 403]
     );
 
     client.finish(&run);

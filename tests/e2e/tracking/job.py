@@ -50,6 +50,22 @@ for kind, *given in attempts[number - 1]:
             archive.writestr("schema.json", str(time.time_ns()))
     elif kind == "finish":
         mlflow("update", run_id=run, status="FINISHED")
+    elif kind == "fail":
+        mlflow("update", run_id=run, status="FAILED")
+    elif kind == "tag":
+        mlflow("set-tag", run_id=run, key=given[0], value=given[1])
+    elif kind == "draft":
+        print(post("/v2.23/tasks.create", {"name": "draft"})["data"]["id"])
+    elif kind == "scalar":
+        os.makedirs(given[0], exist_ok=True)
+        with open(f"{given[0]}/events.out.tfevents.{time.time_ns()}", "wb") as file:
+            file.write(scalar(0, b"loss", given[1]))  # noqa: F821 (event_file.py)
+        time.sleep(0.02)  # Files are read in the order of their times.
+    elif kind == "sample":
+        post("/api/2.0/mlflow-artifacts/artifacts/0/" + run + "/artifacts/0.png", given[1], "PUT")
+        url = f"muster-files://muster/p/t.{run}/artifacts/0.png"
+        event = {"task": run, "type": "training_debug_image", "metric": "mask", "variant": "", "iter": given[0], "url": url}
+        post("/v2.23/events.add", event)
     elif kind == "param":
         mlflow("log-parameter", run_id=run, key=given[0], value=given[1])
     elif kind == "upload":

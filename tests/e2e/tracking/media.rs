@@ -9,7 +9,7 @@ use crate::harness::skip::say_skipped;
 use crate::harness::{Lab, Node, PATIENCE, leader_and_others, read_lossy, wait_until};
 
 /// A line for each item, with its content.
-fn listed(node: &Node, id: &str, options: &[&str]) -> Vec<String> {
+pub(super) fn listed(node: &Node, id: &str, options: &[&str]) -> Vec<String> {
     let view: MediaView = node.ask(&[&["media", id], options].concat());
     let lines = view.items.into_iter().map(|item| {
         let (status, content) = node.get(&format!("/api/v1{}", item.url));

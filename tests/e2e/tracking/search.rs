@@ -134,3 +134,32 @@ fn a_deleted_or_damaged_index_is_rebuilt_from_the_log_and_its_archives() {
     }
     assert_eq!(before.experiments[1].columns["metrics.loss"], 0.5);
 }
+
+#[test]
+fn integers_that_are_the_same_float_compare_by_their_digits() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    for (name, seed) in [
+        ("a", "12345678901234567890"),
+        ("b", "12345678901234567891"),
+        ("c", "-12345678901234567891"),
+        ("d", "text"),
+    ] {
+        client.set(&client.start(name), "seed", seed);
+    }
+    for (test, expected) in [
+        ("= 12345678901234567890", "a"),
+        ("!= 12345678901234567890", "bcd"),
+        ("> 12345678901234567890", "b"),
+        ("< -12345678901234567890", "c"),
+        ("in (7, 12345678901234567891)", "b"),
+    ] {
+        let filter = format!("params.seed {test}");
+        assert_eq!(
+            names(&node, &["--where", &filter, "--sort", "name"]).concat(),
+            expected,
+            "{test}"
+        );
+    }
+}

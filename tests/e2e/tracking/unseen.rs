@@ -312,3 +312,89 @@ open('events.out.tfevents.1', 'wb').write(one + {second} + three)"
         "{verdict:?}"
     );
 }
+
+#[test]
+fn verify_pairs_names_with_times_and_covers_the_status_and_tags_of_runs() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let same = json!(["print", "rate", 1, 0.1]);
+    let verify = |first: &str, second: &str, code, text: &str| {
+        let output = node.muster(&[
+            "verify",
+            first,
+            "--against",
+            second,
+            "--report",
+            lab.path().to_str().unwrap(),
+        ]);
+        assert!(
+            output.code == code && output.out.contains(text),
+            "{text}: {output:?}"
+        );
+    };
+    let child = |end: &str| json!([same, ["start", "own"], ["start", "child"], [end]]);
+    let tag = |value: &str| json!([same, ["tag", "auc", value]]);
+    let writers = |day: u32| {
+        json!([
+            ["scalar", format!("runs/Dec{day}_10-00-01"), 1],
+            ["scalar", format!("runs/Dec{day}_10-00-02"), 2]
+        ])
+    };
+    let speed = json!([
+        same,
+        ["print", "it_per_s", 0, "random"],
+        ["print", "sec_per_batch", 0, "random"]
+    ]);
+    for (first, second, code, text) in [
+        (
+            child("finish"),
+            child("fail"),
+            3,
+            "the status of run 2 is different",
+        ),
+        (tag("0.7"), tag("0.9"), 0, "the same: tag auc"),
+        (writers(27), writers(28), 0, "all 2 metrics"),
+        (speed.clone(), speed, 0, "the same: it_per_s, sec_per_batch"),
+    ] {
+        let [first, second] =
+            [first, second].map(|steps| finished_job(&node, &[], &json!([steps])));
+        verify(&first, &second, code, text);
+    }
+
+    let [edited, other] =
+        [(); 2].map(|()| finished_job(&node, &[], &json!([[same, ["upload", "model.pt", 1]]])));
+    assert_eq!(Client::of(&node).upload(&edited, "signoff.txt", "ok"), 200);
+    verify(&edited, &other, 0, "it was edited");
+    verify(&other, &edited, 0, "it was edited");
+}
+
+#[test]
+fn the_audit_log_shows_a_repeated_step_of_a_reopened_run_and_a_late_change_in_a_long_value() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let id = client.start("train");
+    let tag = |end: &str| {
+        client.mlflow(
+            "runs/set-tag",
+            &json!({"run_id": id, "key": "config", "value": "x".repeat(300) + end}),
+        )
+    };
+    tag("threshold=1");
+    client.log(&id, 0, 0.7);
+    client.log(&id, 1, 0.8);
+    client.finish(&id);
+    tag("threshold=2");
+    client.mlflow("runs/update", &json!({"run_id": id, "status": "RUNNING"}));
+    client.log(&id, 2, 0.85);
+    client.log(&id, 0, 0.75);
+    let entries = node.muster(&["audit", "-e", &id]).success();
+    let has = [
+        "threshold=1",
+        "threshold=2",
+        "logged 0.75 at step 0",
+        "logged 0.85",
+    ]
+    .map(|text| entries.contains(text));
+    assert_eq!(has, [true, true, true, false], "{entries}");
+}

@@ -147,6 +147,7 @@ fn start_of(number: u32, program: &Path) -> Result<StartAttempt, Failure> {
         gpu_microdollars_per_hour: 0,
         restored: None,
         earlier_outputs: None,
+        earlier_metrics: Vec::new(),
         prerequisites: Vec::new(),
         gpus_by_number: false,
         gpu_device_minors: None,

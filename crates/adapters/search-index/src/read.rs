@@ -260,6 +260,15 @@ impl Index {
         Ok(found.collect::<Result<_, _>>()?)
     }
 
+    /// The removed entities, such as model versions, whose attributes named `id`.
+    ///
+    /// # Errors
+    /// The database is damaged.
+    pub fn removed_naming(&self, id: Id) -> Result<Vec<Id>, Error> {
+        let sql = "SELECT id FROM removed WHERE instr(attributes, ?)";
+        self.rows(sql, [id.to_string()], |row| row.get(0).map(id_of))
+    }
+
     /// What the change at this log index replaced.
     ///
     /// # Errors

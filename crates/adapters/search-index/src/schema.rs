@@ -11,7 +11,7 @@ use crate::Error;
 use crate::error::damaged;
 
 /// Raise it with any change to the tables or to what is written into them. An index of another version is rebuilt.
-const VERSION: u32 = 2;
+const VERSION: u32 = 3;
 
 /// `state` is what `muster ls` shows: a scheduled experiment's own state while the run follows it. `fields` holds what
 /// searches use; `details` holds large values, which would slow down a table without row ids.
@@ -45,6 +45,7 @@ CREATE TABLE details (id INT, section INT, name TEXT, number REAL, value, UNIQUE
 CREATE INDEX by_writer ON details (id) WHERE section = 6;
 CREATE TABLE replaced (position INTEGER PRIMARY KEY, id INT NOT NULL, text TEXT NOT NULL);
 CREATE INDEX by_replaced ON replaced (id);
+CREATE TABLE removed (id INTEGER PRIMARY KEY, attributes TEXT);
 CREATE TABLE archived_experiments (id INTEGER PRIMARY KEY, record BLOB NOT NULL);
 CREATE TABLE archived_history (id INT, sequence INT, entry BLOB NOT NULL, PRIMARY KEY (id, sequence)) WITHOUT ROWID;
 ";

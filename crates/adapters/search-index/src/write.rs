@@ -8,7 +8,9 @@ use tracking::{Change, Edit, Entity, Id, Kind, Section, Status, Summary};
 use types::{LogIndex, Timestamp, codec};
 
 use crate::read::decoded;
-use crate::schema::{FILES, METRICS, PARAMETERS, Place, SEGMENTS, WRITERS, place_of, signed};
+use crate::schema::{
+    ATTRIBUTES, FILES, METRICS, PARAMETERS, Place, SEGMENTS, WRITERS, place_of, signed,
+};
 use crate::{Error, Index, Progress, Ticket};
 
 /// What searches need of a scheduled experiment.
@@ -108,7 +110,7 @@ impl Index {
             writer.change(change)?;
         }
         for id in &update.erased {
-            writer.remove(key(*id))?;
+            writer.erase(key(*id))?;
         }
         let new = update.progress;
         if new != self.progress {
@@ -379,15 +381,31 @@ impl Writer<'_> {
         .map(drop)
     }
 
+    /// The audit log still shows its edits, and an erasure can still find it by the ids in its attributes.
     fn remove(&self, id: i64) -> rusqlite::Result<()> {
-        let tables = [
-            "entities",
-            "fields",
-            "details",
-            "replaced",
-            "archived_experiments",
-        ];
-        tables.into_iter().try_for_each(|table| {
+        self.run(
+            "INSERT OR REPLACE INTO removed SELECT ?1, group_concat(value, ' ') FROM details WHERE id = ?1 AND section = ?2",
+            (id, ATTRIBUTES.1),
+        )?;
+        self.delete(id, &["entities", "fields", "details"])
+    }
+
+    fn erase(&self, id: i64) -> rusqlite::Result<()> {
+        self.delete(
+            id,
+            &[
+                "entities",
+                "fields",
+                "details",
+                "replaced",
+                "removed",
+                "archived_experiments",
+            ],
+        )
+    }
+
+    fn delete(&self, id: i64, tables: &[&str]) -> rusqlite::Result<()> {
+        tables.iter().try_for_each(|table| {
             self.run(&format!("DELETE FROM {table} WHERE id = ?"), [id])
                 .map(drop)
         })

@@ -4,6 +4,9 @@ use types::{Media, MediaContent};
 
 use crate::{Plan, Point, Stream, Survey};
 
+/// Starts the names of series, such as uploads, that cannot show where an attempt resumed.
+pub(crate) const WITHOUT_STEPS: &str = "\0\0";
+
 /// The control character keeps it apart from every metric, and the source from other series.
 fn metric_of(media: &Media, stream: Stream) -> String {
     let series = match media.content {
@@ -11,8 +14,13 @@ fn metric_of(media: &Media, stream: Stream) -> String {
         MediaContent::Summary { .. } => "",
         MediaContent::Inline(_) | MediaContent::Url(_) | MediaContent::File { .. } => &media.series,
     };
+    let mark = if media.step.is_some() {
+        "\0"
+    } else {
+        WITHOUT_STEPS
+    };
     format!(
-        "\0{:?} {} {:?} {series}",
+        "{mark}{:?} {} {:?} {series}",
         stream.source,
         media.kind.word(),
         media.title

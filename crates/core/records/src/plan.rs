@@ -4,11 +4,35 @@ use std::collections::BTreeMap;
 
 use types::Source;
 
-use crate::{Bucket, Stream, Survey, Timeline};
+use crate::media::WITHOUT_STEPS;
+use crate::survey::Extent;
+use crate::{Bucket, Point, Stream, Survey, Timeline};
 
-/// For each metric, the streams that count, each with the step from which a later attempt replaces it.
+/// For each metric, the streams that count, each with the steps that later attempts replace.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Plan(BTreeMap<String, Vec<(Stream, Option<i64>)>>);
+pub struct Plan(BTreeMap<String, Vec<(Stream, Replaced)>>);
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Replaced {
+    /// This step and all after it.
+    from: Option<i64>,
+    /// A step that every attempt logs at its start.
+    baseline: Option<i64>,
+}
+
+/// Whether `later` logs the first step of `earlier` again and then skips ahead, as an evaluation before training does.
+fn has_baseline(earlier: &Extent, later: &Extent) -> bool {
+    let first = earlier.all.first.step;
+    let gaps = [earlier, later].map(|extent| Some(extent.second_step?.saturating_sub(first)));
+    later.all.first.step == first
+        && matches!(gaps, [Some(usual), Some(gap)] if gap > usual.saturating_mul(2))
+}
+
+/// The step at which `later` takes up the curve of `earlier`.
+fn start_of(earlier: &Extent, later: &Extent) -> i64 {
+    let after_baseline = later.second_step.filter(|_| has_baseline(earlier, later));
+    after_baseline.unwrap_or(later.all.first.step)
+}
 
 /// Of the sources that have points of a metric, only those with the highest precedence count.
 const fn precedence(source: Source) -> u8 {
@@ -77,19 +101,29 @@ impl Plan {
                 .max()?;
             streams.retain(|(stream, _)| precedence(stream.source) == highest);
 
-            let cut = |(own, points): &(Stream, Bucket)| {
-                let later = streams
-                    .iter()
-                    .filter(|(other, _)| own.attempt > 0 && other.attempt > own.attempt);
+            let cut = |(own, points): &(Stream, Extent)| {
+                // Without steps, nothing shows which points were repeated.
+                let has_no_steps = own.source == Source::Client
+                    && points.repeats_start
+                    && points.second_step.is_none();
+                let later = streams.iter().filter(|(other, _)| {
+                    own.attempt > 0 && other.attempt > own.attempt && !has_no_steps
+                });
                 let abandoned = resumes
                     .get(&(own.attempt, own.source == Source::Client))
-                    .and_then(|resume| resume.abandoned_from(points));
-                let cut = later
-                    .map(|(_, points)| points.first.step)
-                    .chain(abandoned)
-                    .min();
-                let is_replaced = cut.is_some_and(|cut| cut <= points.first.step);
-                (!is_replaced).then_some((*own, cut.filter(|cut| *cut <= points.last.step)))
+                    .and_then(|resume| resume.abandoned_from(&points.all));
+                let starts = later.clone().map(|(_, later)| start_of(points, later));
+                let from = starts.chain(abandoned).min();
+                let (first, last) = (points.all.first.step, points.all.last.step);
+                let replaced = Replaced {
+                    from: from.filter(|from| *from <= last),
+                    baseline: later
+                        .clone()
+                        .any(|(_, later)| has_baseline(points, later))
+                        .then_some(first),
+                };
+                from.is_none_or(|from| from > first)
+                    .then_some((*own, replaced))
             };
             let kept: Vec<_> = streams.iter().filter_map(|stream| cut(stream)).collect();
             (!kept.is_empty()).then(|| (name.clone(), kept))
@@ -101,13 +135,18 @@ impl Plan {
     #[must_use]
     pub fn keeps(&self, name: &str, stream: Stream, step: i64) -> bool {
         let mut streams = self.0.get(name).into_iter().flatten();
-        streams.any(|(kept, cut)| *kept == stream && cut.is_none_or(|cut| step < cut))
+        streams.any(|(kept, cut)| {
+            *kept == stream && cut.baseline != Some(step) && cut.from.is_none_or(|from| step < from)
+        })
     }
 
     /// Whether it keeps only a part of some stream.
     #[must_use]
     pub fn has_cuts(&self) -> bool {
-        self.0.values().flatten().any(|(_, cut)| cut.is_some())
+        self.0
+            .values()
+            .flatten()
+            .any(|(_, cut)| *cut != Replaced::default())
     }
 
     /// Whether the run has this metric.
@@ -125,7 +164,7 @@ impl Plan {
 
 /// An attempt's metric with the most points, and the step at which a later attempt took it up.
 struct Resume {
-    densest: Bucket,
+    densest: Extent,
     step: i64,
 }
 
@@ -133,19 +172,31 @@ impl Resume {
     /// The step from which another metric of that attempt belongs to abandoned work. A metric that counts in larger units, such as
     /// epochs, loses only abandoned points that way. One whose steps run ahead counts in smaller units, and is left alone.
     fn abandoned_from(&self, other: &Bucket) -> Option<i64> {
-        let (first, last) = (self.densest.first.step, self.densest.last.step);
-        let intervals = i64::try_from(self.densest.count - 1).unwrap_or(i64::MAX);
+        let densest = &self.densest.all;
+        let (first, last) = (densest.first.step, densest.last.step);
+        let intervals = i64::try_from(densest.count - 1).unwrap_or(i64::MAX);
         let interval = last.saturating_sub(first).checked_div(intervals)?;
         let is_comparable = other.last.step <= last.saturating_add(interval);
+        // A curve that starts over may be one stage of several, such as a fold. Earlier stages stay.
+        let order = |point: &Point| (point.sequence, point.at);
+        let is_of_same_stage =
+            !self.densest.repeats_start && order(&other.last) >= order(&densest.first);
         // What was measured at the step itself may precede the checkpoint.
-        (is_comparable && self.step > first).then(|| self.step.saturating_add(1))
+        (is_comparable && (self.step > first || is_of_same_stage))
+            .then(|| self.step.saturating_add(1))
     }
+}
+
+fn with_steps(survey: &Survey) -> impl Iterator<Item = &Vec<(Stream, Extent)>> {
+    let all = survey.metrics.iter();
+    all.filter(|(name, _)| !name.starts_with(WITHOUT_STEPS))
+        .map(|(_, streams)| streams)
 }
 
 /// By attempt, and by whether the points are those of clients.
 fn resumes(survey: &Survey, counts: impl Fn(Stream) -> bool) -> BTreeMap<(u32, bool), Resume> {
     let mut found = BTreeMap::<_, Resume>::new();
-    for streams in survey.metrics.values() {
+    for streams in with_steps(survey) {
         let counted = streams
             .iter()
             .filter(|(stream, _)| stream.attempt > 0 && counts(*stream));
@@ -153,13 +204,13 @@ fn resumes(survey: &Survey, counts: impl Fn(Stream) -> bool) -> BTreeMap<(u32, b
             let later = counted
                 .clone()
                 .filter(|(other, _)| other.attempt > own.attempt && other.source == own.source);
-            let Some(step) = later.map(|(_, points)| points.first.step).min() else {
+            let Some(step) = later.map(|(_, later)| start_of(points, later)).min() else {
                 continue;
             };
             let key = (own.attempt, own.source == Source::Client);
             if found
                 .get(&key)
-                .is_none_or(|known| known.densest.count < points.count)
+                .is_none_or(|known| known.densest.all.count < points.all.count)
             {
                 found.insert(
                     key,
@@ -176,29 +227,28 @@ fn resumes(survey: &Survey, counts: impl Fn(Stream) -> bool) -> BTreeMap<(u32, b
 
 /// The last attempt and those that it continues, for the points of clients or for the others.
 fn lineage(survey: &Survey, timeline: &Timeline, is_client: bool) -> Vec<u32> {
-    let first_step = |streams: &[(Stream, Bucket)], attempts: &[u32]| {
+    let of = |streams: &[(Stream, Extent)], attempts: &[u32]| {
         let own = streams.iter().filter(|(stream, _)| {
             (stream.source == Source::Client) == is_client && attempts.contains(&stream.attempt)
         });
-        own.map(|(_, points)| points.first.step).min()
+        own.map(|(_, points)| *points)
+            .min_by_key(|points| points.all.first.step)
     };
     let mut lineages = BTreeMap::<u32, Vec<u32>>::new();
     let mut with_points = Vec::new();
     for span in &timeline.0 {
         let number = span.token.attempt;
-        let has_points =
-            (survey.metrics.values()).any(|streams| first_step(streams, &[number]).is_some());
+        let has_points = (survey.metrics.values()).any(|streams| of(streams, &[number]).is_some());
         // A job that keeps its checkpoints itself shows only by its steps that it resumed.
         // The metric with the most points decides, because one such as `best` may first appear at any step.
-        let shared = survey.metrics.values().filter_map(|streams| {
-            let (own, earlier) =
-                first_step(streams, &[number]).zip(first_step(streams, &with_points))?;
+        let shared = with_steps(survey).filter_map(|streams| {
+            let (own, earlier) = of(streams, &[number]).zip(of(streams, &with_points))?;
             let counts = streams
                 .iter()
                 .filter(|(stream, _)| with_points.contains(&stream.attempt));
             Some((
-                counts.map(|(_, points)| points.count).sum::<u64>(),
-                own <= earlier,
+                counts.map(|(_, points)| points.all.count).sum::<u64>(),
+                start_of(&earlier, &own) <= earlier.all.first.step,
             ))
         });
         let starts_later = shared
@@ -221,133 +271,4 @@ fn lineage(survey: &Survey, timeline: &Timeline, is_client: bool) -> Vec<u32> {
 }
 
 #[cfg(test)]
-mod tests {
-    use types::Timestamp;
-
-    use super::*;
-    use crate::{AttemptSpan, Point};
-
-    /// Attempt, source, metric and steps.
-    type Logged = (u32, Source, &'static str, std::ops::Range<i64>);
-
-    /// The points that count, as `metric step@attempt`. `restored` has an item for each attempt.
-    fn result(restored: &[Option<u32>], logged: &[Logged]) -> String {
-        let span = |(attempt, restored_from): (u32, &Option<u32>)| AttemptSpan {
-            token: crate::timeline::token(attempt),
-            restored_from: *restored_from,
-            placed_at: Timestamp(0),
-            ended_at: None,
-        };
-        let timeline = Timeline((1..).zip(restored).map(span).collect());
-        let points = || {
-            logged.iter().flat_map(|(attempt, source, name, steps)| {
-                let stream = Stream {
-                    attempt: *attempt,
-                    source: *source,
-                };
-                steps.clone().map(move |step| (*name, stream, step))
-            })
-        };
-        let mut survey = Survey::default();
-        for (name, stream, step) in points() {
-            survey.add(
-                name,
-                stream,
-                Point {
-                    step,
-                    at: 0,
-                    value: 0.0,
-                    sequence: None,
-                },
-            );
-        }
-        let plan = Plan::result(&survey, &timeline);
-        let kept = points().filter(|(name, stream, step)| plan.keeps(name, *stream, *step));
-        let kept: Vec<_> = kept
-            .map(|(name, stream, step)| format!("{name}{step}@{}", stream.attempt))
-            .collect();
-        kept.join(" ")
-    }
-
-    #[test]
-    fn a_restart_replaces_every_curve_and_a_resume_only_the_steps_that_it_repeats() {
-        for source in [Source::Printed, Source::File, Source::Client] {
-            let after = |restored, steps| {
-                let logged = [
-                    (1, source, "a", 0..4),
-                    (1, source, "b", 0..1),
-                    (2, source, "a", steps),
-                ];
-                result(&[None, restored], &logged)
-            };
-            assert_eq!(after(None, 0..2), "a0@2 a1@2");
-            assert_eq!(after(None, 2..3), "a0@1 a1@1 b0@1 a2@2");
-            assert_eq!(after(Some(1), 0..1), "b0@1 a0@2");
-        }
-    }
-
-    #[test]
-    fn a_sparse_metric_does_not_make_a_restart_look_like_a_resume() {
-        let source = Source::Printed;
-        let logged = [
-            (1, source, "a", 0..3),
-            (1, source, "best", 0..1),
-            (2, source, "a", 0..1),
-            (2, source, "best", 1..2),
-        ];
-        assert_eq!(result(&[None, None], &logged), "a0@2 best1@2");
-    }
-
-    #[test]
-    fn a_resume_drops_what_other_metrics_logged_in_the_abandoned_steps() {
-        let source = Source::Client;
-        let logged = [
-            (1, source, "a", 0..4),
-            (1, source, "best", 3..4),
-            (1, source, "tokens", 90..91),
-            (1, source, "val", 1..4),
-            (2, source, "a", 1..2),
-        ];
-        assert_eq!(
-            result(&[None, Some(1)], &logged),
-            "a0@1 tokens90@1 val1@1 a1@2"
-        );
-    }
-
-    #[test]
-    fn an_attempt_whose_work_was_lost_is_left_out() {
-        let logged = [
-            (1, Source::Client, "a", 0..2),
-            (2, Source::Client, "b", 2..3),
-            (3, Source::Client, "a", 2..3),
-        ];
-        assert_eq!(result(&[None, Some(1), Some(1)], &logged), "a0@1 a1@1 a2@3");
-        let again = [
-            (1, Source::File, "a", 0..1),
-            (2, Source::File, "a", 1..3),
-            (3, Source::File, "a", 1..2),
-        ];
-        assert_eq!(result(&[None; 3], &again), "a0@1 a1@3");
-    }
-
-    #[test]
-    fn a_client_wins_over_printed_lines_and_these_over_files() {
-        let logged = [
-            (1, Source::File, "a", 0..1),
-            (1, Source::Printed, "a", 1..2),
-            (1, Source::Printed, "b", 5..6),
-            (1, Source::Client, "b", 0..1),
-        ];
-        assert_eq!(result(&[None], &logged), "a1@1 b0@1");
-    }
-
-    #[test]
-    fn an_attempt_without_points_keeps_only_what_clients_logged() {
-        let logged = [
-            (1, Source::Client, "a", 0..1),
-            (1, Source::Printed, "b", 0..1),
-            (0, Source::Client, "c", 0..1),
-        ];
-        assert_eq!(result(&[None, None], &logged), "a0@1 c0@0");
-    }
-}
+mod tests;

@@ -19,10 +19,38 @@ pub struct Stream {
     pub source: Source,
 }
 
+/// The points of one metric in one stream.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Extent {
+    pub(crate) all: Bucket,
+    /// The lowest step after the first.
+    pub(crate) second_step: Option<i64>,
+    /// The first step has several points.
+    pub(crate) repeats_start: bool,
+}
+
+impl Extent {
+    fn of(point: Point) -> Self {
+        Self {
+            all: Bucket::of(point),
+            second_step: None,
+            repeats_start: false,
+        }
+    }
+
+    fn add(&mut self, point: Point) {
+        let first = self.all.first.step;
+        self.repeats_start = point.step == first || self.repeats_start && point.step > first;
+        let other = (point.step != first).then(|| point.step.max(first));
+        self.second_step = self.second_step.into_iter().chain(other).min();
+        self.all.add(&Bucket::of(point), Axis::Step);
+    }
+}
+
 /// A summary of each metric in each stream. Order and repeats change nothing but the counts and means.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Survey {
-    pub(crate) metrics: BTreeMap<String, Vec<(Stream, Bucket)>>,
+    pub(crate) metrics: BTreeMap<String, Vec<(Stream, Extent)>>,
     /// Points of clients that came out of order, and so may repeat an earlier one.
     late: BTreeMap<String, BTreeSet<Key>>,
     late_count: usize,
@@ -51,14 +79,14 @@ impl Repeats<'_> {
 impl Survey {
     /// Adds a point.
     pub fn add(&mut self, name: &str, stream: Stream, point: Point) {
-        let new = Bucket::of(point);
+        let new = Extent::of(point);
         let Some(streams) = self.metrics.get_mut(name) else {
             self.metrics.insert(name.to_owned(), vec![(stream, new)]);
             return;
         };
         let key = point.key(Axis::Step);
-        let is_late = |(known, bucket): &(Stream, Bucket)| {
-            known.source == Source::Client && key <= bucket.last.key(Axis::Step)
+        let is_late = |(known, extent): &(Stream, Extent)| {
+            known.source == Source::Client && key <= extent.all.last.key(Axis::Step)
         };
         if stream.source == Source::Client
             && self.late_count < MAX_LATE_POINTS
@@ -68,7 +96,7 @@ impl Survey {
                 usize::from(self.late.entry(name.to_owned()).or_default().insert(key));
         }
         match streams.iter_mut().find(|(known, _)| *known == stream) {
-            Some((_, bucket)) => bucket.add(&new, Axis::Step),
+            Some((_, extent)) => extent.add(point),
             None => streams.push((stream, new)),
         }
     }
@@ -94,8 +122,8 @@ impl Survey {
     pub fn summaries(&self, plan: &Plan) -> BTreeMap<String, Bucket> {
         let summaries = self.metrics.iter().filter_map(|(name, streams)| {
             let kept = (streams.iter())
-                .filter(|(stream, bucket)| plan.keeps(name, *stream, bucket.first.step))
-                .map(|(_, bucket)| *bucket);
+                .filter(|(stream, extent)| plan.keeps(name, *stream, extent.all.first.step))
+                .map(|(_, extent)| extent.all);
             let all = kept.reduce(|mut all, bucket| {
                 all.add(&bucket, Axis::Step);
                 all

@@ -307,6 +307,8 @@ impl Entity {
     pub const EDITED: &str = "edited";
     /// Prefix of a job's attributes that name the runs to which it logged, other than its own and its children.
     pub const LOGGED_TO: &str = "logged_to/";
+    /// Attribute: the job that created it.
+    pub const CREATED_BY: &str = "created_by";
     /// Attribute: why it has its status.
     pub const REASON: &str = "reason";
 

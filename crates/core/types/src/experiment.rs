@@ -218,6 +218,19 @@ impl ExperimentSpec {
         carried.chain(own).collect()
     }
 
+    /// Whether its `CUDA_VISIBLE_DEVICES` can only mean the machine's GPUs, and not the job's own `count`.
+    #[must_use]
+    pub fn names_other_gpus(&self, count: usize) -> bool {
+        let is_other = |entry: &str| match entry.parse::<usize>() {
+            Ok(number) => number >= count,
+            Err(_) => entry.starts_with("GPU-") || entry.starts_with("MIG-"),
+        };
+        let mut variables = self.filled_variables().into_iter();
+        variables.any(|(name, value)| {
+            name == "CUDA_VISIBLE_DEVICES" && value.split(',').map(str::trim).any(is_other)
+        })
+    }
+
     /// Bytes of both of these.
     #[must_use]
     pub fn filled_bytes(&self) -> u64 {

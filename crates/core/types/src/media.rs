@@ -134,7 +134,8 @@ impl Media {
         let is_thumbnail = keyed.is_some() && name.ends_with("compressed.webp");
         Self {
             kind: MediaKind::of_path(path),
-            title: keyed.map_or(name, |(key, _)| key).to_owned(),
+            // MLflow writes a key's `/` as one of these, which keys cannot contain.
+            title: keyed.map_or_else(|| name.to_owned(), |(key, _)| key.replace(['~', '#'], "/")),
             series: if is_thumbnail { "thumbnail" } else { "" }.to_owned(),
             step: keyed.map(|(_, step)| step),
             caption: String::new(),

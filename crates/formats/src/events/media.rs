@@ -22,6 +22,10 @@ pub(super) struct Histogram {
     min: f64,
     #[prost(double, tag = "2")]
     max: f64,
+    #[prost(double, optional, tag = "4")]
+    sum: Option<f64>,
+    #[prost(double, optional, tag = "5")]
+    sum_squares: Option<f64>,
     #[prost(double, repeated, tag = "6")]
     limits: Vec<f64>,
     #[prost(double, repeated, tag = "7")]
@@ -58,6 +62,8 @@ impl Histogram {
         Some(Self {
             min: rows.first()?[0],
             max: rows.last()?[1],
+            sum: None,
+            sum_squares: None,
             limits: rows.iter().map(|row| row[1]).collect(),
             counts: rows.iter().map(|row| row[2]).collect(),
         })
@@ -72,7 +78,13 @@ impl Histogram {
         let list = |values: &[f64]| values.iter().map(number).collect::<Vec<_>>().join(",");
         let (min, max) = (number(&self.min), number(&self.max));
         let (limits, counts) = (list(&self.limits), list(&self.counts));
-        format!(r#"{{"min":{min},"max":{max},"limits":[{limits}],"counts":[{counts}]}}"#)
+        let sums = [("sum", self.sum), ("sum_squares", self.sum_squares)]
+            .map(|(name, sum)| {
+                sum.map(|sum| format!(r#""{name}":{},"#, number(&sum)))
+                    .unwrap_or_default()
+            })
+            .concat();
+        format!(r#"{{"min":{min},"max":{max},{sums}"limits":[{limits}],"counts":[{counts}]}}"#)
             .into_bytes()
     }
 }

@@ -9,7 +9,7 @@ use types::{
 };
 
 use crate::error::{ErrorKind, ServiceError};
-use crate::experiments::places::{unknown_places, useless_parameters};
+use crate::experiments::places::{surprises, useless_parameters};
 use crate::experiments::spec_request::{check_filled_paths, spec_of};
 use crate::experiments::spec_views::request_of;
 use crate::experiments::submit::key_reused;
@@ -156,7 +156,7 @@ impl Handle {
                 if !preferred.is_empty() {
                     spec.prefer_nodes = preferred;
                 }
-                let mut warnings = unknown_places(&spec);
+                let mut warnings = surprises(&spec);
                 warnings.extend(useless_parameters(&original.spec, &spec));
                 (spec, fail, warnings)
             }

@@ -5,7 +5,7 @@ use state_machine::{Command, MAX_GROUP_MEMBERS, Outcome, StopGroup, SubmitGroup}
 use types::{Author, RequestId, Role};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
-use crate::experiments::places::unknown_places;
+use crate::experiments::places::surprises;
 use crate::experiments::spec_request::check_filled_paths;
 use crate::experiments::sweep::{Choice, choose, parse};
 use crate::experiments::sweeps::unknown_group;
@@ -164,7 +164,7 @@ impl Handle {
         let varied = chosen.names.iter().cloned();
         spec.parameters
             .extend(varied.map(|name| (name, String::new())));
-        warnings.extend(unknown_places(&spec));
+        warnings.extend(surprises(&spec));
         spec.parameters.truncate(common);
         let command = SubmitGroup {
             spec,

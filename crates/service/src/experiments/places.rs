@@ -5,9 +5,20 @@ use types::{ExperimentSpec, parameter_places, parameter_variable};
 /// Most that is said at once: a program that is full of braces needs no page of warnings.
 const MAX_WARNINGS: usize = 3;
 
+/// What in a submission probably has another effect than its author expects.
+pub(crate) fn surprises(spec: &ExperimentSpec) -> Vec<String> {
+    let gpus = usize::try_from(spec.resources.gpu_milli.div_ceil(1_000)).unwrap_or(usize::MAX);
+    let mut warnings = unknown_places(spec);
+    warnings.extend(spec.names_other_gpus(gpus).then(|| {
+        "CUDA_VISIBLE_DEVICES names a GPU that is not reserved for this job: it may belong to another job, and `show` does not \
+        record it. Leave the variable out, and choose with --gpus and --gpu-model".to_owned()
+    }));
+    warnings
+}
+
 /// What looks like a place of a parameter and is none. Said only where there are parameters: without any, braces are
 /// text.
-pub(crate) fn unknown_places(spec: &ExperimentSpec) -> Vec<String> {
+fn unknown_places(spec: &ExperimentSpec) -> Vec<String> {
     if spec.parameters.is_empty() {
         return Vec::new();
     }

@@ -9,7 +9,7 @@ use types::codec::Requires;
 use types::{Author, ExperimentId, LogIndex, NodeId, QueueName, RequestId, Role};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
-use crate::experiments::places::unknown_places;
+use crate::experiments::places::surprises;
 use crate::handle::Handle;
 use crate::replica::lookup::Subject;
 use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
@@ -98,7 +98,7 @@ impl Handle {
         let name = spec.name.clone();
         let prospects = self.prospects(request_id, &spec.resources, fail_if_impossible);
         let mut warnings = prospects.await?;
-        warnings.extend(unknown_places(&spec));
+        warnings.extend(surprises(&spec));
         let command = Command::SubmitExperiment(Box::new(SubmitExperiment { spec }));
         let (index, outcome) = self.propose(author, Some(request_id), command).await?;
         let Outcome::Submitted(id) = outcome else {

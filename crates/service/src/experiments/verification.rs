@@ -19,7 +19,7 @@ use signature::to_hex;
 use state_machine::{Attempt, Experiment, ExperimentPhase};
 use types::{Environment, NodeId};
 
-use self::files::{leave_out_incidental, pair_by_pattern};
+use self::files::{leave_out_incidental, pair_by_pattern, pair_metrics};
 use self::judge::{LEFT_OUT, Limits, hidden_metrics, metrics, outputs, verdict};
 use self::results::Results;
 use crate::error::{ErrorKind, ServiceError};
@@ -115,18 +115,27 @@ impl Handle {
     ) -> Result<(Vec<VerifiedMetric>, Vec<VerifiedOutput>), ServiceError> {
         let mut one = self.results(caller, original, &Results::default()).await?;
         let mut other = self.results(caller, repeat, &one).await?;
+        one.drop_uploads_if_edited(&other);
+        other.drop_uploads_if_edited(&one);
         for (results, job) in [(&mut one, original), (&mut other, repeat)] {
             self.replace_event_files(results, job.attempts.len() > 1)
                 .await?;
         }
         pair_by_pattern(&mut one.files, &mut other.files);
+        pair_metrics(&mut one.points, &mut other.points);
         let mut metrics = metrics(&one.points, &other.points, limits);
         metrics.extend(hidden_metrics(&one.hidden, &other.hidden, limits));
+        let statuses = outputs(&one.statuses, &other.statuses, limits);
         let mut outputs = outputs(&one.files, &other.files, limits);
         leave_out_incidental(&original.spec, &mut outputs);
         self.compare_tables(&original.spec, &mut outputs).await?;
         self.compare_archives(&mut outputs).await?;
         outputs.extend(media::judged(&one.media, &other.media, limits));
+        outputs.extend(
+            statuses
+                .into_iter()
+                .filter(|status| status.original != status.repeat),
+        );
         let left_out = [one.other_parameters(&other), one.left_out, other.left_out];
         let left_out: BTreeSet<_> = left_out.into_iter().flatten().collect();
         outputs.extend(left_out.into_iter().map(|path| VerifiedOutput {

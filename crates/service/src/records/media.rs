@@ -13,8 +13,9 @@ use types::{BlobHash, Media, MediaContent, MediaKind, RecordBody, Source};
 use self::content::Locator;
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::handle::Handle;
-use crate::records::outputs::OutputOptions;
+use crate::records::outputs::{OutputOptions, file_view};
 use crate::records::run::{Run, Selection};
+use crate::records::uploads::replaced_upload;
 use crate::replica::lookup::Subject;
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
@@ -42,6 +43,8 @@ struct Listing<'a> {
     files: BTreeMap<(String, String), OutputView>,
     /// The paths that some record names.
     recorded: BTreeSet<String>,
+    /// The hash of each path's latest upload, among the records so far.
+    uploaded: BTreeMap<String, String>,
     /// By what a later item must have in common with an earlier one to replace it, each with its order of arrival.
     items: BTreeMap<String, (usize, MediaItem)>,
 }
@@ -71,6 +74,7 @@ impl Listing<'_> {
             }
             MediaContent::File { path, hash } => {
                 self.recorded.insert(path.clone());
+                self.uploaded.insert(path.clone(), hash.to_string());
                 let paths = [path.clone(), format!("uploaded/{path}")];
                 let file = paths
                     .into_iter()
@@ -87,12 +91,16 @@ impl Listing<'_> {
                     return Some((format!("link {place} {url}"), item));
                 };
                 self.recorded.insert(path.to_owned());
-                let mut later = self.files.range((path.to_owned(), String::new())..);
-                // ClearML reuses the names of old samples, so only the last event of a URL is true.
-                (
-                    format!("sample {path}"),
-                    later.next().filter(|(_, file)| file.path == path)?.1,
-                )
+                // ClearML reuses the names of old samples, so an event means the upload before it. Outside a job, uploads have no
+                // records, and only the last event of a URL is true.
+                let hash = self.uploaded.get(path);
+                let mut later = self
+                    .files
+                    .range((path.to_owned(), hash.cloned().unwrap_or_default())..);
+                let (_, file) = later.next().filter(|(_, file)| {
+                    file.path == path && hash.is_none_or(|hash| *hash == file.hash)
+                })?;
+                (format!("sample {path} {}", file.hash), file)
             }
         };
         (item.path, item.hash, item.bytes) = (file.path.clone(), file.hash.clone(), file.bytes);
@@ -133,12 +141,11 @@ impl Listing<'_> {
 
     fn finish(self) -> Vec<MediaItem> {
         // A sample of ClearML is an upload and an event. The event has its name and step.
-        let samples: BTreeSet<_> = self
+        let samples = self
             .items
-            .keys()
-            .filter_map(|key| key.strip_prefix("sample "))
-            .map(str::to_owned)
-            .collect();
+            .iter()
+            .filter(|(key, _)| key.starts_with("sample "));
+        let samples: BTreeSet<_> = samples.map(|(_, (_, item))| item.path.clone()).collect();
         let mut items: Vec<_> = self.items.into_iter().collect();
         items
             .retain(|(key, (_, item))| !(key.starts_with("file ") && samples.contains(&item.path)));
@@ -190,6 +197,7 @@ impl Handle {
             run: &run,
             files: BTreeMap::new(),
             recorded: BTreeSet::new(),
+            uploaded: BTreeMap::new(),
             items: BTreeMap::new(),
         };
         for attempt in BTreeSet::from([None, options.attempt]) {
@@ -205,6 +213,14 @@ impl Handle {
             listing
                 .files
                 .extend(own.map(|file| ((file.path.clone(), file.hash.clone()), file)));
+        }
+        for (path, file) in subject.entity.iter().flat_map(|entity| &entity.files) {
+            if let Some((_, path)) = replaced_upload(path).filter(|_| run.rank == 0) {
+                let file = file_view((path.to_owned(), *file));
+                listing
+                    .files
+                    .insert((file.path.clone(), file.hash.clone()), file);
+            }
         }
         run.scan_others(|stream, record, counts| {
             if let RecordBody::Media(_, media) = &record.body {

@@ -86,6 +86,23 @@ pub(crate) struct Versions {
 }
 
 impl Versions {
+    /// The title of one that would gain a new file at this path. One that names a whole run does not count, or the run could upload nothing
+    /// more. muster's own URIs come with a fixed list of files.
+    pub(crate) fn gaining(&self, kind: Kind, path: &str) -> Option<String> {
+        let gains = |uri: &str| {
+            let is_whole_run = kind == Kind::Run && covers(uri, self.id, "artifacts/\0");
+            !uri.starts_with("muster:/") && !is_whole_run && covers(uri, self.id, path)
+        };
+        let mut versions = self.versions.iter();
+        versions
+            .find(|version| {
+                [SOURCE, STORAGE]
+                    .iter()
+                    .any(|name| gains(version.attribute(name)))
+            })
+            .map(title)
+    }
+
     /// The title of one that names this uploaded file.
     pub(crate) fn naming(&self, path: &str) -> Option<String> {
         let names_it = |version: &&Entity| {

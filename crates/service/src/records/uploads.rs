@@ -15,6 +15,15 @@ use crate::replica::lookup::Subject;
 use crate::rpc::caller::Caller;
 use crate::rpc::tracking::TrackingRequest;
 
+/// A run keeps an upload that attempt N replaced as `.replaced/N/PATH`. Only reads of an earlier attempt show it, as `PATH`.
+pub(crate) const REPLACED_FILES: &str = ".replaced/";
+
+/// The attempt that replaced a kept upload, and its own path.
+pub(super) fn replaced_upload(path: &str) -> Option<(u32, &str)> {
+    let (attempt, path) = path.strip_prefix(REPLACED_FILES)?.split_once('/')?;
+    Some((attempt.parse().into_iter().next()?, path))
+}
+
 impl Handle {
     /// The uploads that the run has now: all, or those of one attempt. What no record attributes belongs to the last.
     /// The subject must be loaded with its files and events.
@@ -28,6 +37,9 @@ impl Handle {
             return Ok(Vec::new());
         };
         let mut files = self.uploaded_files(caller, entity).await?;
+        let replaced: Vec<_> = files
+            .extract_if(.., |file| replaced_upload(&file.path).is_some())
+            .collect();
         let job = subject.experiment.as_ref();
         let last = job
             .and_then(|job| Some(job.attempts.last()?.token.attempt))
@@ -61,6 +73,19 @@ impl Handle {
             let recorded = attempts.get(&(file.path.clone(), file.hash.clone()));
             recorded.map_or(attempt == last, |attempts| attempts.contains(&attempt))
         });
+        for mut file in replaced {
+            let Some((_, path)) = replaced_upload(&file.path).filter(|(by, _)| *by > attempt)
+            else {
+                continue;
+            };
+            file.path = path.to_owned();
+            let recorded = attempts.get(&(file.path.clone(), file.hash.clone()));
+            if recorded.is_some_and(|attempts| attempts.contains(&attempt))
+                && files.iter().all(|known| known.path != file.path)
+            {
+                files.push(file);
+            }
+        }
         Ok(files)
     }
 

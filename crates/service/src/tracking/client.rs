@@ -11,6 +11,7 @@ use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::handle::{Handle, lock, now};
 use crate::records::outputs::OutputFile;
 use crate::records::points::Job;
+use crate::records::uploads::REPLACED_FILES;
 use crate::rpc::caller::Caller;
 use crate::rpc::tracking::TrackingRequest;
 use crate::storage::blobs::blob_error;
@@ -130,7 +131,11 @@ impl Tracker {
     }
 
     /// Creates an entity.
-    pub async fn create(&self, kind: Kind, edits: Vec<Edit>) -> Result<Id, ServiceError> {
+    pub async fn create(&self, kind: Kind, mut edits: Vec<Edit>) -> Result<Id, ServiceError> {
+        let job = self
+            .job()
+            .filter(|_| matches!(kind, Kind::Run | Kind::Model));
+        edits.extend(job.map(|job| Edit::attribute(Entity::CREATED_BY, job.to_string())));
         self.handle
             .change(&self.caller, Target::New(kind), edits, None)
             .await
@@ -221,6 +226,11 @@ impl Tracker {
         Edit::File(path.to_owned(), None)
             .check()
             .map_err(|error| invalid(&error.to_string()))?;
+        if path.starts_with(REPLACED_FILES) {
+            return Err(invalid(&format!(
+                "the directory {REPLACED_FILES} is reserved"
+            )));
+        }
         let entity = self.handle.entity(id, Vec::new()).await?;
         let entity = entity.filter(|entity| matches!(entity.kind, Kind::Run | Kind::Model));
         let entity = entity.ok_or_else(|| unknown_entity(Kind::Run, &id.to_string()))?;
@@ -229,13 +239,14 @@ impl Tracker {
         let stored = self.handle.inner.blobs.put_stream(None, content).await;
         let (hash, bytes) = stored.map_err(|error| blob_error(&error))?;
         self.handle.copy_to_storage(&hash, &[hash]).await?;
-        self.edit(
-            id,
-            vec![Edit::File(path.to_owned(), Some(File { hash, bytes }))],
-        )
-        .await?;
         // Only a record can say which attempt it belongs to.
         let has_attempts = entity.execution.is_some() && self.handle.data_level() >= RECORDS_LEVEL;
+        let file = File { hash, bytes };
+        let mut edits = vec![Edit::File(path.to_owned(), Some(file))];
+        if has_attempts {
+            edits.extend(self.keep_earlier_upload(id, path, file).await?);
+        }
+        self.edit(id, edits).await?;
         let Some(job) = self.job.as_ref().filter(|_| has_attempts) else {
             return Ok(());
         };
@@ -244,6 +255,32 @@ impl Tracker {
         self.handle
             .append_frames(&self.caller, writer, id, frames)
             .await
+    }
+
+    /// Keeps what a later attempt finds at `path` when it first uploads something else there.
+    async fn keep_earlier_upload(
+        &self,
+        id: Id,
+        path: &str,
+        new: File,
+    ) -> Result<Option<Edit>, ServiceError> {
+        let attempt = self.job.as_ref().map_or(1, |job| job.token().attempt);
+        if attempt == 1 {
+            return Ok(None);
+        }
+        let kept = format!("{REPLACED_FILES}{attempt}/{path}");
+        let old = self
+            .files(id, path)
+            .await?
+            .into_iter()
+            .find(|(known, old)| known == path && *old != new);
+        let edit = old
+            .map(|(_, old)| Edit::File(kept.clone(), Some(old)))
+            .filter(|edit| edit.check().is_ok());
+        Ok(match edit {
+            Some(edit) if self.files(id, &kept).await?.is_empty() => Some(edit),
+            _ => None,
+        })
     }
 
     /// The files at or below `path`; all of them if it is empty.

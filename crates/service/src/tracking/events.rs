@@ -47,7 +47,8 @@ impl Tracker {
 
     /// Whether the caller is the job that executes the run; none if its next call must be checked again.
     async fn check_writer(&self, id: Id, events: &[Event]) -> Result<Option<bool>, ServiceError> {
-        let Some(run) = self.handle.entity(id, Vec::new()).await? else {
+        let parts = vec![Part::Attributes(Entity::EDITED.to_owned())];
+        let Some(run) = self.handle.entity(id, parts).await? else {
             return Ok(None);
         };
         self.note_other_run(&run).await?;
@@ -60,6 +61,9 @@ impl Tracker {
             }
             None if run.parent.is_some() && run.parent == self.job() => return Ok(Some(false)),
             None if run.kind == Kind::Run && run.status.is_final() => true,
+            None if run.attributes.contains_key(Entity::EDITED) => {
+                return self.audit_replacements(id, events).await.map(|()| None);
+            }
             None => return Ok(Some(false)),
         };
         // A job's console is the one that muster recorded, so nobody sees what a client adds.
@@ -79,6 +83,28 @@ impl Tracker {
             self.edit(id, edits).await?;
         }
         Ok(None)
+    }
+
+    /// A reopened run may go on with new steps. Figures, and points at steps that it has passed, may hide what it had.
+    async fn audit_replacements(&self, id: Id, events: &[Event]) -> Result<(), ServiceError> {
+        let before = self
+            .get(Kind::Run, &id.to_string(), vec![Part::Metrics])
+            .await?;
+        let replaces = |event: &&Event| match event {
+            Event::Point(name, sample) => before
+                .metrics
+                .get(name)
+                .is_some_and(|known| sample.step <= known.last.step),
+            Event::Plot(_) | Event::Image(_) => true,
+            Event::Console(..) => false,
+        };
+        let replacing: Vec<_> = events.iter().filter(replaces).cloned().collect();
+        let text = (!replacing.is_empty()).then(|| describe_late(&before, &replacing));
+        self.edit(
+            id,
+            Vec::from_iter(text.map(|text| Edit::attribute(Entity::REPLACED, text))),
+        )
+        .await
     }
 
     /// The job's stop rule and diagnosis see what it logs.

@@ -102,7 +102,7 @@ impl Handle {
             before = self.before(id, parts).await?;
         }
         if has_files {
-            before.entity.files = self.replaced_files(id, &edits).await?;
+            before.entity.files = self.replaced_files((id, kind), &edits).await?;
         }
 
         let mut reviewed = Reviewed {
@@ -139,13 +139,14 @@ impl Handle {
         Ok(reviewed)
     }
 
-    /// The files that `edits` replace or remove; an error if a model version names one.
+    /// The files that `edits` replace or remove; an error if that, or a new file, would change a model version.
     async fn replaced_files(
         &self,
-        id: Id,
+        (id, kind): (Id, Kind),
         edits: &[Edit],
     ) -> Result<std::collections::BTreeMap<String, File>, ServiceError> {
         let mut files = std::collections::BTreeMap::new();
+        let versions = self.versions_here(id).await?;
         for edit in edits {
             let Edit::File(path, new) = edit else {
                 continue;
@@ -154,20 +155,22 @@ impl Handle {
             let entity = self
                 .with_index(move |index, _| index.entity(id, &parts))
                 .await?;
-            let Some(old) = entity.and_then(|mut entity| entity.files.remove(path)) else {
-                continue;
+            let old = entity.and_then(|mut entity| entity.files.remove(path));
+            let refusal = match old {
+                _ if old == *new => None,
+                Some(_) => (versions.naming(path)).map(|version| {
+                    format!("{path} belongs to {version}, so it cannot be replaced or removed")
+                }),
+                None => (versions.gaining(kind, path))
+                    .map(|version| format!("{path} would change {version}, so it cannot be added")),
             };
-            if Some(old) != *new
-                && let Some(version) = self.versions_here(id).await?.naming(path)
-            {
-                let message =
-                    format!("{path} belongs to {version}, so it cannot be replaced or removed");
+            if let Some(message) = refusal {
                 let error = ServiceError::new(ErrorKind::Forbidden, "registered", message);
                 return Err(
-                    error.hint("upload it under another name, or delete that version first")
+                    error.hint("upload it to another directory, or delete that version first")
                 );
             }
-            files.insert(path.clone(), old);
+            files.extend(old.map(|old| (path.clone(), old)));
         }
         Ok(files)
     }

@@ -161,6 +161,22 @@ impl Handle {
         Ok(entries)
     }
 
+    /// The names of the metrics that an attempt continues from its checkpoint. It starts without them if they cannot be read.
+    pub async fn earlier_metrics(&self, wanted: &WantedAttempt) -> Vec<String> {
+        if wanted.token.attempt == 1 {
+            return Vec::new();
+        }
+        let id = wanted.token.experiment;
+        let found = self.entity(id, vec![::tracking::Part::Metrics]).await;
+        let found = found
+            .inspect_err(|error| tracing::warn!(%id, %error, "names of earlier metrics not read"));
+        found
+            .into_iter()
+            .flatten()
+            .flat_map(|run| run.metrics.into_keys())
+            .collect()
+    }
+
     async fn own_record(&self, id: ExperimentId) -> Result<Experiment, ServiceError> {
         self.record(
             &Caller::node(Role::Viewer),

@@ -14,6 +14,7 @@ use crate::attempt::stored::MAX_STORED_BYTES;
 use crate::os::durable_file;
 
 const FILE: &str = "workspace";
+const EARLIER_METRICS: &str = "earlier-metrics";
 
 /// Written by the node before the supervisor starts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,18 +32,31 @@ pub(crate) struct WorkspacePlan {
     pub(crate) has_earlier_outputs: bool,
     /// Metric files of earlier attempts, relative to the root of the tree.
     pub(crate) restored_logs: BTreeSet<String>,
+    /// The names of the metrics that it continues. They have a file of their own, which release 0.2 ignores.
+    #[serde(skip)]
+    pub(crate) earlier_metrics: BTreeSet<String>,
 }
 
 impl WorkspacePlan {
     /// Not synced: after a power cut a damaged file reads as an empty baseline, which keeps every file.
     pub(crate) fn write(&self, directory: &AttemptDirectory) -> io::Result<()> {
+        if !self.earlier_metrics.is_empty() {
+            durable_file::create(
+                &directory.root.join(EARLIER_METRICS),
+                &codec::encode(&self.earlier_metrics),
+            )?;
+        }
         durable_file::create(&directory.root.join(FILE), &codec::encode(self)).map(drop)
     }
 
     /// `None` for an attempt that release 0.1 started.
     pub(crate) fn read(directory: &AttemptDirectory) -> io::Result<Option<Self>> {
-        let bytes = durable_file::read_if_there(&directory.root.join(FILE), MAX_STORED_BYTES)?;
-        Ok(bytes.map(|bytes| codec::decode(&bytes, MAX_STORED_BYTES).unwrap_or_default()))
+        let read = |name| durable_file::read_if_there(&directory.root.join(name), MAX_STORED_BYTES);
+        let names = read(EARLIER_METRICS)?.unwrap_or_default();
+        Ok(read(FILE)?.map(|bytes| Self {
+            earlier_metrics: codec::decode(&names, MAX_STORED_BYTES).unwrap_or_default(),
+            ..codec::decode(&bytes, MAX_STORED_BYTES).unwrap_or_default()
+        }))
     }
 
     /// The root of the working tree as the job sees it.

@@ -149,8 +149,7 @@ pub(super) fn variables(
 fn gpu_variables(start: &StartAttempt, confinement: &Confinement) -> Vec<(String, String)> {
     let own = |name: &str, value: String| (name.to_owned(), value);
     let shares = &start.wanted.resources.gpus;
-    let chooses = (start.wanted.spec.filled_variables().iter())
-        .any(|(name, value)| name == VISIBLE_GPUS && names_other_gpus(value, shares.len()));
+    let chooses = start.wanted.spec.names_other_gpus(shares.len());
     let minors = start.gpu_device_minors.as_deref().filter(|_| !chooses);
     let devices = minors.and_then(|minors| gpu_devices::allowed(confinement, minors));
 
@@ -171,15 +170,6 @@ fn gpu_variables(start: &StartAttempt, confinement: &Confinement) -> Vec<(String
         variables.push(own("PET_NPROC_PER_NODE", shares.len().to_string()));
     }
     variables
-}
-
-/// Whether an experiment's `CUDA_VISIBLE_DEVICES` can only mean the machine's GPUs, and not the job's own `count`.
-fn names_other_gpus(value: &str, count: usize) -> bool {
-    let is_other = |entry: &str| match entry.parse::<usize>() {
-        Ok(number) => number >= count,
-        Err(_) => entry.starts_with("GPU-") || entry.starts_with("MIG-"),
-    };
-    value.split(',').map(str::trim).any(is_other)
 }
 
 /// For a job that shares a GPU on a machine where MPS runs: through it, with its share of the GPU's threads.

@@ -62,6 +62,7 @@ pub(super) fn materialize(
             checkpoint: checkpoint.to_owned(),
             has_earlier_outputs: start.earlier_outputs.is_some(),
             metric_patterns: spec.policy.metric_patterns.to_vec(),
+            earlier_metrics: start.earlier_metrics.iter().cloned().collect(),
             ..WorkspacePlan::default()
         },
         confinement,

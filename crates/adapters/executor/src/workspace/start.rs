@@ -29,6 +29,8 @@ pub struct StartAttempt {
     pub restored: Option<Restored>,
     /// The outputs of the attempt before it, if it resumes.
     pub earlier_outputs: Option<Restored>,
+    /// The names of the metrics that it continues.
+    pub earlier_metrics: Vec<String>,
     /// Data sets that it reads.
     pub data: Vec<Data>,
     /// The outputs of the experiments that it waited for.

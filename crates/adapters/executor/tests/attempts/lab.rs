@@ -220,6 +220,7 @@ pub(crate) fn start_of(number: u32, command: Vec<String>) -> StartAttempt {
         gpu_microdollars_per_hour: 0,
         restored: None,
         earlier_outputs: None,
+        earlier_metrics: Vec::new(),
         prerequisites: Vec::new(),
         gpus_by_number: false,
         gpu_device_minors: None,

@@ -293,7 +293,11 @@ impl<'a> Statement<'a> {
         } else {
             ("f.value", Type::Text)
         };
-        let mut test = self.compare(column, operator, values)?;
+        let is_exact = is_numeric && place != METRICS && values.iter().any(is_large_integer);
+        let mut test = match is_exact {
+            true => self.compare_large(operator, values)?,
+            false => self.compare(column, operator, values)?,
+        };
         if operator == Operator::NotIn {
             test = format!("({test}) IS NOT FALSE"); // A text, or NaN, differs from every number.
         }
@@ -345,6 +349,44 @@ impl<'a> Statement<'a> {
         Ok(format!("{column} {symbol} ({})", bound.join(", ")))
     }
 
+    /// Integers such as seeds can differ although they are the same `f64`. Their digits then decide.
+    fn compare_large(&mut self, operator: Operator, values: &[Value]) -> Result<String, Error> {
+        let mut tests = Vec::new();
+        for value in values {
+            let (Value::Number(text) | Value::Text(text)) = value;
+            let plain = self.compare(
+                ("f.number", Type::Number),
+                operator,
+                std::slice::from_ref(value),
+            )?;
+            if !is_large_integer(value) {
+                tests.push(plain);
+                continue;
+            }
+            let (number, digits) = (
+                self.literal(Type::Number, text)?,
+                format!("{:0>400}", text.trim_start_matches('-')),
+            );
+            let (number, digits) = (self.bind(number), self.bind(digits));
+            let own = "replace(format('%400s', ltrim(f.value, '-')), ' ', '0')";
+            let order = format!("sign(f.number) * (({own} > {digits}) - ({own} < {digits}))");
+            let by_digits = self.compare(
+                (&order, Type::Number),
+                operator,
+                &[Value::Number("0".to_owned())],
+            )?;
+            tests.push(format!("iif(f.number = {number} AND ltrim(f.value, '-') NOT GLOB '*[^0-9]*', {by_digits}, {plain})"));
+        }
+        Ok(format!(
+            "({})",
+            tests.join(if operator == Operator::NotIn {
+                " AND "
+            } else {
+                " OR "
+            })
+        ))
+    }
+
     fn literal(&self, holds: Type, text: &str) -> Result<Sql, Error> {
         let invalid = |expected: &str| Error::Query(format!("expected {expected}, found {text:?}"));
         match (holds, text.parse::<f64>()) {
@@ -380,4 +422,10 @@ fn glob(pattern: &str) -> String {
         other => other.to_string(),
     };
     pattern.chars().map(translate).collect()
+}
+
+fn is_large_integer(value: &Value) -> bool {
+    let (Value::Number(text) | Value::Text(text)) = value;
+    let digits = text.trim_start_matches('-');
+    digits.len() > 15 && digits.bytes().all(|byte| byte.is_ascii_digit())
 }

@@ -102,7 +102,7 @@ impl Handle {
     async fn related(&self, id: Id) -> Result<(Vec<Id>, Vec<String>), ServiceError> {
         let found = self.with_index(move |index, _| {
             let owner = index.entity(id, &[])?.map(|run| run.user);
-            let (mut ids, mut others, mut done) = (vec![id], Vec::new(), 0);
+            let (mut ids, mut others, mut done) = (vec![id], BTreeSet::new(), 0);
             while let Some(parent) = ids.get(done).copied() {
                 done += 1;
                 let children = |kind| {
@@ -119,23 +119,39 @@ impl Handle {
                 let (own, derived): (Vec<_>, Vec<_>) =
                     children(Kind::Run)?.into_iter().partition(is_own);
                 others.extend(derived.into_iter().map(|run| run.id.to_string()));
-                for entity in [
+                let entities = [
                     own,
                     children(Kind::Model)?,
                     index.all(&versions_of(parent))?,
                 ]
-                .concat()
+                .concat();
+                for id in entities
+                    .iter()
+                    .map(|entity| entity.id)
+                    .chain(index.removed_naming(parent)?)
                 {
-                    if !ids.contains(&entity.id) {
-                        ids.push(entity.id);
+                    if !ids.contains(&id) {
+                        ids.push(id);
                     }
                 }
+            }
+            for kind in [Kind::Run, Kind::Model] {
+                let created = Field::Attribute(Entity::CREATED_BY.to_owned()).equals(id);
+                let made = index.all(&Query::all(kind, vec![created]))?.into_iter();
+                others.extend(
+                    made.filter(|one| !ids.contains(&one.id))
+                        .map(|one| one.id.to_string()),
+                );
             }
             Ok((ids, others))
         });
         let (ids, others) = found.await?;
-        let others = (!others.is_empty())
-            .then(|| format!("experiments that were made from it: {}", others.join(", ")));
+        let others = (!others.is_empty()).then(|| {
+            format!(
+                "experiments and models that were made from it: {}",
+                Vec::from_iter(others).join(", ")
+            )
+        });
         Ok((ids, Vec::from_iter(others)))
     }
 

@@ -159,6 +159,7 @@ fn contents(mut file: std::fs::File) -> std::io::Result<(Vec<Scalar>, BTreeSet<S
 pub(super) fn pattern_of(path: &str) -> String {
     let is_varying = |part: &str| part.chars().filter(char::is_ascii_digit).count() >= 6;
     let (directory, name) = path.rsplit_once('/').unwrap_or(("", path));
+    let name = &without_uuid(name);
     let (mut parts, mut previous) = (Vec::new(), "");
     for part in directory.split('/').filter(|part| !part.is_empty()) {
         let is_model_id = previous == "models" && part.parse::<::tracking::Id>().is_ok();
@@ -187,6 +188,47 @@ pub(super) fn pattern_of(path: &str) -> String {
         name.to_owned()
     });
     parts.join("/")
+}
+
+/// MLflow puts one into the name of each image.
+fn without_uuid(name: &str) -> String {
+    let is_uuid = |window: &[u8]| {
+        let mut bytes = window.iter().enumerate();
+        bytes.all(|(at, byte)| {
+            if [8, 13, 18, 23].contains(&at) {
+                *byte == b'-'
+            } else {
+                byte.is_ascii_alphanumeric()
+            }
+        })
+    };
+    match name.as_bytes().windows(36).position(is_uuid) {
+        Some(at) => format!("{}000000{}", &name[..at], &name[at + 36..]),
+        None => name.to_owned(),
+    }
+}
+
+/// The same as [`pair_by_pattern`] for metrics that are named after their directories.
+pub(super) fn pair_metrics(
+    original: &mut BTreeMap<Key, Points>,
+    repeat: &mut BTreeMap<Key, Points>,
+) {
+    let [mut first, mut second] = [&*original, &*repeat].map(|all| {
+        all.keys()
+            .map(|key| (key.clone(), key.1.clone()))
+            .collect::<Files>()
+    });
+    // Digits in a metric's own name may be a result.
+    for names in [&mut first, &mut second] {
+        names.retain(|(_, name), _| pattern_of(name).rsplit('/').next() == name.rsplit('/').next());
+    }
+    pair_by_pattern(&mut first, &mut second);
+    for (all, names) in [(original, first), (repeat, second)] {
+        for ((rank, name), former) in names {
+            let points = all.remove(&(rank, former));
+            all.extend(points.map(|points| ((rank, name), points)));
+        }
+    }
 }
 
 /// Gives the same name to files of the two runs whose paths differ only in times and ids.
@@ -271,6 +313,10 @@ mod tests {
             ),
             ("models/hf5zw5tj/model.pkl", "models/*/model.pkl"),
             ("fold1/model_20261227_105157.pt", "fold1/model_*_*.pt"),
+            (
+                "images/a+step+1+timestamp+1798444527351+g2f1c0de-1a2b-4c3d-8e4f-0a1b2c3d4e5f.png",
+                "images/a+step+*+timestamp+*+*.png",
+            ),
             ("epoch12.pt", "epoch12.pt"),
         ] {
             assert_eq!(pattern_of(path), pattern);

@@ -173,7 +173,7 @@ fn metric((rank, name): &Key, first: &Points, second: &Points, limits: &Limits) 
 
 /// Whether a metric's name says that it measures a duration, a speed or the machine.
 pub(crate) fn is_timing(name: &str) -> bool {
-    const LAST_WORDS: &str = "time runtime walltime clock duration elapsed took latency throughput second seconds sec secs ms fps sps wall dt";
+    const LAST_WORDS: &str = "time runtime walltime clock duration elapsed took latency throughput second seconds sec secs ms fps sps wall dt eta";
     const GROUPS: [&str; 7] = [
         "time/",
         "timing/",
@@ -195,7 +195,15 @@ pub(crate) fn is_timing(name: &str) -> bool {
         || words
             .iter()
             .any(|word| word == "latency" || word == "throughput");
-    is_duration || lower.ends_with("/s") || GROUPS.iter().any(|group| lower.starts_with(group))
+    let is_unit =
+        |word: &String| ["s", "sec", "secs", "second", "seconds", "ms"].contains(&word.as_str());
+    let is_rate = words
+        .windows(2)
+        .any(|pair| pair.contains(&"per".to_owned()) && pair.iter().any(is_unit));
+    is_duration
+        || is_rate
+        || lower.ends_with("/s")
+        || GROUPS.iter().any(|group| lower.starts_with(group))
 }
 
 /// The words of a name such as `val/epochTime`, in lower case.

@@ -19,6 +19,12 @@ use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
 use crate::rpc::tracking::TrackingRequest;
 
+/// Prefixes of attributes, and what they hold.
+const DETAILS: [(&str, &str); 2] = [
+    ("clearml/configuration/", "configuration"),
+    ("mlflow/dataset_digest/", "data set with the digest"),
+];
+
 type Parameters = BTreeMap<String, String>;
 
 #[derive(Default)]
@@ -30,6 +36,14 @@ pub(super) struct Results {
     pub(super) hidden: BTreeMap<Key, Points>,
     /// The parameters of the job's own run, and then of its further runs.
     pub(super) parameters: Vec<Parameters>,
+    /// The tags, configuration objects and data sets of the same runs.
+    details: Vec<Parameters>,
+    /// How each further run ended.
+    pub(super) statuses: BTreeMap<Key, String>,
+    /// The job was edited after its end.
+    is_edited: bool,
+    /// The files that a client uploaded for the job's own run.
+    uploads: Vec<Key>,
     /// The hash of each file, or where a link leads.
     pub(super) files: BTreeMap<Key, String>,
     /// The hash of each series of media.
@@ -69,15 +83,23 @@ impl Handle {
             Err(error) if error.code == "no-outputs" => OutputsView::default(),
             view => view?,
         };
+        results.add_outputs(written, "");
         // What was changed after the end is no result of the job.
-        if subject.entity.as_ref().is_some_and(is_edited) {
+        results.is_edited = subject.entity.as_ref().is_some_and(is_edited);
+        if results.is_edited {
             results.left_out.push(format!(
                 "uploads, media and later points of {} (it was edited)",
                 job.id
             ));
-            results.add_outputs(written, "");
         } else {
+            let written: BTreeSet<_> = results.files.keys().cloned().collect();
             results.add_outputs(self.outputs_if_any(caller, job.id, attempt).await?, "");
+            results.uploads = results
+                .files
+                .keys()
+                .filter(|key| !written.contains(key))
+                .cloned()
+                .collect();
         }
         let own = subject.entity.as_ref();
         let runs = self.further_runs(caller, job).await?;
@@ -92,10 +114,24 @@ impl Handle {
         results
             .parameters
             .push(own.map(|own| own.parameters.clone()).unwrap_or_default());
-        for (number, run) in (2..).zip(in_places(
-            runs,
-            other.parameters.get(1..).unwrap_or_default(),
-        )) {
+        results
+            .details
+            .push(own.map(details_of).unwrap_or_default());
+        let places = other.parameters.get(1..).unwrap_or_default();
+        self.add_further_runs(caller, job, in_places(runs, places), &mut results)
+            .await?;
+        Ok(results)
+    }
+
+    async fn add_further_runs(
+        &self,
+        caller: &Caller,
+        job: &Experiment,
+        runs: Vec<Entity>,
+        results: &mut Results,
+    ) -> Result<(), ServiceError> {
+        for (number, run) in (2..).zip(runs) {
+            results.details.push(details_of(&run));
             results.parameters.push(run.parameters.clone());
             if is_edited(&run) {
                 let message = format!(
@@ -106,13 +142,23 @@ impl Handle {
                 return Err(error.hint(format!("`muster audit -e {}` shows how", run.id)));
             }
             let prefix = format!("run {number}/");
-            self.add_points_of((run.id, Some(&run), None), (0, &prefix), &mut results)
+            // One that the job left open becomes lost later.
+            let status = if run.status == Status::Lost {
+                Status::Running
+            } else {
+                run.status
+            };
+            results.statuses.insert(
+                (0, format!("the status of run {number}")),
+                status.word().to_owned(),
+            );
+            self.add_points_of((run.id, Some(&run), None), (0, &prefix), results)
                 .await?;
-            self.add_media_of(caller, run.id, (0, &prefix), &mut results)
+            self.add_media_of(caller, run.id, (0, &prefix), results)
                 .await?;
             results.add_outputs(self.outputs_if_any(caller, run.id, None).await?, &prefix);
         }
-        Ok(results)
+        Ok(())
     }
 
     /// The runs that the job started, nested ones included, except those that an earlier attempt left unfinished.
@@ -249,9 +295,28 @@ impl Handle {
 }
 
 fn parts() -> Vec<Part> {
-    let [edited, logged_to] =
-        [Entity::EDITED, Entity::LOGGED_TO].map(|name| Part::Attributes(name.to_owned()));
-    vec![Part::Events, Part::Parameters, edited, logged_to]
+    let attributes = [Entity::EDITED, Entity::LOGGED_TO]
+        .into_iter()
+        .chain(DETAILS.map(|(prefix, _)| prefix));
+    let attributes = attributes.map(|name| Part::Attributes(name.to_owned()));
+    [Part::Events, Part::Parameters, Part::Tags]
+        .into_iter()
+        .chain(attributes)
+        .collect()
+}
+
+fn details_of(run: &Entity) -> Parameters {
+    // MLflow's own tags hold ids, paths and times.
+    let tags = run
+        .tags
+        .iter()
+        .filter(|(name, _)| !name.starts_with("mlflow."));
+    let tags = tags.map(|(name, value)| (format!("tag {name}"), value.clone()));
+    let others = DETAILS.into_iter().flat_map(|(prefix, noun)| {
+        run.attributes_under(prefix)
+            .map(move |(name, value)| (format!("{noun} {name}"), value.to_owned()))
+    });
+    tags.chain(others).collect()
 }
 
 /// Within a step, a client's points stay in the order of their arrival, because their times differ from run to run.
@@ -314,22 +379,34 @@ impl Results {
         Ok(())
     }
 
-    /// The parameters that differ. They are inputs or results, so they are named but do not decide the verdict.
+    /// The parameters and details that differ. They are inputs or results, so they are named but do not decide the verdict.
     pub(super) fn other_parameters(&self, other: &Self) -> Vec<String> {
         let mut names = Vec::new();
-        for (number, (own, other)) in (1..).zip(self.parameters.iter().zip(&other.parameters)) {
-            let prefix = if number > 1 {
-                format!("run {number}/")
-            } else {
-                String::new()
-            };
-            let changed = own
-                .keys()
-                .chain(other.keys())
-                .filter(|name| own.get(*name) != other.get(*name));
-            names.extend(changed.map(|name| format!("{prefix}parameter {name}")));
+        for (noun, own, other) in [
+            ("parameter ", &self.parameters, &other.parameters),
+            ("", &self.details, &other.details),
+        ] {
+            for (number, (own, other)) in (1..).zip(own.iter().zip(other)) {
+                let prefix = if number > 1 {
+                    format!("run {number}/")
+                } else {
+                    String::new()
+                };
+                let changed = own
+                    .keys()
+                    .chain(other.keys())
+                    .filter(|name| own.get(*name) != other.get(*name));
+                names.extend(changed.map(|name| format!("{prefix}{noun}{name}")));
+            }
         }
         names
+    }
+
+    /// The uploads of an edited job are left out, so these have nothing to be compared with.
+    pub(super) fn drop_uploads_if_edited(&mut self, other: &Self) {
+        for key in self.uploads.iter().filter(|_| other.is_edited) {
+            self.files.remove(key);
+        }
     }
 
     fn add_outputs(&mut self, view: OutputsView, prefix: &str) {

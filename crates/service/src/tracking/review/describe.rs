@@ -3,6 +3,7 @@
 use ::tracking::{Edit, Entity, Kind, Section, Status};
 
 use super::Before;
+use crate::records::registered::{SOURCE, title};
 use crate::tracking::registry::ALIAS;
 
 /// Characters of one value, and bytes of all, in an audit entry.
@@ -31,18 +32,36 @@ fn is_annotation(attribute: &str) -> bool {
         .any(|prefix| attribute.starts_with(prefix))
 }
 
-fn quoted(value: Option<&String>) -> String {
-    match value {
-        Some(value) if value.chars().count() > MAX_VALUE_CHARACTERS => {
-            format!(
-                "{:?}… ({} bytes)",
-                value.chars().take(MAX_VALUE_CHARACTERS).collect::<String>(),
+/// Long values are shown from just before their first difference.
+fn quoted(values: &[Option<String>; 2]) -> [String; 2] {
+    const CONTEXT: usize = 40;
+    let [old, new] = values
+        .each_ref()
+        .map(|value| value.as_deref().unwrap_or_default().chars());
+    let common = old.zip(new).take_while(|(old, new)| old == new).count();
+    let skipped = if common + CONTEXT > MAX_VALUE_CHARACTERS {
+        common - CONTEXT
+    } else {
+        0
+    };
+    values.each_ref().map(|value| {
+        let Some(value) = value else {
+            return "none".to_owned();
+        };
+        let shown: String = value
+            .chars()
+            .skip(skipped)
+            .take(MAX_VALUE_CHARACTERS)
+            .collect();
+        match shown.len() == value.len() {
+            true => format!("{value:?}"),
+            false => format!(
+                "{shown:?} (from character {} of {} bytes)",
+                skipped + 1,
                 value.len()
-            )
+            ),
         }
-        Some(value) => format!("{value:?}"),
-        None => "none".to_owned(),
-    }
+    })
 }
 
 /// Joins the parts of a description, and counts those that do not fit.
@@ -76,6 +95,7 @@ fn last_values(run: &Entity) -> String {
 fn attribute_title(entity: &Entity, name: &str) -> String {
     match name.strip_prefix(ALIAS) {
         Some(alias) => format!("version of {}@{alias}", entity.name),
+        None if entity.kind == Kind::ModelVersion => format!("{name} of {}", title(entity)),
         None => format!("{name} of {}", entity.name),
     }
 }
@@ -85,7 +105,15 @@ pub(super) fn describe(before: &Before, edit: &Edit) -> Option<(String, bool)> {
     let entity = &before.entity;
     let is_settled = before.is_over() || entity.kind != Kind::Run;
     let has_ended_before = is_settled || entity.attributes.contains_key(Entity::EDITED);
-    let (what, [old, new], is_result) = match edit {
+    let (what, values, is_result) = match edit {
+        Edit::Remove if entity.kind == Kind::ModelVersion => {
+            let text = format!(
+                "{}, with the source {:?}",
+                title(entity),
+                entity.attribute(SOURCE)
+            );
+            return Some((text, false));
+        }
         Edit::Status(new)
             if *new != entity.status
                 && entity.status != Status::Queued
@@ -116,17 +144,11 @@ pub(super) fn describe(before: &Before, edit: &Edit) -> Option<(String, bool)> {
         _ => return None,
     };
     // While a run goes on, new values are its record, and only replacements are changes.
-    let is_change = old != new && (is_settled || old.is_some());
-    is_change.then(|| {
-        (
-            format!(
-                "{what}: {} -> {}",
-                quoted(old.as_ref()),
-                quoted(new.as_ref())
-            ),
-            is_result,
-        )
-    })
+    if values[0] == values[1] || !is_settled && values[0].is_none() {
+        return None;
+    }
+    let [old, new] = quoted(&values);
+    Some((format!("{what}: {old} -> {new}"), is_result))
 }
 
 /// What counts as a change only once a run has ended: its title, the old and new value, and whether it is a result.

@@ -4,7 +4,13 @@ export function number(value: unknown): string {
   if (typeof value !== "number") return value === null || value === undefined ? "" : String(value);
   if (Number.isInteger(value) && Math.abs(value) < 1e9) return String(value);
   const size = Math.abs(value);
-  return size < 1e-4 || size >= 1e9 ? value.toExponential(2) : String(Number(value.toPrecision(size < 1e4 ? 4 : 9)));
+  return size < 1e-4 || size >= 1e9 ? value.toExponential(2) : rounded(value, size < 1e4 ? 4 : 9);
+}
+
+/** Adds digits until a fraction no longer looks like a whole number: 0.99996 is not 1. */
+function rounded(value: number, digits: number): string {
+  const shown = Number(value.toPrecision(digits));
+  return Number.isInteger(shown) && digits < 17 ? rounded(value, digits + 1) : String(shown);
 }
 
 export function bytes(count: number): string {

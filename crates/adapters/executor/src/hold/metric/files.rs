@@ -64,6 +64,7 @@ impl MetricFiles {
             owners: BTreeMap::new(),
             highest_steps: BTreeMap::new(),
             has_too_many: false,
+            continued: BTreeMap::new(),
         };
         std::thread::Builder::new()
             .name("metric-files".to_owned())
@@ -98,6 +99,8 @@ struct Follower {
     /// By directory, in this attempt.
     highest_steps: BTreeMap<String, i64>,
     has_too_many: bool,
+    /// The results of [`Self::earlier_name`].
+    continued: BTreeMap<(String, String), Option<String>>,
 }
 
 impl Follower {
@@ -251,7 +254,7 @@ impl Follower {
         }
         if batch.damaged > 0 {
             return Some(format!(
-                "warning: skipped damaged entries in {path}: {}",
+                "warning: skipped damaged entries, or values of an unknown type, in {path}: {}",
                 batch.damaged
             ));
         }
@@ -286,6 +289,33 @@ impl Follower {
         }
     }
 
+    /// The name with a directory that earlier attempts gave to this curve, or would have given after those of its siblings. Otherwise
+    /// the first fold that a resumed attempt runs would take the plain name, and replace the curve of fold 0.
+    fn earlier_name(&mut self, directory: &str, tag: &str) -> Option<String> {
+        let earlier = &self.plan.earlier_metrics;
+        if earlier.is_empty() {
+            return None;
+        }
+        let find = || {
+            let starts = directory.match_indices('/').map(|(at, _)| at + 1);
+            let mut names = [0]
+                .into_iter()
+                .chain(starts)
+                .map(|at| format!("{}/{tag}", &directory[at..]));
+            names.find_map(|name| {
+                let key = without_version(&name);
+                let same = earlier.iter().find(|known| without_version(known) == key);
+                let follows = |known: &String| is_later_sibling(&key, &without_version(known));
+                same.cloned()
+                    .or(earlier.iter().any(follows).then_some(name))
+            })
+        };
+        self.continued
+            .entry((directory.to_owned(), tag.to_owned()))
+            .or_insert_with(find)
+            .clone()
+    }
+
     /// Names a scalar so that curves do not mix. `None` if a logger of the other format reports the same curve.
     fn point(&mut self, path: &str, scalar: &Scalar) -> Option<MetricPoint> {
         let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
@@ -299,7 +329,12 @@ impl Follower {
             None if SPLITS.contains(&run) && !tag.starts_with(run) => format!("{run}/{tag}"),
             None => tag.clone(),
         };
-        if self.owners.len() < MAX_FILES {
+        if let Some(earlier) = self
+            .earlier_name(directory, tag)
+            .filter(|earlier| *earlier != name)
+        {
+            name = earlier;
+        } else if self.owners.len() < MAX_FILES {
             let (owner, from_events) = self
                 .owners
                 .entry(name.clone())
@@ -329,6 +364,29 @@ impl Follower {
     }
 }
 
+/// Lightning logs each attempt into a new `version_N`.
+fn without_version(name: &str) -> String {
+    let parts = name.split('/').map(|part| {
+        if part.starts_with("version_") {
+            "version"
+        } else {
+            part
+        }
+    });
+    parts.collect::<Vec<_>>().join("/")
+}
+
+/// Whether two names differ only in a small number, as `fold2/loss` and `fold1/loss` do. Times have more digits.
+fn is_later_sibling(name: &str, other: &str) -> bool {
+    let split = |name: &str| name.chars().partition::<String, _>(char::is_ascii_digit);
+    let ((number, words), (other_number, other_words)) = (split(name), split(other));
+    let has_same_tag = name.rsplit('/').next() == other.rsplit('/').next();
+    has_same_tag
+        && words == other_words
+        && number.len() < 6
+        && (number.len(), number) > (other_number.len(), other_number)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -344,6 +402,7 @@ mod tests {
             owners: BTreeMap::new(),
             highest_steps: BTreeMap::new(),
             has_too_many: false,
+            continued: BTreeMap::new(),
         };
         let scalar = Scalar {
             tag: "loss".to_owned(),

@@ -177,13 +177,13 @@ export function Chart(props: Props): ReactNode {
   useEffect(() => plot.current?.setData(dataOf(latest.current)), [props.lines, props.range, props.markers]);
 
   const [only, ...others] = props.lines;
-  const last = others.length === 0 ? only?.y.findLast((y) => y !== null) : undefined;
+  const last = others.length === 0 ? (only?.last ?? only?.y.findLast((y) => y !== null)) : undefined;
   return (
     <figure className="card chart">
       <figcaption>
         <strong title={props.title}>{props.title}</strong>
         <span className="muted">
-          {hovered || (typeof last === "number" && (props.unit ?? number)(last))}
+          {hovered || (last !== undefined && (props.unit ?? number)(last))}
           {!hovered &&
             props.unit &&
             others.length > 0 &&

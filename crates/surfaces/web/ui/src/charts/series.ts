@@ -10,6 +10,8 @@ export interface Line {
   color: string;
   x: number[];
   y: (number | null)[];
+  /** The last recorded value, which is text if it is not finite. */
+  last?: number;
   /** The least and greatest values behind each point. */
   band?: [(number | null)[], (number | null)[]];
 }
@@ -65,7 +67,7 @@ export function curve(
   series: Schemas["SeriesView"],
   origin: number,
   smoothing: number,
-): Pick<Line, "x" | "y" | "band"> {
+): Pick<Line, "x" | "y" | "band" | "last"> {
   const { points } = series;
   const values = (name: "min" | "max") => points.map((point) => finite(point[name]));
   // Only recorded values are drawn. A NaN among them leaves a gap, except at the end, which shows the last value.
@@ -73,6 +75,7 @@ export function curve(
   return {
     x: points.map((point) => (series.by === "time" ? (point.last_at - origin) / 1000 : point.last_step)),
     y: smooth(shown, smoothing),
+    last: points.at(-1)?.last,
     band: [values("min"), values("max")],
   };
 }

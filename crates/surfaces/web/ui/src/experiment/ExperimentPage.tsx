@@ -39,7 +39,15 @@ export function ExperimentPage({ id, tab = "" }: { id: string; tab?: string }): 
     <Loaded query={query}>
       {(detail) => (
         <>
-          <PageHeader title={detail.summary.name} badge={<Badge word={detail.summary.state} />}>
+          <PageHeader
+            title={detail.summary.name}
+            badge={
+              <>
+                <Badge word={detail.summary.state} />
+                {detail.summary.edited && <Badge word="edited" />}
+              </>
+            }
+          >
             <Actions detail={detail} />
           </PageHeader>
           <Overview detail={detail} />

@@ -1,0 +1,162 @@
+//! Which points count after retries and resumes.
+
+use types::Timestamp;
+
+use super::*;
+use crate::AttemptSpan;
+
+/// Attempt, source, metric and steps.
+type Logged = (u32, Source, &'static str, std::ops::Range<i64>);
+
+/// The points that count, as `metric step@attempt`. `restored` has an item for each attempt.
+fn result(restored: &[Option<u32>], logged: &[Logged]) -> String {
+    let span = |(attempt, restored_from): (u32, &Option<u32>)| AttemptSpan {
+        token: crate::timeline::token(attempt),
+        restored_from: *restored_from,
+        placed_at: Timestamp(0),
+        ended_at: None,
+    };
+    let timeline = Timeline((1..).zip(restored).map(span).collect());
+    let points = || {
+        logged.iter().flat_map(|(attempt, source, name, steps)| {
+            let stream = Stream {
+                attempt: *attempt,
+                source: *source,
+            };
+            steps.clone().map(move |step| (*name, stream, step))
+        })
+    };
+    let mut survey = Survey::default();
+    for (at, (name, stream, step)) in (0..).zip(points()) {
+        survey.add(
+            name,
+            stream,
+            Point {
+                step,
+                at,
+                value: 0.0,
+                sequence: None,
+            },
+        );
+    }
+    let plan = Plan::result(&survey, &timeline);
+    let kept = points().filter(|(name, stream, step)| plan.keeps(name, *stream, *step));
+    let kept: Vec<_> = kept
+        .map(|(name, stream, step)| format!("{name}{step}@{}", stream.attempt))
+        .collect();
+    kept.join(" ")
+}
+
+#[test]
+fn a_restart_replaces_every_curve_and_a_resume_only_the_steps_that_it_repeats() {
+    for source in [Source::Printed, Source::File, Source::Client] {
+        let after = |restored, steps| {
+            let logged = [
+                (1, source, "a", 0..4),
+                (1, source, "b", 0..1),
+                (2, source, "a", steps),
+            ];
+            result(&[None, restored], &logged)
+        };
+        assert_eq!(after(None, 0..2), "a0@2 a1@2");
+        assert_eq!(after(None, 2..3), "a0@1 a1@1 b0@1 a2@2");
+        assert_eq!(after(Some(1), 0..1), "b0@1 a0@2");
+    }
+}
+
+#[test]
+fn a_sparse_metric_does_not_make_a_restart_look_like_a_resume() {
+    let source = Source::Printed;
+    let logged = [
+        (1, source, "a", 0..3),
+        (1, source, "best", 0..1),
+        (2, source, "a", 0..1),
+        (2, source, "best", 1..2),
+    ];
+    assert_eq!(result(&[None, None], &logged), "a0@2 best1@2");
+}
+
+#[test]
+fn a_resume_drops_what_other_metrics_logged_in_the_abandoned_steps() {
+    let source = Source::Client;
+    let logged = [
+        (1, source, "a", 0..4),
+        (1, source, "best", 3..4),
+        (1, source, "tokens", 90..91),
+        (1, source, "val", 1..4),
+        (2, source, "a", 1..2),
+    ];
+    assert_eq!(
+        result(&[None, Some(1)], &logged),
+        "a0@1 tokens90@1 val1@1 a1@2"
+    );
+}
+
+#[test]
+fn an_evaluation_at_the_start_of_each_attempt_replaces_only_its_own_step() {
+    let source = Source::Printed;
+    let logged = [
+        (1, source, "a", 0..5),
+        (2, source, "a", 0..1),
+        (2, source, "a", 3..4),
+    ];
+    for restored in [None, Some(1)] {
+        assert_eq!(result(&[None, restored], &logged), "a1@1 a2@1 a0@2 a3@2");
+    }
+}
+
+#[test]
+fn starting_over_after_a_checkpoint_drops_the_same_stage_and_keeps_earlier_ones() {
+    let source = Source::Printed;
+    let logged = [
+        (1, source, "done", 1..3),
+        (1, source, "a", 0..4),
+        (1, source, "best", 3..4),
+        (2, source, "a", 0..1),
+    ];
+    assert_eq!(result(&[None, Some(1)], &logged), "done1@1 done2@1 a0@2");
+}
+
+#[test]
+fn a_resume_adds_to_the_points_that_a_client_logged_without_steps() {
+    let logged = [1, 1, 2].map(|attempt| (attempt, Source::Client, "a", 0..1));
+    assert_eq!(result(&[None, Some(1)], &logged), "a0@1 a0@1 a0@2");
+    assert_eq!(result(&[None, None], &logged), "a0@2");
+}
+
+#[test]
+fn an_attempt_whose_work_was_lost_is_left_out() {
+    let logged = [
+        (1, Source::Client, "a", 0..2),
+        (2, Source::Client, "b", 2..3),
+        (3, Source::Client, "a", 2..3),
+    ];
+    assert_eq!(result(&[None, Some(1), Some(1)], &logged), "a0@1 a1@1 a2@3");
+    let again = [
+        (1, Source::File, "a", 0..1),
+        (2, Source::File, "a", 1..3),
+        (3, Source::File, "a", 1..2),
+    ];
+    assert_eq!(result(&[None; 3], &again), "a0@1 a1@3");
+}
+
+#[test]
+fn a_client_wins_over_printed_lines_and_these_over_files() {
+    let logged = [
+        (1, Source::File, "a", 0..1),
+        (1, Source::Printed, "a", 1..2),
+        (1, Source::Printed, "b", 5..6),
+        (1, Source::Client, "b", 0..1),
+    ];
+    assert_eq!(result(&[None], &logged), "a1@1 b0@1");
+}
+
+#[test]
+fn an_attempt_without_points_keeps_only_what_clients_logged() {
+    let logged = [
+        (1, Source::Client, "a", 0..1),
+        (1, Source::Printed, "b", 0..1),
+        (0, Source::Client, "c", 0..1),
+    ];
+    assert_eq!(result(&[None, None], &logged), "a0@1 c0@0");
+}
