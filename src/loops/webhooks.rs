@@ -42,13 +42,11 @@ pub(crate) async fn run(handle: Handle, webhooks: Webhooks, cancel: Cancellation
     };
     let experiments = async {
         if let Some(url) = &webhooks.experiments {
-            post_endings(&handle, url).await;
+            Box::pin(post_endings(&handle, url)).await;
         }
     };
     cancel
-        .run_until_cancelled(async {
-            tokio::join!(alerts, Box::pin(experiments), cancel.cancelled())
-        })
+        .run_until_cancelled(async { tokio::join!(alerts, experiments, cancel.cancelled()) })
         .await;
 }
 
@@ -56,7 +54,7 @@ async fn post_alerts(handle: &Handle, url: &str) {
     let (mut alerts, client) = (handle.alerts(), client());
     loop {
         match alerts.recv().await {
-            Ok(alert) => post(&client, url, &json!(alert), || true).await,
+            Ok(alert) => drop(post(&client, url, &json!(alert), || true, async {}).await),
             Err(RecvError::Lagged(count)) => tracing::warn!(count, "undelivered alerts dropped"),
             Err(RecvError::Closed) => return,
         }
@@ -73,6 +71,8 @@ async fn post_endings(handle: &Handle, url: &str) {
             since = since.max(before(OVERLAP));
             continue;
         }
+        let undelivered = handle.undelivered_since().await.unwrap_or_default(); // Tried again in the next round.
+        since = since.min(undelivered.unwrap_or(since));
         let next = since.max(before(WINDOW));
         let ended = match handle.ended_since(since).await {
             Ok(ended) => ended,
@@ -81,14 +81,35 @@ async fn post_endings(handle: &Handle, url: &str) {
                 continue;
             }
         };
+        let mut is_behind = undelivered.is_some();
         for experiment in ended {
             if posted.insert((experiment.ended_at, experiment.id.clone())) {
                 let is_wanted = || !handle.is_erased(&experiment.id);
-                post(&client, url, &message(&experiment), is_wanted).await;
+                let note = note_undelivered(handle, experiment.ended_at.map(Timestamp));
+                is_behind |= post(&client, url, &message(&experiment), is_wanted, note).await;
             }
+        }
+        if is_behind {
+            // Those that ended during the delay come next.
+            let is_posted =
+                |one: &ExperimentSummary| posted.contains(&(one.ended_at, one.id.clone()));
+            if !handle
+                .ended_since(since)
+                .await
+                .is_ok_and(|ended| ended.iter().all(is_posted))
+            {
+                continue;
+            }
+            note_undelivered(handle, None).await;
         }
         since = next;
         posted.retain(|(at, _)| *at >= Some(since.0));
+    }
+}
+
+async fn note_undelivered(handle: &Handle, since: Option<Timestamp>) {
+    if let Err(error) = handle.set_undelivered_since(since).await {
+        tracing::warn!(%error, "the position of undelivered webhook messages was not stored");
     }
 }
 
@@ -154,18 +175,25 @@ pub(crate) async fn send_test(url: &str, as_json: bool) -> anyhow::Result<()> {
 }
 
 /// Retries until the message is delivered, rejected for good or no longer wanted. Later messages wait.
-async fn post(client: &reqwest::Client, url: &str, body: &Value, is_wanted: impl Fn() -> bool) {
+/// `before_retry` runs before the first delay. Returns whether it did.
+async fn post(
+    client: &reqwest::Client,
+    url: &str,
+    body: &Value,
+    is_wanted: impl Fn() -> bool,
+    before_retry: impl Future<Output = ()>,
+) -> bool {
     let body = payload::for_receiver(url, body.clone());
-    let mut delay = FIRST_DELAY;
+    let (mut delay, mut before_retry) = (FIRST_DELAY, Some(before_retry));
     while is_wanted() {
         let mut asked = None;
         match client.post(url).timeout(TIMEOUT).json(&body).send().await {
-            Ok(response) if response.status().is_success() => return,
+            Ok(response) if response.status().is_success() => break,
             Ok(response) => {
                 let status = response.status();
                 tracing::warn!(%status, "webhook not delivered");
                 if !status.is_server_error() && !matches!(status.as_u16(), 408 | 429) {
-                    return;
+                    break;
                 }
                 let seconds = response.headers().get(reqwest::header::RETRY_AFTER);
                 asked = seconds.and_then(|value| value.to_str().ok()?.parse().ok()); // A date gets the usual delay.
@@ -173,10 +201,12 @@ async fn post(client: &reqwest::Client, url: &str, body: &Value, is_wanted: impl
             // Without the address, which may hold a password.
             Err(error) => tracing::warn!(error = %error.without_url(), "webhook not delivered"),
         }
+        futures::future::OptionFuture::from(before_retry.take()).await;
         let asked = Duration::from_secs(asked.unwrap_or(0));
         tokio::time::sleep(delay.max(asked).min(LONGEST_DELAY)).await;
         delay = (delay * 2).min(LONGEST_DELAY);
     }
+    before_retry.is_none()
 }
 
 #[cfg(test)]
@@ -205,7 +235,7 @@ mod tests {
             times
         };
         let body = json!({});
-        let both = async { tokio::join!(serve, post(&client, &url, &body, || true)).0 };
+        let both = async { tokio::join!(serve, post(&client, &url, &body, || true, async {})).0 };
         tokio::time::timeout(Duration::from_secs(120), both)
             .await
             .unwrap()

@@ -171,6 +171,29 @@ fn a_webhook_hears_of_finished_and_failed_experiments_once_each() {
 }
 
 #[test]
+fn undelivered_webhook_messages_survive_a_restart() {
+    let lab = Lab::new();
+    let hooks = TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut node = lab.machine("a");
+    let url = format!("http://{}/", hooks.local_addr().unwrap());
+    node.variables
+        .push(("MUSTER_EXPERIMENT_WEBHOOK".to_owned(), url));
+    node.up(&["--new"]);
+    let ids = [(); 2].map(|()| node.wait_end(&node.submit(&["--", "true"])).summary.id);
+    // The node has stored its position before it retries.
+    for _ in 0..2 {
+        drop(hooks.accept().unwrap());
+    }
+    node.kill();
+    hooks.set_nonblocking(true).unwrap();
+    while hooks.accept().is_ok() {}
+    hooks.set_nonblocking(false).unwrap();
+    node.up(&[]);
+    let heard = [(); 2].map(|()| hear(&hooks)).concat();
+    assert!(ids.iter().all(|id| heard.contains(id)), "{heard}");
+}
+
+#[test]
 fn a_curve_is_drawn_in_the_terminal() {
     let lab = Lab::new();
     let node = lab.one();

@@ -10,6 +10,7 @@ pub(crate) mod json;
 mod leader;
 pub mod registry;
 mod review;
+mod undelivered;
 mod watchdog;
 
 use std::collections::{BTreeMap, BTreeSet};

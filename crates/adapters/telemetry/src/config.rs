@@ -73,7 +73,7 @@ pub struct Declared {
     pub gpus: Option<Vec<DeclaredGpu>>,
     /// Bytes of memory of every GPU.
     pub vram_bytes: Option<u64>,
-    /// GPUs that are never offered, by number, UUID or model. Display cards are excluded too, unless it is empty or GPUs are declared.
+    /// GPUs that are never offered, by number, UUID or model. Display cards are excluded too, unless it is empty or `gpus` describes them.
     pub exclude_gpus: Option<Vec<String>>,
 }
 

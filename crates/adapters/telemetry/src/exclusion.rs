@@ -13,7 +13,7 @@ const MAX_IDLE_DISPLAY_BYTES: u64 = 4 << 30;
 
 const BY_SETTING: &str = "excluded by `exclude_gpus` under [resources]";
 const AS_DISPLAY: &str =
-    "excluded as a display card; `exclude_gpus = []` under [resources] offers it";
+    "excluded as a display card; `exclude_gpus = []` under [resources] offers every card";
 
 /// Withholds the excluded GPUs, which keep their numbers. Returns the warnings that say so.
 pub(crate) fn apply(
@@ -22,8 +22,15 @@ pub(crate) fn apply(
     gpus: &mut [GpuReport],
 ) -> Vec<String> {
     let entries = declared.exclude_gpus.as_deref().unwrap_or_default();
-    let offers_all =
-        declared.exclude_gpus.as_ref().is_some_and(Vec::is_empty) || declared.gpus.is_some();
+    let offers_all = declared.exclude_gpus.as_ref().is_some_and(Vec::is_empty);
+    // Whether the declared GPU at this place can be the card that the driver reports there.
+    let fits = |number: usize| {
+        let (gpu, measured) = (
+            declared.gpus.as_ref()?.get(number)?,
+            details.get(number)?.vram_total_bytes,
+        );
+        Some(measured == 0 || gpu.vram_bytes / 4 * 3 <= measured)
+    };
     let names = |entry: &str, number: usize| {
         let (gpu, card) = (
             &gpus[number],
@@ -40,13 +47,24 @@ pub(crate) fn apply(
         if entries.iter().any(|entry| names(entry, number)) {
             return Some(BY_SETTING);
         }
-        (!offers_all && is_display_card(details.get(number)?, details)).then_some(AS_DISPLAY)
+        let is_offered = offers_all || fits(number) == Some(true);
+        (!is_offered && is_display_card(details.get(number)?, details)).then_some(AS_DISPLAY)
     };
     let excluded: Vec<_> = (0..gpus.len())
         .filter_map(|number| Some((number, gpus[number].model.as_str(), reason(number)?)))
         .collect();
     let numbers: Vec<_> = excluded.iter().map(|(number, ..)| *number).collect();
     let mut warnings = crate::notes::grouped(excluded);
+    for (number, card) in details
+        .iter()
+        .enumerate()
+        .filter(|(number, _)| fits(*number) == Some(false))
+    {
+        warnings.push(format!(
+            "GPU {number} is a {} of {}, which is less than `gpus` under [resources] declares: its entries follow the driver's order, and `exclude_gpus` leaves a card out",
+            card.model, types::Bytes(card.vram_total_bytes)
+        ));
+    }
 
     // While the driver starts, no GPU is known.
     for entry in entries.iter().filter(|_| !gpus.is_empty()) {
@@ -111,6 +129,29 @@ mod tests {
         let warnings = apply(&declared, details, &mut gpus);
         let numbers = (0..gpus.len()).filter(|number| gpus[*number].vram_total_bytes > 0);
         (numbers.collect(), warnings)
+    }
+
+    #[test]
+    fn a_declaration_offers_a_display_card_only_if_it_describes_that_card() {
+        for (gib, is_offered) in [(4, true), (80, false)] {
+            let gpu = |gib: u64| crate::DeclaredGpu {
+                model: "A100".to_owned(),
+                vram_bytes: gib << 30,
+            };
+            let declared = Declared {
+                gpus: Some(vec![gpu(gib), gpu(80)]),
+                ..Declared::default()
+            };
+            let details = cards(&[4, 80]);
+            let mut gpus = crate::offered::offered(&details);
+            let warnings = apply(&declared, &details, &mut gpus).concat();
+            assert_eq!(gpus[0].vram_total_bytes > 0, is_offered);
+            assert_eq!(
+                warnings.contains("GPU 0 is a NVIDIA C4"),
+                !is_offered,
+                "{warnings}"
+            );
+        }
     }
 
     #[test]

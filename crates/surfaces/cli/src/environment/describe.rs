@@ -10,8 +10,8 @@ use super::extras::Extras;
 use super::local::Local;
 use super::requirements::{Files, joined, read, without_credentials};
 use super::workspace::{
-    LOCK, PROJECT, UvLock, build_settings, conflicting_defaults, default_groups, is_outdated,
-    lock_of, settings, venv_python,
+    LOCK, PROJECT, UvLock, build_settings, conflicting_defaults, default_groups, lock_of,
+    outdated_lock, settings, venv_python,
 };
 use super::{Found, active_python, conda, locks, poetry, problem};
 use crate::error::Error;
@@ -32,7 +32,12 @@ fn describe_conda(root: &Path, path: &str) -> Result<Found, Error> {
         if let Some(other) = line.strip_prefix("-r ") {
             files.add_requirements(
                 root,
-                &joined(directory, other.trim().trim_start_matches("file:"))?,
+                &joined(
+                    directory,
+                    other
+                        .trim_matches([' ', '"', '\''])
+                        .trim_start_matches("file:"),
+                )?,
             )?;
         }
     }
@@ -254,11 +259,9 @@ impl Listing<'_> {
         let lock = UvLock::read(&lock)?;
         let inside = self.directory.strip_prefix(&*above).unwrap_or_default();
         let inside = inside.trim_start_matches('/');
-        if is_outdated(&self.root.join(&above)) {
-            self.files.warnings.push(format!(
-                "{LOCK} does not match {PROJECT}: the job gets the locked packages unless you run `uv lock`"
-            ));
-        }
+        self.files
+            .warnings
+            .extend(outdated_lock(&self.root.join(&above)));
         self.files.needs_code |= lock.has_local_archives();
         for local in lock.needed_by(inside, &self.take_default_groups()) {
             let mut package = Local::editable(&joined(&above, &local)?);

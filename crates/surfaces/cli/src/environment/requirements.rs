@@ -65,7 +65,9 @@ impl Files {
                 let content = line.split(" #").next().unwrap_or_default().trim();
                 let mut options = ["-r", "--requirement", "-c", "--constraint"].into_iter();
                 if let Some(other) = options.find_map(|option| option_value(content, option)) {
-                    waiting.extend(self.include(root, joined(directory, &other)?)?);
+                    waiting.extend(
+                        self.include(root, joined(directory, other.trim_matches(['"', '\'']))?)?,
+                    );
                 }
                 kept += &self
                     .rewrite(root, content, &directories)?
@@ -304,7 +306,7 @@ mod tests {
         std::fs::create_dir(root.path().join("reqs")).unwrap();
         write(
             "reqs/gpu.txt",
-            "-r ../base.txt\n-c limits.txt\ntorch\n-e ..\n",
+            "-r \"../base.txt\"\n-c limits.txt\ntorch\n-e ..\n",
         );
         write("base.txt", "-r reqs/gpu.txt\nnumpy==1 --hash=sha256:00\n");
         write("reqs/limits.txt", "numpy<2\n");

@@ -194,15 +194,33 @@ pub(super) fn conflicting_defaults(project: &str, selected: &Extras) -> Vec<Stri
     defaults
 }
 
-/// Whether `uv run` would update the lock in `directory`. False if the user has no uv.
-pub(super) fn is_outdated(directory: &Path) -> bool {
+/// A warning if `uv run` would update the lock in `directory`. Without uv, only the times of the files can tell.
+pub(super) fn outdated_lock(directory: &Path) -> Option<String> {
+    /// A checkout writes both files within this time.
+    const SLACK: std::time::Duration = std::time::Duration::from_secs(10);
     let mut uv = Command::new("uv");
     uv.args(["lock", "--check", "--offline"])
         .current_dir(directory);
     // Other failures, such as a missing Python, have the code 2.
-    uv.stdin(Stdio::null())
-        .output()
-        .is_ok_and(|output| output.status.code() == Some(1))
+    let finding = match uv.stdin(Stdio::null()).output() {
+        Ok(output) => (output.status.code() == Some(1)).then_some("does not match"),
+        Err(_) => {
+            let modified = |name| {
+                directory
+                    .join(name)
+                    .metadata()
+                    .and_then(|file| file.modified())
+                    .into_iter()
+                    .next()
+            };
+            (modified(PROJECT)? > modified(LOCK)? + SLACK).then_some("is older than")
+        }
+    };
+    finding.map(|finding| {
+        format!(
+            "{LOCK} {finding} {PROJECT}: the job gets the locked packages unless you run `uv lock`"
+        )
+    })
 }
 
 /// The packages that the `.venv` of the project in `directory` has beyond those that uv's `selection` options give. `uv run` leaves
