@@ -236,8 +236,8 @@ fn memory_levels_off_once_the_hot_state_is_full() {
         }
     };
     let mut samples = [Vec::new(), Vec::new(), Vec::new()];
-    // Each third has one and a half times the hot state.
-    for _ in 0..18 {
+    // Each third has three times the hot state. The caches of the log and the search index fill later than it does.
+    for _ in 0..36 {
         std::thread::scope(|scope| {
             for node in nodes.iter().cycle().take(THREADS) {
                 scope.spawn(|| work(node));

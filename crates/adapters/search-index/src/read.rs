@@ -260,6 +260,15 @@ impl Index {
         Ok(found.collect::<Result<_, _>>()?)
     }
 
+    /// The logged models that have metrics from the run `id`, which their names say.
+    ///
+    /// # Errors
+    /// The database is damaged.
+    pub fn evaluated_by(&self, id: Id) -> Result<Vec<Id>, Error> {
+        let sql = "SELECT DISTINCT id FROM fields INDEXED BY by_metric WHERE section = 2 AND name > '@[' AND name < '@\\' AND instr(name, ?)";
+        self.rows(sql, [id.to_string()], |row| row.get(0).map(id_of))
+    }
+
     /// The removed entities, such as model versions, whose attributes named `id`.
     ///
     /// # Errors

@@ -20,18 +20,26 @@ struct Replaced {
     baseline: Option<i64>,
 }
 
-/// Whether `later` logs the first step of `earlier` again and then skips ahead, as an evaluation before training does.
+/// Whether `later` logs only step 0, or the first step of `earlier` again and then skips ahead, as an evaluation does.
 fn has_baseline(earlier: &Extent, later: &Extent) -> bool {
     let first = earlier.all.first.step;
-    let gaps = [earlier, later].map(|extent| Some(extent.second_step?.saturating_sub(first)));
-    later.all.first.step == first
-        && matches!(gaps, [Some(usual), Some(gap)] if gap > usual.saturating_mul(2))
+    let [usual, gap] =
+        [earlier, later].map(|extent| Some(extent.second_step?.saturating_sub(first)));
+    later.all.first.step <= first
+        && usual.is_some_and(|usual| {
+            gap.map_or(later.all.first.step == 0, |gap| {
+                gap > usual.saturating_mul(2)
+            })
+        })
 }
 
-/// The step at which `later` takes up the curve of `earlier`.
-fn start_of(earlier: &Extent, later: &Extent) -> i64 {
-    let after_baseline = later.second_step.filter(|_| has_baseline(earlier, later));
-    after_baseline.unwrap_or(later.all.first.step)
+/// The step at which `later` takes up the curve of `earlier`, if it does.
+fn start_of(earlier: &Extent, later: &Extent) -> Option<i64> {
+    if has_baseline(earlier, later) {
+        later.second_step
+    } else {
+        Some(later.all.first.step)
+    }
 }
 
 /// Of the sources that have points of a metric, only those with the highest precedence count.
@@ -109,17 +117,23 @@ impl Plan {
                 let later = streams.iter().filter(|(other, _)| {
                     own.attempt > 0 && other.attempt > own.attempt && !has_no_steps
                 });
-                let abandoned = resumes
-                    .get(&(own.attempt, own.source == Source::Client))
-                    .and_then(|resume| resume.abandoned_from(&points.all));
-                let starts = later.clone().map(|(_, later)| start_of(points, later));
+                let resumed = resumes.get(&(own.attempt, own.source == Source::Client));
+                let abandoned = resumed
+                    .into_iter()
+                    .flat_map(BTreeMap::values)
+                    .filter_map(|resume| resume.abandoned_from(&points.all));
+                let starts = later
+                    .clone()
+                    .filter_map(|(_, later)| start_of(points, later));
                 let from = starts.chain(abandoned).min();
                 let (first, last) = (points.all.first.step, points.all.last.step);
                 let replaced = Replaced {
                     from: from.filter(|from| *from <= last),
                     baseline: later
                         .clone()
-                        .any(|(_, later)| has_baseline(points, later))
+                        .any(|(_, later)| {
+                            has_baseline(points, later) && later.all.first.step == first
+                        })
                         .then_some(first),
                 };
                 from.is_none_or(|from| from > first)
@@ -162,9 +176,9 @@ impl Plan {
     }
 }
 
-/// An attempt's metric with the most points, and the step at which a later attempt took it up.
+/// A metric of an attempt, and the step at which a later attempt took it up.
 struct Resume {
-    densest: Extent,
+    curve: Bucket,
     step: i64,
 }
 
@@ -172,18 +186,14 @@ impl Resume {
     /// The step from which another metric of that attempt belongs to abandoned work. A metric that counts in larger units, such as
     /// epochs, loses only abandoned points that way. One whose steps run ahead counts in smaller units, and is left alone.
     fn abandoned_from(&self, other: &Bucket) -> Option<i64> {
-        let densest = &self.densest.all;
-        let (first, last) = (densest.first.step, densest.last.step);
-        let intervals = i64::try_from(densest.count - 1).unwrap_or(i64::MAX);
+        let (first, last) = (self.curve.first.step, self.curve.last.step);
+        let intervals = i64::try_from(self.curve.count - 1).unwrap_or(i64::MAX);
         let interval = last.saturating_sub(first).checked_div(intervals)?;
         let is_comparable = other.last.step <= last.saturating_add(interval);
-        // A curve that starts over may be one stage of several, such as a fold. Earlier stages stay.
         let order = |point: &Point| (point.sequence, point.at);
-        let is_of_same_stage =
-            !self.densest.repeats_start && order(&other.last) >= order(&densest.first);
+        let is_of_earlier_stage = order(&other.last) < order(&self.curve.first);
         // What was measured at the step itself may precede the checkpoint.
-        (is_comparable && (self.step > first || is_of_same_stage))
-            .then(|| self.step.saturating_add(1))
+        (is_comparable && !is_of_earlier_stage).then(|| self.step.saturating_add(1))
     }
 }
 
@@ -193,9 +203,11 @@ fn with_steps(survey: &Survey) -> impl Iterator<Item = &Vec<(Stream, Extent)>> {
         .map(|(_, streams)| streams)
 }
 
-/// By attempt, and by whether the points are those of clients.
-fn resumes(survey: &Survey, counts: impl Fn(Stream) -> bool) -> BTreeMap<(u32, bool), Resume> {
-    let mut found = BTreeMap::<_, Resume>::new();
+/// For an attempt and whether the points are those of clients: of the metrics that end at each step, the one with the most points.
+type Resumes = BTreeMap<(u32, bool), BTreeMap<i64, Resume>>;
+
+fn resumes(survey: &Survey, counts: impl Fn(Stream) -> bool) -> Resumes {
+    let mut found = Resumes::new();
     for streams in with_steps(survey) {
         let counted = streams
             .iter()
@@ -204,21 +216,24 @@ fn resumes(survey: &Survey, counts: impl Fn(Stream) -> bool) -> BTreeMap<(u32, b
             let later = counted
                 .clone()
                 .filter(|(other, _)| other.attempt > own.attempt && other.source == own.source);
-            let Some(step) = later.map(|(_, later)| start_of(points, later)).min() else {
+            // A curve that starts over, in this attempt or the next, may do so for each stage of the job.
+            let step = later.filter_map(|(_, later)| start_of(points, later)).min();
+            let Some(step) =
+                step.filter(|step| *step > points.all.first.step && !points.repeats_start)
+            else {
                 continue;
             };
-            let key = (own.attempt, own.source == Source::Client);
-            if found
-                .get(&key)
-                .is_none_or(|known| known.densest.all.count < points.all.count)
+            let (curve, known) = (
+                points.all,
+                found
+                    .entry((own.attempt, own.source == Source::Client))
+                    .or_default(),
+            );
+            if known
+                .get(&curve.last.step)
+                .is_none_or(|known| known.curve.count < curve.count)
             {
-                found.insert(
-                    key,
-                    Resume {
-                        densest: *points,
-                        step,
-                    },
-                );
+                known.insert(curve.last.step, Resume { curve, step });
             }
         }
     }
@@ -248,7 +263,7 @@ fn lineage(survey: &Survey, timeline: &Timeline, is_client: bool) -> Vec<u32> {
                 .filter(|(stream, _)| with_points.contains(&stream.attempt));
             Some((
                 counts.map(|(_, points)| points.all.count).sum::<u64>(),
-                start_of(&earlier, &own) <= earlier.all.first.step,
+                start_of(&earlier, &own).is_none_or(|step| step <= earlier.all.first.step),
             ))
         });
         let starts_later = shared

@@ -82,7 +82,7 @@ impl Handle {
         }
         let has_files = edits.iter().any(|edit| matches!(edit, Edit::File(..)));
         let is_registry = matches!(kind, Kind::RegisteredModel | Kind::ModelVersion)
-            || kind == Kind::Model && has_files && before.entity.status.is_final();
+            || kind == Kind::Model && before.entity.status.is_final();
         let is_described =
             (is_registry || before.has_history()) && !edits.iter().all(Edit::is_bookkeeping);
         if is_described {

@@ -4,6 +4,7 @@
 
 pub mod artifacts;
 mod error;
+mod evaluations;
 mod experiments;
 #[cfg(fuzzing)]
 pub mod fuzzing;

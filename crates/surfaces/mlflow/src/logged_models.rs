@@ -7,7 +7,7 @@ use tracking::{Edit, Entity, Id, Kind, Part, Section, Status};
 
 use crate::experiments::{self, ARTIFACT_LOCATION, check_active, experiment_id};
 use crate::input::{Input, pairs};
-use crate::{Error, artifacts, metrics, runs, search};
+use crate::{Error, artifacts, evaluations, runs, search};
 
 const MODEL_TYPE: &str = "mlflow/model_type";
 
@@ -39,7 +39,7 @@ pub(crate) fn artifact_uri(model: &Entity) -> String {
 
 fn view(model: &Entity) -> Value {
     let id = format!("m-{}", model.id);
-    let mut latest = metrics::latest(model);
+    let mut latest = evaluations::views(model);
     for metric in &mut latest {
         metric["model_id"] = id.as_str().into();
     }
@@ -81,19 +81,7 @@ pub(crate) async fn call(
         async |id: &str| Ok(json!({"model": view(&get(tracker, id, Part::details()).await?)}));
     let edits = match (method, id, action) {
         ("POST", "", "") => return answer(&create(tracker, input).await?.to_string()).await,
-        ("POST", "search", "") => {
-            let mut query =
-                search::query(Kind::Model, input, vec![Order::by(Field::Position, true)])?;
-            query.filters.extend([
-                experiments::members(input),
-                Field::Attribute(Entity::CLIENT.to_owned()).equals("mlflow"),
-            ]);
-            return Ok(search::results(
-                "models",
-                &tracker.search(query).await?,
-                view,
-            ));
-        }
+        ("POST", "search", "") => return search(tracker, input).await,
         ("GET", _, "") => return answer(id).await,
         ("GET", _, "artifacts/directories") => {
             let model = get(tracker, id, Part::metadata()).await?;
@@ -140,6 +128,27 @@ pub(crate) async fn call(
     } else {
         Ok(json!({}))
     }
+}
+
+async fn search(tracker: &Tracker, input: Input<'_>) -> Result<Value, Error> {
+    let mut query = search::query(Kind::Model, input, vec![Order::by(Field::Position, true)])?;
+    query.filters.extend([
+        experiments::members(input),
+        Field::Attribute(Entity::CLIENT.to_owned()).equals("mlflow"),
+    ]);
+    if evaluations::names_datasets(input) {
+        let (models, next) = evaluations::search(tracker, input, query).await?;
+        return Ok(search::paged(
+            "models",
+            models.iter().map(view).collect(),
+            next,
+        ));
+    }
+    Ok(search::results(
+        "models",
+        &tracker.search(query).await?,
+        view,
+    ))
 }
 
 async fn create(tracker: &Tracker, input: Input<'_>) -> Result<Id, Error> {

@@ -7,6 +7,7 @@ use service::Tracker;
 use tracking::events::Event;
 use tracking::{Entity, Id, Sample};
 
+use crate::evaluations::Evaluation;
 use crate::input::{Input, missing};
 use crate::{Error, logged_models, search};
 
@@ -14,7 +15,7 @@ use crate::{Error, logged_models, search};
 #[derive(Default)]
 pub(crate) struct Points {
     run: Vec<Event>,
-    models: BTreeMap<Id, Vec<Event>>,
+    models: BTreeMap<Id, Vec<(Evaluation, Sample)>>,
 }
 
 impl Points {
@@ -39,7 +40,12 @@ impl Points {
                 .check()
                 .map_err(|error| Error::invalid(error.to_string()))?;
             if let Some(model) = item.text("model_id").and_then(logged_models::parse_id) {
-                points.models.entry(model).or_default().push(event.clone());
+                let evaluation = Evaluation::of(item)?;
+                points
+                    .models
+                    .entry(model)
+                    .or_default()
+                    .push((evaluation, sample));
             }
             points.run.push(event);
         }
@@ -48,7 +54,11 @@ impl Points {
 
     pub(crate) async fn store(self, tracker: &Tracker, run: Id) -> Result<(), Error> {
         tracker.append(run, &self.run).await?;
-        for (model, events) in self.models {
+        for (model, points) in self.models {
+            let events = points.into_iter().flat_map(|(evaluation, sample)| {
+                evaluation.names(run).map(|name| Event::Point(name, sample))
+            });
+            let events: Vec<_> = events.collect();
             match tracker.append(model, &events).await {
                 // Anybody may evaluate a model; the points are then on the run only.
                 Err(error)
@@ -63,7 +73,7 @@ impl Points {
     }
 }
 
-fn view(key: &str, sample: &Sample) -> Value {
+pub(crate) fn view(key: &str, sample: &Sample) -> Value {
     let value = match sample.value() {
         value if value.is_nan() => json!("NaN"),
         f64::INFINITY => json!("Infinity"),

@@ -60,7 +60,7 @@ fn a_restart_replaces_every_curve_and_a_resume_only_the_steps_that_it_repeats() 
         };
         assert_eq!(after(None, 0..2), "a0@2 a1@2");
         assert_eq!(after(None, 2..3), "a0@1 a1@1 b0@1 a2@2");
-        assert_eq!(after(Some(1), 0..1), "b0@1 a0@2");
+        assert_eq!(after(Some(1), 0..2), "b0@1 a0@2 a1@2");
     }
 }
 
@@ -106,15 +106,50 @@ fn an_evaluation_at_the_start_of_each_attempt_replaces_only_its_own_step() {
 }
 
 #[test]
-fn starting_over_after_a_checkpoint_drops_the_same_stage_and_keeps_earlier_ones() {
+fn a_resumed_attempt_that_only_evaluates_keeps_the_training_curves() {
+    let source = Source::Client;
+    let logged = [
+        (1, source, "a", 1..3),
+        (1, source, "b", 0..3),
+        (2, source, "a", 0..1),
+        (2, source, "b", 0..1),
+    ];
+    assert_eq!(
+        result(&[None, Some(1)], &logged),
+        "a1@1 a2@1 b1@1 b2@1 a0@2 b0@2"
+    );
+}
+
+#[test]
+fn an_earlier_stage_keeps_its_curves_wherever_the_next_one_resumes() {
+    let source = Source::Printed;
+    for (steps, expected) in [(0..2, "a0@2 a1@2"), (1..2, "a0@1 a1@2")] {
+        let logged = [
+            (1, source, "pre", 0..4),
+            (1, source, "a", 0..5),
+            (2, source, "a", steps),
+        ];
+        assert_eq!(
+            result(&[None, Some(1)], &logged),
+            format!("pre0@1 pre1@1 pre2@1 pre3@1 {expected}")
+        );
+    }
+}
+
+#[test]
+fn a_metric_by_epoch_shows_which_epochs_were_abandoned() {
     let source = Source::Printed;
     let logged = [
-        (1, source, "done", 1..3),
-        (1, source, "a", 0..4),
+        (1, source, "batch", 100..106),
+        (1, source, "dice", 0..4),
         (1, source, "best", 3..4),
-        (2, source, "a", 0..1),
+        (2, source, "batch", 101..102),
+        (2, source, "dice", 1..2),
     ];
-    assert_eq!(result(&[None, Some(1)], &logged), "done1@1 done2@1 a0@2");
+    assert_eq!(
+        result(&[None, Some(1)], &logged),
+        "batch100@1 dice0@1 batch101@2 dice1@2"
+    );
 }
 
 #[test]

@@ -56,6 +56,7 @@ impl Handle {
             )));
         }
         let (mut ids, mut not_reached) = self.related(id).await?;
+        not_reached.extend(self.evaluated_models(ids.clone()).await?);
         // The points in journals become segments, which the plan then lists.
         let writers = self.with_index(|index, _| index.writers()).await?;
         let seals = writers
@@ -153,6 +154,31 @@ impl Handle {
             )
         });
         Ok((ids, Vec::from_iter(others)))
+    }
+
+    /// Names the models of other runs that have metrics from these.
+    async fn evaluated_models(&self, ids: Vec<Id>) -> Result<Option<String>, ServiceError> {
+        self.refresh_metrics(None).await?;
+        let found = self.with_index(move |index, _| {
+            let models = ids
+                .iter()
+                .map(|id| index.evaluated_by(*id))
+                .collect::<Result<Vec<_>, _>>()?;
+            let others = models
+                .into_iter()
+                .flatten()
+                .filter(|model| !ids.contains(model));
+            Ok(others
+                .map(|model| format!("m-{model}"))
+                .collect::<BTreeSet<_>>())
+        });
+        let models = Vec::from_iter(found.await?);
+        Ok((!models.is_empty()).then(|| {
+            format!(
+                "the metrics that it logged for other runs' models: {}",
+                models.join(", ")
+            )
+        }))
     }
 
     /// Every blob that a change of `ids` ever referenced, replaced files included. Adds the executions to `ids`.

@@ -155,39 +155,44 @@ fn contents(mut file: std::fs::File) -> std::io::Result<(Vec<Scalar>, BTreeSet<S
     }
 }
 
-/// A path without its times and ids, which differ from run to run.
+/// A path without its times and ids, which differ from run to run. A number such as the 0.93 in `acc0.93.pt` is a result, and stays.
 pub(super) fn pattern_of(path: &str) -> String {
-    let is_varying = |part: &str| part.chars().filter(char::is_ascii_digit).count() >= 6;
     let (directory, name) = path.rsplit_once('/').unwrap_or(("", path));
-    let name = &without_uuid(name);
     let (mut parts, mut previous) = (Vec::new(), "");
     for part in directory.split('/').filter(|part| !part.is_empty()) {
         let is_model_id = previous == "models" && part.parse::<::tracking::Id>().is_ok();
-        parts.push(
-            if is_varying(part) || is_model_id {
-                "*"
-            } else {
-                part
-            }
-            .to_owned(),
-        );
+        parts.push(match without_numbers(part) {
+            Some(pattern) if pattern.contains(|letter: char| letter.is_ascii_digit()) => pattern,
+            None if !is_model_id => part.to_owned(),
+            _ => "*".to_owned(),
+        });
         previous = part;
     }
-    let words: Vec<_> = name
-        .split(|letter: char| letter.is_ascii_digit())
-        .filter(|word| !word.is_empty())
-        .collect();
-    let lead = if name.starts_with(|letter: char| letter.is_ascii_digit()) {
-        "*"
-    } else {
-        ""
-    };
-    parts.push(if is_varying(name) {
-        format!("{lead}{}", words.join("*"))
-    } else {
-        name.to_owned()
-    });
+    parts.push(without_numbers(&without_uuid(name)).unwrap_or_else(|| name.to_owned()));
     parts.join("/")
+}
+
+/// A name with `*` for its integers, if they have enough digits to be a time or an id.
+fn without_numbers(name: &str) -> Option<String> {
+    let digits_of = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count();
+    let (mut pattern, mut rest, mut replaced) = (String::new(), name, 0);
+    while let Some(start) = rest.find(|letter: char| letter.is_ascii_digit()) {
+        let (before, number) = rest.split_at(start);
+        let whole = digits_of(number);
+        let decimals = number[whole..].strip_prefix('.').map_or(0, digits_of);
+        // Seconds have a fraction too, but they have two digits and follow the minutes.
+        let is_result =
+            decimals > 0 && (whole == 1 || whole < 4 && before.contains(char::is_alphabetic));
+        let (number, after) = number.split_at(if is_result {
+            whole + 1 + decimals
+        } else {
+            whole
+        });
+        pattern.extend([before, if is_result { number } else { "*" }]);
+        replaced += if is_result { 0 } else { whole };
+        rest = after;
+    }
+    (replaced >= 6).then(|| pattern + rest)
 }
 
 /// MLflow puts one into the name of each image.
@@ -316,6 +321,11 @@ mod tests {
             (
                 "images/a+step+1+timestamp+1798444527351+g2f1c0de-1a2b-4c3d-8e4f-0a1b2c3d4e5f.png",
                 "images/a+step+*+timestamp+*+*.png",
+            ),
+            ("model_acc0.26318025.pt", "model_acc0.26318025.pt"),
+            (
+                "20261227_acc=93.25/10-51-57.123456.pt",
+                "*_acc=93.25/*-*-*.*.pt",
             ),
             ("epoch12.pt", "epoch12.pt"),
         ] {

@@ -1,5 +1,7 @@
 //! Gathers what a verification compares: the metrics and files of a job, and of the runs that it started.
 
+mod pairing;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use ::records::Point;
@@ -40,6 +42,8 @@ pub(super) struct Results {
     details: Vec<Parameters>,
     /// How each further run ended.
     pub(super) statuses: BTreeMap<Key, String>,
+    /// The metrics that a client logged to the job's own run.
+    logged: BTreeSet<Key>,
     /// The job was edited after its end.
     is_edited: bool,
     /// The files that a client uploaded for the job's own run.
@@ -117,10 +121,8 @@ impl Handle {
         results
             .details
             .push(own.map(details_of).unwrap_or_default());
-        let places = other.parameters.get(1..).unwrap_or_default();
-        self.add_further_runs(caller, job, in_places(runs, places), &mut results)
-            .await?;
-        Ok(results)
+        self.with_paired_runs(caller, (job, runs), results, other)
+            .await
     }
 
     async fn add_further_runs(
@@ -260,6 +262,9 @@ impl Handle {
                 Some(Source::Client) => drop(of_clients.insert(name)),
                 _ => {}
             }
+            if job.is_some() && of_clients.contains(&key.1) {
+                results.logged.insert(key.clone());
+            }
             results.points.insert(key, in_step_order(points));
         }
         if names - of_clients.len() >= MetricPoint::MAX_NAMES {
@@ -328,21 +333,6 @@ fn in_step_order(mut points: Vec<Point>) -> Points {
         .collect()
 }
 
-/// Gives each place to a run with its parameters. The other runs fill the remaining places in their order.
-fn in_places(mut runs: Vec<Entity>, places: &[Parameters]) -> Vec<Entity> {
-    let mut take = |wanted: &Parameters| {
-        Some(runs.remove(runs.iter().position(|run| run.parameters == *wanted)?))
-    };
-    let matched: Vec<_> = places.iter().map(&mut take).collect();
-    let mut rest = runs.into_iter();
-    let mut placed: Vec<_> = matched
-        .into_iter()
-        .filter_map(|run| run.or_else(|| rest.next()))
-        .collect();
-    placed.extend(rest);
-    placed
-}
-
 fn is_edited(run: &Entity) -> bool {
     run.attributes.contains_key(Entity::EDITED)
 }
@@ -377,36 +367,6 @@ impl Results {
             );
         }
         Ok(())
-    }
-
-    /// The parameters and details that differ. They are inputs or results, so they are named but do not decide the verdict.
-    pub(super) fn other_parameters(&self, other: &Self) -> Vec<String> {
-        let mut names = Vec::new();
-        for (noun, own, other) in [
-            ("parameter ", &self.parameters, &other.parameters),
-            ("", &self.details, &other.details),
-        ] {
-            for (number, (own, other)) in (1..).zip(own.iter().zip(other)) {
-                let prefix = if number > 1 {
-                    format!("run {number}/")
-                } else {
-                    String::new()
-                };
-                let changed = own
-                    .keys()
-                    .chain(other.keys())
-                    .filter(|name| own.get(*name) != other.get(*name));
-                names.extend(changed.map(|name| format!("{prefix}{noun}{name}")));
-            }
-        }
-        names
-    }
-
-    /// The uploads of an edited job are left out, so these have nothing to be compared with.
-    pub(super) fn drop_uploads_if_edited(&mut self, other: &Self) {
-        for key in self.uploads.iter().filter(|_| other.is_edited) {
-            self.files.remove(key);
-        }
     }
 
     fn add_outputs(&mut self, view: OutputsView, prefix: &str) {

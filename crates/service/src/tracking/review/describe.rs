@@ -166,7 +166,9 @@ fn later_change(entity: &Entity, edit: &Edit) -> Option<(String, [Option<String>
         }
         Edit::Set(Section::Tag, name, new) => {
             let values = [entity.tags.get(name).cloned(), new.clone()];
-            return Some((format!("tag {name}"), values, false));
+            // These say who ran which code.
+            let is_origin = name == "mlflow.user" || name.starts_with("mlflow.source.");
+            return Some((format!("tag {name}"), values, is_run && is_origin));
         }
         Edit::Set(Section::Attribute, name, new) if !is_run || is_of_client(name) => {
             let values = [entity.attributes.get(name).cloned(), new.clone()];

@@ -153,8 +153,15 @@ pub(super) fn number(value: f64) -> String {
     if value.fract() == 0.0 && value.abs() < 1e15 {
         return value.to_string(); // Counts are told exactly.
     }
-    let short = format!("{value:.*e}", DIGITS - 1)
-        .parse::<f64>()
+    let rounded = |digits: usize| {
+        format!("{value:.*e}", digits - 1)
+            .parse::<f64>()
+            .unwrap_or(value)
+    };
+    // A score just below 1 must not look perfect.
+    let mut closer = (DIGITS..=17).map(rounded);
+    let short = closer
+        .find(|short| short.abs().to_bits() != 1_f64.to_bits())
         .unwrap_or(value);
     match short.abs() {
         0.0 => "0".to_owned(),

@@ -4,6 +4,7 @@ import { api, authorizedFetch, body, byId, isLive, type Detail, type Schemas } f
 import { SLOW } from "../api/queries";
 import { Card } from "../components/layout";
 import { Loaded, Loading } from "../components/states";
+import { number } from "../format";
 import { dataUrl } from "./dataUrl";
 
 const Plot = lazy(() => import("./Plot"));
@@ -43,21 +44,29 @@ export function useSummaries({ summary: { id, state } }: Detail): { data?: Serie
   });
 }
 
-/** Buckets differ in width, so a bar's area is its count. Its height alone would favour the wide ones. */
+const BARS = 40;
+
+/** Buckets differ in width by many orders of magnitude, so each count is spread over the equal bars that its bucket covers. */
 function figureOf({ min, max, limits, counts }: Histogram): string {
-  const bars = counts.flatMap((count, index) => {
-    const [from, to] = [Math.max(limits[index - 1] ?? min, min), Math.min(limits[index] ?? max, max)];
-    return count > 0 ? [{ from, to, count, width: to - from || Math.abs(to) / 100 || 0.01 }] : [];
+  const width = (max - min) / BARS || Math.abs(max) / 100 || 0.01;
+  const bars = Array.from({ length: max > min ? BARS : 1 }, (_, index) => {
+    const [from, to] = [min + index * width, min + (index + 1) * width];
+    const shares = counts.map((count, bucket) => {
+      const [low, high] = [Math.max(limits[bucket - 1] ?? min, min), Math.min(limits[bucket] ?? max, max)];
+      if (high <= low) return Math.max(0, Math.min(Math.floor((low - min) / width), BARS - 1)) === index ? count : 0;
+      return (count * Math.max(0, Math.min(high, to) - Math.max(low, from))) / (high - low);
+    });
+    return { from, to, count: shares.reduce((sum, share) => sum + share, 0) };
   });
   const trace = {
     type: "bar",
     x: bars.map(({ from, to }) => (from + to) / 2),
-    y: bars.map(({ count, width }) => count / width),
-    width: bars.map(({ width }) => width),
-    hovertext: bars.map(({ from, to, count }) => `${count} from ${from} to ${to}`),
+    y: bars.map(({ count }) => count),
+    width,
+    hovertext: bars.map(({ from, to, count }) => `about ${number(count)} from ${number(from)} to ${number(to)}`),
     hoverinfo: "text",
   };
-  return JSON.stringify({ data: [trace], layout: { yaxis: { title: { text: "count per unit" } } } });
+  return JSON.stringify({ data: [trace], layout: { yaxis: { title: { text: "count" } } } });
 }
 
 function Content({ item }: { item: Item }): ReactNode {

@@ -1,0 +1,134 @@
+//! Pairs the runs of two jobs by their parameters, and names what differs beside their results.
+
+use std::collections::BTreeMap;
+
+use ::tracking::Entity;
+use state_machine::Experiment;
+
+use super::{Parameters, Results};
+use crate::error::ServiceError;
+use crate::experiments::verification::judge::Key;
+use crate::handle::Handle;
+use crate::rpc::caller::Caller;
+
+/// Gives each place to a run with its parameters. The other runs fill the remaining places in their order.
+fn in_places(mut runs: Vec<Entity>, places: &[Parameters]) -> Vec<Entity> {
+    let mut take = |wanted: &Parameters| {
+        Some(runs.remove(runs.iter().position(|run| run.parameters == *wanted)?))
+    };
+    let matched: Vec<_> = places.iter().map(&mut take).collect();
+    let mut rest = runs.into_iter();
+    let mut placed: Vec<_> = matched
+        .into_iter()
+        .filter_map(|run| run.or_else(|| rest.next()))
+        .collect();
+    placed.extend(rest);
+    placed
+}
+
+impl Handle {
+    /// Adds the further runs of a job to the results of its own run, in the places that they have in `other`.
+    pub(super) async fn with_paired_runs(
+        &self,
+        caller: &Caller,
+        (job, runs): (&Experiment, Vec<Entity>),
+        mut results: Results,
+        other: &Results,
+    ) -> Result<Results, ServiceError> {
+        // Of runs that start at the same time, any may become the job's own.
+        let mut places = other.parameters.get(1..).unwrap_or_default().to_vec();
+        let logged = |all: &Parameters| {
+            let is_logged = |(name, _): &(&String, _)| {
+                job.spec
+                    .parameters
+                    .iter()
+                    .all(|(submitted, _)| submitted != *name)
+            };
+            all.iter()
+                .filter(is_logged)
+                .map(|(name, value)| (name.clone(), value.clone()))
+                .collect::<Parameters>()
+        };
+        let (own, theirs) = (
+            logged(&results.parameters[0]),
+            other.parameters.first().map(logged).unwrap_or_default(),
+        );
+        let is_swapped = own != theirs && runs.iter().any(|run| run.parameters == theirs);
+        let swapped = places
+            .iter()
+            .position(|place| *place == own)
+            .filter(|_| is_swapped);
+        if let Some(place) = swapped {
+            places[place] = theirs;
+        }
+        self.add_further_runs(caller, job, in_places(runs, &places), &mut results)
+            .await?;
+        if let Some(place) = swapped {
+            results.swap_own_run(place + 1);
+            results.parameters[0].extend(job.spec.parameters.iter().cloned());
+            results
+                .parameters
+                .get_mut(place + 1)
+                .into_iter()
+                .for_each(|known| known.clone_from(&own));
+        }
+        Ok(results)
+    }
+}
+
+impl Results {
+    /// The parameters and details that differ. They are inputs or results, so they are named but do not decide the verdict.
+    pub(in super::super) fn other_parameters(&self, other: &Self) -> Vec<String> {
+        let mut names = Vec::new();
+        for (noun, own, other) in [
+            ("parameter ", &self.parameters, &other.parameters),
+            ("", &self.details, &other.details),
+        ] {
+            for (number, (own, other)) in (1..).zip(own.iter().zip(other)) {
+                let prefix = if number > 1 {
+                    format!("run {number}/")
+                } else {
+                    String::new()
+                };
+                let changed = own
+                    .keys()
+                    .chain(other.keys())
+                    .filter(|name| own.get(*name) != other.get(*name));
+                names.extend(changed.map(|name| format!("{prefix}{noun}{name}")));
+            }
+        }
+        names
+    }
+
+    /// Exchanges what clients logged to the job's own run and to the run at this place.
+    fn swap_own_run(&mut self, place: usize) {
+        fn swap<V>(all: &mut BTreeMap<Key, V>, prefix: &str, is_own: impl Fn(&Key) -> bool) {
+            let moved: Vec<_> = all
+                .extract_if(.., |key, _| key.1.starts_with(prefix) || is_own(key))
+                .collect();
+            all.extend(moved.into_iter().map(|((rank, name), value)| {
+                let name = name
+                    .strip_prefix(prefix)
+                    .map_or_else(|| format!("{prefix}{name}"), str::to_owned);
+                ((rank, name), value)
+            }));
+        }
+        let prefix = format!("run {}/", place + 1);
+        swap(&mut self.points, &prefix, |key| self.logged.contains(key));
+        swap(&mut self.files, &prefix, |key| self.uploads.contains(key));
+        swap(&mut self.media, &prefix, |(_, name)| {
+            name.starts_with("plot ")
+        });
+        if place < self.parameters.len() {
+            self.parameters.swap(0, place);
+            self.details.swap(0, place);
+        }
+    }
+
+    /// The uploads of an edited job are left out, so these have nothing to be compared with.
+    pub(in super::super) fn drop_uploads_if_edited(&mut self, other: &Self) {
+        for key in self.uploads.iter().filter(|_| other.is_edited) {
+            self.files.remove(key);
+        }
+    }
+}
