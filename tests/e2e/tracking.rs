@@ -1,16 +1,19 @@
 //! Tracking: the search index, runs that muster did not start, erasure, and the real MLflow and ClearML clients.
 
+mod clearml;
 mod clients;
 pub(crate) mod erasure;
 mod integrity;
 mod malformed;
 mod media;
 mod model;
+mod models;
 mod resumes;
 mod runs;
 mod search;
 mod space;
 mod unseen;
+mod verdicts;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -246,11 +246,8 @@ fn what_muster_recorded_of_a_job_stays_and_later_edits_are_audited_with_their_va
     assert!(!node.wait_end(&id).summary.edited);
 
     let hyperparameters =
-        json!({"task": id, "hyperparams": [{"section": "General", "name": "lr", "value": "9"}]});
-    for (call, body) in [
-        ("edit_hyper_params", hyperparameters),
-        ("reset", json!({"task": id})),
-    ] {
+        json!({"task": id, "force": true, "hyperparams": {"General": {"lr": {"value": "9"}}}});
+    for (call, body) in [("edit", hyperparameters), ("reset", json!({"task": id}))] {
         let (status, answer) =
             client.send("POST", &format!("/v2.23/tasks.{call}"), &body.to_string());
         assert!(

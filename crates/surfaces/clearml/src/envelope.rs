@@ -1,6 +1,8 @@
 //! The envelope around every answer. The SDK retries without pause if it is missing, or if its code is above 500 while the
 //! HTTP status is not 503.
 
+use std::hash::{BuildHasher as _, RandomState};
+
 use serde_json::{Value, json};
 use service::{ErrorKind, ServiceError};
 
@@ -28,6 +30,15 @@ impl Error {
 
     pub(crate) const fn wrong_status(message: String) -> Self {
         Self::new(400, 110, message)
+    }
+
+    pub(crate) const fn undeletable(message: String) -> Self {
+        Self::new(400, 123, message)
+    }
+
+    /// A refusal with another of ClearML's codes.
+    pub(crate) const fn with_subcode(subcode: u16, message: String) -> Self {
+        Self::new(400, subcode, message)
     }
 
     pub(crate) fn unsupported() -> Self {
@@ -79,7 +90,10 @@ pub fn envelope((service, action): (&str, &str), answer: Result<Value, Error>) -
         Ok(data) => (Error::new(200, 0, "OK".to_owned()), data),
         Err(error) => (error, json!({})),
     };
+    let call = format!("{:032x}", RandomState::new().hash_one(service::now().0));
     let mut body = json!({"meta": {
+        "id": call,
+        "trx": call,
         "endpoint": {"name": format!("{service}.{action}"), "requested_version": "2.23", "actual_version": "2.23"},
         "result_code": status,
         "result_subcode": subcode,

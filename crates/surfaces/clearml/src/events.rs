@@ -2,7 +2,7 @@
 //!
 //! A scalar's title and series become the metric `title/series`, or just `title` if both are the same.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use md5::{Digest as _, Md5};
 use serde_json::{Value, json};
@@ -65,7 +65,21 @@ pub(crate) fn last_metrics(entity: &Entity) -> Value {
 
 /// The task or model of an event, and the event unless it is of a type that is not stored.
 pub(crate) fn parse(line: &str) -> Option<(Id, Event)> {
-    let event = service::parse_json(line.as_bytes()).into_iter().next()?;
+    let parse = |line: &str| service::parse_json(line.as_bytes()).into_iter().next();
+    // Python writes these numbers as bare words, which JSON does not have.
+    let quote = |line: String, word| {
+        line.replace(
+            &format!("\"value\": {word}"),
+            &format!("\"value\": \"{word}\""),
+        )
+    };
+    let event = parse(line).or_else(|| {
+        parse(
+            &["NaN", "Infinity", "-Infinity"]
+                .into_iter()
+                .fold(line.to_owned(), quote),
+        )
+    })?;
     let text = |name: &str| event[name].as_str().unwrap_or_default();
     let at = event["timestamp"]
         .as_u64()
@@ -104,16 +118,27 @@ pub(crate) async fn add(
     lines: impl Iterator<Item = &str>,
 ) -> Result<Value, Error> {
     let mut by_task: BTreeMap<Id, Vec<Event>> = BTreeMap::new();
-    let (mut added, mut errors) = (0, 0);
+    let (mut added, mut errors, mut unlocked) = (0, 0, BTreeSet::new());
     for line in lines.filter(|line| !line.trim().is_empty()) {
         match parse(line) {
             // muster records a job's console itself, with its secrets masked.
             Some((id, Event::Console(..))) if tracker.job() == Some(id) => added += 1,
-            Some((id, event)) => by_task.entry(id).or_default().push(event),
+            Some((id, event)) => {
+                if line.contains("allow_locked")
+                    && service::parse_json(line.as_bytes())?["allow_locked"] == true
+                {
+                    unlocked.insert(id);
+                }
+                by_task.entry(id).or_default().push(event);
+            }
             None => errors += 1,
         }
     }
     for (id, mut events) in by_task {
+        if !unlocked.contains(&id) && is_locked(tracker, id).await? {
+            errors += events.len();
+            continue;
+        }
         keep_order(&mut events);
         match tracker.append(id, &events).await {
             Ok(()) => added += events.len(),
@@ -122,11 +147,35 @@ pub(crate) async fn add(
         }
     }
     let info = if errors > 0 {
-        json!({"unknown task, unsupported type, or over a size limit": errors})
+        json!({"unknown or published task, unsupported type, or over a size limit": errors})
     } else {
         json!({})
     };
     Ok(json!({"added": added, "errors": errors, "errors_info": info}))
+}
+
+/// Whether it is a published task or model. Publishing closes the journals, so one that is receiving events is not.
+async fn is_locked(tracker: &Tracker, id: Id) -> Result<bool, Error> {
+    if tracker.is_receiving(id) {
+        return Ok(false);
+    }
+    let text = id.to_string();
+    for kind in [Kind::Run, Kind::Model] {
+        match tracker
+            .get(
+                kind,
+                &text,
+                vec![Part::Attributes(documents::FIELDS.to_owned())],
+            )
+            .await
+        {
+            Ok(found) if kind == Kind::Run => return Ok(crate::tasks::is_published(&found)),
+            Ok(found) => return Ok(found.status == tracking::Status::Finished),
+            Err(error) if error.kind == ErrorKind::NotFound => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(false)
 }
 
 /// Of several values for one iteration, ClearML keeps the last. Those of the same millisecond get later times, so that it wins here too.

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::documents::Edits;
 use crate::tasks::document;
-use crate::{events, files, filters};
+use crate::{events, files, query};
 
 /// The body of any call.
 pub fn body(text: &str) {
@@ -19,6 +19,10 @@ pub fn body(text: &str) {
     };
     document::edit(&mut Edits::new_entity(), &input);
     let task = json!({"id": "a", "name": "b", "tags": ["c"], "last_metrics": {"d": {"value": 1}}});
-    drop(filters::select(&input, vec![task, input.clone()]));
+    drop(query::answer(
+        ("tasks", query::schema::TASKS),
+        &input,
+        [task, input.clone()],
+    ));
     files::localize(&mut input, "http://node");
 }

@@ -8,11 +8,11 @@ mod envelope;
 mod events;
 mod execution;
 pub mod files;
-mod filters;
 #[cfg(fuzzing)]
 pub mod fuzzing;
 mod models;
 mod projects;
+mod query;
 mod queues;
 mod tasks;
 mod workers;

@@ -1,5 +1,7 @@
 //! Models. Their weights are a file of the task that saved them, or any other URI.
 
+mod lifecycle;
+
 use serde_json::{Value, json};
 use service::Tracker;
 use tracking::query::Field;
@@ -8,7 +10,9 @@ use tracking::{Edit, Entity, Kind, Part, Status};
 use crate::documents::{
     self, Edits, document, items, read_map, reference, required, texts, updated,
 };
-use crate::{Error, events, filters};
+use crate::{Error, events, projects, query};
+
+pub(crate) use self::lifecycle::{hide, publish_last_output, unused_outputs};
 
 const METADATA: &str = "clearml/metadata/";
 
@@ -45,6 +49,12 @@ pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Resu
         "create" => {
             required(input, "name")?;
             let mut edits = Edits::new_entity();
+            // It is published unless the call says otherwise.
+            edits.list.extend(
+                input["ready"]
+                    .is_null()
+                    .then_some(Edit::Status(Status::Finished)),
+            );
             edit(&mut edits, input);
             Ok(json!({"id": tracker.create(Kind::Model, edits.list).await?, "created": true}))
         }
@@ -52,14 +62,15 @@ pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Resu
             json!({"model": view(&documents::get(tracker, Kind::Model, required(input, "model")?, Part::details()).await?)}),
         ),
         "get_all" => {
+            let input = &projects::with_subprojects(tracker, input).await?;
             let references = [("task", Field::Parent), ("project", Field::ProjectId)];
             let models =
-                filters::candidates(tracker, Kind::Model, input, &references, Part::details())
+                query::candidates(tracker, Kind::Model, input, &references, Part::details())
                     .await?;
             let own = models
                 .iter()
                 .filter(|model| model.attribute(Entity::CLIENT) == "clearml");
-            Ok(json!({"models": filters::select(input, own.map(view).collect())?}))
+            query::answer(("models", query::schema::MODELS), input, own.map(view))
         }
         "archive_many" | "unarchive_many" => {
             for id in texts(&input["ids"]) {
@@ -72,7 +83,9 @@ pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Resu
                 json!({"succeeded": texts(&input["ids"]).map(|id| json!({"id": id})).collect::<Value>(), "failed": []}),
             )
         }
-        "edit" | "update" | "set_ready" | "delete" | "add_or_update_metadata" => {
+        "set_ready" => lifecycle::publish(tracker, input).await,
+        "delete" => lifecycle::delete(tracker, input).await,
+        "edit" | "update" | "add_or_update_metadata" | "delete_metadata" => {
             documents::update(
                 tracker,
                 Kind::Model,
@@ -80,11 +93,7 @@ pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Resu
                 |_, edits| change(edits, action, input),
             )
             .await?;
-            Ok(if action == "delete" {
-                json!({"deleted": true})
-            } else {
-                updated()
-            })
+            Ok(updated())
         }
         _ => Err(Error::unsupported()),
     }
@@ -92,8 +101,9 @@ pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Resu
 
 fn change(edits: &mut Edits<'_>, action: &str, input: &Value) -> Result<(), Error> {
     match action {
-        "set_ready" => edits.list.push(Edit::Status(Status::Finished)),
-        "delete" => edits.delete(),
+        "delete_metadata" => edits.retain(METADATA, |key| {
+            texts(&input["keys"]).all(|named| named != key)
+        }),
         "add_or_update_metadata" => {
             let metadata = items(&input["metadata"]);
             if input["replace_metadata"] == true {

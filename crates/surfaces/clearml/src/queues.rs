@@ -10,7 +10,7 @@ use types::Timestamp;
 
 use crate::documents::{self, Edits, required, time};
 use crate::tasks::set_status;
-use crate::{Error, execution, filters, workers};
+use crate::{Error, execution, query, workers};
 
 const DEFAULT: &str = "default";
 /// Where the SDK puts the controllers of pipelines. They mostly wait, and must not keep their own steps from starting.
@@ -87,9 +87,9 @@ pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Resu
         "get_all" => {
             let mut queues = Vec::new();
             for name in names(tracker).await? {
-                queues.push(view(tracker, &name, filters::uses(input, &["entries"])).await?);
+                queues.push(view(tracker, &name, query::uses(input, &["entries"])).await?);
             }
-            Ok(json!({"queues": filters::select(input, queues)?}))
+            query::answer(("queues", query::schema::QUEUES), input, queues)
         }
         "get_by_id" => {
             let name = required(input, "queue")?;
@@ -158,6 +158,10 @@ pub(crate) async fn enqueue(tracker: &Tracker, input: &Value) -> Result<Value, E
     }
     let mut edits = Edits::of(&task);
     set_status(&task, &mut edits, Status::Queued, input);
+    // The SDK resets and reuses its last task if that still has this tag.
+    let system_tags = documents::field(&task, "system_tags");
+    let kept = documents::texts(&system_tags).filter(|tag| *tag != "development");
+    edits.set(documents::FIELDS, "system_tags", &kept.collect());
     edits.list.extend([
         Edit::Execution(None),
         Edit::attribute(Entity::QUEUE, queue),

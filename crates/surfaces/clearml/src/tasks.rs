@@ -2,6 +2,7 @@
 
 pub(crate) mod document;
 mod hyperparameters;
+mod rules;
 mod status;
 
 use serde_json::{Value, json};
@@ -10,9 +11,9 @@ use tracking::query::Field;
 use tracking::{Edit, Entity, Kind, Part, Section};
 
 use self::document::{ARTIFACTS, CONFIGURATION, SCRIPT, edit, view};
-pub(crate) use self::status::set_status;
+pub(crate) use self::status::{is_published, publish, set_status};
 use crate::documents::{self, Edits, FIELDS, entries, items, required, texts, updated};
-use crate::{Error, filters, queues};
+use crate::{Error, projects, query, queues};
 
 pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Result<Value, Error> {
     match action {
@@ -47,34 +48,31 @@ pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Resu
         | "delete_configuration"
         | "add_or_update_artifacts"
         | "delete_artifacts"
-        | "add_or_update_model" => {
+        | "add_or_update_model"
+        | "delete_models" => {
             documents::update(
                 tracker,
                 Kind::Run,
                 required(input, "task")?,
-                |task, edits| change(task, edits, action, input),
+                |task, edits| {
+                    rules::check_edit(tracker, task, action, input)
+                        .and_then(|()| change(task, edits, action, input))
+                },
             )
             .await?;
         }
         _ => return Err(Error::unsupported()),
     }
-    Ok(if action.starts_with("delete") {
-        json!({"deleted": 1})
-    } else {
-        updated()
-    })
+    Ok(
+        if action.starts_with("delete") && action != "delete_models" {
+            json!({"deleted": 1})
+        } else {
+            updated()
+        },
+    )
 }
 
 fn change(task: &Entity, edits: &mut Edits<'_>, action: &str, input: &Value) -> Result<(), Error> {
-    if action != "update"
-        && input["force"] != true
-        && documents::field(task, status::PUBLISHED).is_string()
-    {
-        return Err(Error::wrong_status(format!(
-            "{} is published, and cannot be edited",
-            task.id
-        )));
-    }
     match action {
         "set_requirements" => edits.set(SCRIPT, "requirements", &input["requirements"]),
         "edit_hyper_params" | "delete_hyper_params" => {
@@ -110,6 +108,14 @@ fn change(task: &Entity, edits: &mut Edits<'_>, action: &str, input: &Value) -> 
             let model =
                 json!({"name": required(input, "name")?, "model": required(input, "model")?});
             document::add_model(task, edits, required(input, "type")?, &model)?;
+        }
+        "delete_models" => {
+            let is_named = |kind: &str, model: &Value| {
+                items(&input["models"])
+                    .iter()
+                    .any(|one| one["type"] == kind && one["name"] == model["name"])
+            };
+            document::remove_models(task, edits, is_named);
         }
         _ => edit(edits, input),
     }
@@ -214,8 +220,9 @@ async fn get_all(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
     {
         return Ok(json!({"tasks": [{"id": id, "name": id}]}));
     }
+    let input = &projects::with_subprojects(tracker, input).await?;
     // Every running task polls its own status this way, so large sections are loaded only when the call uses them.
-    let mut parts = match filters::uses(
+    let mut parts = match query::uses(
         input,
         &[
             "script",
@@ -228,15 +235,18 @@ async fn get_all(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
         true => Part::metadata(),
         false => vec![Part::Tags, Part::Attributes(FIELDS.to_owned())],
     };
-    parts
-        .extend(filters::uses(input, &["last_metrics", "last_iteration"]).then_some(Part::Metrics));
+    parts.extend(query::uses(input, &["last_metrics", "last_iteration"]).then_some(Part::Metrics));
     let references = [
         ("parent", Field::Parent),
         ("project", Field::ProjectId),
         ("user", Field::User),
     ];
-    let tasks = filters::candidates(tracker, Kind::Run, input, &references, parts).await?;
-    Ok(json!({"tasks": filters::select(input, tasks.iter().map(view).collect())?}))
+    let tasks = query::candidates(tracker, Kind::Run, input, &references, parts).await?;
+    query::answer(
+        ("tasks", query::schema::TASKS),
+        input,
+        tasks.iter().map(view),
+    )
 }
 
 async fn get_hyperparameters(tracker: &Tracker, input: &Value) -> Result<Value, Error> {

@@ -62,12 +62,16 @@ pub(crate) fn edit(edits: &mut Edits<'_>, input: &Value) {
     let parent = reference(&input["parent"])
         .filter(|parent| *parent != edits.before.and_then(|task| task.parent));
     edits.list.extend(parent.map(Edit::Parent));
-    edits.replace(SCRIPT, &input["script"]);
+    edits.merge(SCRIPT, &input["script"]);
     edits.replace(CONFIGURATION, &input["configuration"]);
     // Merged, because an agent and its task write different keys at the same time.
     edits.merge(RUNTIME, &input["runtime"]);
     if input["models"].is_object() {
-        let list = |kind: &str| items(&input["models"][kind]).to_vec();
+        let known = edits
+            .before
+            .map(|task| field(task, "models"))
+            .unwrap_or_default();
+        let list = |kind: &str| items(input["models"].get(kind).unwrap_or(&known[kind])).to_vec();
         edits.set(
             FIELDS,
             "models",
@@ -117,4 +121,27 @@ pub(super) fn add_model(
     models[kind] = others.chain([model]).cloned().collect();
     edits.set(FIELDS, "models", &models);
     Ok(())
+}
+
+/// Removes the entries of a task's `input` and `output` models that `is_removed` accepts.
+pub(crate) fn remove_models(
+    task: &Entity,
+    edits: &mut Edits<'_>,
+    is_removed: impl Fn(&str, &Value) -> bool,
+) {
+    let models = field(task, "models");
+    let kept = |kind: &str| -> Value {
+        items(&models[kind])
+            .iter()
+            .filter(|model| !is_removed(kind, model))
+            .cloned()
+            .collect()
+    };
+    if !models.is_null() {
+        edits.set(
+            FIELDS,
+            "models",
+            &json!({"input": kept("input"), "output": kept("output")}),
+        );
+    }
 }

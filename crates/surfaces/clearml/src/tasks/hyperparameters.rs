@@ -36,17 +36,26 @@ pub(super) fn replace(edits: &mut Edits<'_>, sections: &Value) {
         for (name, item) in entries(names) {
             let is_plain =
                 section == "Args" || section == GENERAL && sections["Args"][name].is_null();
-            let plain = Some(name.clone()).filter(|name| is_plain && !by_key.contains_key(name));
+            // `General/train/lr` must not take the name of `lr` in the section `train`.
+            let is_taken = name
+                .match_indices('/')
+                .any(|(at, _)| !sections[&name[..at]][&name[at + 1..]].is_null());
+            let mut key = if is_plain && !is_taken {
+                name.clone()
+            } else {
+                format!("{section}/{name}")
+            }
+            .replace(char::is_control, " ");
+            while by_key.contains_key(&key) {
+                key.push('\'');
+            }
             let value = match &item["value"] {
                 Value::Null => String::new(),
                 Value::String(text) => text.clone(),
                 other => other.to_string(),
             };
             let details = json!({"section": section, "name": name, "type": item["type"], "description": item["description"]});
-            by_key.insert(
-                plain.unwrap_or_else(|| format!("{section}/{name}")),
-                (value, details),
-            );
+            by_key.insert(key, (value, details));
         }
     }
     for dropped in edits

@@ -2,14 +2,15 @@
 
 use serde_json::{Value, json};
 use service::Tracker;
-use tracking::{Edit, Entity, Kind, Part, Section, Status};
+use tracking::{Edit, Entity, Id, Kind, Part, Section, Status};
 
 use super::document::{ARTIFACTS, RUNTIME, view};
-use crate::Error;
+use super::rules::check_change;
 use crate::documents::{self, Edits, FIELDS, field, required, time, updated};
+use crate::{Error, models};
 
 /// A field: when the task was published.
-pub(super) const PUBLISHED: &str = "published";
+const PUBLISHED: &str = "published";
 
 /// A lost task stays in progress, because the SDK ends its process when it reads any other status, and a laptop may wake up.
 pub(super) fn word(task: &Entity) -> &'static str {
@@ -57,10 +58,33 @@ pub(crate) fn set_status(task: &Entity, edits: &mut Edits<'_>, status: Status, i
     }
 }
 
+fn publishes(action: &str, input: &Value) -> bool {
+    action == "publish" || input["publish"] == true
+}
+
 pub(super) async fn change(tracker: &Tracker, action: &str, input: &Value) -> Result<Value, Error> {
+    let (task, answer) = change_task(tracker, action, input).await?;
+    if publishes(action, input) {
+        models::publish_last_output(tracker, &task).await?;
+    }
+    Ok(answer)
+}
+
+/// Returns the task as it was, and the answer.
+async fn change_task(
+    tracker: &Tracker,
+    action: &str,
+    input: &Value,
+) -> Result<(Entity, Value), Error> {
     let id = required(input, "task")?;
     let task = documents::get(tracker, Kind::Run, id, Part::metadata()).await?;
-    check(&task, action, input)?;
+    check_change(tracker, &task, action, input)?;
+    let removes = matches!(action, "reset" | "delete");
+    let unused = if removes {
+        models::unused_outputs(tracker, &task, input).await?
+    } else {
+        Vec::new()
+    };
     if action != "started" {
         tracker.stop_execution(&task).await?;
     }
@@ -87,14 +111,19 @@ pub(super) async fn change(tracker: &Tracker, action: &str, input: &Value) -> Re
             "reset" => reset(task, edits),
             "dequeue" => edits.list.push(Edit::Execution(None)),
             "delete" => edits.delete(),
-            _ if action == "publish" || input["publish"] == true => {
-                edits.set(FIELDS, PUBLISHED, &time(service::now()).into())
+            _ if publishes(action, input) => {
+                edits.set(FIELDS, PUBLISHED, &time(service::now()).into());
+                // This closes its journals, so that the next event is checked.
+                edits.list.push(Edit::Status(status));
             }
-            _ => {}
+            _ => edits.set(FIELDS, PUBLISHED, &Value::Null),
         }
         Ok(())
     };
     documents::update(tracker, Kind::Run, id, apply).await?;
+    for model in &unused {
+        models::hide(tracker, model).await?;
+    }
     let mut answer = updated();
     match action {
         "delete" => answer = json!({"deleted": true}),
@@ -102,23 +131,26 @@ pub(super) async fn change(tracker: &Tracker, action: &str, input: &Value) -> Re
         "started" => answer["started"] = 1.into(),
         _ => {}
     }
-    Ok(answer)
+    if removes {
+        answer["deleted_models"] = unused.len().into();
+    }
+    Ok((task, answer))
 }
 
-fn check(task: &Entity, action: &str, input: &Value) -> Result<(), Error> {
-    let is_allowed = match action {
-        "dequeue" => task.status == Status::Queued,
-        _ => input["force"] == true || word(task) != "published",
-    };
-    if is_allowed {
-        Ok(())
-    } else {
-        Err(Error::wrong_status(format!(
-            "{} is {}, so {action} is not possible",
-            task.id,
-            word(task)
-        )))
-    }
+/// Publishes the task without its models.
+pub(crate) async fn publish(tracker: &Tracker, task: Id, force: bool) -> Result<(), Error> {
+    Box::pin(change_task(
+        tracker,
+        "publish",
+        &json!({"task": task, "force": force}),
+    ))
+    .await
+    .map(drop)
+}
+
+/// The task must be loaded with its fields.
+pub(crate) fn is_published(task: &Entity) -> bool {
+    word(task) == "published"
 }
 
 /// Clears the results. The SDK deletes the files itself.

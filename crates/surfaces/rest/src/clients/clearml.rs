@@ -45,7 +45,16 @@ pub(super) async fn answer(api: &Api, endpoint: (&str, &str), request: Request) 
         }
     };
     let (status, body) = envelope(endpoint, answered.await);
-    json_response(status, &body)
+    closing(json_response(status, &body))
+}
+
+/// The SDK keeps its connections when it forks, and its processes would then read each other's answers.
+fn closing(mut response: Response) -> Response {
+    response.headers_mut().insert(
+        header::CONNECTION,
+        header::HeaderValue::from_static("close"),
+    );
+    response
 }
 
 /// The file server has no envelope.
@@ -68,9 +77,11 @@ pub(super) async fn answer_files(api: &Api, path: &str, request: Request) -> Res
         }
         Ok(json_response(200, &json!([])))
     };
-    answered
-        .await
-        .unwrap_or_else(|refusal: Refusal| refusal.into_response())
+    closing(
+        answered
+            .await
+            .unwrap_or_else(|refusal: Refusal| refusal.into_response()),
+    )
 }
 
 async fn locate(tracker: &Tracker, path: &str) -> Result<(Id, String), Refusal> {

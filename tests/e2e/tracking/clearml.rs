@@ -1,0 +1,208 @@
+//! ClearML's calls have the effects that they have on its own server. `tests/tracking/clearml_compare.py` compares the two.
+
+use serde_json::{Value, json};
+
+use super::Client;
+use crate::harness::Lab;
+
+/// The data of the answer, or the subcode of a refusal.
+fn call(client: &Client<'_>, endpoint: &str, body: &Value) -> Result<Value, u64> {
+    let (status, text) = client.send("POST", &format!("/v2.23/{endpoint}"), &body.to_string());
+    let mut answer: Value = serde_json::from_str(&text).unwrap();
+    match status {
+        200 => Ok(answer["data"].take()),
+        _ => Err(answer["meta"]["result_subcode"].as_u64().unwrap()),
+    }
+}
+
+fn create(client: &Client<'_>, service: &str, body: &Value) -> Value {
+    call(client, &format!("{service}.create"), body).unwrap()["id"].take()
+}
+
+#[test]
+fn the_status_of_a_task_decides_what_may_change() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let task = create(
+        &client,
+        "tasks",
+        &json!({"name": "train", "script": {"branch": "main"}}),
+    );
+    let parameter = |section: &str, force: bool| json!({"hyperparams": [{"section": section, "name": "lr", "value": "1"}], "force": force});
+    let artifact = json!({"artifacts": [{"key": "report", "type": "text"}], "force": true});
+    let point = |value: f64| json!({"type": "training_stats_scalar", "metric": "dice", "variant": "dice", "value": value});
+    for (endpoint, mut body, refusal) in [
+        ("tasks.completed", json!({}), Some(110)),
+        (
+            "tasks.edit",
+            json!({"script": {"entry_point": "train.py"}}),
+            None,
+        ),
+        ("tasks.started", json!({}), None),
+        (
+            "tasks.edit_hyper_params",
+            parameter("Args", false),
+            Some(110),
+        ),
+        ("tasks.edit_hyper_params", parameter("Args", true), None),
+        ("tasks.failed", json!({}), None),
+        ("tasks.completed", json!({}), Some(110)),
+        ("tasks.add_or_update_artifacts", artifact, Some(110)),
+        ("tasks.delete", json!({}), Some(123)),
+        ("events.add", point(0.71), None),
+        ("tasks.publish", json!({}), None),
+        ("events.add", point(0.99), None),
+        (
+            "tasks.delete_hyper_params",
+            parameter("Args", true),
+            Some(110),
+        ),
+        (
+            "tasks.edit_hyper_params",
+            parameter("properties", false),
+            None,
+        ),
+        ("tasks.reset", json!({}), Some(110)),
+    ] {
+        body["task"] = task.clone();
+        assert_eq!(
+            call(&client, endpoint, &body).err(),
+            refusal,
+            "{endpoint} {body}"
+        );
+    }
+    let found = call(&client, "tasks.get_by_id", &json!({"task": task})).unwrap()["task"].take();
+    assert_eq!(
+        found["script"],
+        json!({"branch": "main", "entry_point": "train.py"})
+    );
+    let metrics = found["last_metrics"].to_string();
+    assert!(
+        metrics.contains("0.71") && !metrics.contains("0.99"),
+        "{metrics}"
+    );
+}
+
+#[test]
+fn models_follow_their_task_unless_another_task_uses_them() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let ask = |endpoint: &str, body: Value| call(&client, endpoint, &body);
+    let [task, user] =
+        ["train", "fine-tune"].map(|name| create(&client, "tasks", &json!({"name": name})));
+    let [removed, used, unused, last] = ["removed", "used", "unused", "last"].map(|name| {
+        let model = create(
+            &client,
+            "models",
+            &json!({"name": name, "task": task, "ready": false}),
+        );
+        ask(
+            "tasks.add_or_update_model",
+            json!({"task": task, "name": name, "model": model, "type": "output"}),
+        )
+        .unwrap();
+        model
+    });
+    ask(
+        "tasks.add_or_update_model",
+        json!({"task": user, "name": "base", "model": used, "type": "input"}),
+    )
+    .unwrap();
+    assert_eq!(ask("models.delete", json!({"model": used})), Err(205));
+    ask("models.delete", json!({"model": removed})).unwrap();
+    let found = ask("tasks.get_by_id", json!({"task": task})).unwrap();
+    assert_eq!(found["task"]["models"]["output"][0]["model"], used);
+
+    ask("tasks.publish", json!({"task": task, "force": true})).unwrap();
+    assert_eq!(ask("models.set_ready", json!({"model": last})), Err(203));
+    assert_eq!(ask("models.delete", json!({"model": unused})), Err(206));
+    ask("tasks.reset", json!({"task": task, "force": true})).unwrap();
+    let left = ask(
+        "models.get_all",
+        json!({"order_by": ["name"], "only_fields": ["ready"]}),
+    )
+    .unwrap();
+    assert_eq!(
+        left["models"],
+        json!([{"id": last, "ready": true}, {"id": used, "ready": false}])
+    );
+}
+
+#[test]
+fn subprojects_are_searched_and_renamed_with_their_parent() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let [top, below, _] = ["liver", "liver/site/lab", "liver-other"]
+        .map(|name| create(&client, "projects", &json!({"name": name})));
+    create(
+        &client,
+        "tasks",
+        &json!({"name": "nested", "project": below}),
+    );
+    let names = |service: &str, mut body: Value| {
+        body["order_by"] = json!(["name"]);
+        let found = call(&client, &format!("{service}.get_all"), &body).unwrap()[service].take();
+        let names = found
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|one| one["name"].as_str().unwrap());
+        names.collect::<Vec<_>>().join(" ")
+    };
+    assert_eq!(names("tasks", json!({"project": [top]})), "");
+    assert_eq!(
+        names(
+            "tasks",
+            json!({"project": [top], "include_subprojects": true})
+        ),
+        "nested"
+    );
+    call(
+        &client,
+        "projects.update",
+        &json!({"project": top, "name": "hepar"}),
+    )
+    .unwrap();
+    assert_eq!(
+        names("projects", json!({"parent": [top]})),
+        "hepar/site hepar/site/lab"
+    );
+    assert_eq!(
+        names("projects", json!({"shallow_search": true})),
+        "hepar liver-other"
+    );
+}
+
+#[test]
+fn parameters_of_different_sections_and_bare_nans_are_kept() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let sections =
+        json!({"General": {"train/lr": {"value": "0.1"}}, "train": {"lr": {"value": "0.2"}}});
+    let task = create(
+        &client,
+        "tasks",
+        &json!({"name": "train", "hyperparams": sections}),
+    );
+    let found =
+        call(&client, "tasks.get_by_id", &json!({"task": task})).unwrap()["task"]["hyperparams"]
+            .take();
+    assert_eq!(
+        [
+            &found["General"]["train/lr"]["value"],
+            &found["train"]["lr"]["value"]
+        ],
+        ["0.1", "0.2"]
+    );
+
+    let event = format!(
+        r#"{{"task": {task}, "type": "training_stats_scalar", "metric": "loss", "variant": "loss", "value": NaN}}"#
+    );
+    client.send("POST", "/v2.23/events.add_batch", &event);
+    let summary = node.muster(&["metrics", task.as_str().unwrap()]).success();
+    assert!(summary.contains("NaN"), "{summary}");
+}

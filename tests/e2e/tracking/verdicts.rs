@@ -1,0 +1,164 @@
+//! `verify` compares or names everything that a job logged.
+
+use serde_json::{Value, json};
+
+use super::Client;
+use super::integrity::finished_job;
+use crate::harness::Lab;
+
+#[test]
+fn verify_compares_or_names_everything_that_a_job_logged() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let existing = Client::of(&node).start("existing");
+    let same = json!(["print", "rate", 1, 0.1]);
+    let trials = |sizes: [&str; 2]| {
+        let trial = |size: &str| {
+            let score: f64 = size.parse().unwrap();
+            [
+                json!(["start", "trial"]),
+                json!(["param", "size", size]),
+                json!(["mlflow", "score", 0, score]),
+                json!(["finish"]),
+            ]
+        };
+        Value::from_iter(
+            [json!(["start", "search"])]
+                .into_iter()
+                .chain(sizes.into_iter().flat_map(trial)),
+        )
+    };
+    let hidden = json!([["print", "acc", 5, "random"], ["mlflow", "acc", 0, 1]]);
+    let elsewhere = json!([same, ["use", existing], ["mlflow", "acc", 0, "random"]]);
+    let timings = json!([same, ["print", "latency_p99", 0, "random"]]);
+    let with = |step: Value| json!([same, step]);
+
+    for (first, second, code, text) in [
+        (hidden.clone(), hidden, 3, "acc (printed) is different"),
+        (
+            with(json!(["model"])),
+            with(json!(["model"])),
+            3,
+            "models/*/model.pt is different",
+        ),
+        (
+            elsewhere.clone(),
+            elsewhere,
+            0,
+            &format!("the same: what it logged to the run {existing}"),
+        ),
+        (
+            with(json!(["param", "best", "1"])),
+            with(json!(["param", "best", "2"])),
+            0,
+            "the same: parameter best",
+        ),
+        (
+            trials(["1", "2"]),
+            trials(["2", "1"]),
+            0,
+            "all 2 metrics and outputs are the same",
+        ),
+        (
+            with(json!(["skops", "a"])),
+            with(json!(["skops", "a"])),
+            0,
+            "the same: model.skops",
+        ),
+        (
+            with(json!(["skops", "a"])),
+            with(json!(["skops", "b"])),
+            3,
+            "model.skops is different",
+        ),
+        (timings.clone(), timings, 0, "the same: latency_p99"),
+    ] {
+        let [first, second] =
+            [first, second].map(|steps| finished_job(&node, &[], &json!([steps])));
+        let report = lab.path().to_str().unwrap();
+        let output = node.muster(&["verify", &first, "--against", &second, "--report", report]);
+        assert!(
+            output.code == code && output.out.contains(text),
+            "{text}: {output:?}"
+        );
+    }
+}
+
+/// The steps of a job whose runs start in this order.
+fn pool(seeds: [&str; 3]) -> Value {
+    let run = |seed: &str| {
+        [
+            json!(["start", "seed"]),
+            json!(["param", "seed", seed]),
+            json!(["mlflow", "score", 0, seed]),
+            json!(["upload", "model.pt", seed]),
+            json!(["finish"]),
+        ]
+    };
+    Value::from_iter(
+        [json!(["print", "rate", 1, 0.1])]
+            .into_iter()
+            .chain(seeds.into_iter().flat_map(run)),
+    )
+}
+
+#[test]
+fn verify_pairs_names_with_times_and_covers_the_status_and_tags_of_runs() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let same = json!(["print", "rate", 1, 0.1]);
+    let verify = |first: &str, second: &str, code, text: &str| {
+        let output = node.muster(&[
+            "verify",
+            first,
+            "--against",
+            second,
+            "--report",
+            lab.path().to_str().unwrap(),
+        ]);
+        assert!(
+            output.code == code && output.out.contains(text),
+            "{text}: {output:?}"
+        );
+    };
+    let child = |end: &str| json!([same, ["start", "own"], ["start", "child"], [end]]);
+    let tag = |value: &str| json!([same, ["tag", "auc", value]]);
+    let writers = |day: u32| {
+        json!([
+            ["scalar", format!("runs/Dec{day}_10-00-01"), 1],
+            ["scalar", format!("runs/Dec{day}_10-00-02"), 2]
+        ])
+    };
+    let speed = json!([
+        same,
+        ["print", "it_per_s", 0, "random"],
+        ["print", "sec_per_batch", 0, "random"]
+    ]);
+    for (first, second, code, text) in [
+        (
+            child("finish"),
+            child("fail"),
+            3,
+            "the status of run 2 is different",
+        ),
+        (
+            pool(["1", "2", "3"]),
+            pool(["3", "1", "2"]),
+            0,
+            "all 7 metrics and outputs are the same, bit by bit\n",
+        ),
+        (tag("0.7"), tag("0.9"), 0, "the same: tag auc"),
+        (writers(27), writers(28), 0, "all 2 metrics"),
+        (speed.clone(), speed, 0, "the same: it_per_s, sec_per_batch"),
+    ] {
+        let [first, second] =
+            [first, second].map(|steps| finished_job(&node, &[], &json!([steps])));
+        verify(&first, &second, code, text);
+    }
+
+    let [edited, other] =
+        [(); 2].map(|()| finished_job(&node, &[], &json!([[same, ["upload", "model.pt", 1]]])));
+    assert_eq!(Client::of(&node).upload(&edited, "signoff.txt", "ok"), 200);
+    verify(&edited, &other, 0, "it was edited");
+    verify(&other, &edited, 0, "it was edited");
+}
