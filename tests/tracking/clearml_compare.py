@@ -199,7 +199,8 @@ def compare_changes(servers, rng, rounds):
             codes = [answer if isinstance(answer, int) and endpoint != "events.add" else "ok" for answer in answers]
             outcomes = [(code, state(server)) for code, server in zip(codes, servers)]
             yield history, outcomes
-            if outcomes[0] != outcomes[1] or "status" not in outcomes[0][1]:
+            # A reset detaches the remaining models from their task only on ClearML's server.
+            if outcomes[0] != outcomes[1] or endpoint in ("tasks.reset", "tasks.delete") and codes[0] == "ok":
                 break
 
 

@@ -177,6 +177,28 @@ fn subprojects_are_searched_and_renamed_with_their_parent() {
 }
 
 #[test]
+fn a_step_that_is_reported_again_has_only_its_later_value() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let task = create(&client, "tasks", &json!({"name": "train"}));
+    for (timestamp, (step, value)) in
+        (1..).zip([(0, 9.0), (1, 8.0), (2, 7.0), (1, 6.0), (2, 5.0), (3, 4.0)])
+    {
+        let event = json!({"task": task, "type": "training_stats_scalar", "metric": "loss", "variant": "loss", "iter": step, "value": value, "timestamp": timestamp});
+        call(&client, "events.add", &event).unwrap();
+    }
+    let page = call(&client, "events.get_task_events", &json!({"task": task})).unwrap();
+    let values: Value = page["events"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|event| event["value"].clone())
+        .collect();
+    assert_eq!(values, json!([9.0, 6.0, 5.0, 4.0]));
+}
+
+#[test]
 fn parameters_of_different_sections_and_bare_nans_are_kept() {
     let lab = Lab::new();
     let node = lab.one();

@@ -1,9 +1,10 @@
-//! The metrics of MLflow's logged models keep their run and data set.
+//! MLflow's models and data sets, as its own server treats them.
 
 use serde_json::{Value, json};
 use service::view::ErasureView;
 
 use super::Client;
+use super::integrity::finished_job;
 use crate::harness::Lab;
 
 fn evaluated_models(client: &Client<'_>, run: &str) -> Vec<Value> {
@@ -90,5 +91,104 @@ fn models_are_filtered_and_ranked_on_the_data_set_that_the_search_names() {
             .concat()
             .contains(ids[0].as_str().unwrap()),
         "{report:?}"
+    );
+}
+
+#[test]
+fn a_version_that_muster_registered_and_its_copy_download_through_mlflow() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let job = finished_job(
+        &node,
+        &[],
+        &json!([[["shell", "mkdir -p out/net; echo weights > out/net/model.pt"]]]),
+    );
+    for (name, path) in [("directory", "out/net"), ("file", "out/net/model.pt")] {
+        node.muster(&["model", "register", name, &job, path])
+            .success();
+        node.muster(&["model", "alias", name, "production", "1"])
+            .success();
+        client.mlflow(
+            "model-versions/create",
+            &json!({"name": name, "source": format!("models:/{name}@production")}),
+        );
+        for version in 1..=2 {
+            let get = |path: &str| client.send("GET", path, "").1;
+            let uri: Value = serde_json::from_str(&get(&format!(
+                "/api/2.0/mlflow/model-versions/get-download-uri?name={name}&version={version}"
+            )))
+            .unwrap();
+            let root = uri["artifact_uri"]
+                .as_str()
+                .unwrap()
+                .strip_prefix("mlflow-artifacts:/")
+                .unwrap();
+            let route = "/api/2.0/mlflow-artifacts/artifacts";
+            assert!(get(&format!("{route}?path={root}")).contains(r#""path":"model.pt""#));
+            assert_eq!(
+                client
+                    .send("DELETE", &format!("{route}/{root}/model.pt"), "")
+                    .0,
+                403
+            );
+            assert_eq!(get(&format!("{route}/{root}/model.pt")), "weights\n");
+        }
+    }
+}
+
+#[test]
+fn data_sets_keep_their_order_and_filters_on_them_need_one() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    client.start("bare");
+    let full = client.start("full");
+    client.mlflow(
+        "runs/set-tag",
+        &json!({"runId": full, "key": "mlflow.note.content", "value": "reviewed"}),
+    );
+    for name in ["cifar-train", "cifar-eval"] {
+        let dataset = json!({"name": name, "digest": "1", "sourceType": "code", "source": "{}"});
+        client.mlflow(
+            "runs/log-inputs",
+            &json!({"run_id": full, "datasets": [{"dataset": dataset}]}),
+        );
+    }
+    let search = |filter: &str| {
+        client.mlflow(
+            "runs/search",
+            &json!({"experimentIds": ["0"], "runViewType": 1, "filter": filter}),
+        )["runs"]
+            .take()
+    };
+    for (filter, expected) in [
+        ("tags.`mlflow.note.content` IS NOT NULL", "full"),
+        ("tags.`mlflow.note.content` IS NULL", "bare"),
+        ("tags.`mlflow.note.content` != 'draft'", "full"),
+        ("datasets.name != 'mnist'", "full"),
+        ("datasets.name LIKE 'cifar%'", "full"),
+    ] {
+        let runs = search(filter);
+        assert_eq!(
+            (&runs[0]["info"]["run_name"], &runs[1]),
+            (&json!(expected), &Value::Null),
+            "{filter}"
+        );
+    }
+    let inputs = search("datasets.name = 'cifar-eval'")[0]["inputs"]["dataset_inputs"].take();
+    assert_eq!(
+        [0, 1].map(|place| &inputs[place]["dataset"]["name"]),
+        ["cifar-train", "cifar-eval"]
+    );
+
+    let path = format!(
+        "/api/2.0/mlflow-artifacts/artifacts/team/research/artifacts/{full}/artifacts/notes.txt"
+    );
+    assert_eq!(client.send("PUT", &path, "kept").0, 200);
+    assert_eq!(
+        node.muster(&["get", &full, "artifacts/notes.txt", "--to", "-"])
+            .success(),
+        "kept"
     );
 }

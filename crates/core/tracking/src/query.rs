@@ -48,7 +48,7 @@ pub enum Field {
     Parameter(String),
     /// A tag, likewise.
     Tag(String),
-    /// An attribute, likewise.
+    /// An attribute, likewise. `PREFIX/*` tests the rest of the name of each attribute with that prefix.
     Attribute(String),
     /// The last value of a metric.
     Metric(String),

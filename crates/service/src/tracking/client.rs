@@ -323,6 +323,18 @@ impl Tracker {
 
     /// Removes the files at or below `path`.
     pub async fn remove_files(&self, id: Id, path: &str) -> Result<(), ServiceError> {
+        if self
+            .handle
+            .entity(id, Vec::new())
+            .await?
+            .is_some_and(|entity| entity.kind == Kind::ModelVersion)
+        {
+            return Err(ServiceError::new(
+                ErrorKind::Forbidden,
+                "registered",
+                "the files of a model version cannot be removed",
+            ));
+        }
         let files = self.files(id, path).await?;
         self.edit(
             id,

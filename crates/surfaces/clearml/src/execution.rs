@@ -61,6 +61,9 @@ pub(crate) fn job_of(task: &Entity) -> Result<(SubmitRequest, Code), Error> {
     if !text("diff").is_empty() {
         let path = if repository.is_empty() {
             script_path(text("working_dir"), entry_point)?
+        } else if !is_patch(text("diff")) {
+            script_path(text("working_dir"), entry_point)?;
+            ".muster-clearml/script".to_owned()
         } else {
             ".muster-clearml/changes.diff".to_owned()
         };
@@ -87,6 +90,19 @@ pub(crate) fn job_of(task: &Entity) -> Result<(SubmitRequest, Code), Error> {
             environment(format!("{listed}\nclearml\n{extra}"), text("binary")),
         ),
     ))
+}
+
+/// Otherwise it is the source of a script, as for a pipeline's function step.
+fn is_patch(diff: &str) -> bool {
+    let mut lines = diff
+        .trim_start()
+        .lines()
+        .skip_while(|line| line.starts_with("Submodule "));
+    lines.next().is_none_or(|line| {
+        ["diff ", "--- "]
+            .iter()
+            .any(|start| line.starts_with(start))
+    })
 }
 
 /// Where a script without a repository goes.

@@ -37,6 +37,11 @@ def check_out(task: dict[str, Any]) -> None:
         patch = Path(tempfile.mkdtemp()) / "changes.diff"
         patch.write_bytes(diff.read_bytes() + b"\n")
         run("git", "apply", "--unidiff-zero", "--whitespace=nowarn", str(patch))
+    source = HERE / "script"
+    if source.exists():
+        script = ROOT / task["working_dir"].lstrip("/") / task["entry_point"].lstrip("/")
+        script.parent.mkdir(parents=True, exist_ok=True)
+        script.write_bytes(source.read_bytes())
 
 
 def task_of_this_job(original: str) -> str:

@@ -7,31 +7,72 @@ use service::Tracker;
 use tracking::{Entity, Id, Kind, Part};
 
 use crate::input::Input;
-use crate::{Error, logged_models, runs};
+use crate::{Error, logged_models, registry, runs};
 
 /// The route of artifacts; a file's path follows after a slash.
 pub const ROUTE: &str = "/api/2.0/mlflow-artifacts/artifacts";
 const ROOT: &str = "artifacts";
+/// The directory below which a version has the files that it holds itself.
+pub(crate) const VERSIONS: &str = "versions/";
 
-/// The entity and file path for `EXPERIMENT/RUN/artifacts/…` or `EXPERIMENT/models/MODEL/artifacts/…`.
+/// What a path may mean: each id that `artifacts` follows, with the rest. An experiment's artifact location may come before it.
+fn candidates(path: &str) -> Vec<(Id, String)> {
+    let parts: Vec<_> = path
+        .split('/')
+        .filter(|part| !matches!(*part, "" | "."))
+        .collect();
+    let owners = parts
+        .windows(2)
+        .enumerate()
+        .filter(|(_, pair)| pair[1] == ROOT);
+    let located = owners.filter_map(|(place, pair)| {
+        let id = logged_models::parse_id(pair[0]).or(pair[0].parse().into_iter().next())?;
+        Some((id, parts[place + 1..].join("/")))
+    });
+    located.collect()
+}
+
+/// The entity and file path for `…/RUN/artifacts/…` or `…/MODEL/artifacts/…`, by the path alone.
 ///
 /// # Errors
 /// The path has neither form.
 pub fn locate(path: &str) -> Result<(Id, String), Error> {
-    let located = || {
-        let (_experiment, rest) = path.trim_matches('/').split_once('/')?;
-        let (id, file) = rest
-            .strip_prefix("models/")
-            .unwrap_or(rest)
-            .split_once('/')?;
-        let id = logged_models::parse_id(id).or(id.parse().into_iter().next())?;
-        (file.split('/').next() == Some(ROOT)).then(|| (id, file.to_owned()))
-    };
-    located().ok_or_else(|| {
+    let first = candidates(path).into_iter().next();
+    first.ok_or_else(|| {
         Error::invalid(format!(
             "{path:?} is not below the artifact URI of a run or logged model"
         ))
     })
+}
+
+/// As [`locate`], but it skips a directory whose name only looks like an id, and finds the files of a version that muster registered.
+///
+/// # Errors
+/// As for [`locate`], or the service fails.
+pub async fn resolve(tracker: &Tracker, path: &str) -> Result<(Id, String), Error> {
+    let (mut id, mut file) = locate(path)?;
+    if path.trim_start_matches('/').starts_with(VERSIONS)
+        && let Some(version) = tracker
+            .get(Kind::ModelVersion, &id.to_string(), Part::details())
+            .await
+            .into_iter()
+            .next()
+    {
+        let own = registry::own_directory(tracker, &version).await?;
+        return Ok((
+            id,
+            file.replacen(ROOT, &own, 1)
+                .trim_start_matches('/')
+                .to_owned(),
+        ));
+    }
+    for next in candidates(path).into_iter().skip(1) {
+        if tracker.exists(id).await? {
+            break;
+        }
+        (id, file) = next;
+    }
+    Ok((id, file))
 }
 
 /// Lists the directory at `path`, in the form of [`locate`].
@@ -39,7 +80,7 @@ pub fn locate(path: &str) -> Result<(Id, String), Error> {
 /// # Errors
 /// As for [`locate`], or the service fails.
 pub async fn list(tracker: &Tracker, path: &str) -> Result<Value, Error> {
-    let (id, directory) = locate(path)?;
+    let (id, directory) = resolve(tracker, path).await?;
     Ok(json!({"files": entries(tracker, id, &directory, "").await?}))
 }
 
@@ -52,7 +93,10 @@ async fn entries(
 ) -> Result<Vec<Value>, Error> {
     let mut sizes = BTreeMap::new();
     for (path, file) in tracker.files(id, directory).await? {
-        if let Some(below) = path.get(directory.len() + 1..) {
+        if let Some(below) = path
+            .get(directory.len() + usize::from(!directory.is_empty())..)
+            .filter(|below| !below.is_empty())
+        {
             let (name, size) = below
                 .split_once('/')
                 .map_or((below, Some(file.bytes)), |(name, _)| (name, None));
@@ -73,7 +117,7 @@ pub(crate) async fn list_from_root(
     path: Option<&str>,
 ) -> Result<Value, Error> {
     let (directory, prefix) = match path.unwrap_or_default().trim_matches('/') {
-        "" => (ROOT.to_owned(), String::new()),
+        "" | "." => (ROOT.to_owned(), String::new()),
         path => (format!("{ROOT}/{path}"), format!("{path}/")),
     };
     let mut answer = json!({"files": entries(tracker, entity.id, &directory, &prefix).await?});

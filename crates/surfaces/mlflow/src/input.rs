@@ -48,6 +48,27 @@ impl<'a> Input<'a> {
             .ok_or_else(|| Error::invalid(format!("the parameter '{name}' must be an integer")))
     }
 
+    /// A value of an enum, given by its name or its number, which counts from 1.
+    pub(crate) fn choice(
+        self,
+        name: &str,
+        words: &[&'static str],
+    ) -> Result<Option<&'static str>, Error> {
+        let Some(given) = self.texts(name).next().filter(|given| !given.is_empty()) else {
+            return Ok(None);
+        };
+        let found = (1..)
+            .zip(words)
+            .find(|(number, word): &(u8, _)| given == **word || given == number.to_string());
+        let unknown = || {
+            Error::invalid(format!(
+                "the parameter '{name}' must be one of {}, not {given:?}",
+                words.join(", ")
+            ))
+        };
+        found.map(|(_, word)| Some(*word)).ok_or_else(unknown)
+    }
+
     pub(crate) fn time(self, name: &str) -> Result<Option<Timestamp>, Error> {
         let time = self.integer(name)?.map(u64::try_from).transpose();
         Ok(time
@@ -108,4 +129,38 @@ pub(crate) fn pairs<'a>(values: impl IntoIterator<Item = (&'a String, &'a String
         .into_iter()
         .map(|(key, value)| json!({"key": key, "value": value}))
         .collect()
+}
+
+/// Whether a field has its name in camel case, which Protobuf's JSON form also allows.
+pub(crate) fn has_camel_case(value: &Value) -> bool {
+    match value {
+        Value::Object(fields) => fields
+            .iter()
+            .any(|(name, value)| name.contains(char::is_uppercase) || has_camel_case(value)),
+        Value::Array(items) => items.iter().any(has_camel_case),
+        _ => false,
+    }
+}
+
+pub(crate) fn in_snake_case(value: &Value) -> Value {
+    let spell = |letter: char| {
+        letter
+            .is_uppercase()
+            .then_some('_')
+            .into_iter()
+            .chain(letter.to_lowercase())
+    };
+    match value {
+        Value::Object(fields) => fields
+            .iter()
+            .map(|(name, value)| {
+                (
+                    name.chars().flat_map(spell).collect::<String>(),
+                    in_snake_case(value),
+                )
+            })
+            .collect(),
+        Value::Array(items) => items.iter().map(in_snake_case).collect(),
+        other => other.clone(),
+    }
 }

@@ -37,7 +37,8 @@ pub async fn call(
     path: &str,
     input: &Value,
 ) -> Result<Value, Error> {
-    let input = Input(input);
+    let respelled = input::has_camel_case(input).then(|| input::in_snake_case(input));
+    let input = Input(respelled.as_ref().unwrap_or(input));
     let endpoint = path.strip_prefix("/api/2.0/mlflow/").unwrap_or_default();
     let (group, action) = endpoint.split_once('/').unwrap_or((endpoint, ""));
     let call = (method, action);

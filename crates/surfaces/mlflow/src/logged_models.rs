@@ -9,7 +9,7 @@ use crate::experiments::{self, ARTIFACT_LOCATION, check_active, experiment_id};
 use crate::input::{Input, pairs};
 use crate::{Error, artifacts, evaluations, runs, search};
 
-const MODEL_TYPE: &str = "mlflow/model_type";
+pub(crate) const MODEL_TYPE: &str = "mlflow/model_type";
 
 pub(crate) fn parse_id(text: &str) -> Option<Id> {
     text.strip_prefix("m-")?.parse().into_iter().next()

@@ -1,22 +1,23 @@
 //! The model registry.
 
+mod versions;
+
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use service::registry::{ALIAS, RUN, SOURCE, VERSION, aliases_of};
 use service::{ErrorKind, Tracker};
 use tracking::query::{Field, Order};
-use tracking::{Edit, Entity, Kind, Part, Section};
+use tracking::{Edit, Entity, Kind, Section};
 
+pub(crate) use self::versions::{call_version, own_directory};
 use crate::input::{Input, pairs};
-use crate::{Error, logged_models, search};
+use crate::{Error, search};
 
 const STAGES: [&str; 4] = ["None", "Staging", "Production", "Archived"];
 const STAGE: &str = "mlflow/stage";
 const RUN_LINK: &str = "mlflow/run_link";
 const MODEL_ID: &str = "mlflow/model_id";
-/// Where the files are, if the source is a `models:/` URI.
-use service::registry::STORAGE;
 
 fn stage_of(version: &Entity) -> &str {
     version
@@ -35,13 +36,6 @@ fn parse_stage(text: &str) -> Result<&'static str, Error> {
             STAGES.join(", ")
         ))
     })
-}
-
-fn storage_of(version: &Entity) -> &str {
-    version
-        .attributes
-        .get(STORAGE)
-        .map_or(version.attribute(SOURCE), String::as_str)
 }
 
 fn version_view(model: Option<&Entity>, version: &Entity) -> Value {
@@ -226,122 +220,4 @@ async fn by_alias(tracker: &Tracker, name: &str, alias: &str) -> Result<Value, E
         Error::invalid(format!("the registered model {name} has no alias {alias}"))
     })?;
     Ok(json!({"model_version": version_view(Some(&model), &version)}))
-}
-
-pub(crate) async fn call_version(
-    tracker: &Tracker,
-    call: (&str, &str),
-    input: Input<'_>,
-) -> Result<Value, Error> {
-    if call == ("GET", "search") {
-        let order = vec![
-            Order::by(Field::Updated, true),
-            Order::by(Field::Position, true),
-        ];
-        let page = tracker
-            .search(search::query(Kind::ModelVersion, input, order)?)
-            .await?;
-        return Ok(search::results("model_versions", &page, |version| {
-            version_view(None, version)
-        }));
-    }
-    let model = tracker.model(input.required("name")?).await?;
-    if call == ("POST", "create") {
-        let version = tracker
-            .add_version(&model, new_version(tracker, input).await?)
-            .await?;
-        return Ok(json!({"model_version": version_view(Some(&model), &version)}));
-    }
-    let number = input.id("version")?;
-    let version = tracker.version(&model, &number).await?;
-    let edits = match call {
-        ("GET", "get") => Vec::new(),
-        ("GET", "get-download-uri") => return Ok(json!({"artifact_uri": storage_of(&version)})),
-        ("PATCH", "update") => description(input),
-        ("POST", "set-tag") => vec![input.set(Section::Tag)?],
-        ("DELETE", "delete-tag") => vec![Edit::unset(Section::Tag, input.required("key")?)],
-        ("POST", "transition-stage") => vec![transition(tracker, &model, input).await?],
-        ("DELETE", "delete") => {
-            tracker.edit(version.id, vec![Edit::Remove]).await?;
-            let aliases = aliases_of(&model, &version).into_iter();
-            tracker
-                .edit(
-                    model.id,
-                    aliases
-                        .map(|alias| Edit::unset(Section::Attribute, format!("{ALIAS}{alias}")))
-                        .collect(),
-                )
-                .await?;
-            return Ok(json!({}));
-        }
-        _ => return Err(Error::unsupported()),
-    };
-    tracker.edit(version.id, edits).await?;
-    Ok(
-        json!({"model_version": version_view(Some(&model), &tracker.version(&model, &number).await?)}),
-    )
-}
-
-async fn new_version(tracker: &Tracker, input: Input<'_>) -> Result<Vec<Edit>, Error> {
-    let source = input.required("source")?;
-    let mut edits = [
-        vec![Edit::attribute(SOURCE, source)],
-        description(input),
-        input.edits("tags", Section::Tag)?,
-    ]
-    .concat();
-    match source
-        .strip_prefix("models:/")
-        .map(|rest| rest.split_once('/').ok_or(rest))
-    {
-        Some(Ok((name, number))) => {
-            let original = tracker.version(&tracker.model(name).await?, number).await?;
-            edits.push(Edit::attribute(STORAGE, storage_of(&original)));
-        }
-        Some(Err(id)) => {
-            let logged = logged_models::get(tracker, id, Part::metadata()).await?;
-            edits.push(Edit::attribute(
-                STORAGE,
-                logged_models::artifact_uri(&logged),
-            ));
-            edits.extend(
-                logged
-                    .parent
-                    .map(|run| Edit::attribute(RUN, run.to_string())),
-            );
-        }
-        None => {}
-    }
-    for (name, attribute) in [
-        ("run_id", RUN),
-        ("run_link", RUN_LINK),
-        ("model_id", MODEL_ID),
-    ] {
-        edits.extend(
-            input
-                .text(name)
-                .map(|value| Edit::attribute(attribute, value)),
-        );
-    }
-    Ok(edits)
-}
-
-/// Archives the versions that are in the new stage, if asked to, and returns the edit that enters it.
-async fn transition(tracker: &Tracker, model: &Entity, input: Input<'_>) -> Result<Edit, Error> {
-    let stage = parse_stage(input.required("stage")?)?;
-    if input.0["archive_existing_versions"] == true {
-        if !matches!(stage, "Staging" | "Production") {
-            return Err(Error::invalid(
-                "archive_existing_versions needs the stage Staging or Production",
-            ));
-        }
-        for version in tracker.versions(model).await? {
-            if stage_of(&version) == stage {
-                tracker
-                    .edit(version.id, vec![Edit::attribute(STAGE, "Archived")])
-                    .await?;
-            }
-        }
-    }
-    Ok(Edit::attribute(STAGE, stage))
 }

@@ -21,6 +21,8 @@ const HISTORY_TAG: &str = "mlflow.log-model.history";
 pub(crate) const DATASET: &str = "mlflow/dataset_";
 /// Prefixes of attributes that hold inputs and outputs as JSON.
 const DATASET_INPUT: &str = "mlflow/input/";
+/// A field of a stored input: how many were logged before it.
+const POSITION: &str = "position";
 const MODEL_INPUT: &str = "mlflow/model_input/";
 const MODEL_OUTPUT: &str = "mlflow/model_output/";
 
@@ -67,9 +69,16 @@ fn view(run: &Entity) -> Value {
     tags.push(json!({"key": NAME_TAG, "value": run.name}));
     tags.extend((!run.notes.is_empty()).then(|| json!({"key": NOTES_TAG, "value": run.notes})));
     let stored = |prefix| {
-        run.attributes_under(prefix)
-            .flat_map(|(_, text)| serde_json::from_str::<Value>(text))
-            .collect::<Value>()
+        let mut items: Vec<Value> = run
+            .attributes_under(prefix)
+            .flat_map(|(_, text)| serde_json::from_str(text))
+            .collect();
+        items.sort_by_key(|item| item[POSITION].as_u64());
+        items
+            .iter_mut()
+            .filter_map(Value::as_object_mut)
+            .for_each(|item| drop(item.remove(POSITION)));
+        Value::from(items)
     };
     let mut view = json!({
         "inputs": {"dataset_inputs": stored(DATASET_INPUT), "model_inputs": stored(MODEL_INPUT)},
@@ -198,7 +207,10 @@ async fn update(tracker: &Tracker, input: Input<'_>) -> Result<Value, Error> {
             .text("run_name")
             .map(|name| Edit::Name(name.to_owned())),
     );
-    if let Some(word) = input.text("status") {
+    if let Some(word) = input.choice(
+        "status",
+        &["RUNNING", "SCHEDULED", "FINISHED", "FAILED", "KILLED"],
+    )? {
         let status = Status::ALL
             .into_iter()
             .find(|status| status_word(*status) == word);
@@ -315,7 +327,7 @@ fn annotate(run: &Entity, action: &str, input: Input<'_>) -> Result<Vec<Edit>, E
             }
         }
     }
-    for item in input.list("datasets") {
+    for (number, item) in input.list("datasets").enumerate() {
         let dataset = Input(&item.0["dataset"]);
         let (name, digest) = (dataset.required("name")?, dataset.required("digest")?);
         let key = format!("{DATASET_INPUT}{name}/{digest}");
@@ -331,7 +343,9 @@ fn annotate(run: &Entity, action: &str, input: Input<'_>) -> Result<Vec<Edit>, E
             edits.extend(searchable.into_iter().filter_map(|(field, value)| {
                 Some(Edit::attribute(format!("{DATASET}{field}/{}", value?), ""))
             }));
-            edits.push(Edit::attribute(key, item.0.to_string()));
+            let mut stored = item.0.clone();
+            stored[POSITION] = (run.attributes_under(DATASET_INPUT).count() + number).into();
+            edits.push(Edit::attribute(key, stored.to_string()));
         }
     }
     Ok(edits)

@@ -11,6 +11,7 @@ use crate::experiments::project_id;
 use crate::input::Input;
 use crate::runs::{DATASET, NAME_TAG, NOTES_TAG, status_word};
 
+const VIEWS: [&str; 3] = ["ACTIVE_ONLY", "DELETED_ONLY", "ALL"];
 /// Most results of a page, as on MLflow's server.
 const MAX_RESULTS: i64 = 50_000;
 /// Clients add `!= 'true'` on this tag to every registry search, and it must match models without the tag.
@@ -27,7 +28,10 @@ pub(crate) fn field(kind: Kind, name: &str) -> Result<Field, String> {
             Field::Parameter(key.to_owned())
         }
         ("dataset" | "datasets", Kind::Run, "name" | "digest" | "context") => {
-            Field::Attribute(format!("{DATASET}{key}/"))
+            Field::Attribute(format!("{DATASET}{key}/*"))
+        }
+        ("attribute" | "attributes", Kind::Model, "model_type") => {
+            Field::Attribute(crate::logged_models::MODEL_TYPE.to_owned())
         }
         ("attribute" | "attributes" | "attr" | "run", ..) => {
             attribute(kind, key).ok_or_else(|| format!("unknown attribute {key:?}"))?
@@ -100,15 +104,14 @@ fn translate(kind: Kind, filter: Filter) -> Result<Filter, Error> {
         }
         Field::Id if kind == Kind::Project => Field::Id.among(texts().filter_map(project_id)),
         Field::Tag(name) if name == PROMPT_TAG => field.clone().among(texts()),
-        Field::Attribute(prefix) if prefix.starts_with(DATASET) => {
-            let has = |text: &str| {
-                Filter::Test(
-                    Field::Attribute(format!("{prefix}{text}")),
-                    Operator::Exists,
-                    Vec::new(),
-                )
-            };
-            Filter::Any(texts().take(100).map(has).collect())
+        Field::Notes if operator == Operator::Exists => {
+            return Ok(Filter::Not(Box::new(Field::Notes.equals(""))));
+        }
+        Field::Notes => {
+            return Ok(Filter::All(vec![
+                Filter::Not(Box::new(Field::Notes.equals(""))),
+                Filter::Test(field, operator, values),
+            ]));
         }
         _ => return Ok(Filter::Test(field, operator, values)),
     };
@@ -116,7 +119,7 @@ fn translate(kind: Kind, filter: Filter) -> Result<Filter, Error> {
         Operator::In => Ok(matching),
         Operator::NotIn => Ok(Filter::Not(Box::new(matching))),
         _ => Err(Error::invalid(
-            "statuses, ids and datasets support only =, !=, IN and NOT IN",
+            "statuses and ids support only =, !=, IN and NOT IN",
         )),
     }
 }
@@ -150,16 +153,24 @@ pub(crate) fn query(
             "max_results must be between 1 and {MAX_RESULTS}"
         )));
     }
-    let view = input.text("run_view_type").or(input.text("view_type"));
+    let view = input
+        .choice("run_view_type", &VIEWS)?
+        .or(input.choice("view_type", &VIEWS)?);
+    let text = input.given("filter").unwrap_or_default();
+    let hides_prompts =
+        matches!(kind, Kind::RegisteredModel | Kind::ModelVersion) && !text.contains(PROMPT_TAG);
+    let no_prompts = hides_prompts
+        .then(|| Filter::Not(Box::new(Field::Tag(PROMPT_TAG.to_owned()).equals("true"))));
     let lifecycle =
         (view != Some("ALL")).then(|| Field::Archived.equals(view == Some("DELETED_ONLY")));
-    let filter = translate(
-        kind,
-        parse_filter(input.given("filter").unwrap_or_default(), &resolve)?,
-    )?;
+    let filter = translate(kind, parse_filter(text, &resolve)?)?;
     Ok(Query {
         kind,
-        filters: lifecycle.into_iter().chain([filter]).collect(),
+        filters: lifecycle
+            .into_iter()
+            .chain(no_prompts)
+            .chain([filter])
+            .collect(),
         order,
         cursor: input.text("page_token").map(str::to_owned),
         limit: usize::try_from(limit).unwrap_or(usize::MAX),

@@ -283,6 +283,18 @@ impl<'a> Statement<'a> {
                 let column = self.extreme(name, extreme);
                 return self.compare((&column, Type::Number), operator, values);
             }
+            Source::Named(ATTRIBUTES, pattern) if pattern.ends_with("/*") => {
+                let prefix = self.bind(pattern.trim_end_matches('*').to_owned());
+                let test = self.compare(
+                    (&format!("substr(f.name, length({prefix}) + 1)"), Type::Text),
+                    operator,
+                    values,
+                )?;
+                let (table, section) = ATTRIBUTES;
+                return Ok(format!(
+                    "EXISTS (SELECT 1 FROM {table} f WHERE f.id = e.id AND f.section = {section} AND instr(f.name, {prefix}) = 1 AND {test})"
+                ));
+            }
             Source::Named(place, name) => (place, self.bind(name.to_owned())),
         };
         let is_pattern = matches!(operator, Operator::Like | Operator::LikeIgnoringCase);

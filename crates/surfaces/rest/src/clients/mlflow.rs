@@ -66,7 +66,7 @@ async fn answer_artifacts(
             &artifacts::list(tracker, query["path"].as_str().unwrap_or_default()).await?,
         ));
     }
-    let (id, file) = artifacts::locate(path)?;
+    let (id, file) = artifacts::resolve(tracker, path).await?;
     match parts.method.as_str() {
         "GET" | "HEAD" => {
             let response = download(tracker.open_file(id, &file).await?, &parts.headers).await;

@@ -1,0 +1,318 @@
+//! The calls that read a task's events.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+use service::{Axis, Tracker};
+use tracking::events::Event;
+use tracking::{Kind, Part, Sample};
+
+use super::{SINGLE_VALUE_STEP, add, number, title_and_series};
+use crate::Error;
+use crate::documents::{self, items, required, texts, time};
+
+/// Least events of a page. Each page reads all events of the task, so small pages would take quadratic time.
+const MIN_PAGE: usize = 50_000;
+
+fn view(task: &str, event: &Event) -> Value {
+    let (kind, at, mut view) = match event {
+        Event::Point(name, sample) => {
+            let (title, series) = title_and_series(name);
+            (
+                "training_stats_scalar",
+                sample.at,
+                json!({"metric": title, "variant": series, "iter": sample.step, "value": number(sample.value())}),
+            )
+        }
+        Event::Console(at, text) => ("log", *at, json!({"level": "info", "msg": text})),
+        Event::Plot(plot) => (
+            "plot",
+            plot.at,
+            json!({"metric": plot.title, "variant": plot.series, "iter": plot.step, "plot_str": plot.content}),
+        ),
+        Event::Image(image) => (
+            "training_debug_image",
+            image.at,
+            json!({"metric": image.title, "variant": image.series, "iter": image.step, "url": image.content}),
+        ),
+    };
+    (view["type"], view["task"], view["timestamp"]) = (kind.into(), task.into(), at.0.into());
+    view
+}
+
+fn kind_of(input: &Value) -> Kind {
+    if input["model_events"] == true {
+        Kind::Model
+    } else {
+        Kind::Run
+    }
+}
+
+async fn read(
+    tracker: &Tracker,
+    task: &str,
+    input: &Value,
+    keep: impl Fn(&Event) -> bool,
+) -> Result<Vec<Event>, Error> {
+    let kind = kind_of(input);
+    let mut events = Vec::new();
+    tracker
+        .events(kind, task, |event| events.extend(Some(event).filter(&keep)))
+        .await?;
+    Ok(events)
+}
+
+fn count(input: &Value, name: &str) -> Option<usize> {
+    let count = input[name].as_u64().or(input[name]
+        .as_str()
+        .and_then(|text| text.parse().into_iter().next()))?;
+    usize::try_from(count).into_iter().next()
+}
+
+pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Result<Value, Error> {
+    match action {
+        "add" => add(tracker, [input.to_string().as_str()].into_iter()).await,
+        "get_task_log" => log(tracker, input).await,
+        "get_task_events" => page(tracker, input).await,
+        "scalar_metrics_iter_histogram" => histogram(tracker, input).await,
+        "get_task_single_value_metrics" => single_values(tracker, input).await,
+        "get_task_plots" => {
+            let task = required(input, "task")?;
+            let plots = latest(
+                read(tracker, task, input, |event| {
+                    matches!(event, Event::Plot(_))
+                })
+                .await?,
+                input,
+            );
+            Ok(
+                json!({"returned": plots.len(), "total": plots.len(), "plots": plots.iter().map(|plot| view(task, plot)).collect::<Value>()}),
+            )
+        }
+        "debug_images" => images(tracker, input).await,
+        _ => Err(Error::unsupported()),
+    }
+}
+
+async fn log(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
+    let task = documents::get(tracker, Kind::Run, required(input, "task")?, Vec::new()).await?;
+    let (id, limit) = (
+        task.id.to_string(),
+        count(input, "batch_size").unwrap_or(500).max(1),
+    );
+    let mut events = match task.execution {
+        Some(_) => tracker
+            .console(task.id, 100_000)
+            .await?
+            .into_iter()
+            .map(|(at, text)| Event::Console(at, text))
+            .collect(),
+        None => {
+            read(tracker, &id, input, |event| {
+                matches!(event, Event::Console(..))
+            })
+            .await?
+        }
+    };
+    let (total, from_end) = (events.len(), input["navigate_earlier"] != false);
+    if from_end {
+        events.reverse();
+    }
+    if let Some(from) = input["from_timestamp"].as_u64() {
+        events.retain(|event| matches!(event, Event::Console(at, _) if at.0 != from && (at.0 < from) == from_end));
+    }
+    events.truncate(limit);
+    if input["order"] == if from_end { "asc" } else { "desc" } {
+        events.reverse();
+    }
+    Ok(
+        json!({"returned": events.len(), "total": total, "events": events.iter().map(|event| view(&id, event)).collect::<Value>()}),
+    )
+}
+
+/// ClearML keeps one value for each step. Returns the one that was reported last, for the steps of each metric that may have several.
+async fn repeated_steps(
+    tracker: &Tracker,
+    task: &str,
+    input: &Value,
+) -> Result<BTreeMap<String, BTreeMap<i64, Sample>>, Error> {
+    let (mut highest, mut repeated) = (
+        BTreeMap::<String, Sample>::new(),
+        BTreeMap::<_, BTreeMap<_, _>>::new(),
+    );
+    let note = |event: Event| {
+        let Event::Point(name, sample) = event else {
+            return;
+        };
+        match highest.get(&name) {
+            Some(known) if sample.step <= known.step => {
+                let first = if known.step == sample.step {
+                    *known
+                } else {
+                    sample
+                };
+                let last = repeated
+                    .entry(name)
+                    .or_default()
+                    .entry(sample.step)
+                    .or_insert(first);
+                *last = std::cmp::max_by_key(*last, sample, |one| one.at);
+            }
+            _ => drop(highest.insert(name, sample)),
+        }
+    };
+    if input["event_type"].is_null() || input["event_type"] == "training_stats_scalar" {
+        tracker.events(kind_of(input), task, note).await?;
+    }
+    Ok(repeated)
+}
+
+async fn page(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
+    let task = required(input, "task")?;
+    let is_of_type = |event: &Event| match input["event_type"].as_str() {
+        Some("training_stats_scalar") => matches!(event, Event::Point(..)),
+        Some("log") => matches!(event, Event::Console(..)),
+        Some("plot") => matches!(event, Event::Plot(_)),
+        Some("training_debug_image") => matches!(event, Event::Image(_)),
+        other => other.is_none(),
+    };
+    let repeated = repeated_steps(tracker, task, input).await?;
+    let is_wanted = |event: &Event| {
+        let is_replaced = matches!(event, Event::Point(name, sample)
+            if repeated.get(name).and_then(|steps| steps.get(&sample.step)).is_some_and(|last| last != sample));
+        is_of_type(event) && !is_replaced
+    };
+    let (first, size) = (
+        count(input, "scroll_id").unwrap_or(0),
+        count(input, "batch_size")
+            .unwrap_or(0)
+            .clamp(MIN_PAGE, 2 * MIN_PAGE),
+    );
+    let mut places = first..first.saturating_add(size);
+    let is_descending = input["order"] == "desc";
+    if is_descending {
+        let mut total = 0_usize;
+        tracker
+            .events(kind_of(input), task, |event| {
+                total += usize::from(is_wanted(&event))
+            })
+            .await?;
+        places = total.saturating_sub(places.end)..total.saturating_sub(places.start);
+    }
+    let (mut page, mut total) = (Vec::new(), 0);
+    let take = |event: Event| {
+        if is_wanted(&event) {
+            page.extend(places.contains(&total).then(|| view(task, &event)));
+            total += 1;
+        }
+    };
+    tracker.events(kind_of(input), task, take).await?;
+    if is_descending {
+        page.reverse();
+    }
+    let mut answer = json!({"returned": page.len(), "total": total, "scroll_id": first.saturating_add(page.len()).to_string()});
+    answer["events"] = page.into();
+    Ok(answer)
+}
+
+/// At most `samples` points of each series; neighbours are averaged.
+async fn histogram(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
+    let by_step = input["key"].as_str().is_none_or(|key| key == "iter");
+    let axis = if by_step { Axis::Step } else { Axis::Time };
+    let limit = count(input, "samples")
+        .filter(|samples| *samples > 0)
+        .unwrap_or(6_000);
+    let asked = items(&input["metrics"]);
+    let is_wanted = |name: &str, sample: &Sample| {
+        let is_asked = |one: &Value| {
+            let (title, series) = title_and_series(name);
+            one["metric"] == title
+                && (items(&one["variants"]).is_empty()
+                    || texts(&one["variants"]).any(|one| one == series))
+        };
+        sample.step != SINGLE_VALUE_STEP && (asked.is_empty() || asked.iter().any(is_asked))
+    };
+    let place = |sample: &Sample| match input["key"].as_str() {
+        _ if by_step => json!(sample.step),
+        Some("iso_time") => json!(time(sample.at)),
+        _ => json!(sample.at),
+    };
+    let mut answer = json!({});
+    for (name, points) in tracker
+        .curves(
+            kind_of(input),
+            required(input, "task")?,
+            (axis, limit),
+            is_wanted,
+        )
+        .await?
+    {
+        let (title, series) = title_and_series(&name);
+        let (x, y): (Vec<_>, Vec<_>) = points
+            .iter()
+            .map(|(first, value)| (place(first), number(*value)))
+            .unzip();
+        answer[title][&series] = json!({"name": series, "x": x, "y": y});
+    }
+    Ok(answer)
+}
+
+async fn single_values(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
+    let kind = kind_of(input);
+    let mut tasks = Vec::new();
+    for id in texts(&input["tasks"]) {
+        let task = documents::get(tracker, kind, id, vec![Part::Metrics]).await?;
+        let single = task
+            .metrics
+            .into_iter()
+            .filter(|(_, summary)| summary.last.step == SINGLE_VALUE_STEP);
+        let values: Vec<_> = single
+            .map(|(name, summary)| view(id, &Event::Point(name, summary.last)))
+            .collect();
+        tasks.extend(
+            (!values.is_empty())
+                .then(|| json!({"task": id, "task_name": task.name, "values": values})),
+        );
+    }
+    Ok(json!({"tasks": tasks}))
+}
+
+/// The figures of the last `iters` steps of each series, newest first.
+fn latest(events: Vec<Event>, input: &Value) -> Vec<Event> {
+    let mut series: BTreeMap<(String, String), BTreeMap<i64, Event>> = BTreeMap::new();
+    for event in events {
+        if let Event::Plot(figure) | Event::Image(figure) = &event {
+            series
+                .entry((figure.title.clone(), figure.series.clone()))
+                .or_default()
+                .insert(figure.step, event);
+        }
+    }
+    let steps = count(input, "iters").unwrap_or(1);
+    series
+        .into_values()
+        .flat_map(|by_step| by_step.into_values().rev().take(steps))
+        .collect()
+}
+
+/// Everything is in the first page.
+async fn images(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
+    let mut metrics = Vec::new();
+    for asked in items(&input["metrics"])
+        .iter()
+        .filter(|_| input["scroll_id"].is_null())
+    {
+        let task = required(asked, "task")?;
+        let is_asked = |event: &Event| {
+            matches!(event, Event::Image(image) if asked["metric"].as_str().is_none_or(|title| title == image.title)
+                && (items(&asked["variants"]).is_empty() || texts(&asked["variants"]).any(|series| series == image.series)))
+        };
+        let images = latest(read(tracker, task, input, is_asked).await?, input);
+        let iterations = images
+            .iter()
+            .map(|image| view(task, image))
+            .map(|image| json!({"iter": image["iter"], "events": [image]}));
+        metrics.push(json!({"task": task, "iterations": iterations.collect::<Value>()}));
+    }
+    Ok(json!({"metrics": metrics, "scroll_id": "end"}))
+}

@@ -1,0 +1,214 @@
+//! The calls that create, read and change model versions.
+
+use serde_json::{Value, json};
+use service::registry::{ALIAS, RUN, SOURCE, STORAGE, VERSION, aliases_of};
+use service::{ErrorKind, Tracker};
+use tracking::query::{Field, Order};
+use tracking::{Edit, Entity, Kind, Part, Section};
+
+use super::{MODEL_ID, RUN_LINK, STAGE, description, parse_stage, stage_of, version_view};
+use crate::artifacts::VERSIONS;
+use crate::input::Input;
+use crate::{Error, logged_models, search};
+
+/// Where the files are.
+fn storage_of(version: &Entity) -> &str {
+    version
+        .attributes
+        .get(STORAGE)
+        .map_or(version.attribute(SOURCE), String::as_str)
+}
+
+/// The directory of the files that `muster model register` gave a version.
+pub(crate) async fn own_directory(tracker: &Tracker, version: &Entity) -> Result<String, Error> {
+    let named = storage_of(version)
+        .splitn(3, '/')
+        .nth(2)
+        .unwrap_or_default();
+    let is_file = tracker
+        .files(version.id, named)
+        .await?
+        .iter()
+        .any(|(path, _)| path == named);
+    let parent = named.rsplit_once('/').map_or("", |(parent, _)| parent);
+    Ok(if is_file { parent } else { named }.to_owned())
+}
+
+async fn download_uri(tracker: &Tracker, version: &Entity) -> Result<String, Error> {
+    Ok(match tracker.files(version.id, "").await?.is_empty() {
+        true => storage_of(version).to_owned(),
+        false => format!("mlflow-artifacts:/{VERSIONS}{}/artifacts", version.id),
+    })
+}
+
+pub(crate) async fn call_version(
+    tracker: &Tracker,
+    call: (&str, &str),
+    input: Input<'_>,
+) -> Result<Value, Error> {
+    if call == ("GET", "search") {
+        let order = vec![
+            Order::by(Field::Updated, true),
+            Order::by(Field::Position, true),
+        ];
+        let page = tracker
+            .search(search::query(Kind::ModelVersion, input, order)?)
+            .await?;
+        return Ok(search::results("model_versions", &page, |version| {
+            version_view(None, version)
+        }));
+    }
+    let model = tracker.model(input.required("name")?).await?;
+    if call == ("POST", "create") {
+        let version = tracker
+            .add_version(&model, new_version(tracker, input).await?)
+            .await?;
+        mark_logged_model(tracker, &version).await?;
+        return Ok(json!({"model_version": version_view(Some(&model), &version)}));
+    }
+    let number = input.id("version")?;
+    let version = tracker.version(&model, &number).await?;
+    let edits = match call {
+        ("GET", "get") => Vec::new(),
+        ("GET", "get-download-uri") => {
+            return Ok(json!({"artifact_uri": download_uri(tracker, &version).await?}));
+        }
+        ("PATCH", "update") => description(input),
+        ("POST", "set-tag") => vec![input.set(Section::Tag)?],
+        ("DELETE", "delete-tag") => vec![Edit::unset(Section::Tag, input.required("key")?)],
+        ("POST", "transition-stage") => vec![transition(tracker, &model, input).await?],
+        ("DELETE", "delete") => {
+            tracker.edit(version.id, vec![Edit::Remove]).await?;
+            let aliases = aliases_of(&model, &version).into_iter();
+            tracker
+                .edit(
+                    model.id,
+                    aliases
+                        .map(|alias| Edit::unset(Section::Attribute, format!("{ALIAS}{alias}")))
+                        .collect(),
+                )
+                .await?;
+            return Ok(json!({}));
+        }
+        _ => return Err(Error::unsupported()),
+    };
+    tracker.edit(version.id, edits).await?;
+    Ok(
+        json!({"model_version": version_view(Some(&model), &tracker.version(&model, &number).await?)}),
+    )
+}
+
+/// The version that `NAME/NUMBER`, `NAME/STAGE`, `NAME/latest` or `NAME@ALIAS` means.
+async fn referenced(tracker: &Tracker, reference: &str) -> Result<Entity, Error> {
+    let (name, which) = reference
+        .rsplit_once('/')
+        .or(reference.rsplit_once('@'))
+        .unwrap_or_default();
+    let model = tracker.model(name).await?;
+    let is_meant = |version: &Entity| match reference.contains('/') {
+        true => [version.attribute(VERSION), stage_of(version), "latest"]
+            .iter()
+            .any(|word| word.eq_ignore_ascii_case(which)),
+        false => aliases_of(&model, version)
+            .iter()
+            .any(|alias| alias == which),
+    };
+    let newest = tracker.versions(&model).await?.into_iter().find(is_meant);
+    newest.ok_or_else(|| Error::missing(format!("there is no model version {reference}")))
+}
+
+/// Adds a version to the list in a tag of its logged model.
+async fn mark_logged_model(tracker: &Tracker, version: &Entity) -> Result<(), Error> {
+    const TAG: &str = "mlflow.modelVersions";
+    let Some(id) = logged_models::parse_id(version.attribute(MODEL_ID)) else {
+        return Ok(());
+    };
+    let add = |model: &Entity| {
+        let mut list: Vec<Value> = model
+            .tags
+            .get(TAG)
+            .into_iter()
+            .flat_map(|text| serde_json::from_str(text))
+            .next()
+            .unwrap_or_default();
+        list.push(json!({"name": version.name, "version": version.attribute(VERSION).parse::<u32>().unwrap_or_default()}));
+        Ok::<_, service::ServiceError>(vec![Edit::tag(TAG, Value::from(list).to_string())])
+    };
+    match tracker
+        .update(Kind::Model, &id.to_string(), vec![Part::Tags], add)
+        .await
+    {
+        // Anybody may register a model, but only its owner can tag it.
+        Err(error) if !matches!(error.kind, ErrorKind::Forbidden | ErrorKind::NotFound) => {
+            Err(error.into())
+        }
+        _ => Ok(()),
+    }
+}
+
+async fn new_version(tracker: &Tracker, input: Input<'_>) -> Result<Vec<Edit>, Error> {
+    let source = input.required("source")?;
+    let mut edits = [
+        vec![Edit::attribute(SOURCE, source)],
+        description(input),
+        input.edits("tags", Section::Tag)?,
+    ]
+    .concat();
+    match source.strip_prefix("models:/") {
+        Some(reference) if reference.contains(['/', '@']) => {
+            let original = referenced(tracker, reference).await?;
+            edits.push(Edit::attribute(STORAGE, storage_of(&original)));
+            let files = tracker.files(original.id, "").await?;
+            edits.extend(
+                files
+                    .into_iter()
+                    .map(|(path, file)| Edit::File(path, Some(file))),
+            );
+        }
+        Some(id) => {
+            let logged = logged_models::get(tracker, id, Part::metadata()).await?;
+            edits.push(Edit::attribute(
+                STORAGE,
+                logged_models::artifact_uri(&logged),
+            ));
+            edits.extend(
+                logged
+                    .parent
+                    .map(|run| Edit::attribute(RUN, run.to_string())),
+            );
+        }
+        None => {}
+    }
+    for (name, attribute) in [
+        ("run_id", RUN),
+        ("run_link", RUN_LINK),
+        ("model_id", MODEL_ID),
+    ] {
+        edits.extend(
+            input
+                .text(name)
+                .map(|value| Edit::attribute(attribute, value)),
+        );
+    }
+    Ok(edits)
+}
+
+/// Archives the versions that are in the new stage, if asked to, and returns the edit that enters it.
+async fn transition(tracker: &Tracker, model: &Entity, input: Input<'_>) -> Result<Edit, Error> {
+    let stage = parse_stage(input.required("stage")?)?;
+    if input.0["archive_existing_versions"] == true {
+        if !matches!(stage, "Staging" | "Production") {
+            return Err(Error::invalid(
+                "archive_existing_versions needs the stage Staging or Production",
+            ));
+        }
+        for version in tracker.versions(model).await? {
+            if stage_of(&version) == stage {
+                tracker
+                    .edit(version.id, vec![Edit::attribute(STAGE, "Archived")])
+                    .await?;
+            }
+        }
+    }
+    Ok(Edit::attribute(STAGE, stage))
+}
