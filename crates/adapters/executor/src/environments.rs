@@ -232,7 +232,8 @@ impl Environments {
         let source = plan::has_file(wanted, EnvironmentSpec::LOCAL)
             .then(source)
             .flatten();
-        let key = &cache_key(wanted, source.as_ref(), &python, confinement);
+        let key = cache_key(wanted, source.as_ref(), &python, confinement);
+        let key = &self.shelf.unchanged_key(key);
         let pin = self.pin(key);
         let job = build::Job {
             spec: wanted.clone(),

@@ -89,8 +89,52 @@ impl Shelf {
         durable_file::create(&self.used(key), b"")?.set_modified(SystemTime::now())
     }
 
+    /// The directories whose entries change when a package is installed or removed.
+    fn package_directories(&self, key: &str) -> Vec<PathBuf> {
+        let environment = self.environment(key);
+        let versions = std::fs::read_dir(environment.join("lib"))
+            .into_iter()
+            .flatten()
+            .flatten();
+        let sites = versions.map(|version| version.path().join("site-packages"));
+        sites
+            .chain([environment.join("conda-meta")])
+            .filter(|path| path.is_dir())
+            .collect()
+    }
+
+    /// `key`, or a successor if a job has changed the packages there, as one that runs as root can. Jobs may still be using the
+    /// changed environment, so it stays until it is evicted.
+    pub(super) fn unchanged_key(&self, mut key: String) -> String {
+        let modified = |path: &Path| {
+            path.metadata()
+                .and_then(|file| file.modified())
+                .into_iter()
+                .next()
+        };
+        while let Some(built) = modified(&self.record(&key))
+            && self
+                .package_directories(&key)
+                .iter()
+                .any(|path| modified(path) > Some(built))
+        {
+            key = blake3::hash(key.as_bytes()).to_hex()[..KEY_LENGTH].to_owned();
+        }
+        key
+    }
+
     /// From now on it is there.
     pub(super) fn put(&self, built: &Built) -> io::Result<()> {
+        // Otherwise root's first import would create it, and look like an installation.
+        if self.environment(&built.key).metadata()?.uid() == 0 {
+            for site in self
+                .package_directories(&built.key)
+                .iter()
+                .filter(|path| path.ends_with("site-packages"))
+            {
+                std::fs::create_dir_all(site.join("__pycache__"))?;
+            }
+        }
         self.touch(&built.key)?;
         let bytes = codec::encode(&Record::V1(built.clone()));
         durable_file::replace(&self.record(&built.key), &bytes)
@@ -291,5 +335,28 @@ mod tests {
         assert_eq!(mode(&tree.join("bin/run")), 0o555);
         remove_tree(&tree).unwrap();
         assert!(!tree.exists());
+    }
+
+    #[test]
+    fn an_environment_in_which_a_job_installed_a_package_is_not_used_again() {
+        let directory = tempfile::tempdir().unwrap();
+        let shelf = Shelf {
+            directory: directory.path().to_owned(),
+        };
+        let key = "0".repeat(KEY_LENGTH);
+        let site = shelf.environment(&key).join("lib/python3.11/site-packages");
+        std::fs::create_dir_all(&site).unwrap();
+        let date = |path: &Path, seconds| {
+            File::open(path)
+                .unwrap()
+                .set_modified(SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(seconds))
+                .unwrap()
+        };
+        std::fs::write(shelf.record(&key), "").unwrap();
+        date(&site, 1);
+        date(&shelf.record(&key), 2);
+        assert_eq!(shelf.unchanged_key(key.clone()), key);
+        std::fs::create_dir(site.join("six-1.17.0.dist-info")).unwrap();
+        assert_ne!(shelf.unchanged_key(key.clone()), key);
     }
 }
