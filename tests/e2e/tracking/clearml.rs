@@ -46,6 +46,7 @@ fn the_status_of_a_task_decides_what_may_change() {
             Some(110),
         ),
         ("tasks.edit_hyper_params", parameter("Args", true), None),
+        ("tasks.add_or_update_artifacts", artifact.clone(), None),
         ("tasks.failed", json!({}), None),
         ("tasks.completed", json!({}), Some(110)),
         ("tasks.add_or_update_artifacts", artifact, Some(110)),
@@ -77,6 +78,7 @@ fn the_status_of_a_task_decides_what_may_change() {
         found["script"],
         json!({"branch": "main", "entry_point": "train.py"})
     );
+    assert_eq!(found["execution"]["artifacts"][0]["mode"], "output");
     let metrics = found["last_metrics"].to_string();
     assert!(
         metrics.contains("0.71") && !metrics.contains("0.99"),
@@ -222,7 +224,7 @@ fn parameters_of_different_sections_and_bare_nans_are_kept() {
     );
 
     let event = format!(
-        r#"{{"task": {task}, "type": "training_stats_scalar", "metric": "loss", "variant": "loss", "value": NaN}}"#
+        r#"{{"task": {task}, "type": "training_stats_scalar", "metric": "loss", "variant": "loss", "value": NaN, "allow_locked": false}}"#
     );
     client.send("POST", "/v2.23/events.add_batch", &event);
     let summary = node.muster(&["metrics", task.as_str().unwrap()]).success();

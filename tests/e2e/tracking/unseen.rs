@@ -259,7 +259,7 @@ fn the_audit_log_shows_a_repeated_step_of_a_reopened_run_and_a_late_change_in_a_
     let has = [
         "threshold=1",
         "threshold=2",
-        "logged 0.75 at step 0",
+        "was 0.7 at step 0, logged 0.75 at step 0",
         "logged 0.85",
     ]
     .map(|text| entries.contains(text));

@@ -122,6 +122,7 @@ fn verify_pairs_names_with_times_and_covers_the_status_and_tags_of_runs() {
         );
     };
     let child = |end: &str| json!([same, ["start", "own"], ["start", "child"], [end]]);
+    let named = |number: &str| json!([["shell", format!("echo 1 > selected_{number}.bin")]]);
     let tag = |value: &str| json!([same, ["tag", "auc", value]]);
     let writers = |day: u32| {
         json!([
@@ -146,6 +147,12 @@ fn verify_pairs_names_with_times_and_covers_the_status_and_tags_of_runs() {
             pool(["3", "1", "2"]),
             0,
             "all 7 metrics and outputs are the same, bit by bit\n",
+        ),
+        (
+            named("4264204398"),
+            named("2899893389"),
+            0,
+            "the same: the name of selected_*.bin",
         ),
         (tag("0.7"), tag("0.9"), 0, "the same: tag auc"),
         (writers(27), writers(28), 0, "all 2 metrics"),

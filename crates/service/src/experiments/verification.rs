@@ -121,7 +121,20 @@ impl Handle {
             self.replace_event_files(results, job.attempts.len() > 1)
                 .await?;
         }
+        let paths: BTreeSet<_> = one.files.keys().cloned().collect();
         pair_by_pattern(&mut one.files, &mut other.files);
+        // Numbers in a file's own name may be a result. MLflow's images have only their step, a time and an id there.
+        let is_renamed = |key: &&(u32, String)| {
+            !paths.contains(key)
+                && key
+                    .1
+                    .rsplit('/')
+                    .next()
+                    .is_some_and(|name| name.contains('*') && !name.contains("timestamp"))
+        };
+        let renamed = one.files.keys().filter(is_renamed);
+        one.left_out
+            .extend(renamed.map(|(_, pattern)| format!("the name of {pattern}")));
         pair_metrics(&mut one.points, &mut other.points);
         let mut metrics = metrics(&one.points, &other.points, limits);
         metrics.extend(hidden_metrics(&one.hidden, &other.hidden, limits));

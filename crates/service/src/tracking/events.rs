@@ -76,7 +76,7 @@ impl Tracker {
                 .await?;
             let mut edits = vec![Edit::attribute(
                 Entity::REPLACED,
-                describe_late(&before, events),
+                self.describe_late(&before, events).await?,
             )];
             // Clients send their last lines after the end.
             edits.extend(has_results.then(|| Edit::attribute(Entity::EDITED, "")));
@@ -99,12 +99,43 @@ impl Tracker {
             Event::Console(..) => false,
         };
         let replacing: Vec<_> = events.iter().filter(replaces).cloned().collect();
-        let text = (!replacing.is_empty()).then(|| describe_late(&before, &replacing));
-        self.edit(
-            id,
-            Vec::from_iter(text.map(|text| Edit::attribute(Entity::REPLACED, text))),
-        )
-        .await
+        if replacing.is_empty() {
+            return Ok(());
+        }
+        let text = self.describe_late(&before, &replacing).await?;
+        self.edit(id, vec![Edit::attribute(Entity::REPLACED, text)])
+            .await
+    }
+
+    /// For each metric, the last new point beside the value that its step had, or else the metric's last.
+    async fn describe_late(&self, run: &Entity, events: &[Event]) -> Result<String, ServiceError> {
+        let mut logged = BTreeMap::new();
+        for event in events {
+            if let Event::Point(name, sample) = event {
+                Summary::add_to(&mut logged, name, *sample);
+            }
+        }
+        let mut old: BTreeMap<&str, Sample> = (run.metrics.iter())
+            .map(|(name, summary)| (name.as_str(), summary.last))
+            .collect();
+        if logged.iter().any(|(name, new)| {
+            old.get(name.as_str())
+                .is_some_and(|last| new.last.step < last.step)
+        }) {
+            let (_, stored) = self.open(Kind::Run, &run.id.to_string()).await?;
+            let note = |name: &str, point: ::records::Point| {
+                if logged
+                    .get(name)
+                    .is_some_and(|new| new.last.step == point.step)
+                {
+                    old.get_mut(name)
+                        .into_iter()
+                        .for_each(|known| *known = point.sample());
+                }
+            };
+            stored.scan(note).await?;
+        }
+        Ok(describe_events(&old, &logged, events))
     }
 
     /// The job's stop rule and diagnosis see what it logs.
@@ -236,34 +267,31 @@ impl Tracker {
     }
 }
 
-fn describe_late(run: &Entity, events: &[Event]) -> String {
-    let (mut logged, mut figures) = (BTreeMap::new(), Vec::new());
-    for event in events {
-        match event {
-            Event::Point(name, sample) => Summary::add_to(&mut logged, name, *sample),
-            Event::Plot(figure) | Event::Image(figure) => {
-                figures.push(format!(
-                    "figure {}/{} at step {}",
-                    figure.title, figure.series, figure.step
-                ));
-            }
-            Event::Console(_, text) => figures.push(format!("console: {} bytes added", text.len())),
-        }
-    }
-    let last =
-        |summary: &Summary| format!("{} at step {}", summary.last.value(), summary.last.step);
+fn describe_events(
+    old: &BTreeMap<&str, Sample>,
+    logged: &BTreeMap<String, Summary>,
+    events: &[Event],
+) -> String {
+    let place = |sample: &Sample| format!("{} at step {}", sample.value(), sample.step);
     let metrics = logged.iter().map(|(name, new)| {
-        let old = run
-            .metrics
-            .get(name)
-            .map_or_else(|| "none".to_owned(), last);
+        let old = old
+            .get(name.as_str())
+            .map_or_else(|| "none".to_owned(), place);
         let range = (new.min_bits != new.max_bits)
             .then(|| format!(", among values from {} to {}", new.min(), new.max()));
         format!(
             "metric {name}: was {old}, logged {}{}",
-            last(new),
+            place(&new.last),
             range.unwrap_or_default()
         )
     });
-    joined(metrics.chain(figures))
+    let others = events.iter().filter_map(|event| match event {
+        Event::Point(..) => None,
+        Event::Plot(figure) | Event::Image(figure) => Some(format!(
+            "figure {}/{} at step {}",
+            figure.title, figure.series, figure.step
+        )),
+        Event::Console(_, text) => Some(format!("console: {} bytes added", text.len())),
+    });
+    joined(metrics.chain(others))
 }

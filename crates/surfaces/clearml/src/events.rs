@@ -125,8 +125,7 @@ pub(crate) async fn add(
             // muster records a job's console itself, with its secrets masked.
             Some((id, Event::Console(..))) if tracker.job() == Some(id) => added += 1,
             Some((id, event)) => {
-                if line.contains("allow_locked")
-                    && service::parse_json(line.as_bytes())?["allow_locked"] == true
+                if line.contains("\"allow_locked\": true") || line.contains("\"allow_locked\":true")
                 {
                     unlocked.insert(id);
                 }

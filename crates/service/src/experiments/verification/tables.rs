@@ -28,6 +28,9 @@ pub(super) fn verdict(path: &str, original: &str, repeat: &str) -> Option<&'stat
         fields.retain(|(name, _)| !is_timing(name) && !is_moment(name));
         Some(fields)
     };
+    if !is_table && large_integers(original).ne(large_integers(repeat)) {
+        return Some(DIFFERENT);
+    }
     let (original, repeat) = (read(original)?, read(repeat)?);
     if original == repeat {
         return Some(LEFT_OUT);
@@ -39,6 +42,12 @@ pub(super) fn verdict(path: &str, original: &str, repeat: &str) -> Option<&'stat
             .collect()
     };
     (numbers(original) != numbers(repeat)).then_some(DIFFERENT)
+}
+
+/// The JSON parser rounds those beyond 64 bits.
+fn large_integers(json: &str) -> impl Iterator<Item = &str> {
+    let words = json.split(|letter: char| letter.is_whitespace() || ",:[]{}-".contains(letter));
+    words.filter(|word| word.len() >= 20 && word.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
 fn cells(text: &str) -> Option<Fields> {
@@ -85,6 +94,12 @@ mod tests {
     #[test]
     fn results_make_a_file_different_and_times_do_not() {
         for (path, original, repeat, expected) in [
+            (
+                "a.json",
+                "[100000000000000000000001]",
+                "[100000000000000000000002]",
+                Some(DIFFERENT),
+            ),
             (
                 "a.json",
                 r#"{"dice": 0.9, "epochTime": 1}"#,

@@ -106,6 +106,15 @@ pub(super) fn describe(before: &Before, edit: &Edit) -> Option<(String, bool)> {
     let is_settled = before.is_over() || entity.kind != Kind::Run;
     let has_ended_before = is_settled || entity.attributes.contains_key(Entity::EDITED);
     let (what, values, is_result) = match edit {
+        Edit::Remove if entity.kind == Kind::RegisteredModel => {
+            let aliases = entity
+                .attributes_under(ALIAS)
+                .map(|(alias, version)| format!("@{alias} was version {version}"));
+            return Some((
+                joined([entity.name.clone()].into_iter().chain(aliases)),
+                false,
+            ));
+        }
         Edit::Remove if entity.kind == Kind::ModelVersion => {
             let text = format!(
                 "{}, with the source {:?}",

@@ -20,7 +20,12 @@ pub(crate) fn view(task: &Entity) -> Value {
         "artifacts".to_owned(),
         read_map(task, ARTIFACTS)
             .into_iter()
-            .map(|(_, artifact)| artifact)
+            .map(|(key, mut artifact)| {
+                if artifact.is_object() && artifact["mode"].is_null() {
+                    artifact["mode"] = key.split('/').next().into();
+                }
+                artifact
+            })
             .collect(),
     );
     execution.extend(

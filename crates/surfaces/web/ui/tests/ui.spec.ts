@@ -236,16 +236,10 @@ with open("events.out.tfevents.1", "wb") as file:
   await node.ended(id);
   await open(page, `/experiments/${id}/media`);
   await expect(page.getByText("step 9")).toBeVisible();
-  await expect(page.locator(".barlayer .point")).toHaveCount(40);
-  const heights = () =>
-    page
-      .locator(".barlayer .point path")
-      .evaluateAll((bars) => bars.map((bar) => Math.round(bar.getBoundingClientRect().height)));
-  const ratio = async () => heights().then((all) => Math.round((10 * (all.at(-1) ?? 0)) / (all[0] ?? 1)) / 10);
-  await expect.poll(ratio).toBeCloseTo(7, 0);
+  await expect(page.locator(".barlayer .point")).toHaveCount(3);
   await page.getByLabel("Step of weights").fill("0");
   await expect(page.getByText("step 3")).toBeVisible();
-  await expect.poll(ratio).toBe(1.5);
+  await expect(page.locator(".barlayer .point")).toHaveCount(2);
   await check(page, "histogram");
 });
 

@@ -41,6 +41,16 @@ function dataOf({ lines, log }: Props): uPlot.AlignedData {
   return tables.length > 0 ? uPlot.join(tables) : [[]];
 }
 
+/** The values that no line reaches, because NaNs surround them. They are drawn as dots. */
+function isolated(plot: uPlot, series: number, showsAll: boolean): number[] | null {
+  const values = Array.from(plot.data[series] ?? []);
+  // Where another line has a step that this one lacks, the value is undefined.
+  const own = values.flatMap((value, index) => (value === undefined ? [] : [{ value, index }]));
+  const isGap = (place: number): boolean => (own[place]?.value ?? null) === null;
+  const alone = own.filter((_, place) => !isGap(place) && isGap(place - 1) && isGap(place + 1));
+  return showsAll || alone.length === 0 ? null : alone.map(({ index }) => index);
+}
+
 function drawMarkers(plot: uPlot, markers: Marker[], stroke: string): void {
   const { ctx, bbox } = plot;
   let free = 0;
@@ -128,7 +138,7 @@ function optionsOf(element: HTMLElement, current: () => Props, show: (text: stri
         stroke: line.color,
         width: lines.length > 20 ? 1 : 1.75,
         fill: unit && `${line.color}1f`,
-        points: { show: (plot: uPlot) => plot.data[0].length < 3, fill: line.color },
+        points: { show: (plot: uPlot) => plot.data[0].length < 3, filter: isolated, fill: line.color },
       })),
       ...(banded ? [edge, edge] : []),
     ],

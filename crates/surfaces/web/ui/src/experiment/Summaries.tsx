@@ -4,7 +4,6 @@ import { api, authorizedFetch, body, byId, isLive, type Detail, type Schemas } f
 import { SLOW } from "../api/queries";
 import { Card } from "../components/layout";
 import { Loaded, Loading } from "../components/states";
-import { number } from "../format";
 import { dataUrl } from "./dataUrl";
 
 const Plot = lazy(() => import("./Plot"));
@@ -46,27 +45,30 @@ export function useSummaries({ summary: { id, state } }: Detail): { data?: Serie
 
 const BARS = 40;
 
-/** Buckets differ in width by many orders of magnitude, so each count is spread over the equal bars that its bucket covers. */
+/** Buckets differ in width by many orders of magnitude. Narrow ones are joined, and a bar's area is its count. */
 function figureOf({ min, max, limits, counts }: Histogram): string {
-  const width = (max - min) / BARS || Math.abs(max) / 100 || 0.01;
-  const bars = Array.from({ length: max > min ? BARS : 1 }, (_, index) => {
-    const [from, to] = [min + index * width, min + (index + 1) * width];
-    const shares = counts.map((count, bucket) => {
-      const [low, high] = [Math.max(limits[bucket - 1] ?? min, min), Math.min(limits[bucket] ?? max, max)];
-      if (high <= low) return Math.max(0, Math.min(Math.floor((low - min) / width), BARS - 1)) === index ? count : 0;
-      return (count * Math.max(0, Math.min(high, to) - Math.max(low, from))) / (high - low);
-    });
-    return { from, to, count: shares.reduce((sum, share) => sum + share, 0) };
+  const least = (max - min) / BARS || Math.abs(max) / 100 || 0.01;
+  const joined: { from: number; to: number; count: number }[] = [];
+  counts.forEach((count, index) => {
+    const [from, to] = [limits[index - 1] ?? min, limits[index] ?? max].map((edge) =>
+      Math.max(min, Math.min(edge, max)),
+    );
+    const last = joined.at(-1);
+    if (last && last.to - last.from < least) Object.assign(last, { to, count: last.count + count });
+    else joined.push({ from: from ?? min, to: to ?? max, count });
   });
+  const bars = joined
+    .filter(({ count }) => count > 0)
+    .map((bar) => ({ ...bar, width: Math.max(bar.to - bar.from, least) }));
   const trace = {
     type: "bar",
     x: bars.map(({ from, to }) => (from + to) / 2),
-    y: bars.map(({ count }) => count),
-    width,
-    hovertext: bars.map(({ from, to, count }) => `about ${number(count)} from ${number(from)} to ${number(to)}`),
+    y: bars.map(({ count, width }) => count / width),
+    width: bars.map(({ width }) => width),
+    hovertext: bars.map(({ from, to, count }) => `${count} from ${from} to ${to}`),
     hoverinfo: "text",
   };
-  return JSON.stringify({ data: [trace], layout: { yaxis: { title: { text: "count" } } } });
+  return JSON.stringify({ data: [trace], layout: { yaxis: { title: { text: "count per unit" } } } });
 }
 
 function Content({ item }: { item: Item }): ReactNode {
