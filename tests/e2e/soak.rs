@@ -201,7 +201,7 @@ fn five_nodes_under_load_and_kills_lose_nothing_and_leak_nothing() {
 const HOT_EXPERIMENTS: usize = 8_192;
 
 #[test]
-#[ignore = "takes ten minutes: .ci/run soak"]
+#[ignore = "takes half an hour: .ci/run soak"]
 fn memory_levels_off_once_the_hot_state_is_full() {
     const THREADS: usize = 8;
     const PER_SAMPLE: usize = HOT_EXPERIMENTS / 4;

@@ -91,6 +91,7 @@ def conditions(rng):
 
     patterns = ["^Liver", "liver", "^(?!.*debug)", r"kidney \d$", r"^a\.b\ \(c\)$", "^Größe\\ <1>$", "(?i)^LIVER", "", "x|y"]
     filters = {kind: group() for kind in rng.sample(["any", "all"], rng.randint(1, 2))}
+    several = {"fields": some(["name", "type", "comment"]), "pattern": rng.choice(["IVER", "ing$", "e"])}
     return {
         "name": rng.choice(patterns),
         "tags": some([*TAGS, "-ok", "-old", None, "__$or", "__$and", "__$all", "__$any", "__$not", "__$nop"], 5),
@@ -104,7 +105,7 @@ def conditions(rng):
         "created": [moment(), None],
         "last_update": rng.choice([[rng.choice([">", "<="]) + moment()], [moment(), moment()]]),
         "filters": {"tags": {**filters, "op": rng.choice(["and", "or"])}},
-        rng.choice(["_any_", "_all_"]): {"fields": some(["name", "type", "comment"]), "pattern": rng.choice(["IVER", "ing$", "e"])},
+        rng.choice(["_any_", "_all_"]): several,
         "_or_": {"fields": ["last_update", "last_change"], "datetime": [">" + moment()]},
         "search_hidden": True,
         "include_subprojects": True,
@@ -173,7 +174,8 @@ def compare_queries(servers, rng, seed, rounds):
     for server in servers:
         populate(server, random.Random(seed))
     calls = [("tasks", query(rng)) for _ in range(rounds * 10)]
-    for scope in [{"parent": ["@p"]}, {"parent": ["@p"], "shallow_search": True}, {"shallow_search": True}, {"basename": "^lab$"}]:
+    below, shallow = {"parent": ["@p"]}, {"shallow_search": True}
+    for scope in [below, shallow, {**below, **shallow}, {"basename": "^lab$"}]:
         calls.append(("projects", {"name": ROOT, "order_by": ["name"], **scope}))
     for service, body in calls:
         answers = [server.call(f"{service}.get_all", body) for server in servers]
