@@ -257,6 +257,15 @@ test("the plan page replays the history with changes, and explains a bad one", a
   await expect(page.getByRole("row", { name: "what happened" })).toBeVisible();
 });
 
+test("a chart names its last value also if that is NaN or nearly whole", async ({ page, node }) => {
+  const lines = "echo metric: loss=0.5 dice=0.9 step=1; echo metric: loss=nan dice=0.99996 step=2";
+  const { id } = node.ask("run", "--no-source", "--", "sh", "-c", lines);
+  await node.ended(id);
+  await open(page, `/experiments/${id}`);
+  await expect(page.locator("figcaption", { hasText: "loss" })).toContainText("NaN");
+  await expect(page.locator("figcaption", { hasText: "dice" })).toContainText("0.99996");
+});
+
 // Last, because it destroys the cluster.
 test("an open page outlives the leader, and says when the quorum is lost", async ({ page, node, cluster }) => {
   const [leader] = cluster.withRole("leader");
@@ -289,13 +298,4 @@ test("an open page outlives the leader, and says when the quorum is lost", async
   await check(page, "no-quorum");
   await node.kill();
   await expect(page.getByText("This node does not answer")).toBeVisible();
-});
-
-test("a chart names its last value also if that is NaN or nearly whole", async ({ page, node }) => {
-  const lines = "echo metric: loss=0.5 dice=0.9 step=1; echo metric: loss=nan dice=0.99996 step=2";
-  const { id } = node.ask("run", "--no-source", "--", "sh", "-c", lines);
-  await node.ended(id);
-  await open(page, `/experiments/${id}`);
-  await expect(page.locator("figcaption", { hasText: "loss" })).toContainText("NaN");
-  await expect(page.locator("figcaption", { hasText: "dice" })).toContainText("0.99996");
 });
