@@ -7,6 +7,19 @@ use std::path::{Path, PathBuf};
 use crate::error::Error;
 use crate::{failpoint, spare};
 
+/// Exclusive use of a data directory, until this is dropped.
+#[derive(Debug)]
+pub(crate) struct DirectoryLock(File);
+
+impl Drop for DirectoryLock {
+    fn drop(&mut self) {
+        // Closing is not enough: a child process holds a copy of the descriptor between fork and exec.
+        if let Err(error) = self.0.unlock() {
+            tracing::warn!(%error, "cannot unlock the data directory");
+        }
+    }
+}
+
 /// Where things are.
 #[derive(Clone, Debug)]
 pub(crate) struct Layout {
@@ -40,8 +53,8 @@ impl Layout {
         sync_directory(&self.root)
     }
 
-    /// Takes the directory for this process until the returned file is dropped.
-    pub(crate) fn lock(&self) -> Result<File, Error> {
+    /// Takes the directory for this process until the returned lock is dropped.
+    pub(crate) fn lock(&self) -> Result<DirectoryLock, Error> {
         let path = self.root.join("lock");
         let mut file = OpenOptions::new()
             .read(true)
@@ -52,10 +65,11 @@ impl Layout {
             .map_err(Error::file("open", &path))?;
         match file.try_lock() {
             Ok(()) => {
+                let mut lock = DirectoryLock(file);
                 // Over what is there, at a fixed width: this needs no new block of a full disk.
-                writeln!(file, "{:<10}", std::process::id())
+                writeln!(lock.0, "{:<10}", std::process::id())
                     .map_err(Error::file("write", &path))?;
-                Ok(file)
+                Ok(lock)
             }
             Err(fs::TryLockError::WouldBlock) => {
                 let mut text = String::new();
@@ -128,4 +142,22 @@ pub(crate) fn file_names(directory: &Path) -> Result<Vec<String>, Error> {
     }
     names.sort();
     Ok(names)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_descriptor_inherited_by_a_child_does_not_keep_the_directory_locked() {
+        let root = tempfile::tempdir().unwrap();
+        let layout = Layout {
+            root: root.path().to_owned(),
+        };
+        let lock = layout.lock().unwrap();
+        let _inherited = lock.0.try_clone().unwrap();
+        assert!(matches!(layout.lock(), Err(Error::InUse { .. })));
+        drop(lock);
+        layout.lock().unwrap();
+    }
 }

@@ -8,7 +8,6 @@ mod read;
 mod timers;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -26,6 +25,7 @@ pub(crate) use self::leadership::{Watcher, watch_leadership};
 pub(crate) use self::read::{Asker, ReadQueue, serve_reads};
 pub(crate) use self::timers::{LastAppend, Timers};
 use crate::config::Config;
+use crate::directory::DirectoryLock;
 use crate::error::{Error, chain};
 use crate::hand_over::Fitness;
 use crate::log_store::LogStore;
@@ -56,7 +56,7 @@ pub(crate) struct Inner {
     pub(crate) reserve: Reserve,
     pub(crate) door: Door,
     /// The directory's lock; given back by a shutdown.
-    pub(crate) lock: Mutex<Option<File>>,
+    pub(crate) lock: Mutex<Option<DirectoryLock>>,
 }
 
 impl std::fmt::Debug for Handle {

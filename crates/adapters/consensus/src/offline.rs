@@ -5,7 +5,7 @@
 //! at is not changed.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -16,7 +16,7 @@ use state_machine::{ArchiveFile, ClusterState, LogEntry};
 use types::{LogIndex, NodeId, codec};
 
 use crate::archives::{Archives, blocking};
-use crate::directory::{Layout, sync_directory};
+use crate::directory::{DirectoryLock, Layout, sync_directory};
 use crate::error::Error;
 use crate::failure::Failure;
 use crate::generation;
@@ -54,7 +54,7 @@ pub struct StoppedReplica {
     sealed: Vec<ArchiveFile>,
     layout: Layout,
     // Held until the end: nobody else opens the store meanwhile.
-    _lock: File,
+    _lock: DirectoryLock,
 }
 
 /// Reads and checks the store of `node` in `directory`.
@@ -223,7 +223,7 @@ pub struct NewReplica {
     log: LogStore,
     archives: Archives,
     // Held until the end.
-    _lock: File,
+    _lock: DirectoryLock,
 }
 
 impl std::fmt::Debug for NewReplica {

@@ -13,7 +13,7 @@ use tokio_util::task::TaskTracker;
 use crate::archives::{Archives, blocking};
 use crate::compare::{self, Hashes};
 use crate::config::Config;
-use crate::directory::Layout;
+use crate::directory::{DirectoryLock, Layout};
 use crate::error::{Error, chain};
 use crate::failure::Failure;
 use crate::generation::{self, Seen};
@@ -101,7 +101,7 @@ pub async fn open(config: Config, transport: Arc<dyn Transport>) -> Result<Handl
 
 /// The files of a replica, checked, and nothing running yet.
 struct OnDisk {
-    lock: std::fs::File,
+    lock: DirectoryLock,
     log: LogStore,
     snapshots: Snapshots,
     archives: Archives,
@@ -227,7 +227,7 @@ struct Started {
     raft: Raft,
     log: LogStore,
     stores: Stores,
-    lock: std::fs::File,
+    lock: DirectoryLock,
     reserve: Reserve,
     door: Door,
     to_hash: compare::Queued,
