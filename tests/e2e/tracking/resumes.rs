@@ -13,11 +13,15 @@ fn each_fold_keeps_its_curve_when_a_resumed_attempt_starts_with_a_later_one() {
     let node = lab.one();
     let fold = |number: u32, loss: u32| json!(["scalar", format!("runs/fold{number}"), loss]);
     let save = json!(["shell", "mkdir -p ckpt; echo 1 > ckpt/state"]);
-    for (second, expected) in [
-        (json!([fold(1, 21), fold(2, 22)]), [10.0, 21.0, 22.0]),
-        (json!([fold(2, 22)]), [10.0, 11.0, 22.0]),
+    let (one, two) = (
+        json!([save, fold(0, 10)]),
+        json!([save, fold(0, 10), fold(1, 11)]),
+    );
+    for (attempts, expected) in [
+        (json!([one, [fold(1, 21), fold(2, 22)]]), [10.0, 21.0, 22.0]),
+        (json!([two, [fold(1, 21), fold(2, 22)]]), [10.0, 21.0, 22.0]),
+        (json!([two, [fold(2, 22)]]), [10.0, 11.0, 22.0]),
     ] {
-        let attempts = json!([[save, fold(0, 10), fold(1, 11)], second]);
         let id = finished_job(&node, &["--checkpoint", "ckpt"], &attempts);
         let last = |name| node.ask::<SeriesView>(&["metrics", &id, name]).points[0].last;
         assert_eq!(

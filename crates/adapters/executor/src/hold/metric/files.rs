@@ -3,6 +3,7 @@
 //! The supervisor's own thread never touches a disk, so a second thread reads them.
 
 mod csv_log;
+mod names;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,12 +11,11 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
-use formats::events::{
-    Batch, EventReader, Item, ItemKind, MAX_RECORD_BYTES, Scalar, is_event_file,
-};
+use formats::events::{Batch, EventReader, Item, ItemKind, MAX_RECORD_BYTES, is_event_file};
 use types::{BlobHash, Media, MediaContent, MediaKind, MetricPoint};
 
 use self::csv_log::CsvLog;
+use self::names::Names;
 use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath;
 use crate::workspace::outputs::walk::{Seen, Walk};
@@ -28,8 +28,6 @@ const IDLE_FACTOR: u32 = 200;
 const BATCH_POINTS: usize = 10_000;
 const WAITING_BATCHES: usize = 8;
 const MAX_FILES: usize = 4_096;
-/// Keras and many scripts log the same tags in directories of these names.
-const SPLITS: [&str; 5] = ["train", "validation", "val", "eval", "test"];
 
 /// What the thread has read.
 #[derive(Debug, Default)]
@@ -51,20 +49,19 @@ impl MetricFiles {
     pub(in crate::hold) fn follow(
         work: PathBuf,
         start: String,
-        plan: WorkspacePlan,
+        mut plan: WorkspacePlan,
     ) -> io::Result<Self> {
         let (sender, batches) = sync_channel(WAITING_BATCHES);
         let (running, ended) = sync_channel(0);
         let follower = Follower {
             work,
             start,
+            names: Names::new(std::mem::take(&mut plan.earlier_metrics)),
             plan,
             sender,
             files: BTreeMap::new(),
-            owners: BTreeMap::new(),
             highest_steps: BTreeMap::new(),
             has_too_many: false,
-            continued: BTreeMap::new(),
         };
         std::thread::Builder::new()
             .name("metric-files".to_owned())
@@ -94,13 +91,10 @@ struct Follower {
     sender: SyncSender<Logged>,
     /// By path, with the fingerprint at the last read.
     files: BTreeMap<String, (Reader, Option<u64>)>,
-    /// For each name, the directory that logged it first and whether it came from events.
-    owners: BTreeMap<String, (String, bool)>,
+    names: Names,
     /// By directory, in this attempt.
     highest_steps: BTreeMap<String, i64>,
     has_too_many: bool,
-    /// The results of [`Self::earlier_name`].
-    continued: BTreeMap<(String, String), Option<String>>,
 }
 
 impl Follower {
@@ -195,13 +189,16 @@ impl Follower {
                 break;
             }
             if fingerprint.is_none() {
+                for scalar in &batch.scalars {
+                    self.names.note_restored(path, scalar);
+                }
                 continue;
             }
             let logged = Logged {
                 points: batch
                     .scalars
                     .iter()
-                    .filter_map(|scalar| self.point(path, scalar))
+                    .filter_map(|scalar| self.names.point(path, scalar))
                     .collect(),
                 media: batch
                     .items
@@ -227,16 +224,12 @@ impl Follower {
                 && !self.work.join(known).exists()
         };
         let former = self.files.keys().find(is_moved)?.clone();
-        let [from, to] = [&former, path]
-            .map(|path| path.rsplit_once('/').map_or("", |(directory, _)| directory));
-        for (owner, _) in self.owners.values_mut().filter(|(owner, _)| owner == from) {
-            to.clone_into(owner);
-        }
+        self.names.rename(directory_of(&former), directory_of(path));
         Some(former)
     }
 
     fn warning(&mut self, path: &str, batch: &Batch) -> Option<String> {
-        let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
+        let directory = directory_of(path);
         let before = self.highest_steps.get(directory).copied();
         let steps = batch.scalars.iter().map(|scalar| scalar.step);
         if let Some(highest) = steps.chain(before).max() {
@@ -265,7 +258,7 @@ impl Follower {
 
     fn media(&self, path: &str, item: &Item) -> Media {
         let path = output_path(&self.start, path);
-        let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
+        let directory = directory_of(&path);
         let tag = &item.tag[..item.tag.floor_char_boundary(MetricPoint::MAX_NAME_BYTES)];
         Media {
             kind: match item.kind {
@@ -288,142 +281,8 @@ impl Follower {
             },
         }
     }
-
-    /// The name with a directory that earlier attempts gave to this curve, or would have given after those of its siblings. Otherwise
-    /// the first fold that a resumed attempt runs would take the plain name, and replace the curve of fold 0.
-    fn earlier_name(&mut self, directory: &str, tag: &str) -> Option<String> {
-        let earlier = &self.plan.earlier_metrics;
-        if earlier.is_empty() {
-            return None;
-        }
-        let find = || {
-            let starts = directory.match_indices('/').map(|(at, _)| at + 1);
-            let mut names = [0]
-                .into_iter()
-                .chain(starts)
-                .map(|at| format!("{}/{tag}", &directory[at..]));
-            names.find_map(|name| {
-                let key = without_version(&name);
-                let same = earlier.iter().find(|known| without_version(known) == key);
-                let follows = |known: &String| is_later_sibling(&key, &without_version(known));
-                same.cloned()
-                    .or(earlier.iter().any(follows).then_some(name))
-            })
-        };
-        self.continued
-            .entry((directory.to_owned(), tag.to_owned()))
-            .or_insert_with(find)
-            .clone()
-    }
-
-    /// Names a scalar so that curves do not mix. `None` if a logger of the other format reports the same curve.
-    fn point(&mut self, path: &str, scalar: &Scalar) -> Option<MetricPoint> {
-        let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
-        let run = directory.rsplit('/').next().unwrap_or_default();
-        let tag = &scalar.tag;
-        // `add_scalars("loss", {"train": …})` logs the tag `loss` in `loss_train`, or with tensorboardX in `loss/train`.
-        let flat = run.strip_prefix(&format!("{}_", tag.replace('/', "_")));
-        let series = flat.or_else(|| Path::new(directory).parent()?.ends_with(tag).then_some(run));
-        let mut name = match series {
-            Some(series) => format!("{tag}/{series}"),
-            None if SPLITS.contains(&run) && !tag.starts_with(run) => format!("{run}/{tag}"),
-            None => tag.clone(),
-        };
-        if let Some(earlier) = self
-            .earlier_name(directory, tag)
-            .filter(|earlier| *earlier != name)
-        {
-            name = earlier;
-        } else if self.owners.len() < MAX_FILES {
-            let (owner, from_events) = self
-                .owners
-                .entry(name.clone())
-                .or_insert_with(|| (directory.to_owned(), is_event_file(path)));
-            if *from_events != is_event_file(path) {
-                return None;
-            }
-            if owner != directory {
-                let common = owner
-                    .split('/')
-                    .zip(directory.split('/'))
-                    .take_while(|(a, b)| a == b)
-                    .count();
-                let own: Vec<&str> = directory
-                    .split('/')
-                    .skip(common)
-                    .chain([tag.as_str()])
-                    .collect();
-                name = own.join("/");
-            }
-        }
-        Some(MetricPoint {
-            name,
-            step: scalar.step,
-            value_bits: scalar.value.to_bits(),
-        })
-    }
 }
 
-/// Lightning logs each attempt into a new `version_N`.
-fn without_version(name: &str) -> String {
-    let parts = name.split('/').map(|part| {
-        if part.starts_with("version_") {
-            "version"
-        } else {
-            part
-        }
-    });
-    parts.collect::<Vec<_>>().join("/")
-}
-
-/// Whether two names differ only in a small number, as `fold2/loss` and `fold1/loss` do. Times have more digits.
-fn is_later_sibling(name: &str, other: &str) -> bool {
-    let split = |name: &str| name.chars().partition::<String, _>(char::is_ascii_digit);
-    let ((number, words), (other_number, other_words)) = (split(name), split(other));
-    let has_same_tag = name.rsplit('/').next() == other.rsplit('/').next();
-    has_same_tag
-        && words == other_words
-        && number.len() < 6
-        && (number.len(), number) > (other_number.len(), other_number)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn curves_of_different_directories_get_different_names() {
-        let mut follower = Follower {
-            work: PathBuf::new(),
-            start: String::new(),
-            plan: WorkspacePlan::default(),
-            sender: sync_channel(0).0,
-            files: BTreeMap::new(),
-            owners: BTreeMap::new(),
-            highest_steps: BTreeMap::new(),
-            has_too_many: false,
-            continued: BTreeMap::new(),
-        };
-        let scalar = Scalar {
-            tag: "loss".to_owned(),
-            step: 0,
-            value: 0.0,
-        };
-        for (path, name) in [
-            ("runs/today/fold0/x.tfevents", Some("loss")),
-            ("runs/today/fold1/x.tfevents", Some("fold1/loss")),
-            ("runs/today/loss_a/x.tfevents", Some("loss/a")),
-            ("runs/today/loss/b/x.tfevents", Some("loss/b")),
-            ("logs/validation/x.tfevents", Some("validation/loss")),
-            ("csv/metrics.csv", None),
-        ] {
-            assert_eq!(
-                follower
-                    .point(path, &scalar)
-                    .map(|point| point.name)
-                    .as_deref(),
-                name
-            );
-        }
-    }
+fn directory_of(path: &str) -> &str {
+    path.rsplit_once('/').map_or("", |(directory, _)| directory)
 }

@@ -1,0 +1,211 @@
+//! Names the curves of log files so that those of different directories do not mix, within an attempt or across attempts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use formats::events::{Scalar, is_event_file};
+use types::MetricPoint;
+
+use super::{MAX_FILES, directory_of};
+
+/// Keras and many scripts log the same tags in directories of these names.
+const SPLITS: [&str; 5] = ["train", "validation", "val", "eval", "test"];
+
+#[derive(Default)]
+pub(super) struct Names {
+    /// The metrics of earlier attempts.
+    earlier: BTreeSet<String>,
+    /// The first step of each tag and directory in the files of earlier attempts.
+    restored: BTreeMap<(String, String), i64>,
+    /// For each name, the directory that logged it first and whether it came from events.
+    owners: BTreeMap<String, (String, bool)>,
+    /// The results of [`Self::earlier_name`].
+    continued: BTreeMap<(String, String), Option<String>>,
+}
+
+impl Names {
+    pub(super) fn new(earlier: BTreeSet<String>) -> Self {
+        Self {
+            earlier,
+            ..Self::default()
+        }
+    }
+
+    /// Notes a scalar that an earlier attempt has recorded.
+    pub(super) fn note_restored(&mut self, path: &str, scalar: &Scalar) {
+        if self.restored.len() < MAX_FILES {
+            let curve = (scalar.tag.clone(), directory_of(path).to_owned());
+            self.restored.entry(curve).or_insert(scalar.step);
+        }
+    }
+
+    /// A renamed directory keeps its names.
+    pub(super) fn rename(&mut self, from: &str, to: &str) {
+        for (owner, _) in self.owners.values_mut().filter(|(owner, _)| owner == from) {
+            to.clone_into(owner);
+        }
+    }
+
+    /// The name with a directory that earlier attempts gave to this curve, or would have given after those of its siblings. Otherwise
+    /// the first fold that a resumed attempt runs would take the plain name, and replace the curve of fold 0.
+    fn earlier_name(
+        &mut self,
+        directory: &str,
+        Scalar { tag, step, .. }: &Scalar,
+    ) -> Option<String> {
+        let Self {
+            earlier, restored, ..
+        } = &*self;
+        if earlier.is_empty() {
+            return None;
+        }
+        let curve = (directory.to_owned(), tag.clone());
+        if let Some(known) = self.continued.get(&curve) {
+            return known.clone();
+        }
+        let starts = directory.match_indices('/').map(|(at, _)| at + 1);
+        let mut names = [0]
+            .into_iter()
+            .chain(starts)
+            .map(|at| format!("{}/{tag}", &directory[at..]));
+        let named = names.find_map(|name| {
+            let key = without_version(&name);
+            let same = earlier.iter().find(|known| without_version(known) == key);
+            let follows = |known: &String| is_later_sibling(&key, &without_version(known));
+            same.cloned()
+                .or(earlier.iter().any(follows).then_some(name))
+        });
+        // Only the plain name exists so far. A sibling that goes on with later steps is the same curve.
+        let name = named.or_else(|| {
+            let key = |directory: &str, tag: &str| without_version(&format!("{directory}/{tag}"));
+            let own = key(directory, tag);
+            let mut curves = restored
+                .iter()
+                .filter(|((known, _), first)| known == tag && step <= *first);
+            let ((_, owner), _) =
+                curves.find(|((_, known), _)| is_later_sibling(&own, &key(known, tag)))?;
+            Some(name_beside(owner, directory, tag))
+        });
+        self.continued.insert(curve, name.clone());
+        name
+    }
+
+    /// `None` if a logger of the other format reports the same curve.
+    pub(super) fn point(&mut self, path: &str, scalar: &Scalar) -> Option<MetricPoint> {
+        let directory = directory_of(path);
+        let run = directory.rsplit('/').next().unwrap_or_default();
+        let tag = &scalar.tag;
+        // `add_scalars("loss", {"train": …})` logs the tag `loss` in `loss_train`, or with tensorboardX in `loss/train`.
+        let flat = run.strip_prefix(&format!("{}_", tag.replace('/', "_")));
+        let series = flat.or_else(|| Path::new(directory).parent()?.ends_with(tag).then_some(run));
+        let mut name = match series {
+            Some(series) => format!("{tag}/{series}"),
+            None if SPLITS.contains(&run) && !tag.starts_with(run) => format!("{run}/{tag}"),
+            None => tag.clone(),
+        };
+        if let Some(earlier) = self
+            .earlier_name(directory, scalar)
+            .filter(|earlier| *earlier != name)
+        {
+            name = earlier;
+        } else if self.owners.len() < MAX_FILES {
+            let (owner, from_events) = self
+                .owners
+                .entry(name.clone())
+                .or_insert_with(|| (directory.to_owned(), is_event_file(path)));
+            if *from_events != is_event_file(path) {
+                return None;
+            }
+            if owner != directory {
+                name = name_beside(owner, directory, tag);
+            }
+        }
+        Some(MetricPoint {
+            name,
+            step: scalar.step,
+            value_bits: scalar.value.to_bits(),
+        })
+    }
+}
+
+/// The tag, below the part of `directory` that differs from `owner`.
+fn name_beside(owner: &str, directory: &str, tag: &str) -> String {
+    let pairs = owner.split('/').zip(directory.split('/'));
+    let common = pairs.take_while(|(a, b)| a == b).count();
+    let own: Vec<&str> = directory.split('/').skip(common).chain([tag]).collect();
+    own.join("/")
+}
+
+/// Lightning logs each attempt into a new `version_N`.
+fn without_version(name: &str) -> String {
+    let parts = name.split('/').map(|part| {
+        if part.starts_with("version_") {
+            "version"
+        } else {
+            part
+        }
+    });
+    parts.collect::<Vec<_>>().join("/")
+}
+
+/// Whether two names differ only in a small number, as `fold2/loss` and `fold1/loss` do. Times have more digits.
+fn is_later_sibling(name: &str, other: &str) -> bool {
+    let split = |name: &str| name.chars().partition::<String, _>(char::is_ascii_digit);
+    let ((number, words), (other_number, other_words)) = (split(name), split(other));
+    let has_same_tag = name.rsplit('/').next() == other.rsplit('/').next();
+    has_same_tag
+        && words == other_words
+        && number.len() < 6
+        && (number.len(), number) > (other_number.len(), other_number)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn curves_of_different_directories_get_different_names() {
+        let mut names = Names::default();
+        let scalar = Scalar {
+            tag: "loss".to_owned(),
+            step: 0,
+            value: 0.0,
+        };
+        for (path, name) in [
+            ("runs/today/fold0/x.tfevents", Some("loss")),
+            ("runs/today/fold1/x.tfevents", Some("fold1/loss")),
+            ("runs/today/loss_a/x.tfevents", Some("loss/a")),
+            ("runs/today/loss/b/x.tfevents", Some("loss/b")),
+            ("logs/validation/x.tfevents", Some("validation/loss")),
+            ("csv/metrics.csv", None),
+        ] {
+            assert_eq!(
+                names
+                    .point(path, &scalar)
+                    .map(|point| point.name)
+                    .as_deref(),
+                name
+            );
+        }
+    }
+
+    #[test]
+    fn a_resumed_attempt_takes_the_plain_name_only_to_continue_its_curve() {
+        let scalar = |step| Scalar {
+            tag: "loss".to_owned(),
+            step,
+            value: 0.0,
+        };
+        for (before, after, step, name) in [
+            ("fold0", "fold1", 0, "fold1/loss"),
+            ("fold0", "fold0", 0, "loss"),
+            ("PPO_1", "PPO_2", 500, "loss"),
+            ("version_0", "version_1", 0, "loss"),
+        ] {
+            let mut names = Names::new(["loss".to_owned()].into());
+            names.note_restored(&format!("runs/{before}/a.tfevents"), &scalar(0));
+            let point = names.point(&format!("runs/{after}/b.tfevents"), &scalar(step));
+            assert_eq!(point.unwrap().name, name);
+        }
+    }
+}
