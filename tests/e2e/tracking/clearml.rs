@@ -55,6 +55,12 @@ fn the_status_of_a_task_decides_what_may_change() {
         ("tasks.publish", json!({}), None),
         ("events.add", point(0.99), None),
         (
+            "events.add",
+            json!({"type": "log", "msg": "approved", "allow_locked": true}),
+            None,
+        ),
+        ("events.add", point(0.99), None),
+        (
             "tasks.delete_hyper_params",
             parameter("Args", true),
             Some(110),

@@ -97,13 +97,14 @@ impl Handle {
         }))
     }
 
+    /// Whether it has a journal here with a writer that needs no further checks.
     pub(crate) fn has_journal(&self, id: Id) -> bool {
         let journal = lock(&self.inner.records.journals.open).get(&id).cloned();
         journal.is_some_and(|journal| {
             journal
                 .writing
                 .try_lock()
-                .is_ok_and(|writing| !writing.allowed.is_empty())
+                .is_ok_and(|writing| !writing.known.is_empty())
         })
     }
 

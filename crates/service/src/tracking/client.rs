@@ -210,7 +210,7 @@ impl Tracker {
         }
     }
 
-    /// Whether this node has accepted events of the entity lately, so that it exists and is not archived.
+    /// Whether this node has accepted events of the entity lately, so that it exists, is not archived and has not ended.
     #[must_use]
     pub fn is_receiving(&self, id: Id) -> bool {
         self.handle.has_journal(id)

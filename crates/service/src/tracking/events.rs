@@ -64,7 +64,7 @@ impl Tracker {
             None if run.attributes.contains_key(Entity::EDITED) => {
                 return self.audit_replacements(id, events).await.map(|()| None);
             }
-            None => return Ok(Some(false)),
+            None => return Ok((!run.status.is_final()).then_some(false)),
         };
         // A job's console is the one that muster recorded, so nobody sees what a client adds.
         let has_results = events

@@ -4,7 +4,7 @@
 
 mod read;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use md5::{Digest as _, Md5};
 use serde_json::{Value, json};
@@ -64,8 +64,8 @@ pub(crate) fn last_metrics(entity: &Entity) -> Value {
     metrics
 }
 
-/// The task or model of an event, and the event unless it is of a type that is not stored.
-pub(crate) fn parse(line: &str) -> Option<(Id, Event)> {
+/// The task or model of an event, whether that may be published, and the event unless it is of a type that is not stored.
+pub(crate) fn parse(line: &str) -> Option<(Id, bool, Event)> {
     let parse = |line: &str| service::parse_json(line.as_bytes()).into_iter().next();
     // Python writes these numbers as bare words, which JSON does not have.
     let quote = |line: String, word| {
@@ -109,8 +109,11 @@ pub(crate) fn parse(line: &str) -> Option<(Id, Event)> {
         "training_debug_image" => Event::Image(figure("url")),
         _ => return None,
     };
-    Some((text("task").parse().into_iter().next()?, parsed))
-        .filter(|(_, event)| event.check().is_ok())
+    let id = text("task").parse().into_iter().next()?;
+    parsed
+        .check()
+        .is_ok()
+        .then(|| (id, event["allow_locked"] == true, parsed))
 }
 
 /// One bad event never fails the batch: the SDK would log the error, and send that log as the next batch.
@@ -118,27 +121,25 @@ pub(crate) async fn add(
     tracker: &Tracker,
     lines: impl Iterator<Item = &str>,
 ) -> Result<Value, Error> {
-    let mut by_task: BTreeMap<Id, Vec<Event>> = BTreeMap::new();
-    let (mut added, mut errors, mut unlocked) = (0, 0, BTreeSet::new());
+    let mut by_task: BTreeMap<Id, Vec<(bool, Event)>> = BTreeMap::new();
+    let (mut added, mut errors) = (0, 0);
     for line in lines.filter(|line| !line.trim().is_empty()) {
         match parse(line) {
             // muster records a job's console itself, with its secrets masked.
-            Some((id, Event::Console(..))) if tracker.job() == Some(id) => added += 1,
-            Some((id, event)) => {
-                if line.contains("\"allow_locked\": true") || line.contains("\"allow_locked\":true")
-                {
-                    unlocked.insert(id);
-                }
-                by_task.entry(id).or_default().push(event);
+            Some((id, _, Event::Console(..))) if tracker.job() == Some(id) => added += 1,
+            Some((id, allow_locked, event)) => {
+                by_task.entry(id).or_default().push((allow_locked, event))
             }
             None => errors += 1,
         }
     }
-    for (id, mut events) in by_task {
-        if !unlocked.contains(&id) && is_locked(tracker, id).await? {
-            errors += events.len();
-            continue;
-        }
+    for (id, sent) in by_task {
+        let (count, is_locked) = (sent.len(), is_locked(tracker, id).await?);
+        let accepted = sent
+            .into_iter()
+            .filter(|(allow_locked, _)| *allow_locked || !is_locked);
+        let mut events: Vec<_> = accepted.map(|(_, event)| event).collect();
+        errors += count - events.len();
         keep_order(&mut events);
         match tracker.append(id, &events).await {
             Ok(()) => added += events.len(),

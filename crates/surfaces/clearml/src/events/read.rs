@@ -11,8 +11,9 @@ use super::{SINGLE_VALUE_STEP, add, number, title_and_series};
 use crate::Error;
 use crate::documents::{self, items, required, texts, time};
 
-/// Least events of a page. Each page reads all events of the task, so small pages would take quadratic time.
-const MIN_PAGE: usize = 50_000;
+/// Events of a page, whatever `batch_size` is. Each page reads all events of the task, so smaller ones would be slow, and each
+/// event takes about 2 KiB until it is sent.
+const PAGE: usize = 30_000;
 
 fn view(task: &str, event: &Event) -> Value {
     let (kind, at, mut view) = match event {
@@ -182,13 +183,8 @@ async fn page(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
             if repeated.get(name).and_then(|steps| steps.get(&sample.step)).is_some_and(|last| last != sample));
         is_of_type(event) && !is_replaced
     };
-    let (first, size) = (
-        count(input, "scroll_id").unwrap_or(0),
-        count(input, "batch_size")
-            .unwrap_or(0)
-            .clamp(MIN_PAGE, 2 * MIN_PAGE),
-    );
-    let mut places = first..first.saturating_add(size);
+    let first = count(input, "scroll_id").unwrap_or(0);
+    let mut places = first..first.saturating_add(PAGE);
     let is_descending = input["order"] == "desc";
     if is_descending {
         let mut total = 0_usize;
