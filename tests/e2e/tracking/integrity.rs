@@ -348,12 +348,17 @@ fn the_files_of_a_model_version_outlive_a_purge_and_cannot_be_replaced() {
         node.muster(&["model", "alias", "segmenter", "production", version])
             .success();
     }
-    let audit = node.muster(&["audit"]).success();
-    assert!(
-        audit.contains(r#"version of segmenter@production: "1" -> "2""#),
-        "{audit}"
-    );
+    node.muster(&["model", "alias", "segmenter", "first", "1"])
+        .success();
     node.muster(&["delete", &job]).success();
+    let audit = node.muster(&["audit"]).success();
+    for entry in [
+        ": segmenter/2",
+        r#"segmenter@production: "1" -> "2""#,
+        r#"segmenter@first: "1" -> "#,
+    ] {
+        assert!(audit.contains(entry), "{entry} in {audit}");
+    }
     assert!(
         !node
             .muster(&["--json", "model", "ls"])

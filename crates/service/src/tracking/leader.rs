@@ -11,6 +11,7 @@ use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::experiments::submit::key_reused;
 use crate::handle::Handle;
 use crate::rpc::call::ReadOptions;
+use crate::tracking::registry::version_name;
 use crate::tracking::review::Reviewed;
 
 impl Handle {
@@ -52,9 +53,12 @@ impl Handle {
             detail,
         } = match target {
             Target::New(kind) => Reviewed {
+                detail: match kind {
+                    Kind::ModelVersion if self.data_level() >= 9 => version_name(&edits),
+                    _ => String::new(),
+                },
                 edits,
                 audited: kind != Kind::Worker,
-                detail: String::new(),
             },
             Target::Any(id) | Target::Revision(id, _) => {
                 let before = self.before(id, Vec::new()).await?;

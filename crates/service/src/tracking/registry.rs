@@ -1,10 +1,13 @@
 //! The model registry: names, numbered versions and aliases.
 
 use ::tracking::query::{Field, Order, Query};
-use ::tracking::{Edit, Entity, File, Kind, Part, Section};
+use ::tracking::{Edit, Entity, File, Id, Kind, Part, Section};
 use api::{ModelVersionView, ModelView, OutputView, RegisterModelRequest};
+use state_machine::Target;
+use types::Author;
 
 use crate::error::{ErrorKind, ServiceError, invalid};
+use crate::handle::Handle;
 use crate::records::outputs::OutputOptions;
 use crate::tracking::client::Tracker;
 use crate::tracking::leader::unknown_entity;
@@ -23,6 +26,53 @@ pub fn aliases_of(model: &Entity, version: &Entity) -> Vec<String> {
         .attributes_under(ALIAS)
         .filter(|(_, number)| *number == version.attribute(VERSION));
     aliases.map(|(alias, _)| alias.to_owned()).collect()
+}
+
+/// `NAME/NUMBER` of the version that `edits` create.
+pub(super) fn version_name(edits: &[Edit]) -> String {
+    let part = |edit: &Edit| match edit {
+        Edit::Name(name) => Some(name.clone()),
+        Edit::Set(Section::Attribute, name, number) if name == VERSION => number.clone(),
+        _ => None,
+    };
+    Vec::from_iter(edits.iter().filter_map(part)).join("/")
+}
+
+impl Handle {
+    /// Removes, with audit entries, the aliases that point at any model versions among `ids`.
+    pub(crate) async fn remove_aliases_of(
+        &self,
+        author: &Author,
+        ids: Vec<Id>,
+    ) -> Result<(), ServiceError> {
+        let found = self.with_index(move |index, _| {
+            let mut aliases = Vec::new();
+            for &id in &ids {
+                let version = index.entity(id, &[Part::Attributes(VERSION.to_owned())])?;
+                let Some(version) = version.filter(|entity| entity.kind == Kind::ModelVersion)
+                else {
+                    continue;
+                };
+                let model = version
+                    .parent
+                    .map(|id| index.entity(id, &[Part::Attributes(ALIAS.to_owned())]));
+                if let Some(model) = model.transpose()?.flatten() {
+                    aliases.extend(
+                        aliases_of(&model, &version)
+                            .into_iter()
+                            .map(|alias| (model.id, alias)),
+                    );
+                }
+            }
+            Ok(aliases)
+        });
+        for (model, alias) in found.await? {
+            let removal = Edit::Set(Section::Attribute, format!("{ALIAS}{alias}"), None);
+            self.execute_change((author, None), Target::Any(model), vec![removal], None)
+                .await?;
+        }
+        Ok(())
+    }
 }
 
 #[expect(

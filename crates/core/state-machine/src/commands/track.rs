@@ -138,7 +138,11 @@ impl Track {
 
     fn audit_entry(&self, kind: Kind, id: Id) -> (Action, Message) {
         if matches!(self.target, Target::New(_)) {
-            return (Action::Created, messages::entity_created(&kind.noun(), &id));
+            let message = match self.detail.as_str() {
+                "" => messages::entity_created(&kind.noun(), &id),
+                detail => messages::entity_edited(&kind.noun(), &id, &detail),
+            };
+            return (Action::Created, message);
         }
         let subjects: BTreeSet<_> = self.edits.iter().filter_map(Edit::subject).collect();
         let subjects = match self.detail.as_str() {

@@ -85,6 +85,7 @@ impl Handle {
             .await
             .map_err(|error| blob_error(&error))?;
         self.copy_to_storage(&manifest, &[manifest]).await?;
+        self.remove_aliases_of(author, ids.clone()).await?;
         let erase = Erase {
             level: Requires,
             experiment: id,
