@@ -285,7 +285,11 @@ impl Listing<'_> {
             true => String::new(),
             false => format!("locked by {}, ", below(&above, LOCK)),
         };
-        let build = build_settings(settings(&workspace, uv_toml.as_deref()));
+        let settings = settings(&workspace, uv_toml.as_deref());
+        self.files
+            .warnings
+            .extend(locks::default_index_warning(&settings));
+        let build = build_settings(settings);
         if !build.is_empty() {
             self.files
                 .add_made(EnvironmentSpec::UV_SETTINGS, build.to_string());

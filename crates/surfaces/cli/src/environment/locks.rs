@@ -3,6 +3,7 @@
 use serde::Deserialize;
 
 use super::problem;
+use super::requirements::without_credentials;
 use crate::error::Error;
 
 /// Requirements out of a lock.
@@ -78,6 +79,24 @@ pub(super) fn indexes(settings: &toml::Table) -> Vec<String> {
         Some(format!("--{option} {url}\n"))
     };
     indexes.chain(lists).filter_map(line).collect()
+}
+
+/// A warning if a uv project replaces PyPI by an index that the node will not contact.
+pub(super) fn default_index_warning(settings: &toml::Table) -> Option<String> {
+    let indexes = settings.get("index").and_then(toml::Value::as_array);
+    let is_default = |index: &&toml::Value| {
+        index.get("default") == Some(&true.into()) && index.get("format") != Some(&"flat".into())
+    };
+    let default = indexes.into_iter().flatten().find(is_default);
+    let url = default
+        .map_or(settings.get("index-url"), |index| index.get("url"))?
+        .as_str()?;
+    (url.contains("://") && !url.contains("://pypi.org/")).then(|| {
+        format!(
+            "the node installs from its own index, not from the project's default {}: if that has other packages, declare it under [[tool.uv.index]] without `default`",
+            without_credentials(url).trim_end()
+        )
+    })
 }
 
 pub(super) fn extra_index(url: &str) -> String {
@@ -210,6 +229,23 @@ index = [{ url = 'https://c/flat', format = 'flat' }, { url = 'https://d', defau
             indexes(&settings(project, None)).concat(),
             "--find-links https://c/flat\n--extra-index-url https://b/simple\n--find-links https://a/links.html\n"
         );
+    }
+
+    #[test]
+    fn a_default_index_other_than_pypi_is_warned_about() {
+        let warning = |setting: &str| default_index_warning(&settings("", Some(setting)));
+        for setting in [
+            "index = [{ url = 'https://me:secret@own/simple', default = true }]",
+            "index-url = 'https://own/simple'",
+        ] {
+            let warning = warning(setting).unwrap();
+            assert!(
+                warning.contains("own/simple: ") && !warning.contains("secret"),
+                "{warning}"
+            );
+        }
+        assert_eq!(warning("index = [{ url = 'https://own/simple' }]"), None);
+        assert_eq!(warning("index-url = 'https://pypi.org/simple'"), None);
     }
 
     #[test]
