@@ -21,3 +21,17 @@ pub(crate) fn raise_open_files() {
         tracing::warn!(%error, "the limit of open files stays as it is");
     }
 }
+
+/// Makes glibc return large buffers to the system when they are freed.
+///
+/// By default it raises both thresholds to the size of the largest freed buffer. Each of its arenas, up to eight per core,
+/// would then keep the memory of a snapshot.
+#[cfg(target_env = "gnu")]
+#[expect(unsafe_code, reason = "mallopt has no safe wrapper")]
+pub(crate) fn release_large_buffers() {
+    const THRESHOLD_BYTES: libc::c_int = 2 << 20;
+    for threshold in [libc::M_MMAP_THRESHOLD, libc::M_TRIM_THRESHOLD] {
+        // SAFETY: it takes only integers, and the caller has started no other thread.
+        unsafe { libc::mallopt(threshold, THRESHOLD_BYTES) };
+    }
+}

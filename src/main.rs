@@ -107,6 +107,8 @@ fn main() -> ExitCode {
     }
     let matches = help::grouped(Arguments::command()).get_matches();
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    #[cfg(target_env = "gnu")]
+    limits::release_large_buffers();
     let runtime = match runtime() {
         Ok(runtime) => runtime,
         Err(error) => return fail(&error.into()),

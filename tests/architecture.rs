@@ -216,6 +216,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("comfy-table", &["cli"]),
     ("indicatif", &["cli"]),
     ("figment", &["muster"]),
+    ("libc", &["muster"]),
     // files of parameters
     ("granit-parser", &["cli"]),
     ("toml_edit", &["cli"]),
