@@ -15,7 +15,9 @@ use crate::offered::offered;
 use crate::{AttemptGpus, Config, Error, GpuDetail, GpuHealth, GpuLook, OwnTree};
 
 /// Ages at which silent GPUs get another warning; few, so that the text seldom changes.
-const AGES_S: [u64; 4] = [15, 60, 600, 3_600];
+const AGES_S: [u64; 4] = [15, HUNG_AFTER_S, 600, 3_600];
+/// GPUs are withheld when the driver has been silent for this long.
+const HUNG_AFTER_S: u64 = 60;
 /// The thread rests at least so many times as long as a sample took: a slow driver costs at most a twentieth of a core.
 const REST_FACTOR: u32 = 20;
 /// But no longer than this: rest is not to look like silence, nor figures to grow old.
@@ -141,6 +143,13 @@ impl Gpus {
         };
         sample.age = age;
         sample.warnings.extend(silent_for.and_then(silence));
+        if silent_for.is_some_and(|age| age.as_secs() >= HUNG_AFTER_S) {
+            // A new job would hang in its first CUDA call. Running jobs are left alone, because they do not depend on these reports.
+            sample
+                .reports
+                .iter_mut()
+                .for_each(|gpu| gpu.vram_total_bytes = 0);
+        }
         sample
     }
 
@@ -185,8 +194,13 @@ impl Gpus {
 /// The warning about figures of that age.
 fn silence(age: Duration) -> Option<String> {
     let age = AGES_S.iter().rev().find(|limit| age.as_secs() >= **limit)?;
+    let effect = if *age >= HUNG_AFTER_S {
+        "its GPUs take no new jobs"
+    } else {
+        "any GPU figures are old"
+    };
     Some(format!(
-        "the NVIDIA driver has not answered for over {age} s: the GPU figures are old; `nvidia-smi` and `dmesg` may show why"
+        "the NVIDIA driver has not answered for over {age} s: {effect}; `nvidia-smi` and `dmesg` may show why"
     ))
 }
 
@@ -427,5 +441,54 @@ mod tests {
             .collect();
         assert_eq!(texts.len(), AGES_S.len());
         assert!(silence(Duration::from_secs(59)).is_some_and(|text| text.contains("over 15 s")));
+    }
+
+    #[test]
+    fn the_gpus_of_a_driver_that_hangs_for_a_minute_take_no_new_jobs() {
+        let offered = |silent_s| {
+            let gpu = GpuReport {
+                vram_total_bytes: 80,
+                uuid: String::new(),
+                model: String::new(),
+                vram_used_bytes: 0,
+                vram_foreign_bytes: 0,
+                utilisation_percent: 0,
+                foreign_busy_percent: 0,
+                links: 0,
+                pcie_switch: None,
+                numa_node: None,
+            };
+            let latest = Latest {
+                sample: GpuSample {
+                    reports: vec![gpu],
+                    ..GpuSample::default()
+                },
+                asked: Asked::Answered(
+                    Instant::now()
+                        .checked_sub(Duration::from_secs(silent_s))
+                        .unwrap(),
+                ),
+                number: 1,
+            };
+            let shared = Arc::new(Shared {
+                latest: Mutex::new(latest),
+                versions: Mutex::default(),
+                trees: Mutex::new(Arc::from([])),
+                is_probe_requested: AtomicBool::new(false),
+            });
+            let sample = Gpus {
+                shared,
+                _stop: sync_channel(1).0,
+            }
+            .latest();
+            (
+                sample.reports[0].vram_total_bytes,
+                sample.warnings.concat().contains("take no new jobs"),
+            )
+        };
+        assert_eq!(
+            [offered(0), offered(HUNG_AFTER_S)],
+            [(80, false), (0, true)]
+        );
     }
 }
