@@ -236,6 +236,28 @@ fn packages_are_built_once_and_the_next_experiment_finds_them() {
 }
 
 #[test]
+fn a_login_shell_keeps_the_environment() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    index.offer("tiny", "1.0");
+    let a = index.told(lab.machine("a"));
+    a.up(&["--new"]);
+    let code = project(&lab, "code", "tiny==1.0\n");
+    let line = [
+        "run",
+        "-f",
+        "--source",
+        code.to_str().unwrap(),
+        "--",
+        "bash",
+        "-lc",
+        "python3 show.py",
+    ];
+    let printed = a.muster(&line).success();
+    assert!(printed.contains("1.0 /"), "{printed}");
+}
+
+#[test]
 fn two_that_need_the_same_at_once_build_once_and_both_see_it() {
     let lab = Lab::new();
     let index = Index::new(&lab);

@@ -119,6 +119,10 @@ fn a_display_card_is_never_given_to_a_job() {
     wait_offered(&node, 4);
     assert_ne!(gpus_given(&node, &["--gpus", "1"]), [3]);
     assert_eq!(gpus_given(&node, &["--gpus", "4"]), [0, 1, 2, 4]);
+    assert_eq!(
+        gpus_given(&node, &["--gpus", "4", "--env", "CUDA_VISIBLE_DEVICES=3"]),
+        [4]
+    );
     let five = node.submit(&["--gpus", "5", "--", "true"]);
     let why = wait_explained(
         &node,

@@ -2,6 +2,7 @@
 
 pub mod archive;
 pub mod events;
+pub mod log_directory;
 pub mod metric_pattern;
 pub mod path_pattern;
 pub mod table;

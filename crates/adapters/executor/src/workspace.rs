@@ -9,4 +9,5 @@ pub(crate) mod layout;
 pub(crate) mod mount_point;
 pub(crate) mod outputs;
 pub(crate) mod start;
+pub(crate) mod submitted_log;
 pub(crate) mod tool_state;

@@ -89,7 +89,10 @@ impl RecordLines {
             .map(|pattern| Fields::of(pattern.fields(&line)));
         let mut found: Vec<Fields> = matched.filter(|fields| !fields.values.is_empty()).collect();
         if found.is_empty() {
-            found.extend(fields::metric_line(&line).or_else(|| fields::python_dict(&line)));
+            found = fields::metric_lines(&line);
+        }
+        if found.is_empty() {
+            found.extend(fields::python_dict(&line));
         }
         let is_odd = |fields: &Fields| fields.has_odd || fields.values.is_empty();
         let mut told = Vec::new();
@@ -156,6 +159,29 @@ mod tests {
                 ]
             );
         }
+    }
+
+    #[test]
+    fn lines_of_two_processes_that_run_together_keep_their_own_steps() {
+        let line = b"metric: train=1.5 step=1metric: eval=9.5 step=900\n";
+        let found = RecordLines::default().take(ConsoleStream::Stdout, line);
+        assert_eq!(found, [scalar("train", 1, 1.5), scalar("eval", 900, 9.5)]);
+    }
+
+    #[test]
+    fn a_step_is_read_as_programs_print_it_and_never_replaced_by_a_count() {
+        let lines = b"metric: a=1 step=1,000\nmetric: a=2 step=1e+06\nmetric: a=3 step=7.0/9\nmetric: a=4 step=8done\n";
+        let found = RecordLines::default().take(ConsoleStream::Stdout, lines);
+        let unread = Told::Unread("metric: a=4 step=8done".to_owned());
+        assert_eq!(
+            found,
+            [
+                scalar("a", 1_000, 1.0),
+                scalar("a", 1_000_000, 2.0),
+                scalar("a", 7, 3.0),
+                unread
+            ]
+        );
     }
 
     #[test]

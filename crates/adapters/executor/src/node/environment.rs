@@ -8,7 +8,7 @@ use types::{GpuShare, HostMount};
 
 use super::build::Packages;
 use crate::os::accounts::open_path;
-use crate::os::python;
+use crate::os::{login_shell, python};
 use crate::sandbox::gpu_devices;
 use crate::sandbox::protection::Confinement;
 use crate::workspace::start::StartAttempt;
@@ -125,10 +125,16 @@ pub(super) fn variables(
     variables.push(own("OMP_NUM_THREADS", threads.to_string()));
     if let Some(packages) = packages {
         packages.add_to(&mut variables);
+        variables.extend(login_shell::variables(Path::new(temporary), &variables));
     }
-    variables.extend(gpu_variables(start, confinement));
+    let of_gpus = gpu_variables(start, confinement);
+    let mut given = wanted.spec.filled_variables();
+    if !wanted.spec.names_other_gpus(resources.gpus.len()) {
+        choose_among_own(&mut given, &of_gpus);
+    }
+    variables.extend(of_gpus);
     variables.extend(mps_variables(&resources.gpus, mps_directory));
-    variables.extend(wanted.spec.filled_variables());
+    variables.extend(given);
     variables.extend_from_slice(&start.variables);
     let token = &wanted.token;
     variables.push(own("MUSTER_EXPERIMENT_ID", token.experiment.to_string()));
@@ -170,6 +176,21 @@ fn gpu_variables(start: &StartAttempt, confinement: &Confinement) -> Vec<(String
         variables.push(own("PET_NPROC_PER_NODE", shares.len().to_string()));
     }
     variables
+}
+
+/// The numbers in a job's own `CUDA_VISIBLE_DEVICES` count its reserved GPUs, also where the machine's others are not hidden.
+fn choose_among_own(given: &mut [(String, String)], of_gpus: &[(String, String)]) {
+    let reserved = of_gpus.iter().filter(|(name, _)| name == VISIBLE_GPUS);
+    let reserved: Vec<&str> = reserved.flat_map(|(_, gpus)| gpus.split(',')).collect();
+    for (_, value) in given.iter_mut().filter(|(name, _)| name == VISIBLE_GPUS) {
+        let own = value
+            .split(',')
+            .map(|entry| match entry.trim().parse::<usize>() {
+                Ok(number) => reserved.get(number).copied().unwrap_or(entry),
+                Err(_) => entry,
+            });
+        *value = Vec::from_iter(own).join(",");
+    }
 }
 
 /// For a job that shares a GPU on a machine where MPS runs: through it, with its share of the GPU's threads.

@@ -6,6 +6,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _, lchown, symlink};
 use std::path::{Path, PathBuf};
 
+use formats::events::is_event_file;
 use types::SourceTree;
 
 use super::prepare::{PrepareError, confinement};
@@ -14,12 +15,13 @@ use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::environments::project::ProjectPaths;
 use crate::os::accounts::{Account, give, make_passable};
-use crate::os::{beneath, python};
+use crate::os::{beneath, login_shell, python};
 use crate::sandbox::protection::Confinement;
 use crate::workspace::layout::{LayoutError, lay_out};
 use crate::workspace::outputs::OUTSIDE;
 use crate::workspace::outputs::walk::{Seen, Walk};
 use crate::workspace::start::{StartAttempt, is_metric_file};
+use crate::workspace::submitted_log::content_key;
 use crate::workspace::{carry_over, checkpoints, data, mount_point, tool_state};
 
 /// A working tree that is ready, except for the installation of the project.
@@ -122,6 +124,7 @@ fn hand_over(
     python::lay_out(&directory.temporary())?;
     if start.environment.is_some() {
         std::fs::create_dir(project_prefix(directory))?;
+        login_shell::lay_out(&directory.temporary())?;
     }
     let account = confinement.account.as_ref();
     let cache = match has_home(shared, confinement) {
@@ -218,6 +221,9 @@ impl Workspace {
         let visit = |path: &str, seen| match seen {
             Seen::Entry(found) if !restored.contains(path) => {
                 plan.baseline.insert(found.fingerprint(path));
+                if is_metric_file(path) && !is_event_file(path) {
+                    plan.baseline.insert(content_key(&directory.work(), path));
+                }
             }
             Seen::Entry(_) if is_metric_file(path) => {
                 plan.restored_logs.insert(path.to_owned());

@@ -1,5 +1,6 @@
 //! Selects the outputs of an attempt in its working tree, within the limits.
 
+pub(crate) mod checkout;
 mod priority;
 pub(crate) mod walk;
 
@@ -147,10 +148,14 @@ impl Selection {
         plan: &WorkspacePlan,
     ) -> io::Result<()> {
         let renamed = |path: &str| output_path(below, path);
+        let checkout = checkout::fingerprints(work).unwrap_or_default();
         let visit = |path: &str, seen: Seen| {
             let is_result = match &seen {
                 Seen::Entry(found) => {
-                    path != below && !plan.baseline.contains(&found.fingerprint(path))
+                    let fingerprint = found.fingerprint(path);
+                    path != below
+                        && !plan.baseline.contains(&fingerprint)
+                        && !checkout.contains(&fingerprint)
                 }
                 Seen::Special => false,
                 Seen::Unreadable(_) => true,

@@ -16,24 +16,38 @@ pub(super) struct Fields {
 
 impl Fields {
     pub(super) fn of<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
-        let mut fields = Self::default();
+        let (mut fields, mut has_bad_step) = (Self::default(), false);
         for (name, text) in pairs {
             let text = bare(text);
             if name == STEP {
-                // `3`, `3.0` or `3/100`. Without a step the lines are counted.
-                fields.step = text
-                    .split(['/', '.'])
-                    .next()
-                    .and_then(|step| step.parse().ok());
-                fields.has_odd |= fields.step.is_none();
+                fields.step = step_of(text);
+                has_bad_step = fields.step.is_none();
             } else if let Ok(value) = text.parse() {
                 fields.values.push((name.to_owned(), value));
             } else {
                 fields.has_odd = true;
             }
         }
+        if has_bad_step {
+            // Only lines that name no step are counted: these values would land at another one.
+            fields.values.clear();
+        }
         fields
     }
+}
+
+/// `3`, `3.0`, `3/100`, `1,000` or `1e+06`.
+fn step_of(text: &str) -> Option<i64> {
+    let text = text.split('/').next()?.replace([',', '_'], "");
+    text.parse()
+        .or_else(|_| {
+            text.parse::<f64>()
+                .map(f64::trunc)
+                .unwrap_or(f64::NAN)
+                .to_string()
+                .parse()
+        })
+        .ok()
 }
 
 /// Strips quotes, punctuation and wrappers such as `tensor(0.5)` or `np.float64(0.5)`.
@@ -45,15 +59,20 @@ fn bare(text: &str) -> &str {
     text.trim_matches([' ', '\'', '"', ',', ';', ')', '%'])
 }
 
-/// The words after `metric:`, which may follow a logging prefix or a progress bar.
-pub(super) fn metric_line(line: &str) -> Option<Fields> {
-    let starts_word =
-        |(at, _): &(usize, &str)| !line[..*at].ends_with(|c: char| c.is_alphanumeric() || c == '_');
-    let (at, _) = line.match_indices(PREFIX).find(starts_word)?;
-    let words = line[at + PREFIX.len()..].split_ascii_whitespace();
-    Some(Fields::of(
-        words.map(|word| word.split_once('=').unwrap_or((word, ""))),
-    ))
+/// The words after each `metric:`, which may follow a logging prefix, a progress bar, or another process's unfinished line.
+pub(super) fn metric_lines(line: &str) -> Vec<Fields> {
+    let mut starts = Vec::new();
+    for (at, _) in line.match_indices(PREFIX) {
+        let before = line[..at].chars().next_back().unwrap_or(' ');
+        let follows_value = before.is_ascii_digit() && !starts.is_empty();
+        starts.extend((follows_value || !before.is_alphanumeric() && before != '_').then_some(at));
+    }
+    let ends = starts.iter().skip(1).copied().chain([line.len()]);
+    let fields = |(start, end): (&usize, usize)| {
+        let words = line[start + PREFIX.len()..end].split_ascii_whitespace();
+        Fields::of(words.map(|word| word.split_once('=').unwrap_or((word, ""))))
+    };
+    starts.iter().zip(ends).map(fields).collect()
 }
 
 /// A dict as the Hugging Face Trainer prints it: `{'loss': '2.31', 'epoch': 0.5}`. Printed settings have no loss, step or

@@ -18,9 +18,11 @@ use self::csv_log::CsvLog;
 use self::names::Names;
 use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath;
+use crate::workspace::outputs::checkout;
 use crate::workspace::outputs::walk::{Seen, Walk};
 use crate::workspace::outputs::{LeftKind, output_path};
 use crate::workspace::start::is_metric_file;
+use crate::workspace::submitted_log;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Scanning a large tree takes at most one part in so many of the time.
@@ -102,11 +104,22 @@ impl Follower {
         for path in std::mem::take(&mut self.plan.restored_logs) {
             self.read(&path, None);
         }
-        let mut pause = INTERVAL;
+        let (mut pause, mut has_checkout) = (INTERVAL, false);
         loop {
             let is_last = ended.recv_timeout(pause) != Err(RecvTimeoutError::Timeout);
             let started = Instant::now();
-            let changed = self.changed_files();
+            let mut changed = self.changed_files();
+            // After the walk, so that the list covers every checked-out file that the walk saw.
+            if !changed.is_empty() && !has_checkout {
+                match checkout::fingerprints(&self.work) {
+                    Some(code) => {
+                        has_checkout = !code.is_empty();
+                        changed.retain(|(_, _, fingerprint)| !code.contains(fingerprint));
+                        self.plan.baseline.extend(code);
+                    }
+                    None => changed.clear(),
+                }
+            }
             pause = INTERVAL.max(started.elapsed() * IDLE_FACTOR);
             for (_, path, fingerprint) in changed {
                 self.read(&path, Some(fingerprint));
@@ -172,7 +185,12 @@ impl Follower {
         }
         let mut reader = known.unwrap_or_else(|| match is_event_file(path) {
             true => Reader::Events(EventReader::default()),
-            false => Reader::Csv(CsvLog::default()),
+            false => Reader::Csv(
+                submitted_log::find(&self.work, path, &self.plan.baseline)
+                    .map_or_else(CsvLog::default, |(bytes, length)| {
+                        CsvLog::after_submitted(&bytes, length)
+                    }),
+            ),
         });
         loop {
             let batch = beneath::open((&self.work, ""), path).and_then(|file| match &mut reader {

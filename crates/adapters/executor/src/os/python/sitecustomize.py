@@ -60,5 +60,13 @@ class _ClearmlText:
         return spec
 
 
+def _write_whole_lines():
+    """Unbuffered, `print` writes a line and its end separately, so the lines of several processes run into each other."""
+    for stream in (sys.stdout, sys.stderr):
+        if getattr(stream, "write_through", False) and hasattr(stream, "reconfigure"):
+            stream.reconfigure(line_buffering=True, write_through=False)
+
+
+_write_whole_lines()
 sys.meta_path.insert(0, _ClearmlText())
 _step_aside()

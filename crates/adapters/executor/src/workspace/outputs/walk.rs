@@ -31,7 +31,7 @@ const CACHE_MARKERS: [&str; 3] = ["pyvenv.cfg", "conda-meta", "CACHEDIR.TAG"];
 pub(crate) struct Found {
     pub(crate) kind: LeftKind,
     pub(crate) modified_ns: i128,
-    inode: u64,
+    pub(super) inode: u64,
 }
 
 impl Found {

@@ -1,6 +1,6 @@
 //! A growing CSV file with a `step` column. Lightning rewrites the whole file when it adds a column.
 
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 use std::io::{self, BufRead as _, BufReader, Read, Seek, SeekFrom};
 
 use formats::events::Scalar;
@@ -14,7 +14,7 @@ const RESCAN_BYTES: u64 = 1 << 20;
 const BUFFER_BYTES: u64 = 4_096;
 
 /// How far a file was read.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct CsvLog {
     header: String,
     offset: u64,
@@ -22,6 +22,8 @@ pub(super) struct CsvLog {
     rows: usize,
     /// The hash of each row that was reported; none if that was before the file gained a column.
     reported: Vec<Option<u64>>,
+    /// For the rows within [`RESCAN_BYTES`], the hash of each value that was reported.
+    cells: Vec<Vec<u64>>,
     /// The last call stopped at its limit.
     is_paused: bool,
     /// The job has ended, so a last row needs no line break.
@@ -31,6 +33,26 @@ pub(super) struct CsvLog {
 }
 
 impl CsvLog {
+    /// A reader that is past the first `length` bytes, which came with the code, if the job has appended steps that start over. If
+    /// its steps go on, it resumed that curve or wrote the same rows again, and they all count.
+    pub(super) fn after_submitted(bytes: &[u8], length: usize) -> Self {
+        let read = |log: &mut Self, bytes: &[u8]| {
+            log.read(io::Cursor::new(bytes), usize::MAX)
+                .unwrap_or_default()
+        };
+        let mut log = Self::default();
+        let last = read(&mut log, &bytes[..length])
+            .last()
+            .map(|scalar| scalar.step);
+        let next = read(&mut log.clone(), bytes)
+            .first()
+            .map(|scalar| scalar.step);
+        match last.zip(next) {
+            Some((last, next)) if next <= last => log,
+            _ => Self::default(),
+        }
+    }
+
     /// Returns the values of the rows that were completed or rewritten since the last call, stopping after about `limit`.
     pub(super) fn read(
         &mut self,
@@ -49,6 +71,7 @@ impl CsvLog {
             self.reported.fill(None);
         } else if is_new {
             self.reported.clear();
+            self.cells.clear();
         }
         if is_new
             || size < self.offset
@@ -60,27 +83,46 @@ impl CsvLog {
         while scalars.len() < limit
             && let Some(line) = next_line(&mut file, self.is_complete && size % BUFFER_BYTES != 0)?
         {
-            let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(line.trim_end());
-            let is_reported = match self.reported.get_mut(self.rows) {
-                Some(known) => known.replace(hash).is_none_or(|known| known == hash),
+            let hash = hash_of(line.trim_end());
+            let known = match self.reported.get_mut(self.rows) {
+                Some(known) => Some(known.replace(hash)),
                 None => {
                     self.reported.push(Some(hash));
-                    false
+                    None
                 }
+            };
+            let is_reported = match known {
+                // The file gained a column, which only the cells can tell from the old ones.
+                Some(None) => self.rows >= self.cells.len(),
+                known => known == Some(Some(hash)),
             };
             if !is_reported {
                 let values = self.values(&line);
                 let has_steps =
                     || Table::parse(&self.header).is_ok_and(|table| table.column("step").is_some());
-                self.malformed +=
-                    usize::from(values.is_none() && !line.trim().is_empty() && has_steps());
-                scalars.extend(values.into_iter().flatten());
+                self.malformed += usize::from(
+                    values.is_none() && !line.trim().is_empty() && has_steps() && known.is_none(),
+                );
+                scalars.extend(self.changed_cells(values.unwrap_or_default()));
             }
             self.offset += line.len() as u64;
             self.rows += 1;
         }
         self.is_paused = scalars.len() >= limit;
         Ok(scalars)
+    }
+
+    /// The values of the current row that were not reported as they are.
+    fn changed_cells(&mut self, mut values: Vec<Scalar>) -> Vec<Scalar> {
+        let hash = |cell: &Scalar| hash_of((&cell.tag, cell.step, cell.value.to_bits()));
+        let hashes = values.iter().map(hash).collect();
+        if let Some(known) = self.cells.get_mut(self.rows) {
+            values.retain(|cell| !known.contains(&hash(cell)));
+            *known = hashes;
+        } else if self.rows == self.cells.len() && self.offset <= RESCAN_BYTES {
+            self.cells.push(hashes);
+        }
+        values
     }
 
     /// `None` for a row that is malformed or has no step.
@@ -113,6 +155,10 @@ impl CsvLog {
     }
 }
 
+fn hash_of(value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
+}
+
 fn next_line(file: &mut BufReader<impl Read>, may_lack_break: bool) -> io::Result<Option<String>> {
     let mut line = String::new();
     file.take(MAX_LINE_BYTES).read_line(&mut line)?;
@@ -128,6 +174,29 @@ mod tests {
         let text = "step;loss\n999;0,5\n1.199;0,25\n2.0;1\n";
         let scalars = CsvLog::default().read(io::Cursor::new(text), 100).unwrap();
         assert!(scalars.iter().map(|one| one.step).eq([999, 1_199, 2]));
+    }
+
+    #[test]
+    fn a_recomputed_or_added_column_repeats_no_other_column() {
+        let mut log = CsvLog::default();
+        let mut read = |text: &str| {
+            let scalars = log.read(io::Cursor::new(text), 100).unwrap();
+            Vec::from_iter(
+                scalars
+                    .iter()
+                    .map(|one| format!("{}@{}={}", one.tag, one.step, one.value)),
+            )
+            .join(" ")
+        };
+        assert_eq!(read("step,acc,rel\n0,1,1\n"), "acc@0=1 rel@0=1");
+        assert_eq!(
+            read("step,acc,rel\n0,1,0.5\n1,2,1\n"),
+            "rel@0=0.5 acc@1=2 rel@1=1"
+        );
+        assert_eq!(
+            read("step,acc,rel,rank\n0,1,0.5,2\n1,2,1,1\n"),
+            "rank@0=2 rank@1=1"
+        );
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use formats::events::{Scalar, is_event_file};
+use formats::log_directory::pattern_of;
 use types::MetricPoint;
 
 use super::{MAX_FILES, directory_of};
@@ -68,22 +69,35 @@ impl Names {
             .into_iter()
             .chain(starts)
             .map(|at| format!("{}/{tag}", &directory[at..]));
+        let is_claimed = |name: &String| {
+            self.continued
+                .values()
+                .flatten()
+                .any(|claimed| claimed == name)
+        };
         let named = names.find_map(|name| {
-            let key = without_version(&name);
-            let same = earlier.iter().find(|known| without_version(known) == key);
-            let follows = |known: &String| is_later_sibling(&key, &without_version(known));
-            same.cloned()
-                .or(earlier.iter().any(follows).then_some(name))
+            let key = pattern_of(&name);
+            let same = earlier
+                .get(&name)
+                .or_else(|| earlier.iter().rfind(|known| pattern_of(known) == key));
+            let follows = |known: &String| is_later_sibling(&key, &pattern_of(known));
+            match same {
+                Some(same) if !is_claimed(same) => Some(same.clone()),
+                Some(_) => Some(name),
+                None => earlier.iter().any(follows).then_some(name),
+            }
         });
-        // Only the plain name exists so far. A sibling that goes on with later steps is the same curve.
+        // Only the plain name exists so far. Another directory continues that curve only if it goes on with later steps.
         let name = named.or_else(|| {
-            let key = |directory: &str, tag: &str| without_version(&format!("{directory}/{tag}"));
-            let own = key(directory, tag);
-            let mut curves = restored
-                .iter()
-                .filter(|((known, _), first)| known == tag && step <= *first);
-            let ((_, owner), _) =
-                curves.find(|((_, known), _)| is_later_sibling(&own, &key(known, tag)))?;
+            let curves = restored.iter().filter(|((known, _), _)| known == tag);
+            let own = pattern_of(directory);
+            if curves
+                .clone()
+                .any(|((_, known), _)| pattern_of(known) == own)
+            {
+                return None;
+            }
+            let ((_, owner), _) = curves.clone().find(|(_, first)| step <= *first)?;
             Some(name_beside(owner, directory, tag))
         });
         self.continued.insert(curve, name.clone());
@@ -134,18 +148,6 @@ fn name_beside(owner: &str, directory: &str, tag: &str) -> String {
     let common = pairs.take_while(|(a, b)| a == b).count();
     let own: Vec<&str> = directory.split('/').skip(common).chain([tag]).collect();
     own.join("/")
-}
-
-/// Lightning logs each attempt into a new `version_N`.
-fn without_version(name: &str) -> String {
-    let parts = name.split('/').map(|part| {
-        if part.starts_with("version_") {
-            "version"
-        } else {
-            part
-        }
-    });
-    parts.collect::<Vec<_>>().join("/")
 }
 
 /// Whether two names differ only in a small number, as `fold2/loss` and `fold1/loss` do. Times have more digits.
@@ -201,11 +203,48 @@ mod tests {
             ("fold0", "fold0", 0, "loss"),
             ("PPO_1", "PPO_2", 500, "loss"),
             ("version_0", "version_1", 0, "loss"),
+            ("resnet", "vit", 0, "vit/loss"),
+            (
+                "Dec28_23-27-01_a_fold0",
+                "Dec28_23-29-11_b_fold0",
+                0,
+                "loss",
+            ),
+            (
+                "Dec28_23-27-01_a_fold0",
+                "Dec28_23-29-11_a_fold1",
+                0,
+                "Dec28_23-29-11_a_fold1/loss",
+            ),
+            (
+                "fold0_20261228-232701",
+                "fold1_20261228-232911",
+                0,
+                "fold1_20261228-232911/loss",
+            ),
+            ("2026-12-28/23-27-01", "2026-12-28/23-29-11", 0, "loss"),
         ] {
             let mut names = Names::new(["loss".to_owned()].into());
             names.note_restored(&format!("runs/{before}/a.tfevents"), &scalar(0));
             let point = names.point(&format!("runs/{after}/b.tfevents"), &scalar(step));
             assert_eq!(point.unwrap().name, name);
         }
+    }
+
+    #[test]
+    fn one_directory_at_most_continues_an_earlier_name() {
+        let mut names = Names::new(["loss", "version_1/loss"].map(str::to_owned).into());
+        let scalar = Scalar {
+            tag: "loss".to_owned(),
+            step: 5,
+            value: 0.0,
+        };
+        let given = ["version_2", "version_3"].map(|run| {
+            names
+                .point(&format!("{run}/a.tfevents"), &scalar)
+                .unwrap()
+                .name
+        });
+        assert_eq!(given, ["version_1/loss", "version_3/loss"]);
     }
 }

@@ -1,0 +1,44 @@
+//! The names that training scripts give to their log directories.
+
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+/// A path with `*` for what differs each time a script starts.
+#[must_use]
+pub fn pattern_of(path: &str) -> String {
+    static CHANGING: LazyLock<Regex> = LazyLock::new(|| {
+        let parts = [
+            // Lightning.
+            r"version_[0-9]+",
+            // The default of `SummaryWriter`: the time, the host, and then any comment.
+            r"[A-Z][a-z]{2}[0-9]{2}_[0-9-]{8}(_[^_/]+_)?",
+            // A date, a time of day, or both.
+            r"20[0-9]{2}[-_.]?[01][0-9][-_.]?[0-3][0-9]([-_T ]?[0-2][0-9]([-_:]?[0-5][0-9]){1,2}(\.[0-9]+)?)?",
+            r"[0-2][0-9][-:][0-5][0-9][-:][0-5][0-9]",
+            // Unix time.
+            r"1[0-9]{9,}(\.[0-9]+)?",
+        ];
+        Regex::new(&parts.join("|")).expect("a constant pattern")
+    });
+    CHANGING.replace_all(path, "*").into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_are_removed_and_settings_stay() {
+        for (path, pattern) in [
+            ("lightning_logs/version_12", "lightning_logs/*"),
+            ("runs/Dec28_23-27-01_gpu-3_fold0", "runs/*fold0"),
+            ("fold0_20261228-232701", "fold0_*"),
+            ("outputs/2026-12-28/23-27-01", "outputs/*/*"),
+            ("cartpole__1__1798444527", "cartpole__1__*"),
+            ("lr0.000001_layers_64_32_16", "lr0.000001_layers_64_32_16"),
+        ] {
+            assert_eq!(pattern_of(path), pattern);
+        }
+    }
+}
