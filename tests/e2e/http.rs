@@ -154,7 +154,7 @@ const fn change(
 const NO_HASH: &str = "0000000000000000000000000000000000000000000000000000000000000000";
 
 /// Every route that is not only read; the document says whether one is missing.
-const CHANGES: [Change; 58] = [
+const CHANGES: [Change; 59] = [
     change("POST", "/what-if", "", r#"{"since":"x"}"#, Role::Viewer),
     change("DELETE", "/experiments/{id}", "no-such", "", Role::Admin),
     change("POST", "/client-variables", "", "", Role::Viewer),
@@ -192,6 +192,13 @@ const CHANGES: [Change; 58] = [
         "/queues/{name}/resources",
         "no-such",
         r#"{"nodes":0}"#,
+        Role::Admin,
+    ),
+    change(
+        "POST",
+        "/queues/{name}/inputs",
+        "no-such",
+        r#"{"mounts":["relative"]}"#,
         Role::Admin,
     ),
     change(

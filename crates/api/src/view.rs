@@ -64,7 +64,8 @@ pub use plan::{
 };
 pub use request::{
     BlobHashes, CreateJoinTokenRequest, CreateQueueRequest, CreateUserTokenRequest, DataRequest,
-    EnvironmentView, MoveRequest, ResourcesView, SourceView, SubmitReply, TokenCreated, UploadView,
+    EnvironmentView, MoveRequest, ResourcesView, SourceView, SubmitReply, TaskInputs, TokenCreated,
+    UploadView,
 };
 pub use samples::{RequestedView, SamplesView, UsagePoint, UsageSummary};
 pub use scale::{

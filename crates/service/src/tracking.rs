@@ -5,7 +5,7 @@ pub(crate) mod client;
 mod credentials;
 mod editing;
 mod events;
-mod execution;
+pub(crate) mod execution;
 pub(crate) mod json;
 mod leader;
 pub mod registry;

@@ -1,5 +1,7 @@
 //! The real packages, from the virtual environment that `E2E_CLIENTS` names.
 
+mod remote;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};

@@ -39,11 +39,20 @@ run = os.environ["MUSTER_EXPERIMENT_ID"]
 for kind, *given in attempts[number - 1]:
     if kind == "start":
         run = mlflow("create", experiment_id="0", run_name=given[0])["run"]["info"]["run_id"]
+    elif kind == "resume":
+        found = mlflow("search", experiment_ids=["0"], filter=f"attributes.run_name = '{given[0]}'")
+        run = found["runs"][0]["info"]["run_id"]
     elif kind == "use":
         run = given[0]
     elif kind == "model":
         model = post("/api/2.0/mlflow/logged-models", {"experiment_id": "0", "name": "m"})["model"]["info"]["model_id"]
         post(f"/api/2.0/mlflow-artifacts/artifacts/0/models/{model}/artifacts/model.pt", time.time(), "PUT")
+    elif kind == "threshold":
+        post("/api/2.0/mlflow/logged-models", {"experiment_id": "0", "name": "m", "params": [{"key": "cut", "value": given[0]}]})
+    elif kind == "table":
+        listed = json.dumps([{"path": "t.json", "type": "table"}])
+        mlflow("set-tag", run_id=run, key="mlflow.loggedArtifacts", value=listed)
+        post(f"/api/2.0/mlflow-artifacts/artifacts/0/{run}/artifacts/t.json", given[0], "PUT")
     elif kind == "skops":
         with zipfile.ZipFile("model.skops", "w") as archive:
             archive.writestr(f"{time.time_ns()}.npy", given[0])

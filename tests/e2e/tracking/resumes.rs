@@ -5,7 +5,8 @@ use service::view::SeriesView;
 
 use super::integrity::finished_job;
 use super::media::listed;
-use crate::harness::Lab;
+use super::{Client, names, steps};
+use crate::harness::{Lab, read_lossy};
 
 #[test]
 fn each_fold_keeps_its_curve_when_a_resumed_attempt_starts_with_a_later_one() {
@@ -65,4 +66,100 @@ fn an_upload_that_a_later_attempt_replaces_stays_with_its_own_attempt() {
     let sample = |step: u32| format!(r#"image mask [{step},{step},"client"] {step}"#);
     assert_eq!(listed(&node, &id, &["mask"]), [1, 2, 3].map(sample));
     assert_eq!(listed(&node, &id, &["mask", "--attempt", "1"]), [sample(1)]);
+    let to = lab.path().join("samples");
+    node.muster(&["media", &id, "mask", "--to", to.to_str().unwrap()])
+        .success();
+    let saved =
+        ["0.png", "0-2.png", "0-3.png"].map(|name| read_lossy(&to.join("artifacts").join(name)));
+    assert_eq!(saved, ["1", "2", "3"]);
+    let asked = json!({"metrics": [{"task": id}], "iters": 10});
+    let shown = Client::of(&node).post("/v2.23/events.debug_images", &asked);
+    let shown = shown["data"]["metrics"][0]["iterations"]
+        .as_array()
+        .unwrap();
+    assert_eq!((shown.len(), &shown[0]["iter"]), (1, &json!(3)));
+}
+
+#[test]
+fn a_restarted_run_does_not_find_the_table_of_the_failed_attempt() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let start = json!(["start", "train"]);
+    let id = finished_job(
+        &node,
+        &[],
+        &json!([[start, ["table", 1]], [start, ["upload", "other", 2]]]),
+    );
+    let files = node.muster(&["get", &id, "--list"]).success();
+    assert!(!files.contains("t.json"), "{files}");
+    let earlier = [
+        "get",
+        &id,
+        "artifacts/t.json",
+        "--to",
+        "-",
+        "--attempt",
+        "1",
+    ];
+    assert_eq!(node.muster(&earlier).success(), "1");
+}
+
+#[test]
+fn rows_that_were_submitted_with_the_code_are_not_the_jobs() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let code = lab.path().join("code");
+    std::fs::create_dir(&code).unwrap();
+    std::fs::write(code.join("metrics.csv"), "step,loss\n0,900\n1,901\n").unwrap();
+    for (script, expected) in [
+        ("printf '0,1\\n' >> metrics.csv", &[0][..]),
+        (
+            "printf 'step,loss\\n0,900\\n1,901\\n2,902\\n' > metrics.csv",
+            &[0, 1, 2],
+        ),
+    ] {
+        let id = node.submit_code(&code, &["--", "sh", "-c", script]);
+        node.wait_end(&id);
+        assert_eq!(steps(&node, &id, "loss"), expected);
+    }
+}
+
+#[test]
+fn lines_that_several_processes_print_stay_whole() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "import os\nname = 'a' if os.fork() else 'b'\nfor step in range(3000): print('{\"step\":', step, f', \"{name}\": 1', '}')\nif name == 'a': os.wait()";
+    let id = node.submit(&["--", "python3", "-c", script]);
+    node.wait_end(&id);
+    for name in ["a", "b"] {
+        assert_eq!(steps(&node, &id, name).len(), 3_000);
+    }
+}
+
+#[test]
+fn a_child_run_that_a_later_attempt_resumes_loses_its_abandoned_steps() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let loss = |step: u32, value: u32| json!(["mlflow", "loss", step, value]);
+    let first = json!([
+        ["start", "cv"],
+        ["start", "fold"],
+        loss(0, 10),
+        loss(1, 11),
+        loss(2, 1),
+        loss(3, 13)
+    ]);
+    finished_job(
+        &node,
+        &[],
+        &json!([first, [["resume", "fold"], loss(2, 22), ["finish"]]]),
+    );
+    let values = |words: &[&str]| {
+        let series: SeriesView = node.ask(&[&["metrics", "fold", "loss"], words].concat());
+        Vec::from_iter(series.points.iter().map(|point| point.last.to_string())).join(" ")
+    };
+    assert_eq!(values(&[]), "10 11 22");
+    assert_eq!(values(&["--attempt", "1"]), "10 11 1 13");
+    let filter = "metrics.loss = 22 and metrics.loss.min = 10";
+    assert_eq!(names(&node, &["--all", "--where", filter]), ["fold"]);
 }

@@ -54,6 +54,12 @@ fn verify_compares_or_names_everything_that_a_job_logged() {
             "the same: parameter best",
         ),
         (
+            with(json!(["threshold", "1"])),
+            with(json!(["threshold", "2"])),
+            0,
+            "parameter cut of model 1",
+        ),
+        (
             trials(["1", "2"]),
             trials(["2", "1"]),
             0,

@@ -124,6 +124,12 @@ impl Index {
                     })?;
                 }
                 Part::Events => {
+                    entity.attributes.extend(self.section(
+                        id,
+                        ATTRIBUTES,
+                        Entity::CONTINUED_BY,
+                        text,
+                    )?);
                     let names =
                         "SELECT name FROM details WHERE id = ? AND section = ? ORDER BY number";
                     entity.segments =

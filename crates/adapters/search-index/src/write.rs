@@ -161,7 +161,7 @@ impl Index {
             let (writer, id) = (Writer(&transaction, run.ticket), key(run.id));
             let is_current = writer.run(
                 "UPDATE entities SET summarized_at = ?2, changed_at = iif(?3 AND changed_at < ?2, 0, changed_at)
-                 WHERE id = ?1 AND summarized_at < ?2 AND execution IS NOT NULL",
+                 WHERE id = ?1 AND summarized_at < ?2 AND (execution IS NOT NULL OR changed_at)",
                 (id, run.ticket.0, run.is_final),
             )? > 0;
             if is_current {
@@ -245,11 +245,21 @@ impl Writer<'_> {
                     Edit::Status(_) | Edit::Execution(_) | Edit::ClearEvents
                 )
         };
-        if change.edits.iter().any(outdates) {
+        let is_continued = |edit: &Edit| matches!(edit, Edit::Set(Section::Attribute, name, _) if name == Entity::CONTINUED_BY);
+        if change.edits.iter().any(is_continued) {
             self.run(
-                "UPDATE entities SET changed_at = iif(execution IS NULL, 0, ?2), summarized_at = iif(execution IS NULL, 0, summarized_at)
-                 WHERE id = ?1 AND (execution IS NOT NULL OR changed_at OR summarized_at)",
+                "UPDATE entities SET changed_at = ?2 WHERE id = ?1",
                 (id, self.1.0),
+            )?;
+        } else if change.edits.iter().any(outdates) {
+            // Only a run with attempts is summarized from its records.
+            self.run(
+                "UPDATE entities SET (changed_at, summarized_at) = (
+                     SELECT iif(has_attempts, ?2, 0), iif(has_attempts, summarized_at, 0) FROM (
+                         SELECT execution IS NOT NULL OR EXISTS (SELECT 1 FROM details WHERE id = ?1 AND section = ?3 AND name = ?4)
+                         AS has_attempts))
+                 WHERE id = ?1 AND (execution IS NOT NULL OR changed_at OR summarized_at)",
+                (id, self.1.0, ATTRIBUTES.1, Entity::CONTINUED_BY),
             )?;
         }
         Ok(())

@@ -27,6 +27,18 @@ pub struct ResourcesView {
     pub exclusive: bool,
 }
 
+/// What each ClearML task in a queue gets besides its resources.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct TaskInputs {
+    /// Variables, as name and value. Every user can read them.
+    pub variables: Vec<(String, String)>,
+    /// Secrets, which are looked up for the user who enqueues the task.
+    pub secrets: Vec<super::SecretRequest>,
+    /// Directories of the machine, as `/data` or `/data:ro`.
+    pub mounts: Vec<String>,
+}
+
 /// Where the code came from.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

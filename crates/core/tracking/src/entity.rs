@@ -301,6 +301,8 @@ impl Entity {
     pub const REQUEUES: &str = "requeues";
     /// Prefix of the attributes in which ClearML records the code and packages, each as JSON.
     pub const SCRIPT: &str = "clearml/script/";
+    /// Attribute: the packages that a ClearML task's job installed after its checkout, as lines of `name==version`.
+    pub const INSTALLED: &str = "installed";
     /// Attribute: what a change replaced, with the old and new values. The audit log shows it with that change's entry.
     pub const REPLACED: &str = "replaced";
     /// Attribute: present once a result was changed after the run's end.
@@ -309,6 +311,8 @@ impl Entity {
     pub const LOGGED_TO: &str = "logged_to/";
     /// Attribute: the job that created it.
     pub const CREATED_BY: &str = "created_by";
+    /// Attribute: the job that created it, once a later attempt of that job has logged to it. It is loaded with the events.
+    pub const CONTINUED_BY: &str = "continued_by";
     /// Attribute: why it has its status.
     pub const REASON: &str = "reason";
 

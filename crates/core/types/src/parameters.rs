@@ -87,7 +87,7 @@ fn is_name(text: &str) -> bool {
 /// The name that `text` begins with.
 fn name_at(text: &str) -> Option<&str> {
     let begins = text.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_');
-    let goes_on = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-');
+    let goes_on = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-' | '/');
     let end = text.find(|c| !goes_on(c)).unwrap_or(text.len());
     begins.then(|| &text[..end])
 }

@@ -1,5 +1,6 @@
 //! An experiment once more: with changes, or exactly as it was.
 
+use ::tracking::{Entity, Part};
 use api::{CloneRequest, DataRequest, RerunRequest, SubmitReply};
 use scheduler::{NODE_LABEL, wants_gpus};
 use state_machine::{Command, Experiment, Outcome, SubmitExperiment};
@@ -137,30 +138,25 @@ impl Handle {
         again: Again,
     ) -> Result<SubmitReply, ServiceError> {
         self.freshen(ReadOptions::default()).await?;
-        let original = self.find(id).await?;
-        let (spec, fail_if_impossible, mut warnings) = match again {
+        let (mut spec, fail_if_impossible, mut warnings) = match again {
             Again::Clone(changes) => {
                 let fail = changes.fail_if_impossible;
-                let preferred = self.preferred(&changes.prefer_nodes)?;
-                let goes_on = changes.from_checkpoint;
-                let data = self.resolve_data(&changes.data)?;
-                let after = self.resolve_prerequisites(&changes.after).await?;
-                let mut spec = cloned(&original.spec, original.id, *changes)?;
-                check_filled_paths(&spec, std::iter::empty())?;
-                if !after.is_empty() {
-                    *spec.after = after;
-                }
-                replace_data(&mut spec.data, data)?;
-                spec.begins_from = self.begins_from(&original, goes_on)?;
-                as_it_ran(&original, &mut spec);
-                if !preferred.is_empty() {
-                    spec.prefer_nodes = preferred;
-                }
-                let mut warnings = surprises(&spec);
-                warnings.extend(useless_parameters(&original.spec, &spec));
+                let original = self.find(id).await?;
+                let spec = self.clone_spec(&original, *changes).await?;
+                let warnings = self.clone_warnings(id, &original.spec, &spec).await?;
+                (spec, fail, warnings)
+            }
+            Again::Tracked(_, request) => {
+                let fail = request.fail_if_impossible;
+                let (mut spec, _) = self.spec_for(*request).await?;
+                spec.origin = Some(Origin::Clone(self.find_subject(id, Vec::new()).await?.id));
+                let warnings = self
+                    .clone_warnings(id, &ExperimentSpec::default(), &spec)
+                    .await?;
                 (spec, fail, warnings)
             }
             Again::Rerun(wish) => {
+                let original = self.find(id).await?;
                 let mut spec = self.rerun_spec(&original, wish.node.as_deref())?;
                 if wish.from_checkpoint {
                     spec.begins_from = self.begins_from(&original, true)?;
@@ -168,7 +164,6 @@ impl Handle {
                 (spec, wish.fail_if_impossible, Vec::new())
             }
         };
-        let mut spec = spec;
         warnings.extend(self.without_lost_pins(&mut spec).await);
         self.check_secrets(author, request_id, &spec).await?;
         let name = spec.name.clone();
@@ -186,6 +181,51 @@ impl Handle {
             learned: Vec::new(),
             warnings,
         })
+    }
+
+    async fn clone_spec(
+        &self,
+        original: &Experiment,
+        changes: CloneRequest,
+    ) -> Result<ExperimentSpec, ServiceError> {
+        let preferred = self.preferred(&changes.prefer_nodes)?;
+        let goes_on = changes.from_checkpoint;
+        let data = self.resolve_data(&changes.data)?;
+        let after = self.resolve_prerequisites(&changes.after).await?;
+        let mut spec = cloned(&original.spec, original.id, changes)?;
+        check_filled_paths(&spec, std::iter::empty())?;
+        if !after.is_empty() {
+            *spec.after = after;
+        }
+        replace_data(&mut spec.data, data)?;
+        spec.begins_from = self.begins_from(original, goes_on)?;
+        as_it_ran(original, &mut spec);
+        if !preferred.is_empty() {
+            spec.prefer_nodes = preferred;
+        }
+        Ok(spec)
+    }
+
+    async fn clone_warnings(
+        &self,
+        id: &str,
+        original: &ExperimentSpec,
+        clone: &ExperimentSpec,
+    ) -> Result<Vec<String>, ServiceError> {
+        let parts = vec![Part::Parameters, Part::Attributes(Entity::QUEUE.to_owned())];
+        let entity = self.find_subject(id, parts).await?.entity;
+        // The script of a ClearML task reads its parameters from the task.
+        let task = entity
+            .filter(|run| run.execution.is_none() || !run.attribute(Entity::QUEUE).is_empty());
+        let is_known = |name: &str| {
+            original.parameters.iter().any(|(known, _)| known == name)
+                || task.as_ref().is_some_and(|task| {
+                    task.parameters.contains_key(name) || name.starts_with("Hydra/")
+                })
+        };
+        let mut warnings = surprises(clone);
+        warnings.extend(useless_parameters(is_known, clone));
+        Ok(warnings)
     }
 
     /// Fetches the list of versions that it is to have; does without, and says so, if no machine that answers has it.

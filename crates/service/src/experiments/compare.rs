@@ -79,7 +79,7 @@ impl Handle {
             if let Some(entity) = entity {
                 add_tracked(&mut view, entity);
             }
-            match self.installed(experiment).await {
+            match self.installed((experiment.id, experiment)).await {
                 Ok(installed) => view.installed = installed,
                 Err(error) => tracing::debug!(%error, "list of packages not read"), // Its hash is among the facts.
             }

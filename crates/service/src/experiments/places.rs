@@ -46,11 +46,13 @@ fn unknown_places(spec: &ExperimentSpec) -> Vec<String> {
 }
 
 /// Parameters that a clone gives, of which neither the original nor the command knows.
-pub(crate) fn useless_parameters(original: &ExperimentSpec, clone: &ExperimentSpec) -> Vec<String> {
+pub(crate) fn useless_parameters(
+    known: impl Fn(&str) -> bool,
+    clone: &ExperimentSpec,
+) -> Vec<String> {
     let texts = clone.command.iter();
     let texts = texts.chain(clone.variables.iter().map(|(_, value)| value));
     let used: Vec<&str> = texts.flat_map(|text| parameter_places(text)).collect();
-    let known = |name: &String| original.parameters.iter().any(|(known, _)| known == name);
     let names = clone.parameters.iter().map(|(name, _)| name);
     let useless = names.filter(|name| !known(name) && !used.contains(&name.as_str()));
     let warning = |name: &String| {

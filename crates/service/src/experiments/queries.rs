@@ -27,7 +27,7 @@ use crate::views::experiment::{
     with_names,
 };
 use crate::views::overuse;
-use crate::views::tracking::{end_of, placeholder, reason_of};
+use crate::views::tracking::{end_of, placeholder, reason_of, recorded_changes, script_parts};
 
 impl Handle {
     /// Lists experiments.
@@ -195,6 +195,20 @@ impl Handle {
         if entity.execution.is_none() {
             body.submitted_by.clone_from(&entity.user);
             body.cause = end_of(&entity);
+        }
+        // A task that names only a branch learns its commit when it runs.
+        let unresolved = body
+            .source
+            .as_mut()
+            .filter(|source| source.revision.is_empty() && !source.remote.is_empty());
+        if let Some(source) = unresolved {
+            let task = self
+                .find_subject(&entity.id.to_string(), script_parts())
+                .await?
+                .entity;
+            if let Some(code) = task.as_ref().and_then(recorded_changes) {
+                source.revision = code.commit + if code.diff.is_empty() { "" } else { "+" };
+            }
         }
         body.executed_as = entity
             .execution

@@ -165,7 +165,10 @@ impl Handle {
         attempt: &Attempt,
     ) -> Result<VerifiedRun, ServiceError> {
         // Lost with its machine: then versions are not compared.
-        let installed = self.installed(experiment).await.unwrap_or_default();
+        let installed = self
+            .installed((experiment.id, experiment))
+            .await
+            .unwrap_or_default();
         let state = self.inner.consensus.state();
         let names = self.member_facts();
         let name = |node: &NodeId| {

@@ -10,8 +10,9 @@ use ::records::{
     AttemptSpan, Bounds, Bucket, Page, Plan, Point, Repeats, Stream, Survey, Timeline,
 };
 use ::tracking::{Entity, Id};
+use futures::future::BoxFuture;
 use state_machine::{Attempt, Experiment};
-use types::{Record, RecordBody, Source};
+use types::{Record, RecordBody, Role, Source};
 
 pub(super) use self::cache::SurveyCache;
 use self::cache::Surveyed;
@@ -20,6 +21,8 @@ use crate::error::{ErrorKind, ServiceError};
 use crate::handle::{Handle, lock};
 use crate::records::samples::find_attempt;
 use crate::replica::lookup::Subject;
+use crate::rpc::call::ReadOptions;
+use crate::rpc::caller::Caller;
 
 /// What to read of a run.
 #[derive(Clone, Copy, Debug, Default)]
@@ -67,6 +70,14 @@ fn timeline_of(experiment: Option<&Experiment>) -> Timeline {
 }
 
 impl Handle {
+    /// Boxed, because answering a request may read records and so come back here.
+    fn job_record<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Experiment, ServiceError>> {
+        Box::pin(async move {
+            self.record(&Caller::node(Role::Viewer), id, ReadOptions::default())
+                .await
+        })
+    }
+
     /// Opens a run whose entity was loaded with `Part::Events`.
     pub(crate) async fn open_subject(
         &self,
@@ -87,7 +98,13 @@ impl Handle {
         selection: Selection,
     ) -> Result<Run<'_>, ServiceError> {
         let experiment = experiment.filter(|one| !one.attempts.is_empty());
-        let attempt = experiment
+        // A child run has the attempts of the job that resumed it, but none of that job's own records.
+        let resumer = match entity.and_then(|entity| entity.attributes.get(Entity::CONTINUED_BY)) {
+            Some(job) if experiment.is_none() => Some(self.job_record(job).await?),
+            _ => None,
+        };
+        let with_attempts = experiment.or(resumer.as_ref());
+        let attempt = with_attempts
             .map(|one| find_attempt(one, selection.attempt))
             .transpose()?;
         let ranks = attempt.map_or(1, |attempt| attempt.numbered().count());
@@ -116,7 +133,7 @@ impl Handle {
             let mut run = Run {
                 handle: self,
                 id,
-                timeline: timeline_of(experiment),
+                timeline: timeline_of(with_attempts),
                 pieces: Vec::new(),
                 survey: Survey::default(),
                 plan: Plan::default(),

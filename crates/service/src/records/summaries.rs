@@ -1,4 +1,4 @@
-//! Brings the metrics in the search index up to date when a read needs them. Those of a run that muster executes come from its
+//! Brings the metrics in the search index up to date when a read needs them. Those of a run with attempts come from its
 //! records. For other runs, the log has the sealed points' summaries, and the open journals add theirs.
 
 use std::sync::Arc;
@@ -119,8 +119,9 @@ impl Handle {
                 let execution = entity.as_ref().and_then(|entity| entity.execution);
                 let experiment = execution
                     .map(|id| experiment_in(index, state, id))
-                    .transpose()?;
-                runs.extend(entity.zip(experiment));
+                    .transpose()?
+                    .flatten();
+                runs.extend(entity.map(|entity| (entity, experiment)));
             }
             Ok((index.ticket(), runs))
         });

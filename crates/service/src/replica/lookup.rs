@@ -78,7 +78,7 @@ impl Handle {
                 subject.id
             );
             let error = ServiceError::new(ErrorKind::NotFound, "not-scheduled", message);
-            error.hint("`muster show`, `logs`, `metrics`, `get` and `compare` work on it")
+            error.hint("`muster show`, `logs`, `metrics`, `get` and `compare` work on it, and `clone` if ClearML recorded its code")
         })
     }
 

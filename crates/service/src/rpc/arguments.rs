@@ -6,9 +6,11 @@ use api::{
     PauseScalingRequest, PricesRequest, PriorityRequest, ProviderCheckView, PutDataRequest,
     RemoveNodeRequest, RerunRequest, ReserveRequest, ScaleHistoryView, ScalePlanView,
     ScalePolicyView, ScaleToZeroRequest, ScaleView, SetSecretRequest, ShapeQueueRequest,
+    SubmitRequest,
 };
 use serde::{Deserialize, Serialize};
 use state_machine::{DataChange, PinnedRole};
+use types::codec::Requires;
 use types::{BackupHeader, NodeId, Role};
 
 use crate::rpc::call::ReadOptions;
@@ -18,6 +20,8 @@ use crate::rpc::call::ReadOptions;
 pub(crate) enum Again {
     Clone(Box<CloneRequest>),
     Rerun(RerunRequest),
+    /// The clone of a run that muster did not execute, as a whole submission.
+    Tracked(Requires<9>, Box<SubmitRequest>),
 }
 
 /// What a person can ask of groups.

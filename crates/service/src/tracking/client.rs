@@ -12,6 +12,7 @@ use crate::handle::{Handle, lock, now};
 use crate::records::outputs::OutputFile;
 use crate::records::points::Job;
 use crate::records::uploads::REPLACED_FILES;
+use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
 use crate::rpc::tracking::TrackingRequest;
 use crate::storage::blobs::blob_error;
@@ -255,6 +256,29 @@ impl Tracker {
         self.handle
             .append_frames(&self.caller, writer, id, frames)
             .await
+    }
+
+    /// Leaves these uploads to the earlier attempts, unless the caller has restored a checkpoint.
+    pub async fn restart_files(&self, id: Id, paths: &[String]) -> Result<(), ServiceError> {
+        let job = self
+            .handle
+            .record(&self.caller, &id.to_string(), ReadOptions::default())
+            .await?;
+        let Some(attempt) = job.attempts.last().filter(|last| last.restored.is_none()) else {
+            return Ok(());
+        };
+        for path in paths {
+            let files = self.files(id, path).await?;
+            if let Some((_, file)) = files.into_iter().find(|(known, _)| known == path) {
+                let kept = format!("{REPLACED_FILES}{}/{path}", attempt.token.attempt);
+                self.edit(
+                    id,
+                    vec![Edit::File(kept, Some(file)), Edit::File(path.clone(), None)],
+                )
+                .await?;
+            }
+        }
+        Ok(())
     }
 
     /// Keeps what a later attempt finds at `path` when it first uploads something else there.

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use ::records::journal;
 use ::records::{Axis, Bucket, Buckets, Page, Range};
-use ::tracking::events::Event;
+use ::tracking::events::{Event, Figure};
 use ::tracking::{Edit, Entity, Id, Kind, Part, Sample, Summary};
 use types::{AttemptToken, MetricPoint};
 
 use crate::error::{ServiceError, invalid};
+use crate::records::points::Job;
 use crate::records::run::{Run, Selection};
 use crate::rpc::call::ReadOptions;
 use crate::tracking::client::Tracker;
@@ -47,11 +48,13 @@ impl Tracker {
 
     /// Whether the caller is the job that executes the run; none if its next call must be checked again.
     async fn check_writer(&self, id: Id, events: &[Event]) -> Result<Option<bool>, ServiceError> {
-        let parts = vec![Part::Attributes(Entity::EDITED.to_owned())];
-        let Some(run) = self.handle.entity(id, parts).await? else {
+        let parts = [Entity::EDITED, Entity::CREATED_BY, Entity::CONTINUED_BY]
+            .map(|name| Part::Attributes(name.to_owned()));
+        let Some(run) = self.handle.entity(id, parts.into()).await? else {
             return Ok(None);
         };
         self.note_other_run(&run).await?;
+        self.note_resume(&run).await?;
         let is_over = match run.execution {
             Some(execution) if self.job() == Some(execution) => return Ok(Some(true)),
             Some(execution) => {
@@ -83,6 +86,37 @@ impl Tracker {
             self.edit(id, edits).await?;
         }
         Ok(None)
+    }
+
+    /// Notes that a later attempt logs to a run which an earlier one created, so that it replaces the steps that it repeats.
+    async fn note_resume(&self, run: &Entity) -> Result<(), ServiceError> {
+        let Some(job) = self
+            .job
+            .as_ref()
+            .map(Job::token)
+            .filter(|token| token.attempt > 1)
+        else {
+            return Ok(());
+        };
+        let id = job.experiment.to_string();
+        let is_unnoted = run.kind == Kind::Run
+            && run.execution.is_none()
+            && !run.attributes.contains_key(Entity::CONTINUED_BY);
+        if is_unnoted && run.attribute(Entity::CREATED_BY) == id {
+            let record = self
+                .handle
+                .record(&self.caller, &id, ReadOptions::default())
+                .await?;
+            if record
+                .attempts
+                .last()
+                .is_some_and(|last| run.created < last.placed_at)
+            {
+                self.edit(run.id, vec![Edit::attribute(Entity::CONTINUED_BY, id)])
+                    .await?;
+            }
+        }
+        Ok(())
     }
 
     /// A reopened run may go on with new steps. Figures, and points at steps that it has passed, may hide what it had.
@@ -191,12 +225,28 @@ impl Tracker {
         let (entity, run) = self.open(kind, text).await?;
         run.scan(|name, point| take(Event::Point(name.to_owned(), point.sample())))
             .await?;
-        run.scan_others(|_, record, counts| {
-            if counts && let Some(event) = journal::event_of(record.clone()) {
-                take(event);
-            }
-        })
+        // ClearML reuses the file names of its samples. Like its server, list only the sample that a file holds now.
+        let mut samples = BTreeMap::new();
+        run.scan_others(
+            |_, record, counts| match journal::event_of(record.clone()) {
+                Some(Event::Image(image)) if image.content.starts_with("muster-files:") => {
+                    let known: Option<&(Figure, bool)> = samples.get(&image.content);
+                    if known.is_none_or(|(known, _)| known.at <= image.at) {
+                        samples.insert(image.content.clone(), (image, counts));
+                    }
+                }
+                event => event.filter(|_| counts).into_iter().for_each(&mut take),
+            },
+        )
         .await?;
+        let mut samples: Vec<_> = samples
+            .into_values()
+            .filter(|(_, counts)| *counts)
+            .collect();
+        samples.sort_by_key(|(image, _)| image.at);
+        samples
+            .into_iter()
+            .for_each(|(image, _)| take(Event::Image(image)));
         Ok(entity)
     }
 

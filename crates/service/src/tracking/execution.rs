@@ -1,21 +1,45 @@
 //! Runs tracked tasks on the cluster's nodes.
 
 use ::tracking::{Edit, Entity, Id, Kind, Part};
-use api::{EnvironmentView, LogItem, ResourcesView, SourceView, SubmitRequest};
+use api::{
+    EnvironmentView, LogItem, ResourcesView, SourceView, SubmitReply, SubmitRequest, TaskInputs,
+};
 use bytes::Bytes;
 use futures::TryStreamExt as _;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use state_machine::Target;
-use types::{BlobHash, EnvironmentSpec, SourceTree, Timestamp, TreeEntry, TreeEntryKind, codec};
+use types::codec::Requires;
+use types::{
+    BlobHash, EnvironmentSpec, SourceTree, Timestamp, TreeEntry, TreeEntryKind, check_secret_uses,
+    codec,
+};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
+use crate::experiments::spec_request::spec_of;
 use crate::records::logs::LogOptions;
-use crate::rpc::call::ReadOptions;
+use crate::rpc::arguments::Again;
+use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
 use crate::storage::safe_trees::REPLICATION_PATIENCE;
 use crate::tracking::client::Tracker;
-use crate::tracking::leader::may_edit;
+use crate::tracking::leader::{may_edit, unknown_entity};
 
 /// Attribute of a queue: the resources of its tasks, as JSON.
 const RESOURCES: &str = "resources";
+/// The same for their variables, secrets and mounts.
+const INPUTS: &str = "inputs";
+
+/// The files of a task's job by path, and its environment.
+pub type TaskCode = (Vec<(String, Vec<u8>)>, EnvironmentSpec);
+
+fn with_inputs(request: SubmitRequest, inputs: TaskInputs) -> SubmitRequest {
+    SubmitRequest {
+        variables: inputs.variables,
+        secrets: inputs.secrets,
+        mounts: inputs.mounts,
+        ..request
+    }
+}
 
 #[expect(
     clippy::missing_errors_doc,
@@ -32,22 +56,9 @@ impl Tracker {
         Ok(queues.into_iter().map(|queue| queue.name).collect())
     }
 
-    /// What each task that a ClearML client puts into `queue` gets.
+    /// The resources of each task that a ClearML client puts into `queue`.
     pub async fn task_resources(&self, queue: &str) -> Result<ResourcesView, ServiceError> {
-        let entity = self
-            .named(
-                Kind::Queue,
-                queue,
-                vec![Part::Attributes(RESOURCES.to_owned())],
-            )
-            .await?;
-        match entity
-            .as_ref()
-            .and_then(|entity| entity.attributes.get(RESOURCES))
-        {
-            Some(text) => serde_json::from_str(text).map_err(|error| invalid(&error.to_string())),
-            None => Ok(ResourcesView::default()),
-        }
+        self.queue_setting(queue, RESOURCES).await
     }
 
     /// Sets [`Self::task_resources`]. Needs an administrator.
@@ -56,6 +67,71 @@ impl Tracker {
         queue: &str,
         resources: &ResourcesView,
     ) -> Result<(), ServiceError> {
+        let request = SubmitRequest {
+            resources: resources.clone(),
+            ..SubmitRequest::default()
+        };
+        self.set_queue_setting(queue, (RESOURCES, resources), request)
+            .await
+    }
+
+    /// The variables, secrets and mounts of each such task.
+    pub async fn task_inputs(&self, queue: &str) -> Result<TaskInputs, ServiceError> {
+        self.queue_setting(queue, INPUTS).await
+    }
+
+    /// Sets [`Self::task_inputs`]. Needs an administrator.
+    pub async fn set_task_inputs(
+        &self,
+        queue: &str,
+        inputs: &TaskInputs,
+    ) -> Result<(), ServiceError> {
+        let request = with_inputs(SubmitRequest::default(), inputs.clone());
+        self.set_queue_setting(queue, (INPUTS, inputs), request)
+            .await
+    }
+
+    /// Gives a task's job all that its queue provides.
+    pub async fn in_queue(
+        &self,
+        request: SubmitRequest,
+        queue: &str,
+    ) -> Result<SubmitRequest, ServiceError> {
+        Ok(SubmitRequest {
+            queue: self
+                .scheduler_queues()
+                .await?
+                .into_iter()
+                .find(|name| name == queue),
+            resources: self.task_resources(queue).await?,
+            ..with_inputs(request, self.task_inputs(queue).await?)
+        })
+    }
+
+    async fn queue_setting<T: DeserializeOwned + Default>(
+        &self,
+        queue: &str,
+        name: &str,
+    ) -> Result<T, ServiceError> {
+        let entity = self
+            .named(Kind::Queue, queue, vec![Part::Attributes(name.to_owned())])
+            .await?;
+        match entity
+            .as_ref()
+            .and_then(|entity| entity.attributes.get(name))
+        {
+            Some(text) => serde_json::from_str(text).map_err(|error| invalid(&error.to_string())),
+            None => Ok(T::default()),
+        }
+    }
+
+    /// `sample` is a submission with the setting, by which it is checked.
+    async fn set_queue_setting(
+        &self,
+        queue: &str,
+        (name, value): (&str, &(impl Serialize + Sync)),
+        sample: SubmitRequest,
+    ) -> Result<(), ServiceError> {
         if !self.is_admin() {
             return Err(ServiceError::new(
                 ErrorKind::Forbidden,
@@ -63,24 +139,78 @@ impl Tracker {
                 "only an administrator may do this",
             ));
         }
-        crate::experiments::spec_request::resources_of(resources.clone())?;
-        let text = serde_json::to_string(resources).map_err(|error| invalid(&error.to_string()))?;
+        let spec = spec_of(SubmitRequest {
+            command: vec!["true".to_owned()],
+            ..sample
+        })?;
+        check_secret_uses(&spec.sandbox.secrets, &spec.variables)
+            .map_err(|error| invalid(&error.to_string()))?;
+        let text = serde_json::to_string(value).map_err(|error| invalid(&error.to_string()))?;
         self.edit(
             self.ensure(Kind::Queue, queue).await?,
-            vec![Edit::attribute(RESOURCES, text)],
+            vec![Edit::attribute(name, text)],
         )
         .await
     }
 
-    /// Schedules `run` with these files as its code, and commits `edits` in the same log entry.
+    /// Schedules `run` with this code, and commits `edits` in the same log entry.
     pub async fn submit(
         &self,
         run: &Entity,
         mut request: SubmitRequest,
-        (mut files, environment): (Vec<(String, Vec<u8>)>, EnvironmentSpec),
+        code: TaskCode,
         edits: Vec<Edit>,
     ) -> Result<(), ServiceError> {
         may_edit(self.user(), self.caller.role, run, &edits)?;
+        self.store_code(&mut request, code).await?;
+        let target = Target::Revision(run.id, run.revision);
+        self.handle
+            .change(&self.caller, target, edits, Some(Box::new(request)))
+            .await
+            .map(drop)
+    }
+
+    /// The run with this id, id prefix or name, with its metadata.
+    pub async fn find_run(&self, text: &str) -> Result<Entity, ServiceError> {
+        let subject = self
+            .handle
+            .subject(&self.caller, text, Part::metadata(), ReadOptions::default())
+            .await?;
+        subject
+            .entity
+            .ok_or_else(|| unknown_entity(Kind::Run, text))
+    }
+
+    /// Submits a new experiment with this code, as a clone of a run that muster did not execute.
+    pub async fn submit_clone(
+        &self,
+        run: Id,
+        mut request: SubmitRequest,
+        code: TaskCode,
+        key: Option<&str>,
+    ) -> Result<SubmitReply, ServiceError> {
+        self.store_code(&mut request, code).await?;
+        let key = key.map(|key| format!("clone {run} {key}"));
+        let again = Again::Tracked(Requires, Box::new(request));
+        match self
+            .handle
+            .call(
+                &self.caller,
+                Request::Again(run.to_string(), again),
+                key.as_deref(),
+            )
+            .await?
+        {
+            Reply::Submit(reply) => Ok(reply),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    async fn store_code(
+        &self,
+        request: &mut SubmitRequest,
+        (mut files, environment): TaskCode,
+    ) -> Result<(), ServiceError> {
         files.sort();
         let entries = files.iter().map(|(path, content)| TreeEntry {
             path: path.clone(),
@@ -100,7 +230,7 @@ impl Tracker {
             tree: hash.to_string(),
             files: files.len() as u64,
             bytes: files.iter().map(|(_, content)| content.len() as u64).sum(),
-            ..request.source.unwrap_or_default()
+            ..request.source.take().unwrap_or_default()
         });
         request.environment = Some(EnvironmentView {
             spec: BlobHash::of(&environment).to_string(),
@@ -118,12 +248,7 @@ impl Tracker {
             )
             .await?;
         self.handle.secure_tree(hash, REPLICATION_PATIENCE).await?;
-        self.handle.secure_packages(&mut request).await?;
-        let target = Target::Revision(run.id, run.revision);
-        self.handle
-            .change(&self.caller, target, edits, Some(Box::new(request)))
-            .await
-            .map(drop)
+        self.handle.secure_packages(request).await
     }
 
     /// Stops the experiment that executes `run`, if it is live and is not the caller.
@@ -148,16 +273,17 @@ impl Tracker {
 
     /// The names of the parameters that a job was submitted with.
     pub async fn submitted_parameters(&self, job: Id) -> Result<Vec<String>, ServiceError> {
+        let parameters = self.submitted_values(job).await?;
+        Ok(parameters.into_iter().map(|(name, _)| name).collect())
+    }
+
+    /// The same with their values.
+    pub async fn submitted_values(&self, job: Id) -> Result<Vec<(String, String)>, ServiceError> {
         let job = self
             .handle
             .record(&self.caller, &job.to_string(), ReadOptions::default())
             .await?;
-        Ok(job
-            .spec
-            .parameters
-            .iter()
-            .map(|(name, _)| name.clone())
-            .collect())
+        Ok(job.spec.parameters.clone())
     }
 
     /// The last `lines` of the console of a run, each with its time.

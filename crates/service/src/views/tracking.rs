@@ -105,7 +105,9 @@ pub(crate) fn last_values(entity: &Entity) -> impl Iterator<Item = MetricView> {
 
 /// The parts that [`recorded_changes`] and [`recorded_packages`] need.
 pub(crate) fn script_parts() -> Vec<Part> {
-    vec![Part::Attributes(Entity::SCRIPT.to_owned())]
+    [Entity::SCRIPT, Entity::QUEUE]
+        .map(|name| Part::Attributes(name.to_owned()))
+        .into()
 }
 
 fn script_field(entity: &Entity, name: &str) -> Value {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ::tracking::{Entity, Id, Part};
 use api::InstalledView;
 use executor::{BookedGpu, Phase};
 use state_machine::{Attempt, Experiment};
@@ -115,13 +116,17 @@ impl Handle {
     /// No reachable member has the list.
     pub(crate) async fn installed(
         &self,
-        experiment: &Experiment,
+        (id, experiment): (Id, &Experiment),
     ) -> Result<Vec<(String, String)>, ServiceError> {
         let Some(list) = packages_of(experiment) else {
             return Ok(Vec::new());
         };
-        let text = self.list_of_packages(list).await?;
-        let text = String::from_utf8_lossy(&text);
+        let parts = vec![Part::Attributes(Entity::INSTALLED.to_owned())];
+        let task = self.entity(id, parts).await?;
+        let text = match task.and_then(|mut task| task.attributes.remove(Entity::INSTALLED)) {
+            Some(text) => text,
+            None => String::from_utf8_lossy(&self.list_of_packages(list).await?).into_owned(),
+        };
         let pairs = text.lines().filter_map(|line| line.split_once("=="));
         Ok(pairs
             .map(|(name, version)| (name.to_owned(), version.to_owned()))
@@ -140,7 +145,7 @@ impl Handle {
     ) -> Result<InstalledView, ServiceError> {
         let subject = self.subject(caller, id, script_parts(), read).await?;
         let packages = match &subject.experiment {
-            Some(experiment) => self.installed(experiment).await?,
+            Some(experiment) => self.installed((subject.id, experiment)).await?,
             None => subject
                 .entity
                 .as_ref()

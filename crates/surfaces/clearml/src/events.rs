@@ -29,7 +29,11 @@ fn metric_name(title: &str, series: &str) -> String {
 }
 
 fn title_and_series(name: &str) -> (&str, String) {
-    let (title, series) = name.rsplit_once('/').unwrap_or((name, name));
+    // The title `a` with the series `a` is the metric `a`, so another source's `a/a` must not be split.
+    let parts = name
+        .rsplit_once('/')
+        .filter(|(title, series)| title != series);
+    let (title, series) = parts.unwrap_or((name, name));
     (title, series.replace("%2F", "/"))
 }
 

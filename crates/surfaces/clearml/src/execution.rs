@@ -1,45 +1,94 @@
 //! Turns a task into a job. muster builds and caches the packages; `launch.py` checks out the code and starts the script.
 
-use api::{SourceView, SubmitRequest};
+use api::{CloneRequest, SourceView, SubmitReply, SubmitRequest};
 use serde_json::{Value, json};
+use service::{ErrorKind, ServiceError, TaskCode, Tracker};
 use tracking::Entity;
 use types::{
     EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, validate_tree_path,
 };
 
-use crate::Error;
 use crate::documents::{field, read_map, texts};
+use crate::queues;
 use crate::tasks::document::SCRIPT;
 
 const LAUNCHER: &str = include_str!("launch.py");
 const LAUNCHER_PATH: &str = ".muster-clearml/launch.py";
 const REQUIREMENTS_PATH: &str = "requirements.txt";
+/// Tells `launch.py` to install the repository's requirements, if it has any.
+const OPTIONAL_FILE: &str = "# -r requirements.txt";
 /// Longest name of a scheduled experiment.
 const MAX_NAME_BYTES: usize = 128;
+/// What the SDK records in place of a diff of more than 500 kB.
+const SKIPPED_DIFF: &str = "# WARNING! git diff too large to store";
 
-/// Files by path, and the environment.
-type Code = (Vec<(String, Vec<u8>)>, EnvironmentSpec);
+/// Submits a job that repeats a run which muster did not execute, with changes.
+///
+/// # Errors
+/// The run's code was not recorded, the changes are invalid, or the service refuses the submission.
+pub async fn clone_run(
+    tracker: &Tracker,
+    id: &str,
+    mut changes: CloneRequest,
+    key: Option<&str>,
+) -> Result<SubmitReply, ServiceError> {
+    let run = tracker.find_run(id).await?;
+    if run.attribute(Entity::CLIENT) == "mlflow" {
+        let commit = run.tags.get("mlflow.source.git.commit");
+        let checkout = commit.map_or_else(
+            || "its directory".to_owned(),
+            |commit| format!("a checkout of commit {commit}"),
+        );
+        let error = unrunnable(
+            &run,
+            "MLflow records neither the command line nor the packages of a run",
+        );
+        return Err(error.hint(format!("submit it with `muster run` from {checkout}")));
+    }
+    if !changes.command.is_empty() {
+        let error = unrunnable(
+            &run,
+            "its script takes its arguments from the task, not from a command",
+        );
+        return Err(error.hint("change them with --param"));
+    }
+    if changes.from_checkpoint {
+        return Err(unrunnable(&run, "muster has no checkpoint of it"));
+    }
+    for (name, _) in &mut changes.parameters {
+        // ClearML users know `lr` as `Args/lr` or `General/lr`.
+        let plain = ["Args/", "General/"]
+            .iter()
+            .find_map(|section| name.strip_prefix(section));
+        if let Some(plain) = plain.filter(|_| !run.parameters.contains_key(name)) {
+            *name = plain.to_owned();
+        }
+    }
+    let (request, code) = job_of(&run)?;
+    let request = tracker
+        .in_queue(request, changes.queue.as_deref().unwrap_or(queues::DEFAULT))
+        .await?;
+    tracker
+        .submit_clone(run.id, request.with_changes(changes), code, key)
+        .await
+}
 
-pub(crate) fn job_of(task: &Entity) -> Result<(SubmitRequest, Code), Error> {
+fn unrunnable(task: &Entity, why: &str) -> ServiceError {
+    ServiceError::new(
+        ErrorKind::Invalid,
+        "not-runnable",
+        format!("{} cannot run on the cluster: {why}", task.id),
+    )
+}
+
+pub(crate) fn job_of(task: &Entity) -> Result<(SubmitRequest, TaskCode), ServiceError> {
     let script = Value::from(read_map(task, SCRIPT));
     let text = |name: &str| script[name].as_str().unwrap_or_default();
-    let (entry_point, repository) = (text("entry_point"), text("repository"));
-    if entry_point.is_empty()
-        || repository.is_empty() && text("diff").is_empty() && !entry_point.starts_with("-m ")
-    {
-        return Err(Error::invalid(format!(
-            "{} has no script to run: its client recorded neither a repository nor its source",
-            task.id
-        )));
-    }
-    // The SDK sends one text, and an agent a list of lines.
-    let listed = texts(&script["requirements"]["pip"])
-        .collect::<Vec<_>>()
-        .join("\n");
-    let has_packages = listed
-        .lines()
-        .any(|line| !line.trim().is_empty() && !line.starts_with('#'));
-    let mut launch = json!({"task": task.id, "install_from_repository": !has_packages});
+    let (entry_point, repository, diff) = (text("entry_point"), text("repository"), text("diff"));
+    check_code(task, &script)?;
+
+    let (built, deferred) = requirements(&script);
+    let mut launch = json!({"task": task.id, "requirements": deferred.unwrap_or_default()});
     for name in [
         "binary",
         "repository",
@@ -58,22 +107,28 @@ pub(crate) fn job_of(task: &Entity) -> Result<(SubmitRequest, Code), Error> {
             launch.to_string().into(),
         ),
     ];
-    if !text("diff").is_empty() {
+    if !diff.is_empty() {
+        let own =
+            || script_path(text("working_dir"), entry_point).map_err(|why| unrunnable(task, &why));
         let path = if repository.is_empty() {
-            script_path(text("working_dir"), entry_point)?
-        } else if !is_patch(text("diff")) {
-            script_path(text("working_dir"), entry_point)?;
-            ".muster-clearml/script".to_owned()
-        } else {
+            own()?
+        } else if is_patch(diff) {
             ".muster-clearml/changes.diff".to_owned()
+        } else {
+            own()?;
+            ".muster-clearml/script".to_owned()
         };
-        files.push((path, text("diff").into()));
+        files.push((path, diff.into()));
     }
+
+    let commit = text("version_num");
+    let has_changes = !commit.is_empty() && !diff.is_empty();
     let request = SubmitRequest {
         name: task.name[..task.name.floor_char_boundary(MAX_NAME_BYTES)].to_owned(),
         command: vec!["python".to_owned(), LAUNCHER_PATH.to_owned()],
         source: Some(SourceView {
-            revision: text("version_num").to_owned(),
+            revision: format!("{commit}{}", if has_changes { "+" } else { "" }),
+            remote: without_credentials(repository),
             ..SourceView::default()
         }),
         container: field(task, "container")["image"]
@@ -82,14 +137,84 @@ pub(crate) fn job_of(task: &Entity) -> Result<(SubmitRequest, Code), Error> {
             .to_owned(),
         ..SubmitRequest::default()
     };
-    let extra = if has_packages { "" } else { "pip\n" };
-    Ok((
-        request,
+    Ok((request, (files, environment(built, text("binary")))))
+}
+
+fn check_code(task: &Entity, script: &Value) -> Result<(), ServiceError> {
+    let text = |name: &str| script[name].as_str().unwrap_or_default();
+    let (entry_point, repository, diff) = (text("entry_point"), text("repository"), text("diff"));
+    if entry_point.is_empty()
+        || repository.is_empty() && diff.is_empty() && !entry_point.starts_with("-m ")
+    {
+        return Err(unrunnable(
+            task,
+            "it has no script to run, because its client recorded neither a repository nor its source",
+        ));
+    }
+    if diff.starts_with(SKIPPED_DIFF) {
+        let error = unrunnable(
+            task,
+            "its uncommitted changes were too large for ClearML to record",
+        );
+        return Err(error.hint("commit and push them, and start the script again"));
+    }
+    if repository.is_empty() && !text("version_num").is_empty() && is_patch(diff) {
+        let error = unrunnable(
+            task,
+            "its git repository has no remote from which a node could fetch the code",
+        );
+        return Err(error.hint("add a remote and push, or submit it with `muster run`"));
+    }
+    Ok(())
+}
+
+/// What the node builds and caches, and what `launch.py` installs because it names files of the checkout.
+fn requirements(script: &Value) -> (String, Option<String>) {
+    // The SDK sends one text, and an agent a list of lines.
+    let listed = Vec::from_iter(texts(&script["requirements"]["pip"])).join("\n");
+    let lines = listed.lines().map(str::trim);
+    let lines = Vec::from_iter(lines.filter(|line| !line.is_empty() && !line.starts_with('#')));
+    let is_notebook = script["entry_point"]
+        .as_str()
+        .is_some_and(|path| path.ends_with(".ipynb"));
+    let own = if is_notebook {
+        "clearml\nnbconvert\nipython\n"
+    } else {
+        "clearml\n"
+    };
+    let names_files = |line: &&str| {
+        let starts = [
+            "-r",
+            "--requirement",
+            "-c",
+            "--constraint",
+            "-e .",
+            "--editable .",
+            ".",
+        ];
+        starts.iter().any(|start| line.starts_with(start))
+    };
+    if lines.is_empty() {
         (
-            files,
-            environment(format!("{listed}\nclearml\n{extra}"), text("binary")),
-        ),
-    ))
+            format!("{own}pip\n"),
+            Some(format!("{OPTIONAL_FILE}\n{own}")),
+        )
+    } else if lines.iter().any(names_files) {
+        (format!("{own}pip\n"), Some(format!("{listed}\n{own}")))
+    } else {
+        (format!("{listed}\n{own}"), None)
+    }
+}
+
+fn without_credentials(url: &str) -> String {
+    let Some((scheme, rest)) = url.split_once("://") else {
+        return url.to_owned();
+    };
+    let authority = rest.split('/').next().unwrap_or_default();
+    format!(
+        "{scheme}://{}",
+        &rest[authority.rfind('@').map_or(0, |at| at + 1)..]
+    )
 }
 
 /// Otherwise it is the source of a script, as for a pipeline's function step.
@@ -106,13 +231,13 @@ fn is_patch(diff: &str) -> bool {
 }
 
 /// Where a script without a repository goes.
-fn script_path(directory: &str, entry_point: &str) -> Result<String, Error> {
+fn script_path(directory: &str, entry_point: &str) -> Result<String, String> {
     let parts = directory.split('/').chain(entry_point.split('/'));
     let path = parts
         .filter(|part| !matches!(*part, "" | "."))
         .collect::<Vec<_>>()
         .join("/");
-    validate_tree_path(&path).map_err(|error| Error::invalid(error.to_string()))?;
+    validate_tree_path(&path).map_err(|error| error.to_string())?;
     Ok(path)
 }
 

@@ -18,6 +18,7 @@ mod tasks;
 mod workers;
 
 pub use envelope::{Error, envelope};
+pub use execution::clone_run;
 use serde_json::Value;
 use service::Tracker;
 

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 use service::{ErrorKind, ServiceError, Tracker};
 use tracking::query::{Field, Order, Query};
-use tracking::{Edit, Entity, Kind, Part, Status};
+use tracking::{Edit, Entity, Kind, Part, Section, Status};
 use types::Timestamp;
 
 use crate::documents::{self, Edits, required, time};
 use crate::tasks::set_status;
 use crate::{Error, execution, query, workers};
 
-const DEFAULT: &str = "default";
+pub(crate) const DEFAULT: &str = "default";
 /// Where the SDK puts the controllers of pipelines. They mostly wait, and must not keep their own steps from starting.
 const SERVICES: &str = "services";
 const SERVICE_CPU_MILLI: u64 = 100;
@@ -164,19 +164,15 @@ pub(crate) async fn enqueue(tracker: &Tracker, input: &Value) -> Result<Value, E
     edits.set(documents::FIELDS, "system_tags", &kept.collect());
     edits.list.extend([
         Edit::Execution(None),
+        Edit::unset(Section::Attribute, Entity::INSTALLED),
         Edit::attribute(Entity::QUEUE, queue),
         Edit::attribute(ENQUEUED, service::now().0.to_string()),
     ]);
     if workers::is_served(tracker, queue, &task.user).await? {
         tracker.edit(task.id, edits.list).await?;
     } else {
-        let (mut request, code) = execution::job_of(&task)?;
-        request.queue = tracker
-            .scheduler_queues()
-            .await?
-            .into_iter()
-            .find(|name| name == queue);
-        request.resources = tracker.task_resources(queue).await?;
+        let (request, code) = execution::job_of(&task)?;
+        let mut request = tracker.in_queue(request, queue).await?;
         request.resources.cpu_milli = request
             .resources
             .cpu_milli

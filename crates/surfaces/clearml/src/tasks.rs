@@ -2,6 +2,7 @@
 
 pub(crate) mod document;
 mod hyperparameters;
+mod launch;
 mod rules;
 mod status;
 
@@ -33,7 +34,7 @@ pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Resu
             }
         }
         "clone" => return make_clone(tracker, input).await,
-        "adopt" => return adopt(tracker, required(input, "task")?).await,
+        "adopt" => return launch::adopt(tracker, input).await,
         "enqueue" => return queues::enqueue(tracker, input).await,
         "started" | "completed" | "failed" | "stopped" | "stop" | "publish" | "reset"
         | "dequeue" | "delete" => {
@@ -184,32 +185,6 @@ async fn make_clone(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
     let mut edits = Edits::new_entity();
     edit(&mut edits, &copy);
     Ok(json!({"id": tracker.create(Kind::Run, edits.list).await?}))
-}
-
-/// Not ClearML's: `launch.py` asks which task its job reports to. A job that `muster rerun` or `muster clone` made from the
-/// task's execution becomes a copy of the task, so that it does not write into the original.
-async fn adopt(tracker: &Tracker, original: &str) -> Result<Value, Error> {
-    let job = tracker
-        .job()
-        .ok_or_else(|| Error::invalid("only a job can adopt a task"))?;
-    let task = documents::get(tracker, Kind::Run, original, Part::metadata()).await?;
-    if task.execution == Some(job) {
-        return Ok(json!({"id": task.id}));
-    }
-    let mut copy = template(&task);
-    copy["name"] = Value::Null;
-    let adopt = |own: &Entity, edits: &mut Edits<'_>| {
-        if own.attribute(Entity::QUEUE).is_empty() {
-            edit(edits, &copy);
-            edits.list.extend([
-                Edit::attribute(Entity::CLIENT, "clearml"),
-                Edit::attribute(Entity::QUEUE, task.attribute(Entity::QUEUE)),
-            ]);
-        }
-        Ok(())
-    };
-    documents::update(tracker, Kind::Run, &job.to_string(), adopt).await?;
-    Ok(json!({"id": job}))
 }
 
 async fn get_all(tracker: &Tracker, input: &Value) -> Result<Value, Error> {

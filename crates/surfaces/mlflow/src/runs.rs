@@ -196,7 +196,22 @@ async fn create(tracker: &Tracker, input: Input<'_>) -> Result<Value, Error> {
         .filter(|name| Edit::Name((*name).to_owned()).check().is_ok())
         .unwrap_or("run");
     let id = tracker.create_run(name, edits).await?;
-    Ok(json!({"run": view(&tracker.get(Kind::Run, &id.to_string(), Part::metadata()).await?)}))
+    let run = tracker
+        .get(Kind::Run, &id.to_string(), Part::metadata())
+        .await?;
+    // `log_table` appends to the table that it finds, which would hold the rows of a failed attempt.
+    if let Some(tables) = run
+        .tags
+        .get("mlflow.loggedArtifacts")
+        .filter(|_| tracker.repeats(id))
+    {
+        let tables: Vec<Value> = serde_json::from_str(tables).unwrap_or_default();
+        let paths = tables
+            .iter()
+            .filter_map(|table| Some(format!("artifacts/{}", table["path"].as_str()?)));
+        tracker.restart_files(id, &Vec::from_iter(paths)).await?;
+    }
+    Ok(json!({"run": view(&run)}))
 }
 
 async fn update(tracker: &Tracker, input: Input<'_>) -> Result<Value, Error> {

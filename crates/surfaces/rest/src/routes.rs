@@ -153,6 +153,7 @@ fn documented() -> OpenApiRouter<Arc<Api>> {
             tracking::task_resources,
             tracking::set_task_resources
         ))
+        .routes(routes!(tracking::task_inputs, tracking::set_task_inputs))
         .routes(routes!(experiments::why))
         .routes(routes!(experiments::stop))
         .routes(routes!(experiments::move_to))

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use ledger::{Action, Message, messages};
 use serde::{Deserialize, Serialize};
 use types::{
-    DurationMs, ExperimentId, ExperimentSpec, ResourceRequest, check_parameters, check_secret_uses,
-    codec,
+    DurationMs, ExperimentId, ExperimentSpec, ParameterError, ResourceRequest, check_parameters,
+    check_secret_uses, codec,
 };
 
 use crate::commands::order_experiment::refuse_high;
@@ -50,7 +50,7 @@ pub(super) fn refusal(
     context: &Context<'_>,
     spec: &ExperimentSpec,
 ) -> Option<Outcome> {
-    if let Err(why) = check(spec) {
+    if let Err(why) = check(state, spec) {
         return Some(Outcome::refused(RefusalCode::Invalid, why));
     }
     if !state.queues.contains_key(&spec.queue) {
@@ -98,8 +98,8 @@ pub(super) fn queue(
     context.events.push(Event::ExperimentQueued(id));
 }
 
-/// Why there can be no such experiment, whatever the cluster is like.
-pub(super) fn check(spec: &ExperimentSpec) -> Result<(), Message> {
+/// Why there can be no such experiment, whatever machines and queues the cluster has.
+pub(super) fn check(state: &ClusterState, spec: &ExperimentSpec) -> Result<(), Message> {
     let resources = &spec.resources;
     if spec.command.first().is_none_or(String::is_empty) {
         return Err(messages::empty_command());
@@ -135,6 +135,13 @@ pub(super) fn check(spec: &ExperimentSpec) -> Result<(), Message> {
     }
     let outputs = spec.outputs.clone().checked();
     outputs.map_err(Message::verbatim)?;
+    let mut names = spec.parameters.iter().map(|(name, _)| name);
+    if let Some(name) = names.find(|name| name.contains('/') && state.data_level() < 9) {
+        // As the releases before that level do.
+        return Err(Message::verbatim(ParameterError::Name {
+            name: name.clone(),
+        }));
+    }
     check_parameters(&spec.parameters).map_err(Message::verbatim)?;
     check_secret_uses(&spec.sandbox.secrets, &spec.variables).map_err(Message::verbatim)?;
     let bytes = codec::encode(spec).len();

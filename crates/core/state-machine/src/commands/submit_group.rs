@@ -37,7 +37,7 @@ pub struct SubmitGroup {
 
 impl SubmitGroup {
     pub(crate) fn apply(&self, state: &mut ClusterState, context: &mut Context<'_>) -> Outcome {
-        let specs = match self.specs() {
+        let specs = match self.specs(state) {
             Ok(specs) => specs,
             Err(why) => return Outcome::refused(RefusalCode::Invalid, why),
         };
@@ -79,7 +79,7 @@ impl SubmitGroup {
     }
 
     /// The experiments, or why there can be no such group.
-    fn specs(&self) -> Result<Vec<ExperimentSpec>, Message> {
+    fn specs(&self, state: &ClusterState) -> Result<Vec<ExperimentSpec>, Message> {
         let count = self.values.len();
         if !(1..=MAX_GROUP_MEMBERS).contains(&count) {
             return Err(messages::invalid_group_size(&MAX_GROUP_MEMBERS, &count));
@@ -106,7 +106,7 @@ impl SubmitGroup {
             spec.name = format!("{}.{number}", self.spec.name);
             let varied = self.varied.iter().cloned().zip(values.iter().cloned());
             spec.parameters.extend(varied);
-            check(&spec)?;
+            check(state, &spec)?;
             Ok(spec)
         });
         specs.collect()

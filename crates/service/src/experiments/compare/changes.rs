@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use ::tracking::Entity;
 use api::{RepositoryView, SourceChanges};
 use tokio::io::AsyncReadExt as _;
 use types::{BlobHash, SourceTree};
@@ -28,18 +29,13 @@ impl Handle {
         read: ReadOptions,
     ) -> Result<SourceChanges, ServiceError> {
         let subject = self.subject(caller, id, script_parts(), read).await?;
-        if let Some(recorded) = subject.entity.as_ref().and_then(recorded_changes) {
-            // A job that was submitted from a checkout has its own, which includes untracked files.
-            let is_enqueued = |one: &state_machine::Experiment| {
-                one.submitted_at
-                    > subject
-                        .entity
-                        .as_ref()
-                        .map_or(one.submitted_at, |entity| entity.created)
-            };
-            if subject.experiment.as_ref().is_none_or(is_enqueued) {
-                return Ok(recorded);
-            }
+        // A job that was submitted from a checkout has its own record, which includes untracked files.
+        let task = subject
+            .entity
+            .as_ref()
+            .filter(|run| subject.experiment.is_none() || !run.attribute(Entity::QUEUE).is_empty());
+        if let Some(recorded) = task.and_then(recorded_changes) {
+            return Ok(recorded);
         }
         let id = subject.id.to_string();
         let Some(source) = subject

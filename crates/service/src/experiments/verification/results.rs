@@ -22,7 +22,10 @@ use crate::rpc::caller::Caller;
 use crate::rpc::tracking::TrackingRequest;
 
 /// Prefixes of attributes, and what they hold.
-const DETAILS: [(&str, &str); 2] = [
+const DETAILS: [(&str, &str); 5] = [
+    ("clearml/fields/design", "design"),
+    ("clearml/fields/labels", "labels"),
+    ("clearml/metadata/", "metadata"),
     ("clearml/configuration/", "configuration"),
     ("mlflow/dataset_digest/", "data set with the digest"),
 ];
@@ -118,9 +121,11 @@ impl Handle {
         results
             .parameters
             .push(own.map(|own| own.parameters.clone()).unwrap_or_default());
-        results
-            .details
-            .push(own.map(details_of).unwrap_or_default());
+        let details = match own {
+            Some(own) => self.details_with_models(caller, job, own).await?,
+            None => Parameters::new(),
+        };
+        results.details.push(details);
         self.with_paired_runs(caller, (job, runs), results, other)
             .await
     }
@@ -133,7 +138,9 @@ impl Handle {
         results: &mut Results,
     ) -> Result<(), ServiceError> {
         for (number, run) in (2..).zip(runs) {
-            results.details.push(details_of(&run));
+            results
+                .details
+                .push(self.details_with_models(caller, job, &run).await?);
             results.parameters.push(run.parameters.clone());
             if is_edited(&run) {
                 let message = format!(
@@ -161,6 +168,53 @@ impl Handle {
             results.add_outputs(self.outputs_if_any(caller, run.id, None).await?, &prefix);
         }
         Ok(())
+    }
+
+    /// The details of a run, and the settings and last metrics of the models that the job's last attempt made for it.
+    async fn details_with_models(
+        &self,
+        caller: &Caller,
+        job: &Experiment,
+        run: &Entity,
+    ) -> Result<Parameters, ServiceError> {
+        let mut query = Query::all(Kind::Model, vec![Field::Parent.equals(run.id)])
+            .with([parts(), vec![Part::Metrics]].concat());
+        query.order = vec![Order::by(Field::Position, false)];
+        let mut models = self
+            .ask_page(caller, TrackingRequest::Search(query))
+            .await?
+            .entities;
+        models.retain(|model| {
+            job.attempts
+                .last()
+                .is_some_and(|last| model.created >= last.placed_at)
+        });
+        let mut details = details_of(run);
+        for (number, model) in (1..).zip(models) {
+            // MLflow copies the run's parameters.
+            let parameters = model
+                .parameters
+                .iter()
+                .filter(|(name, value)| run.parameters.get(*name) != Some(value));
+            let parameters =
+                parameters.map(|(name, value)| (format!("parameter {name}"), value.clone()));
+            let metrics = model.metrics.iter().map(|(name, one)| {
+                // MLflow's names hold the run and the data set of an evaluation.
+                let name = name.replace(&format!("\"{}\",", run.id), "");
+                (
+                    format!("metric {name}"),
+                    format!("{} {} {}", one.last.value(), one.min(), one.max()),
+                )
+            });
+            let all = details_of(&model)
+                .into_iter()
+                .chain(parameters)
+                .chain(metrics);
+            details.extend(
+                all.map(|(name, value)| (format!("{} of model {number}", name.trim_end()), value)),
+            );
+        }
+        Ok(details)
     }
 
     /// The runs that the job started, nested ones included, except those that an earlier attempt left unfinished.

@@ -16,15 +16,30 @@ const GENERAL: &str = "General";
 
 /// By section and name.
 pub(super) fn view(task: &Entity) -> Value {
-    let mut details = read_map(task, DETAILS);
+    view_with(task, &[])
+}
+
+/// The same, after setting these parameters. A new one may name its section, as in `Hydra/model.depth`.
+pub(super) fn view_with(task: &Entity, changes: &[(String, String)]) -> Value {
+    let details = read_map(task, DETAILS);
     let mut sections = json!({});
-    for (key, value) in &task.parameters {
+    let changes = changes.iter().map(|(key, value)| (key, value));
+    for (key, value) in task.parameters.iter().chain(changes) {
+        let is_new = !task.parameters.contains_key(key);
+        let (section, name) = key
+            .split_once('/')
+            .filter(|_| is_new)
+            .unwrap_or((GENERAL, key));
         let mut item = details
-            .remove(key)
-            .unwrap_or_else(|| json!({"section": GENERAL, "name": key}));
-        item["value"] = value.as_str().into();
+            .get(key)
+            .cloned()
+            .unwrap_or_else(|| json!({"section": section, "name": name}));
         let text = |name: &str| item[name].as_str().unwrap_or_default().to_owned();
         let (section, name) = (text("section"), text("name"));
+        if is_new && sections[&section][&name].is_object() {
+            item = sections[&section][&name].take();
+        }
+        item["value"] = value.as_str().into();
         sections[section][name] = item;
     }
     sections

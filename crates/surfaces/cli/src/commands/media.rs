@@ -78,19 +78,23 @@ async fn download(view: &MediaView, to: &Path, session: &Session) -> Result<(), 
         let mut content = None;
         let name = if item.path.is_empty() {
             let bytes = content.insert(session.read(&item.url).await?);
-            let (stem, extension) = (stem_of(item), extension_of(item, bytes));
-            let count = taken.entry(format!("{stem}.{extension}")).or_default();
-            *count += 1;
-            match *count {
-                1 => format!("{stem}.{extension}"),
-                count => format!("{stem}-{count}.{extension}"),
-            }
+            format!("{}.{}", stem_of(item), extension_of(item, bytes))
         } else {
             item.path
                 .split('/')
                 .map(file_name)
                 .collect::<Vec<_>>()
                 .join("/")
+        };
+        // Items may share a step, and attempts may reuse a path.
+        let count = taken.entry(name.clone()).or_default();
+        *count += 1;
+        let name = match (*count, name.rsplit_once('.')) {
+            (1, _) => name,
+            (count, Some((stem, extension))) if !extension.contains('/') => {
+                format!("{stem}-{count}.{extension}")
+            }
+            (count, _) => format!("{name}-{count}"),
         };
         let entry = OutputView {
             bytes: item.bytes,

@@ -207,7 +207,7 @@ fn metric_pattern(text: &str) -> Result<String, MetricPatternError> {
 }
 
 /// Reads `NAME=VALUE`, or takes the value of `NAME` from this process.
-fn variable(text: &str) -> Result<(String, String), String> {
+pub(super) fn variable(text: &str) -> Result<(String, String), String> {
     if text.is_empty() || text.contains('=') {
         return pair(text);
     }

@@ -1,5 +1,6 @@
 //! `muster queue`.
 
+mod inputs;
 mod resources;
 
 use api::{
@@ -47,6 +48,8 @@ pub enum Command {
     Set(Shape),
     /// Show or set the GPUs, CPUs and memory of each ClearML task in a queue
     Resources(resources::Arguments),
+    /// Show or set the variables, secrets and mounts of each ClearML task in a queue
+    Inputs(inputs::Arguments),
     /// Reorder a waiting experiment; only administrators can overtake other users
     Reorder {
         /// An experiment: its id, an id prefix or its name
@@ -150,6 +153,7 @@ pub(super) async fn run(command: &Command, session: &Session) -> Result<(), Erro
             session.print(&bytes, "a queue", text)
         }
         Command::Resources(arguments) => resources::run(arguments, session).await,
+        Command::Inputs(arguments) => inputs::run(arguments, session).await,
         Command::Set(shape) => {
             let known = known(session, &shape.queue).await?;
             let body = shape.request(known.as_ref());

@@ -81,7 +81,7 @@ pub(super) fn indexes(settings: &toml::Table) -> Vec<String> {
     indexes.chain(lists).filter_map(line).collect()
 }
 
-/// A warning if a uv project replaces PyPI by an index that the node will not contact.
+/// A warning if a uv project replaces `PyPI` by an index that the node will not contact.
 pub(super) fn default_index_warning(settings: &toml::Table) -> Option<String> {
     let indexes = settings.get("index").and_then(toml::Value::as_array);
     let is_default = |index: &&toml::Value| {

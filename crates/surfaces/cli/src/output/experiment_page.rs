@@ -373,7 +373,8 @@ fn code(source: &SourceView) -> String {
     };
     match (short, source.remote.as_str()) {
         ("+", _) => format!("a repository without commits, {size}"),
-        ("", _) => format!("a plain directory, {size}"),
+        ("", "") => format!("a plain directory, {size}"),
+        ("", remote) => format!("{remote}, at a commit that is chosen when it starts"),
         (_, "") => format!("commit {short}{changed}, {size}"),
         (_, remote) => format!("commit {short}{changed} of {remote}, {size}"),
     }

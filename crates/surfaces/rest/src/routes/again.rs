@@ -26,8 +26,8 @@ use crate::body::Json;
 use crate::error::Refusal;
 use crate::identity::Authenticated;
 
-/// Submits an experiment that is another with changes; its source is not sent again. The same `Idempotency-Key` again
-/// gets the first outcome.
+/// Submits an experiment that is another with changes; its source is not sent again. The original may be a run whose code
+/// ClearML recorded elsewhere. The same `Idempotency-Key` again gets the first outcome.
 #[utoipa::path(post, path = "/api/v1/experiments/{id}/clone", tag = "experiments", request_body = CloneRequest,
     operation_id = "clone",
     params(("id" = String, Path, description = "Id, unique prefix, or name"),
@@ -42,9 +42,15 @@ pub(super) async fn make_clone(
 ) -> Result<Response, Refusal> {
     let key = idempotency_key(&headers)?;
     let service = &api.service;
-    let reply = service
-        .clone_experiment(&caller.0, &id, request, key)
-        .await?;
+    let reply = match service
+        .clone_experiment(&caller.0, &id, request.clone(), key)
+        .await
+    {
+        Err(error) if error.code == "not-scheduled" => {
+            clearml::clone_run(&service.tracker(&caller.0), &id, request, key).await?
+        }
+        reply => reply?,
+    };
     Ok(answer::with_index(StatusCode::CREATED, reply.index, &reply))
 }
 

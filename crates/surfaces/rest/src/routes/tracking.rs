@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use api::{
     AliasRequest, ClientVariables, EditRequest, ErasureView, ExperimentSummary, ModelVersionView,
-    ModelView, ProjectView, RegisterModelRequest, ResourcesView,
+    ModelView, ProjectView, RegisterModelRequest, ResourcesView, TaskInputs,
 };
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
@@ -156,6 +156,37 @@ pub(super) async fn set_task_resources(
         .set_task_resources(&name, &resources)
         .await?;
     Ok(axum::Json(resources))
+}
+
+/// The variables, secrets and mounts of each task that a ClearML client puts into a queue.
+#[utoipa::path(get, path = "/api/v1/queues/{name}/inputs", tag = "queues",
+    params(("name" = String, Path, description = "The queue")),
+    responses((status = 200, description = "Secrets by name, without their values", body = TaskInputs)))]
+pub(super) async fn task_inputs(
+    State(api): State<Arc<Api>>,
+    caller: Authenticated,
+    Path(name): Path<String>,
+) -> Answer<TaskInputs> {
+    Ok(axum::Json(
+        api.service.tracker(&caller.0).task_inputs(&name).await?,
+    ))
+}
+
+/// Replaces those inputs. Needs an administrator.
+#[utoipa::path(post, path = "/api/v1/queues/{name}/inputs", tag = "queues", request_body = TaskInputs,
+    params(("name" = String, Path, description = "The queue")),
+    responses((status = 200, description = "As set", body = TaskInputs)))]
+pub(super) async fn set_task_inputs(
+    State(api): State<Arc<Api>>,
+    caller: Authenticated,
+    Path(name): Path<String>,
+    Json(inputs): Json<TaskInputs>,
+) -> Answer<TaskInputs> {
+    api.service
+        .tracker(&caller.0)
+        .set_task_inputs(&name, &inputs)
+        .await?;
+    Ok(axum::Json(inputs))
 }
 
 /// The plots that a ClearML client reported: that of the highest step of each title and series.

@@ -1,0 +1,204 @@
+//! ClearML tasks that were recorded or defined elsewhere, and run on the cluster.
+
+use std::fs;
+
+use service::view::SubmitReply;
+
+use super::{Clients, Daemon, TIMEOUT, builder, finished};
+use crate::harness::{Lab, Node, read_lossy, wait_until};
+use crate::training::shell;
+
+const TRAIN: &str = r#"import argparse
+from clearml import Task
+task = Task.init("examples", "laptop")
+parser = argparse.ArgumentParser()
+parser.add_argument("--lr", type=float, default=0.5)
+parser.add_argument("--epochs", type=int, default=1)
+arguments = parser.parse_args()
+model = task.connect({"depth": 2}, name="model")
+open("result.txt", "w").write(f"committed {arguments.lr} {arguments.epochs} {model['depth']}")
+"#;
+
+const NOTEBOOK: &str = r#"{"nbformat": 4, "nbformat_minor": 4, "metadata": {}, "cells": [{"cell_type": "code", "metadata": {}, "outputs": [],
+"execution_count": null, "source": ["import os, six\n", "%time open('result.txt', 'w').write(six.__version__ + os.environ['SITE'])"]}]}"#;
+
+fn result(node: &Node, id: &str) -> String {
+    finished(node, id);
+    let listed = node.muster(&["get", id, "--list"]).success();
+    assert!(
+        !listed.contains(".py") && !listed.contains(".git"),
+        "{listed}"
+    );
+    node.muster(&["get", id, "result.txt", "--to", "-"])
+        .success()
+}
+
+/// Serves the origin of the working directory over HTTP, behind a password. Returns its port.
+fn serve_git(clients: &Clients, node: &Node) -> (Daemon, String) {
+    let port = clients.home.with_file_name("port");
+    let script = clients.home.join("git_server.py");
+    let mut server = clients.command(
+        node,
+        &["python", script.to_str().unwrap(), port.to_str().unwrap()],
+    );
+    server.current_dir(clients.home.parent().unwrap());
+    let daemon = clients.daemon(server, "git.log");
+    let port = wait_until(TIMEOUT, "git is served", || {
+        Some(read_lossy(&port)).filter(|port| !port.is_empty())
+    });
+    (daemon, port)
+}
+
+fn parameters(node: &Node, id: &str) -> String {
+    let all = node.show(id).parameters.into_iter();
+    Vec::from_iter(all.map(|(name, value)| format!("{name}={value}"))).join(" ")
+}
+
+#[test]
+#[ignore = "installs packages; run by the clients stage"]
+fn a_run_from_a_laptop_is_cloned_onto_the_cluster_with_other_parameters() {
+    let lab = Lab::new();
+    let Some(clients) = Clients::new(&lab) else {
+        return;
+    };
+    let node = builder(&lab, "");
+    fs::write(clients.home.join("train.py"), TRAIN).unwrap();
+    fs::write(
+        clients.home.join("metrics.csv"),
+        "step,of_last_year\n1,0.9\n",
+    )
+    .unwrap();
+    clients.use_git();
+    shell(&clients.home, "sed -i s/committed/changed/ train.py");
+    clients.run(&node, &["python", "train.py", "--epochs", "7"]);
+    let laptop = node.show("laptop").summary.id;
+
+    let clone = |id: &str, changes: &[&str]| {
+        let reply: SubmitReply = node.ask(&[&["clone", id], changes].concat());
+        assert!(
+            !format!("{:?}", reply.warnings).contains("parameter"),
+            "{reply:?}"
+        );
+        reply.id
+    };
+    let first = clone(
+        &laptop,
+        &[
+            "--param",
+            "Args/lr=0.1",
+            "--param",
+            "model/depth=5",
+            "--cpus",
+            "0.5",
+        ],
+    );
+    assert_eq!(result(&node, &first), "changed 0.1 7 5");
+    let second = clone(&first, &["--param", "epochs=9"]);
+    assert_eq!(result(&node, &second), "changed 0.1 9 5");
+
+    assert_eq!(parameters(&node, &laptop), "epochs=7 lr=0.5 model/depth=2");
+    assert_eq!(parameters(&node, &second), "epochs=9 lr=0.1 model/depth=5");
+    let shown = node.show(&first);
+    assert_eq!(
+        (
+            shown.summary.project.as_str(),
+            shown.origin.unwrap().experiment
+        ),
+        ("examples", laptop.clone())
+    );
+    assert!(
+        node.muster(&["show", &second, "--diff"])
+            .success()
+            .contains("+open(\"result.txt\", \"w\").write(f\"changed")
+    );
+    assert!(
+        !node
+            .muster(&["metrics", &first])
+            .success()
+            .contains("of_last_year")
+    );
+
+    clients.run(&node, &["python", "with_mlflow.py"]);
+    for (words, reason) in [
+        (
+            &["clone", "line-mlflow"][..],
+            "neither the command line nor the packages",
+        ),
+        (&["clone", &laptop, "--", "python", "train.py"], "--param"),
+    ] {
+        let refusal = format!("{:?}", node.muster(words));
+        assert!(refusal.contains(reason), "{refusal}");
+    }
+}
+
+#[test]
+#[ignore = "installs packages; run by the clients stage"]
+fn a_queue_gives_its_tasks_a_private_repository_and_a_rerun_keeps_commit_and_packages() {
+    let lab = Lab::new();
+    let Some(clients) = Clients::new(&lab) else {
+        return;
+    };
+    let node = builder(&lab, "");
+    fs::write(clients.home.join("study.ipynb"), NOTEBOOK).unwrap();
+    fs::write(clients.home.join("more.txt"), "six==1.16.0\n").unwrap();
+    clients.use_git();
+    shell(&clients.home, "git -C ../origin.git update-server-info");
+    let (_server, port) = serve_git(&clients, &node);
+
+    let password = lab.path().join("password");
+    fs::write(&password, "s3cret pass").unwrap();
+    node.muster(&[
+        "secret",
+        "set",
+        "GIT",
+        "--from-file",
+        password.to_str().unwrap(),
+    ])
+    .success();
+    node.muster(&[
+        "queue",
+        "inputs",
+        "default",
+        "--secret",
+        "CLEARML_AGENT_GIT_PASS=GIT",
+        "--env",
+        "SITE=old",
+    ])
+    .success();
+    node.muster(&[
+        "queue",
+        "inputs",
+        "default",
+        "--env",
+        "CLEARML_AGENT_GIT_USER=reader",
+        "--env",
+        "SITE= here",
+    ])
+    .success();
+    let enqueue = format!(
+        "from clearml import Task
+task = Task.create('examples', 'private')
+task.set_script(repository='http://127.0.0.1:{port}/origin.git', branch='main', entry_point='study.ipynb', working_dir='.')
+task.set_packages(['-r more.txt'])
+Task.enqueue(task, 'default')"
+    );
+    clients.run(&node, &["python", "-c", &enqueue]);
+    let task = node.show("private").summary.id;
+    assert_eq!(result(&node, &task), "1.16.0 here");
+
+    let commit = read_lossy(&clients.home.join(".git/refs/heads/main"));
+    shell(
+        &clients.home,
+        "echo six==1.17.0 > more.txt; git commit -qam later; git push -q; git -C ../origin.git update-server-info",
+    );
+    let again: SubmitReply = node.ask(&["rerun", &task]);
+    assert_eq!(result(&node, &again.id), "1.16.0 here");
+    for id in [&task, &again.id] {
+        assert_eq!(node.show(id).source.unwrap().revision, commit.trim());
+        assert!(
+            node.muster(&["show", id, "--packages"])
+                .success()
+                .contains("six==1.16.0")
+        );
+    }
+}
