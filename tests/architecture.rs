@@ -220,7 +220,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     // files of parameters
     ("granit-parser", &["cli"]),
     ("toml_edit", &["cli"]),
-    ("shlex", &["cli", "executor"]),
+    ("shlex", &["cli", "clearml", "executor"]),
     ("ignore", &["executor"]),
     ("crc-fast", &["formats"]),
     ("csv", &["formats"]),

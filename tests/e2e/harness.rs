@@ -48,7 +48,7 @@ const MOST_LABS: usize = crate::CONCURRENT_CLUSTERS;
 /// Lines of each log that a failed test prints.
 const TAIL_LINES: usize = 60;
 /// A directory of each lab that comes first in `PATH`.
-const STUBS: &str = "stubs";
+pub(crate) const STUBS: &str = "stubs";
 
 /// Looks until `condition` gives something.
 pub(crate) fn wait_until<T>(
@@ -189,7 +189,7 @@ impl Lab {
 }
 
 /// Every node probes the host's container runtimes at startup, which costs more CPU time than the startup itself. Only
-/// the executor's own tests run images.
+/// the tests of images need them.
 fn hide_container_runtimes(stubs: &Path) {
     std::fs::create_dir(stubs).unwrap();
     for runtime in ["podman", "docker", "apptainer"] {

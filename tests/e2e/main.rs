@@ -55,6 +55,8 @@ mod harness;
 #[cfg(test)]
 mod http;
 #[cfg(test)]
+mod images;
+#[cfg(test)]
 mod inside;
 #[cfg(test)]
 mod late;

@@ -28,9 +28,11 @@ def mlflow(endpoint, **body):
     return post("/api/2.0/mlflow/runs/" + endpoint, body)
 
 
-def log_image(step, content):
-    os.makedirs(f"runs/{number}", exist_ok=True)
-    with open(f"runs/{number}/events.out.tfevents.1", "ab") as file:
+def log_image(step, content, directory=None):
+    directory = directory or f"runs/{number}"
+    os.makedirs(directory, exist_ok=True)
+    time.sleep(0.02)  # Files are read in the order of their times.
+    with open(f"{directory}/events.out.tfevents.{number}", "ab") as file:
         file.write(record(step, b"mask", field(4, field(4, content.encode()))))  # noqa: F821 (event_file.py)
 
 
@@ -81,7 +83,8 @@ for kind, *given in attempts[number - 1]:
         path = f"/api/2.0/mlflow-artifacts/artifacts/0/{run}/artifacts/{urllib.parse.quote(given[0])}"
         post(path, given[1], "PUT")
     elif kind == "plot":
-        event = {"task": run, "type": "plot", "metric": "roc", "variant": "", "iter": given[0], "plot_str": given[1]}
+        event = {"task": run, "type": "plot", "metric": "roc", "variant": "".join(given[2:]), "iter": given[0]}
+        event["plot_str"] = given[1]
         post("/v2.23/events.add", event)
     elif kind == "tensorboard":
         log_image(*given)

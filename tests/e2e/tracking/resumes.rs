@@ -1,12 +1,12 @@
 //! A later attempt leaves alone what it does not repeat.
 
 use serde_json::json;
-use service::view::SeriesView;
+use service::view::{ClientVariables, SeriesView};
 
 use super::integrity::finished_job;
 use super::media::listed;
 use super::{Client, names, steps};
-use crate::harness::{Lab, read_lossy};
+use crate::harness::{Lab, PATIENCE, read_lossy, wait_until};
 
 #[test]
 fn each_fold_keeps_its_curve_when_a_resumed_attempt_starts_with_a_later_one() {
@@ -77,7 +77,49 @@ fn an_upload_that_a_later_attempt_replaces_stays_with_its_own_attempt() {
     let shown = shown["data"]["metrics"][0]["iterations"]
         .as_array()
         .unwrap();
-    assert_eq!((shown.len(), &shown[0]["iter"]), (1, &json!(3)));
+    let content = |step: &serde_json::Value| {
+        let (_, path) = step["events"][0]["url"]
+            .as_str()
+            .unwrap()
+            .split_once("/muster/p/")
+            .unwrap();
+        Client::of(&node)
+            .send(
+                "GET",
+                &format!("{}/p/{path}", ClientVariables::CLEARML_FILES),
+                "",
+            )
+            .1
+    };
+    assert_eq!(Vec::from_iter(shown.iter().map(content)), ["3", "2", "1"]);
+}
+
+#[test]
+fn a_resume_in_one_fold_keeps_the_media_of_the_others() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let fold = |fold: &str, steps: std::ops::Range<i64>, mark: &str| {
+        let items = |step| {
+            [
+                json!(["tensorboard", step, mark, fold]),
+                json!(["plot", step, mark, fold]),
+            ]
+        };
+        Vec::from_iter(steps.flat_map(items))
+    };
+    let save = vec![json!(["shell", "mkdir -p ckpt; echo 1 > ckpt/state"])];
+    let first = [save, fold("fold0", 0..3, "a"), fold("fold1", 0..3, "b")].concat();
+    let second = [fold("fold1", 1..2, "c"), fold("fold2", 0..1, "d")].concat();
+    let id = finished_job(&node, &["--checkpoint", "ckpt"], &json!([first, second]));
+    for name in ["mask", "roc"] {
+        let mut marks = Vec::from_iter(
+            listed(&node, &id, &[name])
+                .iter()
+                .filter_map(|item| item.chars().last()),
+        );
+        marks.sort_unstable();
+        assert_eq!(String::from_iter(marks), "aaabcd", "{name}");
+    }
 }
 
 #[test]
@@ -122,6 +164,24 @@ fn rows_that_were_submitted_with_the_code_are_not_the_jobs() {
         node.wait_end(&id);
         assert_eq!(steps(&node, &id, "loss"), expected);
     }
+}
+
+#[test]
+fn a_table_in_a_renamed_directory_is_read_once() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let signal = lab.path().join("rename");
+    let script = "mkdir a; printf 'step,loss\\n0,1\\n' > a/metrics.csv; until [ -e $0 ]; do sleep 0.1; done; mv a b; echo 1,2 >> b/metrics.csv";
+    let id = node.submit(&["--", "sh", "-c", script, signal.to_str().unwrap()]);
+    wait_until(PATIENCE, "the row is recorded", || {
+        node.muster(&["metrics", &id])
+            .out
+            .contains("loss")
+            .then_some(())
+    });
+    std::fs::write(signal, "").unwrap();
+    node.wait_end(&id);
+    assert_eq!(steps(&node, &id, "loss"), [0, 1]);
 }
 
 #[test]

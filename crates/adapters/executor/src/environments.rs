@@ -8,6 +8,7 @@ pub(crate) mod activation;
 mod build;
 pub(crate) mod conda;
 mod flight;
+pub(crate) mod image;
 mod index;
 mod installer;
 pub(crate) mod order;
@@ -91,6 +92,8 @@ pub(crate) struct Provided {
     pub(crate) cached: bool,
     /// The directory of uv, if the node installed it.
     pub(crate) uv_directory: Option<PathBuf>,
+    /// The image that it adds to.
+    pub(crate) image: Option<image::Image>,
     job: build::Job,
 }
 
@@ -228,23 +231,31 @@ impl Environments {
         (secrets, say): (&Arc<[GivenSecret]>, &mpsc::Sender<Vec<Line>>),
     ) -> Result<(Provided, Pin), Failure> {
         let EnvironmentSpec::V1(wanted) = spec;
-        let python = self.python(&wanted.python, variables, say).await?;
         let source = plan::has_file(wanted, EnvironmentSpec::LOCAL)
             .then(source)
             .flatten();
-        let key = cache_key(wanted, source.as_ref(), &python, confinement);
-        let key = &self.shelf.unchanged_key(key);
-        let pin = self.pin(key);
-        let job = build::Job {
+        let mut job = build::Job {
             spec: wanted.clone(),
             source: source.map(Arc::new),
-            key: key.to_owned(),
-            python,
+            key: String::new(),
+            python: Python::default(),
             confinement: confinement.clone(),
             variables: variables.to_vec(),
             hidden: Hidden::new(secrets),
             secrets: Arc::clone(secrets),
         };
+        job.python = match confinement.container {
+            Some(_) => self.python_of_image(&job, say).await?,
+            None => self.python(&wanted.python, variables, say).await?,
+        };
+        let key = &self.shelf.unchanged_key(cache_key(
+            wanted,
+            job.source.as_deref(),
+            &job.python,
+            confinement,
+        ));
+        job.key.clone_from(key);
+        let pin = self.pin(key);
         loop {
             let found = self.find_or_build(&job)?;
             let mut is_others = false;
@@ -280,6 +291,7 @@ impl Environments {
                         built,
                         cached,
                         uv_directory: self.tools.own_uv_directory(),
+                        image: job.python.image.clone(),
                         job,
                     };
                     return Ok((provided, pin));
@@ -406,6 +418,9 @@ fn cache_key(
     ));
     if let Some(source) = source {
         built_from.extend(codec::encode(&source.manifests()));
+    }
+    if let Some(container) = &confinement.container {
+        built_from.extend(codec::encode(&(&container.image, &python.image)));
     }
     if spec.kind == types::EnvironmentKind::Conda {
         // Environments that were built without recording their activation are not reused.

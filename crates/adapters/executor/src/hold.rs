@@ -106,7 +106,7 @@ pub fn hold(attempt_directory: &Path) -> ExitCode {
         }
         Ok(role) if role == ROLE_ENTER => return sessions::enter(&directory),
         Ok(role) if role.starts_with("probe-") => return probe::run(&role, attempt_directory),
-        Ok(role) if role == ROLE_BUILD => return build::watch(),
+        Ok(role) if role == ROLE_BUILD => return build::watch(attempt_directory),
         Ok(role) if role == ROLE_BUILD_STEPS => return build::run_steps(attempt_directory),
         Ok(_) | Err(_) => hold_attempt(&directory),
     };

@@ -12,6 +12,7 @@ mod survey;
 mod timeline;
 
 pub use buckets::{Bucket, Buckets, Range};
+pub use media::MediaSeries;
 pub use page::Page;
 pub use plan::Plan;
 pub use point::{Axis, Bounds, Point};

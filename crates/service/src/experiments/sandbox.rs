@@ -30,11 +30,6 @@ pub(crate) fn sandbox_of(request: &SubmitRequest) -> Result<Sandbox, ServiceErro
             "{image:?} is not a valid image name: write it as podman or docker do, such as docker.io/pytorch/pytorch:2.9.1"
         )));
     }
-    if !image.is_empty() && request.environment.is_some() {
-        return Err(invalid(
-            "a container cannot use packages that muster builds for the host: add them to the image, or remove one of the two options",
-        ));
-    }
     if request.terminal && request.resources.nodes.is_some_and(|nodes| nodes > 1) {
         return Err(invalid(
             "--tty needs a single node: remove --nodes, or open a shell in a rank with `muster exec -t --rank`",

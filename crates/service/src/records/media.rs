@@ -43,6 +43,8 @@ struct Listing<'a> {
     files: BTreeMap<(String, String), OutputView>,
     /// The paths that some record names.
     recorded: BTreeSet<String>,
+    /// The paths of ClearML's samples, each of which is an upload and an event. The event has its name and step.
+    samples: BTreeSet<String>,
     /// The hash of each path's latest upload, among the records so far.
     uploaded: BTreeMap<String, String>,
     /// By what a later item must have in common with an earlier one to replace it, each with its order of arrival.
@@ -91,6 +93,7 @@ impl Listing<'_> {
                     return Some((format!("link {place} {url}"), item));
                 };
                 self.recorded.insert(path.to_owned());
+                self.samples.insert(path.to_owned());
                 // ClearML reuses the names of old samples, so an event means the upload before it. Outside a job, uploads have no
                 // records, and only the last event of a URL is true.
                 let hash = self.uploaded.get(path);
@@ -140,15 +143,10 @@ impl Listing<'_> {
     }
 
     fn finish(self) -> Vec<MediaItem> {
-        // A sample of ClearML is an upload and an event. The event has its name and step.
-        let samples = self
-            .items
-            .iter()
-            .filter(|(key, _)| key.starts_with("sample "));
-        let samples: BTreeSet<_> = samples.map(|(_, (_, item))| item.path.clone()).collect();
         let mut items: Vec<_> = self.items.into_iter().collect();
-        items
-            .retain(|(key, (_, item))| !(key.starts_with("file ") && samples.contains(&item.path)));
+        items.retain(|(key, (_, item))| {
+            !(key.starts_with("file ") && self.samples.contains(&item.path))
+        });
         items.sort_by_cached_key(|(_, (order, item))| {
             (item.name.clone(), item.kind.clone(), item.step, *order)
         });
@@ -197,6 +195,7 @@ impl Handle {
             run: &run,
             files: BTreeMap::new(),
             recorded: BTreeSet::new(),
+            samples: BTreeSet::new(),
             uploaded: BTreeMap::new(),
             items: BTreeMap::new(),
         };

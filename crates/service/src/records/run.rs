@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use ::records::journal::SeenFrames;
 use ::records::{
-    AttemptSpan, Bounds, Bucket, Page, Plan, Point, Repeats, Stream, Survey, Timeline,
+    AttemptSpan, Bounds, Bucket, MediaSeries, Page, Plan, Point, Repeats, Stream, Survey, Timeline,
 };
 use ::tracking::{Entity, Id};
 use futures::future::BoxFuture;
@@ -289,12 +289,12 @@ impl Run<'_> {
         &self,
         mut take: impl FnMut(Stream, &Record, bool),
     ) -> Result<(), ServiceError> {
-        let mut plan = None;
+        let (mut plan, mut series) = (None, MediaSeries::new(formats::log_directory::pattern_of));
         if self.only.is_none() && self.timeline.0.len() > 1 {
             let mut survey = self.survey.clone();
             self.each_record(|stream, record| {
                 if let RecordBody::Media(_, media) = &record.body {
-                    survey.add_media(media, stream);
+                    survey.add_media(&series.metric_of(media, stream), (record, media), stream);
                 }
             })
             .await?;
@@ -303,9 +303,13 @@ impl Run<'_> {
         self.each_record(|stream, record| match &record.body {
             RecordBody::Media(_, media) => {
                 let is_selected = self.only.is_none_or(|only| only == stream.attempt);
-                let is_kept = plan
-                    .as_ref()
-                    .is_none_or(|plan| plan.keeps_media(media, stream));
+                let is_kept = plan.as_ref().is_none_or(|plan| {
+                    plan.keeps(
+                        &series.metric_of(media, stream),
+                        stream,
+                        media.step.unwrap_or_default(),
+                    )
+                });
                 take(stream, record, is_selected && is_kept);
             }
             RecordBody::Console { .. } if stream.source == Source::Client => {

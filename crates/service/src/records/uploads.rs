@@ -19,7 +19,7 @@ use crate::rpc::tracking::TrackingRequest;
 pub(crate) const REPLACED_FILES: &str = ".replaced/";
 
 /// The attempt that replaced a kept upload, and its own path.
-pub(super) fn replaced_upload(path: &str) -> Option<(u32, &str)> {
+pub(crate) fn replaced_upload(path: &str) -> Option<(u32, &str)> {
     let (attempt, path) = path.strip_prefix(REPLACED_FILES)?.split_once('/')?;
     Some((attempt.parse().into_iter().next()?, path))
 }

@@ -5,15 +5,17 @@ use std::collections::BTreeMap;
 use ::records::journal;
 use ::records::{Axis, Bucket, Buckets, Page, Range};
 use ::tracking::events::{Event, Figure};
-use ::tracking::{Edit, Entity, Id, Kind, Part, Sample, Summary};
+use ::tracking::{Edit, Entity, File, Id, Kind, Part, Sample, Summary};
+use percent_encoding::percent_decode_str;
 use types::{AttemptToken, MetricPoint};
 
 use crate::error::{ServiceError, invalid};
 use crate::records::points::Job;
 use crate::records::run::{Run, Selection};
+use crate::records::uploads::{REPLACED_FILES, replaced_upload};
 use crate::rpc::call::ReadOptions;
 use crate::tracking::client::Tracker;
-use crate::tracking::review::joined;
+use crate::tracking::review::{joined, quoted};
 
 #[expect(
     clippy::missing_errors_doc,
@@ -169,7 +171,33 @@ impl Tracker {
             };
             stored.scan(note).await?;
         }
-        Ok(describe_events(&old, &logged, events))
+        let figures = self.earlier_figures(run.id, events).await?;
+        Ok(describe_events((&old, &figures), &logged, events))
+    }
+
+    /// The content of the figures that `events` replace.
+    async fn earlier_figures(&self, id: Id, events: &[Event]) -> Result<Figures, ServiceError> {
+        let mut figures: Figures = events
+            .iter()
+            .filter_map(figure_of)
+            .map(|figure| (place_of(figure), None))
+            .collect();
+        if !figures.is_empty() {
+            let (_, run) = self.open(Kind::Run, &id.to_string()).await?;
+            run.scan_others(|_, record, counts| {
+                if let Some(figure) = journal::event_of(record.clone())
+                    .as_ref()
+                    .and_then(figure_of)
+                    .filter(|_| counts)
+                {
+                    figures
+                        .entry(place_of(figure))
+                        .and_modify(|old| *old = Some(figure.content.clone()));
+                }
+            })
+            .await?;
+        }
+        Ok(figures)
     }
 
     /// The job's stop rule and diagnosis see what it logs.
@@ -225,28 +253,36 @@ impl Tracker {
         let (entity, run) = self.open(kind, text).await?;
         run.scan(|name, point| take(Event::Point(name.to_owned(), point.sample())))
             .await?;
-        // ClearML reuses the file names of its samples. Like its server, list only the sample that a file holds now.
+        // ClearML reuses the file names of its samples. Like its server, list only an attempt's last sample of each name.
         let mut samples = BTreeMap::new();
         run.scan_others(
-            |_, record, counts| match journal::event_of(record.clone()) {
+            |stream, record, counts| match journal::event_of(record.clone()) {
                 Some(Event::Image(image)) if image.content.starts_with("muster-files:") => {
-                    let known: Option<&(Figure, bool)> = samples.get(&image.content);
-                    if known.is_none_or(|(known, _)| known.at <= image.at) {
-                        samples.insert(image.content.clone(), (image, counts));
-                    }
+                    samples.insert((stream.attempt, image.content.clone()), (image, counts));
                 }
                 event => event.filter(|_| counts).into_iter().for_each(&mut take),
             },
         )
         .await?;
-        let mut samples: Vec<_> = samples
-            .into_values()
-            .filter(|(_, counts)| *counts)
-            .collect();
-        samples.sort_by_key(|(image, _)| image.at);
-        samples
-            .into_iter()
-            .for_each(|(image, _)| take(Event::Image(image)));
+        samples.retain(|_, (_, counts)| *counts);
+        let replaced = match run.attempt > 1 && !samples.is_empty() {
+            true => {
+                self.files(entity.id, REPLACED_FILES.trim_end_matches('/'))
+                    .await?
+            }
+            false => Vec::new(),
+        };
+        let mut samples = Vec::from_iter(
+            samples
+                .into_iter()
+                .map(|((attempt, _), (image, _))| (attempt, image)),
+        );
+        samples.sort_by_key(|(_, image)| image.at);
+        for (attempt, mut image) in samples {
+            image.content = kept_sample(&image.content, (entity.id, attempt), &replaced)
+                .unwrap_or(image.content);
+            take(Event::Image(image));
+        }
         Ok(entity)
     }
 
@@ -317,8 +353,38 @@ impl Tracker {
     }
 }
 
+/// The content of figures, by [`place_of`].
+type Figures = BTreeMap<String, Option<String>>;
+
+const fn figure_of(event: &Event) -> Option<&Figure> {
+    match event {
+        Event::Plot(figure) | Event::Image(figure) => Some(figure),
+        Event::Point(..) | Event::Console(..) => None,
+    }
+}
+
+fn place_of(figure: &Figure) -> String {
+    format!(
+        "figure {}/{} at step {}",
+        figure.title, figure.series, figure.step
+    )
+}
+
+/// The URL under which an attempt's sample is kept, if a later attempt uploaded another under its name.
+fn kept_sample(url: &str, (id, attempt): (Id, u32), replaced: &[(String, File)]) -> Option<String> {
+    let (directory, encoded) = url.split_once(&format!(".{id}/"))?;
+    let path = percent_decode_str(encoded).decode_utf8_lossy();
+    let uploads = replaced
+        .iter()
+        .filter_map(|(kept, _)| replaced_upload(kept));
+    let (by, _) = uploads
+        .filter(|(by, own)| attempt > 0 && *by > attempt && *own == path)
+        .min()?;
+    Some(format!("{directory}.{id}/{REPLACED_FILES}{by}/{encoded}"))
+}
+
 fn describe_events(
-    old: &BTreeMap<&str, Sample>,
+    (old, figures): (&BTreeMap<&str, Sample>, &Figures),
     logged: &BTreeMap<String, Summary>,
     events: &[Event],
 ) -> String {
@@ -337,10 +403,14 @@ fn describe_events(
     });
     let others = events.iter().filter_map(|event| match event {
         Event::Point(..) => None,
-        Event::Plot(figure) | Event::Image(figure) => Some(format!(
-            "figure {}/{} at step {}",
-            figure.title, figure.series, figure.step
-        )),
+        Event::Plot(figure) | Event::Image(figure) => {
+            let place = place_of(figure);
+            let [old, new] = quoted(&[
+                figures.get(&place).cloned().flatten(),
+                Some(figure.content.clone()),
+            ]);
+            Some(format!("{place}: {old} -> {new}"))
+        }
         Event::Console(_, text) => Some(format!("console: {} bytes added", text.len())),
     });
     joined(metrics.chain(others))

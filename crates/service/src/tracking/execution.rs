@@ -2,7 +2,8 @@
 
 use ::tracking::{Edit, Entity, Id, Kind, Part};
 use api::{
-    EnvironmentView, LogItem, ResourcesView, SourceView, SubmitReply, SubmitRequest, TaskInputs,
+    CloneRequest, EnvironmentView, LogItem, ResourcesView, SourceView, SubmitReply, SubmitRequest,
+    TaskInputs,
 };
 use bytes::Bytes;
 use futures::TryStreamExt as _;
@@ -33,12 +34,12 @@ const INPUTS: &str = "inputs";
 pub type TaskCode = (Vec<(String, Vec<u8>)>, EnvironmentSpec);
 
 fn with_inputs(request: SubmitRequest, inputs: TaskInputs) -> SubmitRequest {
-    SubmitRequest {
+    request.with_changes(CloneRequest {
         variables: inputs.variables,
         secrets: inputs.secrets,
         mounts: inputs.mounts,
-        ..request
-    }
+        ..CloneRequest::default()
+    })
 }
 
 #[expect(

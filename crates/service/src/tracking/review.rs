@@ -6,8 +6,8 @@ mod describe;
 use ::tracking::{Edit, Entity, File, Id, Kind, Part, Section, Status};
 use state_machine::{Experiment, ExperimentPhase};
 
-pub(super) use self::describe::joined;
 use self::describe::{describe, is_of_client};
+pub(super) use self::describe::{joined, quoted};
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::replica::index::experiment_in;

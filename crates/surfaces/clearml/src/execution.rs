@@ -1,5 +1,7 @@
 //! Turns a task into a job. muster builds and caches the packages; `launch.py` checks out the code and starts the script.
 
+mod container;
+
 use api::{CloneRequest, SourceView, SubmitReply, SubmitRequest};
 use serde_json::{Value, json};
 use service::{ErrorKind, ServiceError, TaskCode, Tracker};
@@ -14,6 +16,9 @@ use crate::tasks::document::SCRIPT;
 
 const LAUNCHER: &str = include_str!("launch.py");
 const LAUNCHER_PATH: &str = ".muster-clearml/launch.py";
+const SETUP_PATH: &str = ".muster-clearml/setup.sh";
+/// Sources the setup script, so that the task gets its variables. Unlike the agent, it stops at the first command that fails.
+const WITH_SETUP: &str = r#"exec "$(command -v bash || echo sh)" -ec 'start=$PWD; trap "echo muster: the setup script failed, which runs without root >&2" EXIT; . "./$0"; cd "$start"; trap - EXIT; exec "$@"' "$@""#;
 const REQUIREMENTS_PATH: &str = "requirements.txt";
 /// Tells `launch.py` to install the repository's requirements, if it has any.
 const OPTIONAL_FILE: &str = "# -r requirements.txt";
@@ -123,7 +128,7 @@ pub(crate) fn job_of(task: &Entity) -> Result<(SubmitRequest, TaskCode), Service
 
     let commit = text("version_num");
     let has_changes = !commit.is_empty() && !diff.is_empty();
-    let request = SubmitRequest {
+    let mut request = SubmitRequest {
         name: task.name[..task.name.floor_char_boundary(MAX_NAME_BYTES)].to_owned(),
         command: vec!["python".to_owned(), LAUNCHER_PATH.to_owned()],
         source: Some(SourceView {
@@ -131,12 +136,27 @@ pub(crate) fn job_of(task: &Entity) -> Result<(SubmitRequest, TaskCode), Service
             remote: without_credentials(repository),
             ..SourceView::default()
         }),
-        container: field(task, "container")["image"]
-            .as_str()
-            .unwrap_or_default()
-            .to_owned(),
         ..SubmitRequest::default()
     };
+    let container = field(task, "container");
+    container::apply(&container, &mut request).map_err(|why| unrunnable(task, &why))?;
+    let setup = container["setup_shell_script"]
+        .as_str()
+        .filter(|_| !request.container.is_empty());
+    if let Some(setup) = setup.filter(|setup| !setup.trim().is_empty()) {
+        files.push((SETUP_PATH.to_owned(), setup.into()));
+        request.command = [
+            "sh",
+            "-c",
+            WITH_SETUP,
+            "sh",
+            SETUP_PATH,
+            "python",
+            LAUNCHER_PATH,
+        ]
+        .map(str::to_owned)
+        .into();
+    }
     Ok((request, (files, environment(built, text("binary")))))
 }
 

@@ -6,6 +6,8 @@ import json
 import os
 import re
 import shlex
+import shutil
+import site
 import ssl
 import subprocess
 import sys
@@ -20,8 +22,8 @@ ROOT = HERE.parent
 CHECKOUT_LIST = HERE / "checkout.json"
 OPTIONAL_FILE = "# -r requirements.txt"
 PASSWORD_HELPER = '!f() { printf "username=%s\\npassword=%s\\n" "$CLEARML_AGENT_GIT_USER" "$CLEARML_AGENT_GIT_PASS"; }; f'
-LIST_PACKAGES = """import importlib.metadata as m
-print(*sorted({d.metadata['Name'] + '==' + d.version for d in m.distributions()}), sep='\\n')"""
+LIST_PACKAGES = """import importlib.metadata as m, site
+print(*sorted({d.metadata['Name'] + '==' + d.version for d in m.distributions(path=site.getsitepackages())}), sep='\\n')"""
 
 
 def run(*command: str, remedy: str = "") -> str:
@@ -46,6 +48,8 @@ def login_options(repository: str) -> list[str]:
 
 def check_out(task: dict[str, str]) -> str:
     """Returns the commit. Uses `init` and `fetch`, because the directory already holds this file and any earlier outputs."""
+    if not shutil.which("git"):
+        sys.exit("muster: the ClearML task needs git, which its machine or image lacks")
     login = login_options(task["repository"])
     run("git", "init", "--quiet", f"--separate-git-dir={tempfile.mkdtemp()}")
     run("git", "remote", "add", "--", "origin", task["repository"])
@@ -81,6 +85,8 @@ def install(requirements: str, versions: str) -> str | None:
     environment = Path(tempfile.mkdtemp())
     python = str(environment / "bin" / "python")
     run(sys.executable, "-m", "venv", "--without-pip", str(environment))
+    for layer in Path(site.getsitepackages()[0]).glob("*muster-image.pth"):
+        shutil.copy(layer, next(environment.glob("lib/*/site-packages")))
     (environment / "versions.txt").write_text(versions)
     # Paths in the list are relative to its own directory.
     with tempfile.NamedTemporaryFile("w", dir=ROOT, suffix=".txt") as listed:

@@ -6,6 +6,7 @@ use service::view::SubmitReply;
 
 use super::{Clients, Daemon, TIMEOUT, builder, finished};
 use crate::harness::{Lab, Node, read_lossy, wait_until};
+use crate::images::python_image;
 use crate::training::shell;
 
 const TRAIN: &str = r#"import argparse
@@ -201,4 +202,33 @@ Task.enqueue(task, 'default')"
                 .contains("six==1.16.0")
         );
     }
+}
+
+#[test]
+#[ignore = "installs packages; run by the clients stage"]
+fn a_task_runs_in_its_image_with_its_packages_arguments_and_setup_script() {
+    let lab = Lab::new();
+    let Some((clients, image)) = Clients::new(&lab).zip(python_image(&lab, "podman")) else {
+        return;
+    };
+    let node = builder(&lab, "");
+    let script = "import os, base, clearml\nclearml.Task.init()\nopen('result.txt', 'w').write(os.environ['A'] + os.environ['B'])";
+    let enqueue = format!(
+        "from clearml import Task
+for name, arguments in [('image', '--ipc=host -e A=given'), ('escape', '--privileged')]:
+    task = Task.create('examples', name)
+    task.set_script(diff={script:?}, entry_point='train.py', working_dir='.')
+    task.set_packages(['base'])
+    task.set_base_docker(docker_image='{image}', docker_arguments=arguments, docker_setup_bash_script=['cd /', 'export B=-set-up'])
+    try:
+        Task.enqueue(task, 'default')
+    except Exception as error:
+        print(error)"
+    );
+    let printed = clients.run(&node, &["python", "-c", &enqueue]);
+    assert!(
+        printed.contains("does not allow the Docker argument --privileged"),
+        "{printed}"
+    );
+    assert_eq!(result(&node, "image"), "given-set-up");
 }

@@ -17,13 +17,13 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use types::{ConsoleStream, EnvironmentKind, EnvironmentSpecV1, GivenSecret, codec};
 
-use super::flight::{Failure, Journal, Line, evidence, keep_last};
+use super::flight::{Failure, Flight, Journal, Line, evidence, keep_last};
 use super::order::BuildOrder;
 use super::plan::{self, Builder, Places};
 use super::python::Python;
 use super::shelf::{self, Built};
 use super::source::Source;
-use super::{EnvironmentConfig, Environments, conda, index, proxied};
+use super::{EnvironmentConfig, Environments, conda, follow, image, index, proxied, python};
 use crate::environments::order::ROLE_BUILD;
 use crate::os::accounts::{give, make_passable};
 use crate::os::durable_file;
@@ -162,6 +162,14 @@ async fn uv_or_pip(
     journal: &Journal,
     variables: &[(String, String)],
 ) -> (Builder, &'static str) {
+    // uv would install again what the image already has.
+    if job.python.image.is_some() {
+        journal.say(format!(
+            "environment: pip adds to the image's packages, with its Python {}",
+            job.python.version
+        ));
+        return (Builder::Pip, "pip");
+    }
     let (builder, name) = match environments.tools.uv(&job.python, variables).await {
         Ok(uv) => (Builder::Uv(uv), "uv"),
         Err(why) => {
@@ -180,7 +188,19 @@ impl Environments {
     /// Variables of the programs: the machine's, and where packages are.
     pub(super) async fn variables(&self, job: &Job) -> Vec<(String, String)> {
         let mut variables = job.variables.clone();
-        let settings = index::settings(&job.python, &self.index, &job.variables).await;
+        let settings = match job.python.image {
+            None => index::settings(&job.python, &self.index, &job.variables).await,
+            Some(_) => {
+                variables
+                    .retain(|(name, _)| name == "LANG" || name.to_lowercase().ends_with("_proxy"));
+                match python::find("", &job.variables).await {
+                    Ok(of_machine) => {
+                        index::settings(&of_machine, &self.index, &job.variables).await
+                    }
+                    Err(_none) => self.index.clone(),
+                }
+            }
+        };
         variables.extend(proxied::through(self.config.index.as_ref(), settings));
         if proxied::names_own_index(&job.spec) {
             // Unlike pip, uv prefers these to the `--index-url` of a requirements file.
@@ -218,6 +238,9 @@ impl Environments {
         if self.config.tools.is_dir() {
             confinement.visible.push(text(&self.config.tools));
         }
+        if confinement.container.is_some() {
+            confinement.visible.extend(image::shown_files(&variables));
+        }
         BuildOrder {
             steps,
             variables,
@@ -229,7 +252,7 @@ impl Environments {
     }
 
     /// Makes the places and the files, and gives them to whom the build runs as.
-    fn lay_out(&self, job: &Job, order: &BuildOrder) -> io::Result<()> {
+    pub(super) fn lay_out(&self, job: &Job, order: &BuildOrder) -> io::Result<()> {
         let place = self.shelf.place(&job.key);
         self.shelf.remove(&job.key)?;
         std::fs::create_dir_all(&place)?;
@@ -275,7 +298,7 @@ pub(super) fn open_to_builds(config: &EnvironmentConfig) -> io::Result<()> {
 }
 
 /// Runs the order stored in `place` until it ends, is cancelled or takes too long.
-pub(super) async fn run(
+async fn run(
     environments: &Environments,
     (job, place): (&Job, &Path),
     journal: &Journal,
@@ -340,6 +363,24 @@ pub(super) async fn run(
         None if status.success() => Ok(()),
         None => Err(Failure::Build(evidence(&last))),
     }
+}
+
+/// The same for an order that only one attempt waits for. It ends when this future is dropped.
+pub(super) async fn run_alone(
+    environments: &Environments,
+    order: (&Job, &Path),
+    say: &mpsc::Sender<Vec<Line>>,
+) -> Result<(), Failure> {
+    let flight = Flight::new(0);
+    let journal = Journal::new(flight.progress.clone());
+    let running = async {
+        let outcome = run(environments, order, &journal, &flight.cancel).await;
+        flight
+            .progress
+            .send_modify(|progress| progress.outcome = Some(Err(Failure::Cancelled)));
+        outcome
+    };
+    tokio::join!(running, follow(flight.progress.subscribe(), say)).0
 }
 
 /// Sends what is read line by line, until the end of it or of those who listen. A line without an end is cut.

@@ -8,7 +8,7 @@ use types::{EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1
 use super::installer::Installer;
 use super::project::has_project;
 use super::python::Python;
-use super::{activation, conda, own, uv_lock, uv_wrapper};
+use super::{activation, conda, image, own, uv_lock, uv_wrapper};
 use crate::os::durable_file;
 
 /// Writes the dependencies of a `pyproject.toml` as requirements: pip reads no such file itself.
@@ -103,6 +103,9 @@ pub(super) fn steps(
         PACKAGES,
         &text(&places.packages_file()),
     ]);
+    if python.image.is_some() {
+        list = image::step(&places.interpreter(), "finish", &places.packages_file());
+    }
     if let Builder::Conda(program) = builder {
         steps.push(activation::step(program, &places.environment));
         list.push("conda".to_owned());
@@ -170,12 +173,10 @@ fn with_pip(
     if spec.kind == EnvironmentKind::UvLock {
         return Err("uv.lock needs uv, which is not on this machine and could not be installed from its package index: install it there, or submit with the output of `uv export --frozen > requirements.txt` and --env-file requirements.txt".to_owned());
     }
-    let mut steps = vec![words(&[
-        &python.executable,
-        "-m",
-        "venv",
-        &text(&places.environment),
-    ])];
+    let mut steps = vec![match python.image {
+        Some(_) => image::step(&python.executable, "create", &places.environment),
+        None => words(&[&python.executable, "-m", "venv", &text(&places.environment)]),
+    }];
     let interpreter = places.interpreter();
     let mut install = words(&[
         &interpreter,
@@ -321,6 +322,7 @@ mod tests {
             executable: "/usr/bin/python3".to_owned(),
             version: "3.11.7".to_owned(),
             platform: "linux".to_owned(),
+            image: None,
         };
         let places = Places {
             environment: "/e/env".into(),

@@ -8,11 +8,11 @@ use tokio::sync::mpsc;
 use types::{EnvironmentSpec, EnvironmentSpecV1, WORKSPACE_PATH, codec};
 
 use super::build::{self, Job};
-use super::flight::{Failure, Flight, Journal, Line};
+use super::flight::{Failure, Line};
 use super::installer::Installer;
 use super::order::BuildOrder;
 use super::plan::{has_file, text};
-use super::{Environments, Provided, follow};
+use super::{Environments, Provided};
 use crate::os::accounts::{give, make_passable};
 use crate::os::durable_file;
 use crate::os::remove_tree::remove_tree;
@@ -114,16 +114,7 @@ impl Environments {
             build::open_to_builds(&config).and_then(|()| write_order(&place, &order, &spec))
         })
         .await?;
-        let flight = Flight::new(0);
-        let journal = Journal::new(flight.progress.clone());
-        let run = async {
-            let outcome = build::run(self, (job, &paths.scratch), &journal, &flight.cancel).await;
-            flight
-                .progress
-                .send_modify(|progress| progress.outcome = Some(Err(Failure::Cancelled)));
-            outcome
-        };
-        let (outcome, _followed) = tokio::join!(run, follow(flight.progress.subscribe(), say));
+        let outcome = build::run_alone(self, (job, &paths.scratch), say).await;
         let place = paths.scratch.clone();
         build::blocking(move || remove_tree(&place)).await?;
         outcome

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use tokio::process::Command;
 use types::python_fits;
 
+use super::image::Image;
 use crate::os::programs::on_path;
 
 /// What an interpreter says about itself: of an environment, the one that it was made from.
@@ -28,12 +29,14 @@ const NAMES: [&str; 9] = [
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// An interpreter.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub(super) struct Python {
     pub(super) executable: String,
     pub(super) version: String,
     /// System, libc and processor: packages are made for one.
     pub(super) platform: String,
+    /// It is that of a container image.
+    pub(super) image: Option<Image>,
 }
 
 /// The first interpreter on `path` that is what `wanted` says.

@@ -7,14 +7,14 @@ use std::io::{self, Write as _};
 use std::os::fd::AsFd as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode, Stdio};
+use std::process::{Command, ExitCode, ExitStatus, Stdio};
 
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::{Pid, PidfdFlags, Signal, WaitOptions, pidfd_open, wait};
 
-use super::ROLE_BUILD_STEPS;
 use super::isolation::Own;
 use super::launch::{HOLDER_VARIABLE, give_up_rights};
+use super::{ROLE_BUILD_STEPS, container};
 use crate::environments::BuildOrder;
 use crate::os::process_tree;
 use crate::sandbox::probe::ROLE_VARIABLE;
@@ -26,14 +26,15 @@ const MAX_KILL_ROUNDS: u32 = 100;
 const NOT_BUILT: u8 = 125;
 
 /// Watches over a build until it ends, or until the node lets go.
-pub(super) fn watch() -> ExitCode {
-    match watched() {
+pub(super) fn watch(directory: &Path) -> ExitCode {
+    match watched(directory) {
         Ok(code) => ExitCode::from(code),
         Err(error) => fail(&error),
     }
 }
 
-fn watched() -> io::Result<u8> {
+fn watched(directory: &Path) -> io::Result<u8> {
+    let container = BuildOrder::read(directory)?.confinement.container;
     rustix::process::setsid()?;
     rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
     // The node leaves them first, also when there are none; from then on its end alone is waited for.
@@ -70,6 +71,10 @@ fn watched() -> io::Result<u8> {
         false => child.wait()?.code(),
     };
     kill_tree()?;
+    // A daemon's containers are not below this process.
+    if let Some(container) = container {
+        container::remove(&container.program, &container::build_name(directory));
+    }
     Ok(code
         .and_then(|code| u8::try_from(code).ok())
         .unwrap_or(NOT_BUILT)) // ended by a signal
@@ -109,6 +114,9 @@ fn stepped(directory: &Path) -> io::Result<u8> {
     let order = BuildOrder::read(directory)?;
     let secrets = delivery::read(&mut io::stdin().lock())?;
     rustix::process::setsid()?;
+    if let Some(container) = &order.confinement.container {
+        return container::build(directory, &order, container, &secrets).map(code_of);
+    }
     let writes: Vec<PathBuf> = order.writes.iter().map(PathBuf::from).collect();
     let own = Own {
         kept: &writes,
@@ -135,11 +143,15 @@ fn stepped(directory: &Path) -> io::Result<u8> {
             .status()
             .map_err(|error| io::Error::other(format!("{program} cannot be run: {error}")))?;
         if !status.success() {
-            let code = status.code().and_then(|code| u8::try_from(code).ok());
-            return Ok(code.unwrap_or(NOT_BUILT)); // ended by a signal
+            return Ok(code_of(status));
         }
     }
     Ok(0)
+}
+
+fn code_of(status: ExitStatus) -> u8 {
+    let code = status.code().and_then(|code| u8::try_from(code).ok());
+    code.unwrap_or(NOT_BUILT) // ended by a signal
 }
 
 fn fail(error: &io::Error) -> ExitCode {

@@ -173,6 +173,12 @@ impl Console {
                         &format!("skipped what is not name=number in {line:?}: {hint}"),
                     );
                 }
+                Told::TooLong => {
+                    say(
+                        recorder,
+                        "warning: lines of more than 1 MiB give no metrics (shown once)",
+                    );
+                }
                 Told::Unread(_) => {}
                 Told::Artifact(printed) => {
                     if let Err(line) = self.artifacts.take(printed) {

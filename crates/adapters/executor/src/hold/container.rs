@@ -6,14 +6,13 @@
 
 mod apptainer;
 mod host;
+mod setting;
 
 use std::ffi::{OsStr, OsString};
-use std::fs::File;
-use std::io::{self, BufRead as _, BufReader, Write as _};
-use std::os::fd::AsRawFd as _;
+use std::io::{self, Write as _};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::process::ExitStatusExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 
 use nix::sys::signal::{SIGINT, SIGQUIT, SigSet};
@@ -22,11 +21,13 @@ use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 use rustix::time::Timespec;
 use types::GivenSecret;
 
+use self::setting::Setting;
 use super::init::{News, ToHolder};
-use super::launch::{LaunchError, become_user, input};
+use super::launch::{LaunchError, input};
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::stored::OrderV1;
 use crate::attempt::workspace_plan::WorkspacePlan;
+use crate::environments::BuildOrder;
 use crate::os::durable_file;
 use crate::sandbox::containers::{ContainerKind, ContainerOrder, ContainerProgram};
 use crate::sandbox::probe::ROLE_VARIABLE;
@@ -42,46 +43,9 @@ const LOOK: Timespec = Timespec {
 };
 /// Tries to remove a container before its end goes out without that.
 const REMOVALS: u32 = 20;
-/// Shared memory of a container that asked for no memory.
-const SHARED_MEMORY: u64 = 1 << 30;
 /// The key that would take a person away from a terminal, in place of ctrl-p ctrl-q: a byte that is in no text. Without any
 /// docker takes those.
 const NO_DETACH_KEY: &[u8] = b"--detach-keys=\xff";
-
-impl ContainerOrder {
-    /// GPUs go by their uuids: our numbers are not the driver's once a card is split or missing.
-    fn gpu_arguments(&self) -> Vec<String> {
-        let uuids = self.gpus.iter().map(String::as_str);
-        match self.program.kind {
-            _ if self.gpus.is_empty() => Vec::new(),
-            // By the container device interface: `nvidia-ctk cdi generate` describes them to podman.
-            ContainerKind::Podman => uuids
-                .flat_map(|uuid| ["--device".to_owned(), format!("nvidia.com/gpu={uuid}")])
-                .collect(),
-            ContainerKind::Docker => {
-                let uuids: Vec<&str> = uuids.collect();
-                vec![
-                    "--gpus".to_owned(),
-                    format!("\"device={}\"", uuids.join(",")),
-                ]
-            }
-            ContainerKind::Apptainer => vec!["--nv".to_owned()],
-        }
-    }
-}
-
-/// All that the arguments of a container program are made of.
-struct Setting<'a> {
-    directory: &'a AttemptDirectory,
-    plan: &'a WorkspacePlan,
-    order: &'a OrderV1,
-    confinement: &'a Confinement,
-    container: &'a ContainerOrder,
-    working_directory: &'a Path,
-    secrets: &'a [GivenSecret],
-    /// Where the container program reads the variables of the command.
-    variables: String,
-}
 
 /// Runs the command in its image and returns when it is over.
 pub(super) fn run(
@@ -91,26 +55,35 @@ pub(super) fn run(
     working_directory: &Path,
     holder: &mut ToHolder,
 ) -> Result<(), LaunchError> {
+    let own = order
+        .variables
+        .iter()
+        .map(|(name, value)| (name.as_str(), value.as_str()));
     let mut setting = Setting {
-        directory,
-        plan,
-        order,
-        confinement,
         container,
+        account: confinement.account.as_ref(),
+        name: &order.cgroups.name,
+        command: &order.command,
+        variables: own.chain(delivery::variables(secrets)).collect(),
+        has_secrets: !secrets.is_empty(),
+        variables_file: directory.container_variables(),
         working_directory,
-        secrets,
-        variables: text(&directory.container_variables()),
+        temporary: text(&directory.temporary()),
+        places: places(
+            (
+                &plan.writable(directory),
+                plan.is_mounted.then(|| text(&directory.work())),
+            ),
+            (confinement, container),
+        ),
+        terminal: order.terminal,
+        memory_bytes: order.memory_bytes,
     };
     let own = |error: io::Error| LaunchError::Preparation {
         error: format!("{}: {error}", container.program.path),
     };
     if container.program.kind == ContainerKind::Apptainer {
-        // It runs as whoever calls it.
-        if let Some(account) = &confinement.account {
-            become_user(account).map_err(own)?;
-        }
-        rustix::thread::set_no_new_privs(true).map_err(|error| own(error.into()))?;
-        let mut command = setting.apptainer();
+        let mut command = setting.apptainer().map_err(own)?;
         command.stdin(input(order).map_err(own)?);
         return apptainer::run(&mut command, holder).map_err(own);
     }
@@ -139,6 +112,75 @@ pub(super) fn run(
         Some(_) | None => News::Code(code),
     };
     holder.tell(news).map_err(own)
+}
+
+/// Runs the steps of the build in `directory`, all in one container.
+pub(super) fn build(
+    directory: &Path,
+    order: &BuildOrder,
+    container: &ContainerOrder,
+    secrets: &[GivenSecret],
+) -> io::Result<ExitStatus> {
+    let quoted = order
+        .steps
+        .iter()
+        .map(|step| shlex::try_join(step.iter().map(String::as_str)));
+    let script = quoted
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(io::Error::other)?
+        .join(" && ");
+    let command = [
+        "/bin/sh".to_owned(),
+        "-c".to_owned(),
+        format!("umask 022 && {script}"),
+    ];
+    let own = order
+        .variables
+        .iter()
+        .map(|(name, value)| (name.as_str(), value.as_str()));
+    let writable: Vec<PathBuf> = order.writes.iter().map(PathBuf::from).collect();
+    let name = build_name(directory);
+    let mut setting = Setting {
+        container,
+        account: order.confinement.account.as_ref(),
+        name: &name,
+        command: &command,
+        variables: own.chain(delivery::build_variables(secrets)).collect(),
+        // The address of the node's index has a password.
+        has_secrets: true,
+        variables_file: PathBuf::new(),
+        working_directory: Path::new(&order.working_directory),
+        temporary: text(&directory.join("build/home")),
+        places: places(
+            (&writable, order.workspace.clone()),
+            (&order.confinement, container),
+        ),
+        terminal: false,
+        memory_bytes: 0,
+    };
+    if container.program.kind == ContainerKind::Apptainer {
+        return setting.apptainer()?.stdin(Stdio::null()).status();
+    }
+    let failed = |error| match error {
+        LaunchError::Command { error }
+        | LaunchError::WorkingDirectory { error }
+        | LaunchError::Preparation { error }
+        | LaunchError::Image { error }
+        | LaunchError::NotAllowed { error } => io::Error::other(error),
+    };
+    let memory = setting.write_variables().map_err(failed)?;
+    setting.create().map_err(failed)?;
+    drop(memory);
+    Command::new(&container.program.path)
+        .args(["start", "--attach", &name])
+        .stdin(Stdio::null())
+        .status()
+}
+
+/// The container of the build in `directory`.
+pub(super) fn build_name(directory: &Path) -> String {
+    let hash = blake3::hash(directory.as_os_str().as_bytes());
+    format!("muster-build-{}", &hash.to_hex()[..16])
 }
 
 /// What a container was made of: `name@sha256:…`, by which another machine gets the same, or the id of an image that no
@@ -265,190 +307,27 @@ fn ask(program: &ContainerProgram, arguments: &[&str]) -> io::Result<Output> {
     command.args(arguments).stdin(Stdio::null()).output()
 }
 
-impl Setting<'_> {
-    /// The variables of the command, for the container program to read: on its command line everybody would see them, and
-    /// in its own environment they could change what it does. With secrets among them the file is in memory alone, as long as
-    /// it is open.
-    fn write_variables(&mut self) -> Result<Option<File>, LaunchError> {
-        let mut text = String::new();
-        for (name, value) in self.all_variables() {
-            if value.contains(['\n', '\r']) {
-                return Err(LaunchError::Preparation {
-                    error: format!(
-                        "the value of {name} has several lines, which no container program takes from a file: put it into a file of the code"
-                    ),
-                });
-            }
-            text.push_str(&format!("{name}={value}\n"));
-        }
-        let failed = |error: io::Error| LaunchError::Preparation {
-            error: format!("its variables: {error}"),
-        };
-        if self.secrets.is_empty() {
-            let written =
-                durable_file::create(&self.directory.container_variables(), text.as_bytes());
-            return written.map(|_| None).map_err(failed);
-        }
-        let memory = delivery::text_in_memory(&text).map_err(failed)?;
-        self.variables = format!("/proc/{}/fd/{}", std::process::id(), memory.as_raw_fd());
-        Ok(Some(memory))
-    }
-
-    /// Those of the order, and those that carry secrets.
-    fn all_variables(&self) -> impl Iterator<Item = (&str, &str)> {
-        let own = self.order.variables.iter();
-        let own = own.map(|(name, value)| (name.as_str(), value.as_str()));
-        own.chain(delivery::variables(self.secrets))
-    }
-
-    /// Makes the container, with its image if that is not there yet; what the program says of that goes into the records.
-    fn create(&self) -> Result<(), LaunchError> {
-        let program = &self.container.program;
-        let failed = |error: String| LaunchError::Image {
-            error: format!("{}: {error}", program.kind.word()),
-        };
-        let mut child = Command::new(&program.path)
-            .args(self.arguments())
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::piped())
-            .spawn()
-            .map_err(|error| failed(error.to_string()))?;
-        let mut last = String::new();
-        for line in child
-            .stderr
-            .take()
-            .map(BufReader::new)
-            .into_iter()
-            .flat_map(BufReader::lines)
-        {
-            let line = line.unwrap_or_default(); // not text
-            if writeln!(io::stderr(), "{line}").is_err() {
-                // The records are full or gone: the reason is kept all the same.
-            }
-            if !line.trim().is_empty() {
-                last = line;
-            }
-        }
-        match child.wait() {
-            Ok(status) if status.success() => Ok(()),
-            Ok(_) => Err(failed(last)),
-            Err(error) => Err(failed(error.to_string())),
-        }
-    }
-
-    /// Of `podman create` and `docker create`, which are the same.
-    fn arguments(&self) -> Vec<String> {
-        let (order, container) = (self.order, self.container);
-        let mut all: Vec<String> = Vec::new();
-        let mut add = |name: &str, value: String| all.extend([name.to_owned(), value]);
-        add("create", "--init".to_owned());
-        if order.terminal {
-            add("--interactive", "--tty".to_owned());
-        }
-        add("--name", order.cgroups.name.clone());
-        add("--network", "host".to_owned());
-        add("--security-opt", "label=disable".to_owned());
-        add("--security-opt", "no-new-privileges".to_owned());
-        add("--env-file", self.variables.clone());
-        add("--workdir", text(self.working_directory));
-        let shared = match order.memory_bytes {
-            0 => SHARED_MEMORY,
-            bytes => bytes,
-        };
-        add("--shm-size", shared.to_string());
-        for (name, value) in host::options(Path::new(host::RDMA_DEVICES)) {
-            add(name, value);
-        }
-        let is_root = rustix::process::geteuid().is_root();
-        match &self.confinement.account {
-            Some(account) => {
-                add("--user", format!("{}:{}", account.uid, account.gid));
-                add("--cap-drop", "ALL".to_owned());
-                for group in account.groups.iter().filter(|group| **group != account.gid) {
-                    add("--group-add", group.to_string());
-                }
-            }
-            None if !is_root && container.program.kind == ContainerKind::Podman => {
-                add("--userns", "keep-id".to_owned());
-            }
-            None => {
-                let (user, group) = (rustix::process::getuid(), rustix::process::getgid());
-                add("--user", format!("{}:{}", user.as_raw(), group.as_raw()));
-            }
-        }
-        for (source, path, read_only) in self.places() {
-            let how = if read_only { ",readonly" } else { "" };
-            add(
-                "--mount",
-                format!("type=bind,source={source},destination={path}{how}"),
-            );
-        }
-        all.extend(container.gpu_arguments());
-        let (program, arguments) = order.command.split_first().expect("checked by the node");
-        all.extend([
-            "--entrypoint".to_owned(),
-            program.clone(),
-            container.image.clone(),
-        ]);
-        all.extend(arguments.iter().cloned());
-        all
-    }
-
-    /// Bind mounts: the path on the machine, the path in the container, and whether it is read-only.
-    fn places(&self) -> Vec<(String, String, bool)> {
-        let own = self.plan.writable(self.directory);
-        let own = own.iter().map(|path| (text(path), false));
-        let data = self
-            .confinement
-            .visible
-            .iter()
-            .map(|path| (path.clone(), true));
-        let mounts = self.container.mounts.iter();
-        let mounts = mounts.map(|mount| (mount.path.clone(), mount.read_only));
-        let same_path = own.chain(data).chain(mounts);
-        let same_path = same_path.map(|(path, read_only)| (path.clone(), path, read_only));
-        let workspace = (
-            text(&self.directory.work()),
-            types::WORKSPACE_PATH.to_owned(),
-            false,
-        );
-        same_path
-            .chain(self.plan.is_mounted.then_some(workspace))
-            .collect()
-    }
+/// Bind mounts: the path on the machine, the path in the container, and whether it is read-only.
+fn places(
+    (writable, workspace): (&[PathBuf], Option<String>),
+    (confinement, container): (&Confinement, &ContainerOrder),
+) -> Vec<(String, String, bool)> {
+    let own = writable.iter().map(|path| (text(path), false));
+    let data = confinement.visible.iter().map(|path| (path.clone(), true));
+    let mounts = container
+        .mounts
+        .iter()
+        .map(|mount| (mount.path.clone(), mount.read_only));
+    let same_path = own
+        .chain(data)
+        .chain(mounts)
+        .map(|(path, read_only)| (path.clone(), path, read_only));
+    same_path
+        .chain(workspace.map(|work| (work, types::WORKSPACE_PATH.to_owned(), false)))
+        .collect()
 }
 
 /// Paths in the data directory, which is text.
 fn text(path: &Path) -> String {
     path.to_string_lossy().into_owned()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_container_gets_its_gpus_by_their_uuids_whatever_their_numbers_are() {
-        let arguments = |kind| {
-            let order = ContainerOrder {
-                program: ContainerProgram {
-                    kind,
-                    path: String::new(),
-                },
-                image: String::new(),
-                mounts: Vec::new(),
-                gpus: ["MIG-a", "GPU-b"].map(str::to_owned).to_vec(),
-            };
-            order.gpu_arguments().join(" ")
-        };
-        assert_eq!(
-            arguments(ContainerKind::Podman),
-            "--device nvidia.com/gpu=MIG-a --device nvidia.com/gpu=GPU-b"
-        );
-        assert_eq!(
-            arguments(ContainerKind::Docker),
-            "--gpus \"device=MIG-a,GPU-b\""
-        );
-    }
 }

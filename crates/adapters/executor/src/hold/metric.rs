@@ -13,8 +13,9 @@ use types::{ConsoleStream, MetricPoint, RecordBody};
 use self::fields::Fields;
 use super::printed::{self, Printed};
 
-/// Longest line that is looked at: one with a text or a table, others are short.
-const MAX_LINE_BYTES: usize = 64 << 10;
+/// Longest line that is looked at. JSON may have whole texts beside its numbers.
+const MAX_LINE_BYTES: usize = 1 << 20;
+const MAX_ARTIFACT_LINE_BYTES: usize = 64 << 10;
 /// Most metrics whose steps are counted: more names are a mistake.
 const MAX_COUNTED: usize = 1_000;
 
@@ -27,6 +28,8 @@ pub(super) enum Told {
     Artifact(Printed),
     /// A `metric:` line with a field that is not `name=number`.
     Unread(String),
+    /// The first line that starts like one with metrics, and is too long to be read.
+    TooLong,
 }
 
 /// Assembles lines from whatever pieces the pipes give.
@@ -35,6 +38,7 @@ pub(super) struct RecordLines {
     /// The unfinished line of standard output and of standard error.
     partial: [Vec<u8>; 2],
     patterns: Vec<MetricPattern>,
+    has_had_long_line: bool,
     /// The next step of metrics whose lines have none.
     steps: BTreeMap<String, i64>,
 }
@@ -65,6 +69,14 @@ impl RecordLines {
                 {
                     told.extend(self.parse(String::from_utf8_lossy(&line).trim_end(), is_stdout));
                 }
+                let has_metrics =
+                    line.starts_with(b"{") || line.starts_with(fields::PREFIX.as_bytes());
+                if line.len() > MAX_LINE_BYTES
+                    && has_metrics
+                    && !std::mem::replace(&mut self.has_had_long_line, true)
+                {
+                    told.push(Told::TooLong);
+                }
                 line.clear();
             }
         }
@@ -79,7 +91,9 @@ impl RecordLines {
                 return told;
             }
         }
-        if let Some(artifact) = printed::parse(line).filter(|_| is_stdout) {
+        if let Some(artifact) =
+            printed::parse(line).filter(|_| is_stdout && line.len() <= MAX_ARTIFACT_LINE_BYTES)
+        {
             return vec![Told::Artifact(artifact)];
         }
         let line = fields::without_escapes(line);
@@ -236,12 +250,12 @@ not {"step": 7, "loss": 3}
     fn a_line_without_end_keeps_memory_small() {
         let mut lines = RecordLines::default();
         let mut long = b"metric: ".to_vec();
-        long.resize(1 << 20, b'x');
+        long.resize(8 * MAX_LINE_BYTES, b'x');
         assert!(lines.take(ConsoleStream::Stdout, &long).is_empty());
         assert!(lines.partial[0].capacity() <= 2 * MAX_LINE_BYTES);
         assert_eq!(
             lines.take(ConsoleStream::Stdout, b"\nmetric: a=1\n"),
-            [scalar("a", 0, 1.0)]
+            [Told::TooLong, scalar("a", 0, 1.0)]
         );
     }
 }

@@ -11,11 +11,12 @@ use types::{
 };
 
 use super::attempt::Attempt;
-use super::prepare::{PrepareError, make_directories};
+use super::prepare::{PrepareError, in_container, make_directories};
 use super::workspace::{self, Workspace};
 use super::{Event, Shared};
 use crate::attempt::protocol::Request;
 use crate::environments::activation::Activation;
+use crate::environments::image::Image;
 use crate::environments::project::{PREFIX_VARIABLE, has_project};
 use crate::environments::{Line, Provided, Source};
 use crate::environments::{uv_lock, uv_wrapper};
@@ -56,6 +57,8 @@ pub(super) struct Packages {
     is_conda: bool,
     /// What `conda activate` sets.
     activation: Activation,
+    /// The image that they add to.
+    image: Option<Image>,
 }
 
 impl Packages {
@@ -65,6 +68,10 @@ impl Packages {
         let set = |name: &str| activated.iter().find(|(known, _)| known == name);
         let mut import_paths = self.import_paths.clone();
         import_paths.extend(set("PYTHONPATH").map(|(_, value)| value.clone()));
+        if let Some(image) = &self.image {
+            variables.push(("PATH".to_owned(), image.path.clone()));
+            import_paths.extend(Some(image.python_path.clone()).filter(|path| !path.is_empty()));
+        }
         // Activation has already put the environment's programs in their place.
         let own = set("PATH").is_none().then_some(&self.path);
         variables.extend(activated);
@@ -227,17 +234,26 @@ impl Shared {
 /// What its build becomes and sees. Whose account it is a directory service may have to say, which takes its time or hangs.
 async fn surroundings(
     shared: &Arc<Shared>,
-    start: &StartAttempt,
+    start: &Arc<StartAttempt>,
 ) -> Result<(Confinement, Vec<(String, String)>), PrepareError> {
-    let (shared, wanted) = (Arc::clone(shared), start.wanted.clone());
+    let (shared, start) = (Arc::clone(shared), Arc::clone(start));
     let asked = tokio::task::spawn_blocking(move || {
-        let most = shared.config.max_processes;
-        let confinement = shared.protection.confine_build(&wanted, most);
+        let mut confinement = shared
+            .protection
+            .confine_build(&start.wanted, shared.config.max_processes);
+        if !start.wanted.spec.sandbox.container.is_empty() {
+            confinement = in_container(&shared, &start, confinement)?;
+        }
+        // Other jobs share what it builds, so it gets none of this job's directories or GPUs.
+        if let Some(container) = &mut confinement.container {
+            container.mounts.clear();
+            container.gpus.clear();
+        }
         let variables = shared.variables_for(confinement.account.as_ref());
-        (confinement, variables)
+        Ok((confinement, variables))
     });
     let panicked = |error| PrepareError::Directory(std::io::Error::other(error));
-    asked.await.map_err(panicked)
+    asked.await.map_err(panicked)?
 }
 
 fn packages_in(
@@ -262,6 +278,7 @@ fn packages_in(
             .map(|path| text(&path)),
         uv_lock_directory: uv_lock::lock_directory(spec).map(|path| text(&work.join(path))),
         project: None,
+        image: provided.image.clone(),
         activation: Activation::default(),
         is_conda: spec.kind == EnvironmentKind::Conda,
         import_paths: spec

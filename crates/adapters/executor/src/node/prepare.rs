@@ -258,7 +258,7 @@ pub(super) fn confinement(
 }
 
 /// What runs in an image sees nothing that is not shown to it.
-fn in_container(
+pub(super) fn in_container(
     shared: &Shared,
     start: &StartAttempt,
     confinement: Confinement,

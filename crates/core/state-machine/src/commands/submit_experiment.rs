@@ -5,8 +5,8 @@ use std::sync::Arc;
 use ledger::{Action, Message, messages};
 use serde::{Deserialize, Serialize};
 use types::{
-    DurationMs, ExperimentId, ExperimentSpec, ParameterError, ResourceRequest, check_parameters,
-    check_secret_uses, codec,
+    DurationMs, Environment, ExperimentId, ExperimentSpec, ParameterError, ResourceRequest,
+    check_parameters, check_secret_uses, codec,
 };
 
 use crate::commands::order_experiment::refuse_high;
@@ -143,6 +143,14 @@ pub(super) fn check(state: &ClusterState, spec: &ExperimentSpec) -> Result<(), M
         }));
     }
     check_parameters(&spec.parameters).map_err(Message::verbatim)?;
+    if !spec.sandbox.container.is_empty()
+        && spec.environment != Environment::Host
+        && state.data_level() < 9
+    {
+        return Err(Message::verbatim(
+            "packages can be added to an image once every node is upgraded",
+        ));
+    }
     check_secret_uses(&spec.sandbox.secrets, &spec.variables).map_err(Message::verbatim)?;
     let bytes = codec::encode(spec).len();
     if bytes > MAX_SPEC_BYTES {

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use api::VerifiedOutput;
 use formats::events::{EventReader, Scalar, is_event_file};
+use formats::table::Table;
 use tokio::io::AsyncReadExt as _;
 use types::ExperimentSpec;
 
@@ -41,14 +42,19 @@ impl Handle {
         for output in outputs {
             let is_checkpoint =
                 !checkpoint.is_empty() && Path::new(&output.path).starts_with(checkpoint);
-            // Its values are compared as metrics, with their tolerances.
-            let is_log = output.verdict == LEFT_OUT
-                && (is_checkpoint || Path::new(&output.path).ends_with("metrics.csv"));
+            let is_left_out = output.verdict == LEFT_OUT;
+            // With steps, its values are compared as metrics, with their tolerances.
+            let is_log = |text: &str| {
+                let has_steps =
+                    || Table::parse(text).is_ok_and(|table| table.column("step").is_some());
+                is_left_out && Path::new(&output.path).ends_with("metrics.csv") && has_steps()
+            };
             if [DIFFERENT, LEFT_OUT].contains(&output.verdict.as_str())
                 && tables::is_readable(&output.path)
-                && !is_log
+                && !(is_left_out && is_checkpoint)
                 && let (Some(original), Some(repeat)) =
                     (read(&output.original).await?, read(&output.repeat).await?)
+                && !is_log(&original)
                 && let Some(verdict) = tables::verdict(&output.path, &original, &repeat)
             {
                 verdict.clone_into(&mut output.verdict);

@@ -173,7 +173,7 @@ fn metric((rank, name): &Key, first: &Points, second: &Points, limits: &Limits) 
 
 /// Whether a metric's name says that it measures a duration, a speed or the machine.
 pub(crate) fn is_timing(name: &str) -> bool {
-    const LAST_WORDS: &str = "time runtime walltime clock duration elapsed took latency throughput second seconds sec secs ms fps sps wall dt eta";
+    const LAST_WORDS: &str = "time runtime walltime wallclock clock duration elapsed took latency throughput second seconds sec secs ms fps sps wall dt eta";
     const GROUPS: [&str; 7] = [
         "time/",
         "timing/",
@@ -188,9 +188,12 @@ pub(crate) fn is_timing(name: &str) -> bool {
         .and_then(|rest| rest.split_once('/'))
         .map_or(name, |(_, name)| name);
     let (lower, words) = (name.to_lowercase(), words_of(name));
-    let is_duration = words
-        .last()
-        .is_some_and(|last| LAST_WORDS.split(' ').any(|word| word == last));
+    // A unit or a statistic may follow, as in `time_s` and `batch_time_avg`.
+    let is_suffix = |word: &&String| {
+        ["s", "h", "min", "max", "avg", "mean", "std", "total"].contains(&word.as_str())
+    };
+    let last = words.iter().rfind(|word| !is_suffix(word));
+    let is_duration = last.is_some_and(|last| LAST_WORDS.split(' ').any(|word| word == last));
     let is_duration = is_duration
         || words
             .iter()

@@ -59,12 +59,41 @@ fn cells(text: &str) -> Option<Fields> {
     Some(cells.collect())
 }
 
+/// MLflow's `log_table` names its columns once, as pandas does with `orient="split"`.
+fn as_records(mut value: Value) -> Value {
+    let Some((columns, rows)) = value["columns"].as_array().zip(value["data"].as_array()) else {
+        return value;
+    };
+    let record = |(row, cells): (usize, &Value)| {
+        let cells = cells
+            .as_array()
+            .filter(|cells| cells.len() == columns.len())?;
+        let named = columns.iter().zip(cells).enumerate();
+        let cell = |(at, (name, cell)): (usize, (&Value, &Value))| {
+            (
+                format!("{row}/{at}/{}", name.as_str().unwrap_or_default()),
+                cell.clone(),
+            )
+        };
+        Some(Value::Object(named.map(cell).collect()))
+    };
+    if let Some(records) = rows
+        .iter()
+        .enumerate()
+        .map(record)
+        .collect::<Option<Value>>()
+    {
+        value["data"] = records;
+    }
+    value
+}
+
 fn leaves(text: &str) -> Option<Fields> {
     let mut fields = Fields::new();
     for document in serde_json::Deserializer::from_str(text).into_iter() {
         let mut waiting = vec![(String::new(), document.ok()?)]; // Then only its hash is compared.
         while let Some((name, value)) = waiting.pop() {
-            match value {
+            match as_records(value) {
                 Value::Object(members) => {
                     waiting.extend(members.into_iter().map(|(key, value)| {
                         (
@@ -93,6 +122,17 @@ mod tests {
 
     #[test]
     fn results_make_a_file_different_and_times_do_not() {
+        let table = |dice, seconds| {
+            format!(r#"{{"columns": ["dice", "epoch_time"], "data": [[{dice}, {seconds}]]}}"#)
+        };
+        assert_eq!(
+            verdict("a.json", &table(1, 1), &table(1, 2)),
+            Some(LEFT_OUT)
+        );
+        assert_eq!(
+            verdict("a.json", &table(1, 1), &table(2, 1)),
+            Some(DIFFERENT)
+        );
         for (path, original, repeat, expected) in [
             (
                 "a.json",

@@ -33,7 +33,7 @@ fn is_annotation(attribute: &str) -> bool {
 }
 
 /// Long values are shown from just before their first difference.
-fn quoted(values: &[Option<String>; 2]) -> [String; 2] {
+pub(in crate::tracking) fn quoted(values: &[Option<String>; 2]) -> [String; 2] {
     const CONTEXT: usize = 40;
     let [old, new] = values
         .each_ref()

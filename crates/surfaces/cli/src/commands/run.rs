@@ -120,7 +120,9 @@ async fn store_environment(
         && packages.mode == Mode::Auto
         && packages.file.is_none()
     {
-        session.terminal.note("packages: those of the image");
+        session
+            .terminal
+            .note("packages: those of the image; --env-file adds others");
         return Ok(None);
     }
     let options = EnvironmentOptions {

@@ -7,8 +7,9 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::path::PathBuf;
 use std::process::Command;
 
-use super::{Setting, text, wait_for};
+use super::{Setting, wait_for};
 use crate::hold::init::{News, ToHolder};
+use crate::hold::launch::become_user;
 use crate::os::process_tree::{self, Process};
 
 /// The first process inside of what apptainer runs, as it is called.
@@ -17,16 +18,18 @@ pub(in crate::hold) const APPTAINER_INIT: &str = "appinit";
 pub(in crate::hold) const OLD_APPTAINER_INIT: &str = "sinit";
 
 impl Setting<'_> {
-    pub(super) fn apptainer(&self) -> Command {
-        let container = self.container;
-        let temporary = text(&self.directory.temporary());
+    /// Gives up this process's rights, because apptainer runs as whoever calls it.
+    pub(super) fn apptainer(&self) -> io::Result<Command> {
+        self.account.map(become_user).transpose()?;
+        rustix::thread::set_no_new_privs(true)?;
+        let (container, temporary) = (self.container, &self.temporary);
         let mut command = Command::new(&container.program.path);
-        command.args(["exec", "--containall", "--home", &temporary, "--pwd"]);
+        command.args(["exec", "--containall", "--home", temporary, "--pwd"]);
         command
             .arg(self.working_directory)
             .args(container.gpu_arguments());
-        for (source, path, read_only) in self.places() {
-            let how = if read_only { ":ro" } else { "" };
+        for (source, path, read_only) in &self.places {
+            let how = if *read_only { ":ro" } else { "" };
             command.args(["--bind", &format!("{source}:{path}{how}")]);
         }
         if std::path::Path::new(super::host::RDMA_DEVICES).is_dir() {
@@ -37,23 +40,23 @@ impl Setting<'_> {
             true => container.image.clone(),
             false => format!("docker://{}", container.image),
         };
-        command.arg(image).args(&self.order.command);
+        command.arg(image).args(self.command);
         // It takes no home but by its option.
-        let variables = self.all_variables().filter(|(name, _)| *name != "HOME");
+        let variables = self.variables.iter().filter(|(name, _)| *name != "HOME");
         command.envs(variables.map(|(name, value)| (format!("APPTAINERENV_{name}"), value)));
-        if let Some(account) = &self.confinement.account {
+        if let Some(account) = self.account {
             // There it keeps images, and finds how to log in where they come from.
             match account.own_home() {
                 Some(home) => drop(command.env("HOME", home)),
                 None => drop(
                     command
-                        .env("HOME", &temporary)
+                        .env("HOME", temporary)
                         .envs(images_of_the_homeless()),
                 ),
             }
         }
         command.env("APPTAINER_TMPDIR", temporary);
-        command
+        Ok(command)
     }
 }
 

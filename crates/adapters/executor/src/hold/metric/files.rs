@@ -121,6 +121,9 @@ impl Follower {
                 }
             }
             pause = INTERVAL.max(started.elapsed() * IDLE_FACTOR);
+            changed
+                .iter()
+                .for_each(|(_, path, _)| self.names.note_file(path));
             for (_, path, fingerprint) in changed {
                 self.read(&path, Some(fingerprint));
             }
@@ -232,14 +235,22 @@ impl Follower {
         self.files.insert(path.to_owned(), (reader, fingerprint));
     }
 
-    /// Where a new event file was before its directory was renamed. Its own name has a time, a host and usually a process id.
+    /// Where a new file was before its directory was renamed. An event file's own name has a time, a host and usually a process
+    /// id; a table is known by its first row.
     fn former_path(&mut self, path: &str) -> Option<String> {
-        if !is_event_file(path) || self.files.contains_key(path) {
+        if self.files.contains_key(path) {
             return None;
         }
         let is_moved = |known: &&String| {
+            let has_same_start = || match &self.files[*known].0 {
+                Reader::Events(_) => true,
+                Reader::Csv(log) => {
+                    beneath::open((&self.work, ""), path).is_ok_and(|file| log.starts_like(file))
+                }
+            };
             Path::new(known).file_name() == Path::new(path).file_name()
                 && !self.work.join(known).exists()
+                && has_same_start()
         };
         let former = self.files.keys().find(is_moved)?.clone();
         self.names.rename(directory_of(&former), directory_of(path));

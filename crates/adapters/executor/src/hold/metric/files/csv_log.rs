@@ -17,6 +17,8 @@ const BUFFER_BYTES: u64 = 4_096;
 #[derive(Clone, Debug, Default)]
 pub(super) struct CsvLog {
     header: String,
+    /// The header of the row at `offset`: a later stage may append its own.
+    columns: String,
     offset: u64,
     /// Rows before `offset`.
     rows: usize,
@@ -77,6 +79,7 @@ impl CsvLog {
             || size < self.offset
             || !self.is_paused && (size <= RESCAN_BYTES || self.is_complete)
         {
+            self.columns.clone_from(&header);
             (self.offset, self.rows, self.header) = (header.len() as u64, 0, header);
         }
         file.seek(SeekFrom::Start(self.offset))?;
@@ -96,7 +99,12 @@ impl CsvLog {
                 Some(None) => self.rows >= self.cells.len(),
                 known => known == Some(Some(hash)),
             };
-            if !is_reported {
+            if line.contains("step")
+                && Table::parse(&line).is_ok_and(|table| table.column("step").is_some())
+            {
+                self.columns.clone_from(&line);
+                self.changed_cells(Vec::new());
+            } else if !is_reported {
                 let values = self.values(&line);
                 let has_steps =
                     || Table::parse(&self.header).is_ok_and(|table| table.column("step").is_some());
@@ -110,6 +118,17 @@ impl CsvLog {
         }
         self.is_paused = scalars.len() >= limit;
         Ok(scalars)
+    }
+
+    /// Whether a file has the header and the first row of this one.
+    pub(super) fn starts_like(&self, file: impl Read) -> bool {
+        let mut file = BufReader::new(file);
+        let [header, row] = [(); 2].map(|()| {
+            next_line(&mut file, false)
+                .unwrap_or_default()
+                .unwrap_or_default()
+        });
+        header == self.header && self.reported.first() == Some(&Some(hash_of(row.trim_end())))
     }
 
     /// The values of the current row that were not reported as they are.
@@ -127,7 +146,7 @@ impl CsvLog {
 
     /// `None` for a row that is malformed or has no step.
     fn values(&self, line: &str) -> Option<Vec<Scalar>> {
-        let table = Table::parse(&format!("{}{line}", self.header)).ok()?;
+        let table = Table::parse(&format!("{}{line}", self.columns)).ok()?;
         let (row, step_column) = (table.rows.first()?, table.column("step")?);
         // Between semicolons, spreadsheets group thousands with a point. A step is a whole number, so that is unambiguous.
         let mut groups = row.text(step_column).split('.');
@@ -174,6 +193,19 @@ mod tests {
         let text = "step;loss\n999;0,5\n1.199;0,25\n2.0;1\n";
         let scalars = CsvLog::default().read(io::Cursor::new(text), 100).unwrap();
         assert!(scalars.iter().map(|one| one.step).eq([999, 1_199, 2]));
+    }
+
+    #[test]
+    fn a_later_stage_may_append_its_own_header() {
+        let text = "step,loss,acc\n0,1,2\nstep,acc,loss\n1,3,4\n";
+        let scalars = CsvLog::default().read(io::Cursor::new(text), 100).unwrap();
+        let cells = scalars
+            .iter()
+            .map(|one| format!("{}={}", one.tag, one.value));
+        assert_eq!(
+            Vec::from_iter(cells),
+            ["loss=1", "acc=2", "acc=3", "loss=4"]
+        );
     }
 
     #[test]

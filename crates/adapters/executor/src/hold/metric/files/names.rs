@@ -1,7 +1,6 @@
 //! Names the curves of log files so that those of different directories do not mix, within an attempt or across attempts.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
 use formats::events::{Scalar, is_event_file};
 use formats::log_directory::pattern_of;
@@ -20,6 +19,8 @@ pub(super) struct Names {
     restored: BTreeMap<(String, String), i64>,
     /// For each name, the directory that logged it first and whether it came from events.
     owners: BTreeMap<String, (String, bool)>,
+    /// Those with a log in this attempt.
+    directories: BTreeSet<String>,
     /// The results of [`Self::earlier_name`].
     continued: BTreeMap<(String, String), Option<String>>,
 }
@@ -104,14 +105,38 @@ impl Names {
         name
     }
 
+    /// Notes a log before its points are named.
+    pub(super) fn note_file(&mut self, path: &str) {
+        if self.directories.len() < MAX_FILES {
+            self.directories.insert(directory_of(path).to_owned());
+        }
+    }
+
+    /// `add_scalars("loss", {"train": …})` logs the tag `loss` in `loss_train`, or with tensorboardX in `loss/train`. A series with a
+    /// slash lies deeper, and is told from an experiment named `loss` by the writer's own file above it.
+    fn series_of<'a>(&self, directory: &'a str, tag: &str) -> Option<&'a str> {
+        let prefixes = [format!("{}_", tag.replace('/', "_")), format!("{tag}/")];
+        let starts = directory
+            .rmatch_indices('/')
+            .map(|(at, _)| at + 1)
+            .chain([0]);
+        starts.into_iter().find_map(|at| {
+            let series = prefixes
+                .iter()
+                .find_map(|prefix| directory[at..].strip_prefix(prefix))?;
+            let has_writer = self
+                .directories
+                .contains(directory[..at].trim_end_matches('/'));
+            (has_writer || !series.contains('/')).then_some(series)
+        })
+    }
+
     /// `None` if a logger of the other format reports the same curve.
     pub(super) fn point(&mut self, path: &str, scalar: &Scalar) -> Option<MetricPoint> {
         let directory = directory_of(path);
         let run = directory.rsplit('/').next().unwrap_or_default();
         let tag = &scalar.tag;
-        // `add_scalars("loss", {"train": …})` logs the tag `loss` in `loss_train`, or with tensorboardX in `loss/train`.
-        let flat = run.strip_prefix(&format!("{}_", tag.replace('/', "_")));
-        let series = flat.or_else(|| Path::new(directory).parent()?.ends_with(tag).then_some(run));
+        let series = self.series_of(directory, tag);
         let mut name = match series {
             Some(series) => format!("{tag}/{series}"),
             None if SPLITS.contains(&run) && !tag.starts_with(run) => format!("{run}/{tag}"),
@@ -168,6 +193,7 @@ mod tests {
     #[test]
     fn curves_of_different_directories_get_different_names() {
         let mut names = Names::default();
+        names.note_file("runs/today/x.tfevents");
         let scalar = Scalar {
             tag: "loss".to_owned(),
             step: 0,
@@ -178,6 +204,14 @@ mod tests {
             ("runs/today/fold1/x.tfevents", Some("fold1/loss")),
             ("runs/today/loss_a/x.tfevents", Some("loss/a")),
             ("runs/today/loss/b/x.tfevents", Some("loss/b")),
+            (
+                "runs/today/loss/val/liver/x.tfevents",
+                Some("loss/val/liver"),
+            ),
+            (
+                "runs/today/loss_val/tumor/x.tfevents",
+                Some("loss/val/tumor"),
+            ),
             ("logs/validation/x.tfevents", Some("validation/loss")),
             ("csv/metrics.csv", None),
         ] {
