@@ -236,25 +236,26 @@ fn packages_are_built_once_and_the_next_experiment_finds_them() {
 }
 
 #[test]
-fn a_login_shell_keeps_the_environment() {
+fn the_startup_files_of_bash_do_not_hide_the_environment() {
     let lab = Lab::new();
     let index = Index::new(&lab);
     index.offer("tiny", "1.0");
     let a = index.told(lab.machine("a"));
     a.up(&["--new"]);
     let code = project(&lab, "code", "tiny==1.0\n");
-    let line = [
-        "run",
-        "-f",
-        "--source",
-        code.to_str().unwrap(),
-        "--",
-        "bash",
-        "-lc",
-        "python3 show.py",
-    ];
-    let printed = a.muster(&line).success();
-    assert!(printed.contains("1.0 /"), "{printed}");
+    fs::write(code.join("rc"), "PATH=/usr/bin:$PATH").unwrap();
+    for script in [
+        "bash -lc 'python3 show.py'",
+        "echo python3 show.py | bash --rcfile rc -i",
+    ] {
+        let id = a.submit_code(&code, &["--", "sh", "-c", script]);
+        a.wait_end(&id);
+        assert!(
+            a.logs(&id).contains("1.0 /"),
+            "{:?}",
+            a.muster(&["logs", &id])
+        );
+    }
 }
 
 #[test]

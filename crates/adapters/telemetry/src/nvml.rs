@@ -246,7 +246,7 @@ impl<'nvml> Driver<'nvml> {
 }
 
 /// What a person should know: why a card is not offered, and what worries about one that is. MIG instances do not
-/// repeat a text of their card.
+/// repeat a worry of their card.
 fn warnings(details: &[GpuDetail], worries: &BTreeMap<&str, Option<String>>) -> Vec<String> {
     let mut told = BTreeSet::new();
     let mut warnings = Vec::new();
@@ -260,7 +260,8 @@ fn warnings(details: &[GpuDetail], worries: &BTreeMap<&str, Option<String>>) -> 
         let size = has_no_size.then_some(size);
         let said = [detail.problem.as_deref(), size, worry];
         let said = said.into_iter().flatten();
-        let said = said.filter(|text| told.insert((card, *text)));
+        let said = said
+            .filter(|text| told.insert((card, *text)) || Some(*text) == detail.problem.as_deref());
         warnings.extend(said.map(|text| (place, detail.model.as_str(), text)));
     }
     crate::notes::grouped(warnings)

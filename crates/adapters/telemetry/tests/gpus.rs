@@ -462,18 +462,24 @@ async fn memory_errors_are_told_in_words() {
         (gpu.ecc_corrected, gpu.ecc_uncorrected),
         (Some(1_312), Some(2))
     );
-    assert_eq!((gpu.retired_pages, &gpu.problem), (Some(3), &None));
-    let [warning] = seen.gpu_warnings.as_slice() else {
+    assert_eq!(gpu.retired_pages, Some(3));
+    let [remedy, errors] = seen.gpu_warnings.as_slice() else {
         panic!("{:?}", seen.gpu_warnings)
     };
+    let notes = format!("{remedy} {errors}");
     assert!(
-        warning.starts_with("GPU 2 (NVIDIA H100 80GB HBM3): 2 memory errors"),
-        "{warning}"
+        notes.contains("GPU 2 (NVIDIA H100 80GB HBM3): 2 memory errors")
+            && notes.contains("--gpu-reset"),
+        "{notes}"
     );
-    assert!(warning.contains("retired at the next reset"), "{warning}");
+    // It takes no new jobs, and those that run on it may finish.
+    machine.told(|gpus| gpus[2].vram_total_bytes == 0).await;
+    assert_eq!(machine.handle.gpu_look().gpus[2].fatal_problem(), None);
     world.gpus[2].remap_failed = Some(true);
     machine.set(&world);
-    machine.told(|gpus| gpus[2].vram_total_bytes == 0).await;
+    machine
+        .until(|seen| seen.gpu_warnings.concat().contains("have the GPU replaced"))
+        .await;
 }
 
 #[tokio::test]

@@ -8,7 +8,8 @@ use tokio::process::Command;
 use super::python::Python;
 
 /// Variables of the node that say where packages are and how to get there.
-const PASSED: [&str; 23] = [
+const PASSED: [&str; 24] = [
+    "CONDA_OVERRIDE_CUDA",
     "NETRC",
     "UV_DEFAULT_INDEX",
     "UV_INDEX_URL",

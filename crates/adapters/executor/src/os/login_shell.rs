@@ -1,4 +1,5 @@
-//! Keeps a job's environment in `bash -l`, as batch scripts often start. Debian's `/etc/profile` resets `PATH`.
+//! Keeps a job's environment first in `PATH` after bash's startup files. Debian's `/etc/profile` resets it for `bash -l`, as batch
+//! scripts often start, and a `.bashrc` may put pyenv or conda in front.
 
 use std::io;
 use std::path::Path;
@@ -9,16 +10,20 @@ const SCRIPT: &str = r#"if shopt -q login_shell; then
     case "$PATH" in "$MUSTER_PATH" | "$MUSTER_PATH":*) ;; *) PATH="$MUSTER_PATH:$PATH" ;; esac
 fi
 "#;
+/// Runs before each prompt. It acts at the first only, so that the user can still activate another environment.
+const AT_PROMPT: &str =
+    r#"[ -n "${MUSTER_PROMPTED-}" ] || { export MUSTER_PROMPTED=1; PATH="$MUSTER_PATH:$PATH"; }"#;
 
 /// Writes the script below the job's temporary directory, beside [`super::python::lay_out`]'s module.
 pub(crate) fn lay_out(temporary: &Path) -> io::Result<()> {
     std::fs::write(temporary.join(FILE), SCRIPT)
 }
 
-/// What makes login shells restore the `PATH` among `variables`.
-pub(crate) fn variables(temporary: &Path, variables: &[(String, String)]) -> [(String, String); 2] {
+/// What makes bash restore the `PATH` among `variables`.
+pub(crate) fn variables(temporary: &Path, variables: &[(String, String)]) -> [(String, String); 3] {
     let path = variables.iter().rfind(|(name, _)| name == "PATH");
     [
+        ("PROMPT_COMMAND".to_owned(), AT_PROMPT.to_owned()),
         (
             "BASH_ENV".to_owned(),
             temporary.join(FILE).to_string_lossy().into_owned(),

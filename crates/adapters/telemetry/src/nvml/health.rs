@@ -92,6 +92,8 @@ impl Health {
                 "its memory has more bad rows than it can replace; have the GPU replaced"
             }
             4 => DRAINING,
+            // The memory that failed is in use until the reset. Drivers before 570 name no action for this.
+            _ if self.pending && self.ecc_uncorrected.is_some_and(|count| count > 0) => DRAINING,
             _ => return None,
         };
         Some(text.to_owned())
@@ -103,7 +105,7 @@ impl Health {
         let errors = uncorrected.map(|count| {
             format!("{count} memory errors since the driver was loaded could not be corrected: what ran on it then may have failed or computed wrongly")
         });
-        let pending = self.pending.then(|| {
+        let pending = (self.pending && self.problem().is_none()).then(|| {
             "faulty memory is retired at the next reset: `nvidia-smi --gpu-reset`, with this node stopped, or a restart of the machine".to_owned()
         });
         let peers = (self.recovery_action == 3).then(|| {
