@@ -138,6 +138,24 @@ fn a_display_card_is_never_given_to_a_job() {
 }
 
 #[test]
+fn a_job_with_its_own_device_order_gets_its_gpus_by_uuid() {
+    let lab = Lab::new();
+    let world = World::named("desktop").unwrap();
+    let (node, _fake) = machine_with(&lab, &world, &[]);
+    let id = node.submit(&[
+        "--gpus",
+        "1",
+        "--env",
+        "CUDA_DEVICE_ORDER=FASTEST_FIRST",
+        "--",
+        "printenv",
+        "CUDA_VISIBLE_DEVICES",
+    ]);
+    node.wait_end(&id);
+    assert_eq!(node.logs(&id).trim(), world.gpus[0].uuid);
+}
+
+#[test]
 fn a_small_card_is_the_last_choice_unless_the_job_says_that_it_suffices() {
     let lab = Lab::new();
     let mut world = World::named("dgx-station").unwrap();

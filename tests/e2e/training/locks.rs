@@ -184,6 +184,35 @@ fn a_job_gets_exactly_the_packages_of_its_lock() {
 }
 
 #[test]
+fn a_lock_that_is_limited_to_other_platforms_is_refused() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    index.offer("tiny", "1.0");
+    let mut node = index.told(lab.machine("a"));
+    if !add_uv(&mut node) {
+        return;
+    }
+    node.up(&["--new"]);
+    for (platform, expected) in [
+        ("darwin", "not compatible with the lockfile"),
+        ("linux", "[('tiny', '1.0')]"),
+    ] {
+        let code = lab.path().join(platform);
+        write_project(
+            &code,
+            "'tiny'",
+            &format!("[tool.uv]\nenvironments = ['sys_platform == \"{platform}\"']"),
+        );
+        in_checkout(&node, &index, &code, "uv lock");
+        let job = follow(&node, &code, &["--", "python", "list.py"]);
+        assert!(
+            format!("{}{}", job.out, job.err).contains(expected),
+            "{job:?}"
+        );
+    }
+}
+
+#[test]
 fn each_package_comes_from_the_index_that_its_lock_names() {
     let lab = Lab::new();
     let index = Index::new(&lab);

@@ -19,6 +19,9 @@ const INDEXES: &str = "locked-indexes.txt";
 struct Lock {
     #[serde(default)]
     package: Vec<Package>,
+    /// The platforms that the project's `environments` limit it to.
+    #[serde(default, rename = "supported-markers")]
+    platforms: Vec<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -129,7 +132,8 @@ pub(super) fn steps(
         each("--requirement", others.chain([exported])),
     ];
     let mut steps = vec![export.concat(), install.concat()];
-    if synced.is_empty() {
+    // On another platform the export installs nothing, and only `uv sync` refuses.
+    if synced.is_empty() && lock.platforms.is_empty() {
         return steps;
     }
 

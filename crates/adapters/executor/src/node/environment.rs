@@ -14,7 +14,7 @@ use crate::sandbox::protection::Confinement;
 use crate::workspace::start::StartAttempt;
 
 /// Variables of the node that name something on its machine, which a container does not have.
-const MACHINE_VARIABLES: [&str; 15] = [
+const MACHINE_VARIABLES: [&str; 17] = [
     "PATH",
     "HOME",
     "USER",
@@ -30,12 +30,16 @@ const MACHINE_VARIABLES: [&str; 15] = [
     "HF_DATASETS_CACHE",
     "TORCH_HOME",
     "KERAS_HOME",
+    "UV_PYTHON_DOWNLOADS",
+    "UV_PYTHON_INSTALL_MIRROR",
 ];
 const PROXIES: [&str; 4] = ["http_proxy", "https_proxy", "all_proxy", "no_proxy"];
 /// Where programs are if the node was started without `PATH`.
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 const VISIBLE_GPUS: &str = "CUDA_VISIBLE_DEVICES";
+const GPU_ORDER: &str = "CUDA_DEVICE_ORDER";
+const PCI_ORDER: &str = "PCI_BUS_ID";
 /// Thousandths of a whole GPU.
 const WHOLE_GPU: u64 = 1_000;
 /// Where the machine's processes share memory.
@@ -159,7 +163,11 @@ fn gpu_variables(start: &StartAttempt, confinement: &Confinement) -> Vec<(String
     let minors = start.gpu_device_minors.as_deref().filter(|_| !chooses);
     let devices = minors.and_then(|minors| gpu_devices::allowed(confinement, minors));
 
-    let visible = if !start.gpus.is_empty() && !start.gpus_by_number {
+    let variables = start.wanted.spec.filled_variables();
+    let has_own_order = variables
+        .iter()
+        .any(|(name, order)| name == GPU_ORDER && order != PCI_ORDER);
+    let visible = if !start.gpus.is_empty() && (!start.gpus_by_number || has_own_order) {
         start.gpus.clone()
     } else if devices.is_some() {
         // CUDA numbers only the GPUs that it can open.
@@ -171,7 +179,7 @@ fn gpu_variables(start: &StartAttempt, confinement: &Confinement) -> Vec<(String
     let mut variables = vec![own(VISIBLE_GPUS, visible.join(","))];
     variables.extend(devices.map(|files| own(gpu_devices::VARIABLE, files)));
     if !shares.is_empty() {
-        variables.push(own("CUDA_DEVICE_ORDER", "PCI_BUS_ID".to_owned()));
+        variables.push(own(GPU_ORDER, PCI_ORDER.to_owned()));
         // Otherwise torchrun starts one worker, whatever the number of GPUs.
         variables.push(own("PET_NPROC_PER_NODE", shares.len().to_string()));
     }
