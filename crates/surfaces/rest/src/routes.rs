@@ -254,7 +254,7 @@ mod tests {
 
     use super::*;
 
-    const ROUTES: [&str; 109] = [
+    const ROUTES: [&str; 111] = [
         "POST /login-links",
         "POST /login",
         "POST /experiments/{id}/outputs/link",
@@ -298,6 +298,8 @@ mod tests {
         "GET /queues",
         "GET /queues/{name}/resources",
         "POST /queues/{name}/resources",
+        "GET /queues/{name}/inputs",
+        "POST /queues/{name}/inputs",
         "POST /client-variables",
         "GET /projects",
         "GET /models",
