@@ -236,7 +236,7 @@ fn packages_are_built_once_and_the_next_experiment_finds_them() {
 }
 
 #[test]
-fn the_startup_files_of_bash_do_not_hide_the_environment() {
+fn neither_bash_nor_a_given_path_hides_the_environment() {
     let lab = Lab::new();
     let index = Index::new(&lab);
     index.offer("tiny", "1.0");
@@ -256,6 +256,16 @@ fn the_startup_files_of_bash_do_not_hide_the_environment() {
             a.muster(&["logs", &id])
         );
     }
+    let script = "python3 show.py; bash -lc 'python3 show.py'; echo $PATH";
+    let path = "PATH=/opt/cuda/bin:/usr/bin:/bin";
+    let id = a.submit_code(&code, &["--env", path, "--", "sh", "-c", script]);
+    a.wait_end(&id);
+    let logs = a.logs(&id);
+    assert_eq!(logs.matches("1.0 /").count(), 2, "{logs}");
+    assert!(
+        logs.contains("/env/bin:/opt/cuda/bin:/usr/bin:/bin"),
+        "{logs}"
+    );
 }
 
 #[test]
@@ -668,7 +678,19 @@ fn a_conda_environment_is_activated_and_explicit_variables_win() {
     );
     fs::write(code.join("environment.yml"), text).unwrap();
     let script = r#"solver; echo "$FROM_FILE,$FROM_PACKAGE,${FROM_SCRIPT#"$HOME"},$CHOSEN""#;
-    let id = node.submit_code(&code, &["--env", "CHOSEN=job", "--", "sh", "-c", script]);
+    let id = node.submit_code(
+        &code,
+        &[
+            "--env",
+            "CHOSEN=job",
+            "--env",
+            "PATH=/bin",
+            "--",
+            "sh",
+            "-c",
+            script,
+        ],
+    );
     node.wait_end(&id);
     let logs = node.muster(&["logs", &id]);
     assert_eq!(

@@ -2,6 +2,7 @@
 
 mod local;
 mod scripts;
+mod unlocked;
 
 use std::path::Path;
 use std::process::Command;

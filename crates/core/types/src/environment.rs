@@ -85,7 +85,7 @@ pub struct EnvironmentSpecV1 {
     pub packages: Vec<String>,
     /// Directories of the source tree from which the command imports; empty text: its root.
     pub import_paths: Vec<String>,
-    /// Of a locked project: its optional dependencies that are installed.
+    /// The project's optional dependencies that uv is asked for.
     pub extras: Vec<String>,
     /// The same, its groups.
     pub groups: Vec<String>,
@@ -106,7 +106,7 @@ impl EnvironmentSpec {
     /// that fails, the job imports them from `import_paths`, or fails if there are none.
     pub const EDITABLE: &str = "muster-editable.txt";
 
-    /// A `uv.toml` with the project's settings for building packages.
+    /// A `uv.toml` with the project's settings for building packages and, without a lock, for choosing them.
     pub const UV_SETTINGS: &str = "muster-uv.toml";
 
     /// Default groups of a uv project that are left out, one per line.

@@ -12,6 +12,7 @@ mod poetry;
 mod requirements;
 mod script;
 mod uv_run;
+mod uv_settings;
 mod workspace;
 
 use std::path::PathBuf;
@@ -123,6 +124,32 @@ impl Found {
                         path.trim_start_matches("./")
                     ),
                 ));
+            }
+        }
+        self.check_conda_links(is_submitted)
+    }
+
+    /// pip, which installs for conda, would take a package from its index if a `--find-links` directory were missing.
+    fn check_conda_links(&self, is_submitted: impl Fn(&str) -> bool) -> Result<(), Error> {
+        let spec = self
+            .spec
+            .iter()
+            .filter(|spec| spec.kind == EnvironmentKind::Conda);
+        for file in spec.flat_map(|spec| &spec.files) {
+            let text = String::from_utf8_lossy(&file.content);
+            let pip = conda::read(&text).pip;
+            let lines = pip.iter().map(String::as_str).chain(text.lines());
+            for links in lines.filter_map(requirements::relative_links) {
+                let path = requirements::joined(requirements::parent(&file.path), &links)?;
+                if !is_submitted(&path) {
+                    return Err(problem(
+                        format!(
+                            "{} looks for packages in {path}, which is missing or ignored",
+                            file.path
+                        ),
+                        format!("commit it, add `!{path}` to .musterignore, or remove that line"),
+                    ));
+                }
             }
         }
         Ok(())

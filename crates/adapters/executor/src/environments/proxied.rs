@@ -52,7 +52,7 @@ pub(super) fn through(
     settings
 }
 
-/// Whether a requirements file replaces the default index. `PyPI` itself is still reached through the node.
+/// Whether a requirements file or uv's settings replace the default index. `PyPI` itself is still reached through the node.
 pub(super) fn names_own_index(spec: &types::EnvironmentSpecV1) -> bool {
     let is_index = |line: &str| {
         let line = line.trim_start();
@@ -63,8 +63,13 @@ pub(super) fn names_own_index(spec: &types::EnvironmentSpecV1) -> bool {
                 .iter()
                 .any(|host| line.contains(host))
     };
-    spec.files
-        .iter()
+    let is_default = |line: &str| line == "default = true" || line.starts_with("index-url = ");
+    let settings = super::plan::uv_settings(spec);
+    settings.is_some_and(|file| {
+        String::from_utf8_lossy(&file.content)
+            .lines()
+            .any(is_default)
+    }) || (spec.files.iter())
         .any(|file| String::from_utf8_lossy(&file.content).lines().any(is_index))
 }
 

@@ -8,7 +8,7 @@ use std::path::Path;
 use serde::Deserialize;
 use types::{EnvironmentSpec, EnvironmentSpecV1};
 
-use super::plan::{Places, has_file, text, words};
+use super::plan::{Places, each, has_file, text, words};
 
 const LOCK: &str = "uv.lock";
 const PROJECT: &str = "pyproject.toml";
@@ -153,10 +153,4 @@ pub(super) fn steps(
 
 fn is_project(path: &str) -> bool {
     path.ends_with(LOCK) || path.ends_with(PROJECT)
-}
-
-/// Repeats `option` before each value.
-fn each(option: &str, values: impl IntoIterator<Item = String>) -> Vec<String> {
-    let pairs = values.into_iter().map(|value| [option.to_owned(), value]);
-    pairs.flatten().collect()
 }

@@ -62,14 +62,29 @@ pub(super) struct Packages {
 }
 
 impl Packages {
-    /// Makes them the ones that a command finds first.
-    pub(super) fn add_to(&self, variables: &mut Vec<(String, String)>) {
+    /// Makes them the ones that a command finds first. The job's own variables, `given`, win except for search paths, which
+    /// are extended.
+    pub(super) fn add_to(
+        &self,
+        variables: &mut Vec<(String, String)>,
+        given: &mut Vec<(String, String)>,
+    ) {
+        let given_path = given.extract_if(.., |(name, _)| name == "PATH").last();
+        let image_path = self
+            .image
+            .as_ref()
+            .map(|image| ("PATH".to_owned(), image.path.clone()));
+        variables.extend(given_path.or(image_path));
+        for (_, value) in given.iter_mut().filter(|(name, _)| name == "PYTHONPATH") {
+            let own = Some(value.clone()).filter(|path| !path.is_empty());
+            *value = Vec::from_iter(own.into_iter().chain(self.import_paths.clone())).join(":");
+        }
+
         let activated = self.activation.changes(variables);
         let set = |name: &str| activated.iter().find(|(known, _)| known == name);
         let mut import_paths = self.import_paths.clone();
         import_paths.extend(set("PYTHONPATH").map(|(_, value)| value.clone()));
         if let Some(image) = &self.image {
-            variables.push(("PATH".to_owned(), image.path.clone()));
             import_paths.extend(Some(image.python_path.clone()).filter(|path| !path.is_empty()));
         }
         // Activation has already put the environment's programs in their place.

@@ -127,12 +127,12 @@ pub(super) fn variables(
     variables.push(own("PYTHONUNBUFFERED", "1".to_owned()));
     let threads = resources.cpu_milli.div_ceil(1_000).max(1);
     variables.push(own("OMP_NUM_THREADS", threads.to_string()));
+    let mut given = wanted.spec.filled_variables();
     if let Some(packages) = packages {
-        packages.add_to(&mut variables);
+        packages.add_to(&mut variables, &mut given);
         variables.extend(login_shell::variables(Path::new(temporary), &variables));
     }
     let of_gpus = gpu_variables(start, confinement);
-    let mut given = wanted.spec.filled_variables();
     if !wanted.spec.names_other_gpus(resources.gpus.len()) {
         choose_among_own(&mut given, &of_gpus);
     }

@@ -152,6 +152,11 @@ async fn store_environment(
     session
         .terminal
         .note(&format!("packages: {}", plain(&found.summary)));
+    let mut variables = arguments.options.variables.iter();
+    if found.spec.is_some() && variables.any(|(name, _)| name == "PATH") {
+        let note = "the environment's programs come before your --env PATH; --env-mode none uses PATH as it is";
+        session.terminal.note(note);
+    }
     found.check_local_paths(|path| source.is_some_and(|code| code.contains(path)))?;
     found.check_uv_commands(packages.file.is_some() || packages.mode == Mode::Live);
     let captured = found.captured()?;

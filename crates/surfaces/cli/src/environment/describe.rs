@@ -8,12 +8,12 @@ use types::{EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, narrowed_python
 use super::detect::{below, has_dependencies, side_file, upwards};
 use super::extras::Extras;
 use super::local::Local;
-use super::requirements::{Files, joined, read, without_credentials};
+use super::requirements::{Files, included, joined, read, relative_links, without_credentials};
 use super::workspace::{
     LOCK, PROJECT, UvLock, build_settings, conflicting_defaults, default_groups, lock_of,
     outdated_lock, settings, venv_python,
 };
-use super::{Found, active_python, conda, locks, poetry, problem};
+use super::{Found, active_python, conda, locks, poetry, problem, uv_settings};
 use crate::error::Error;
 
 /// An `environment.yml`: where conda brings nothing but Python, pip does it all on any machine.
@@ -27,18 +27,12 @@ fn describe_conda(root: &Path, path: &str) -> Result<Found, Error> {
     if only_pip {
         files.add_lines(root, &made, &conda.pip.join("\n"))?;
     }
+    // A file in YAML's flow style is not taken apart.
+    files.needs_code |= !only_pip && conda.pip.is_empty() && text.contains("pip:");
     for line in conda.pip.iter().filter(|_| !only_pip) {
-        files.needs_code |= Local::parse(line).is_some();
-        if let Some(other) = line.strip_prefix("-r ") {
-            files.add_requirements(
-                root,
-                &joined(
-                    directory,
-                    other
-                        .trim_matches([' ', '"', '\''])
-                        .trim_start_matches("file:"),
-                )?,
-            )?;
+        files.needs_code |= Local::parse(line).is_some() || relative_links(line).is_some();
+        if let Some(other) = included(line) {
+            files.add_requirements(root, &joined(directory, other.trim_start_matches("file:"))?)?;
         }
     }
     let mut spec = EnvironmentSpecV1 {
@@ -115,7 +109,7 @@ struct Listing<'a> {
     files: Files,
     requirements: Vec<String>,
     python: Option<String>,
-    /// Those that the build asks a lock for.
+    /// Those that the build asks uv for.
     extras: Extras,
 }
 
@@ -141,10 +135,17 @@ fn describe_packages(
         extras: Extras::default(),
     };
     let what = listing.take(path, kind, extras)?;
+    if kind == EnvironmentKind::Project {
+        let warning = uv_settings::other_indexes_warning(&listing.project);
+        listing.files.warnings.extend(warning);
+    }
     let kind = match kind {
         EnvironmentKind::Project if listing.is_of_poetry() => EnvironmentKind::PoetryLock,
         kind => kind,
     };
+    if [EnvironmentKind::Project, EnvironmentKind::Requirements].contains(&kind) {
+        uv_settings::add(&mut listing.files, root, directory);
+    }
     let import_paths = listing.import_paths(kind);
     let mut warnings = std::mem::take(&mut listing.files.warnings);
     let python = wanted_python(root, directory, listing.python, &mut warnings);
@@ -221,7 +222,12 @@ impl Listing<'_> {
                 self.files.needs_code = ["path =", "path=", "workspace =", "file:"]
                     .iter()
                     .any(|word| self.project.contains(word));
-                let more = Extras::of(&self.project, extras)?.requirements(&self.project);
+                let selected = Extras::of(&self.project, extras)?;
+                let more = selected.requirements(&self.project);
+                if super::extras::has_source(&self.project, &more) {
+                    // uv applies a source only to a requirement that it reads from the project.
+                    self.extras = selected;
+                }
                 if !more.is_empty() {
                     self.require("extra-requirements.txt", &(more.join("\n") + "\n"));
                 }

@@ -101,6 +101,18 @@ impl Extras {
     }
 }
 
+/// Whether `[tool.uv.sources]` names the package of one of the requirements.
+pub(super) fn has_source(project: &str, requirements: &[String]) -> bool {
+    let settings = super::workspace::settings(project, None);
+    let sources = settings.get("sources").and_then(Value::as_table);
+    let mut names = sources.into_iter().flat_map(Table::keys);
+    names.any(|name| {
+        requirements
+            .iter()
+            .any(|line| extras_of(name, line).is_some())
+    })
+}
+
 /// The extras that a requirement wants of the project itself; none: it is another package.
 fn extras_of(project: &str, line: &str) -> Option<Vec<String>> {
     let end = line.find(|c: char| !c.is_alphanumeric() && !"-_.".contains(c));

@@ -63,11 +63,8 @@ impl Files {
             let mut kept = String::with_capacity(text.len());
             for line in logical_lines(&text) {
                 let content = line.split(" #").next().unwrap_or_default().trim();
-                let mut options = ["-r", "--requirement", "-c", "--constraint"].into_iter();
-                if let Some(other) = options.find_map(|option| option_value(content, option)) {
-                    waiting.extend(
-                        self.include(root, joined(directory, other.trim_matches(['"', '\'']))?)?,
-                    );
+                if let Some(other) = included(content) {
+                    waiting.extend(self.include(root, joined(directory, &other)?)?);
                 }
                 kept += &self
                     .rewrite(root, content, &directories)?
@@ -102,9 +99,7 @@ impl Files {
         directories: &[&str],
     ) -> Result<Option<String>, Error> {
         self.hashed |= line.contains("--hash");
-        let links = option_value(line, "-f").or_else(|| option_value(line, "--find-links"));
-        self.needs_code |=
-            links.is_some_and(|path| !path.starts_with('/') && !path.contains("://"));
+        self.needs_code |= relative_links(line).is_some();
         let local = Local::parse(line);
         if let Some(local) = local
             .as_ref()
@@ -174,6 +169,24 @@ fn logical_lines(text: &str) -> Vec<String> {
     }
     lines.pop_if(|last| last.is_empty());
     lines
+}
+
+/// The file that a line includes.
+pub(super) fn included(line: &str) -> Option<String> {
+    path_option(line, &["-r", "--requirement", "-c", "--constraint"])
+}
+
+/// The directory of packages that a line names, if its path is relative.
+pub(super) fn relative_links(line: &str) -> Option<String> {
+    let path = path_option(line, &["-f", "--find-links"]);
+    path.filter(|path| !path.starts_with('/') && !path.contains("://"))
+}
+
+fn path_option(line: &str, options: &[&str]) -> Option<String> {
+    let value = options
+        .iter()
+        .find_map(|option| option_value(line, option))?;
+    Some(value.trim_matches(['"', '\'']).to_owned())
 }
 
 pub(super) fn option_value(line: &str, option: &str) -> Option<String> {

@@ -376,3 +376,26 @@ fn a_conda_file_that_another_file_overrules_is_named() {
         warnings()
     );
 }
+
+#[test]
+fn the_pip_section_of_a_conda_file_gets_the_files_that_it_names() {
+    let root = tempfile::tempdir().unwrap();
+    write(root.path(), "limits.txt", "a<2\n");
+    let found = |pip: &str| {
+        let text = format!("dependencies:\n- six\n- pip:{pip}\n");
+        write(root.path(), "environment.yml", &text);
+        find(&options(root.path(), "")).unwrap()
+    };
+    for (pip, needed) in [
+        ("\n  - --find-links wheels", EnvironmentSpec::LOCAL),
+        (" ['-f wheels', a]", EnvironmentSpec::LOCAL),
+        ("\n  - -c limits.txt", "limits.txt"),
+    ] {
+        let files = found(pip).spec.unwrap().files;
+        assert!(files.iter().any(|file| file.path == needed), "{pip}");
+    }
+    let linked = found("\n  - -f ./wheels");
+    linked.check_local_paths(|path| path == "wheels").unwrap();
+    let error = linked.check_local_paths(|_| false).unwrap_err();
+    assert!(error.to_string().contains("missing or ignored"), "{error}");
+}

@@ -84,8 +84,7 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
         && found.spec.as_ref().is_some_and(is_unlocked)
         && nearest_project(root, &options.working_directory).is_some()
     {
-        let warning =
-            "without a uv.lock, the job lacks uv's default groups and settings: run `uv lock`";
+        let warning = "without a uv.lock, the job lacks uv's default groups: run `uv lock`";
         found.warnings.push(warning.to_owned());
     }
     Ok(found)
