@@ -14,7 +14,7 @@ pub(crate) const GROUPS: [(&str, &[&str]); 7] = [
             "attach", "forward",
         ],
     ),
-    ("Tracking", &["env", "edit", "projects", "model"]),
+    ("Tracking", &["env", "edit", "import", "projects", "model"]),
     (
         "Inputs and outputs",
         &["get", "media", "artifact", "purge", "data", "secret"],

@@ -87,7 +87,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("web", &[]),
-    ("mlflow", &["types", "tracking", "service"]),
+    ("mlflow", &["types", "tracking", "api", "service"]),
     ("clearml", &["types", "tracking", "api", "service"]),
     (
         "rest",
@@ -193,7 +193,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("ring", &["network"]),
     // Find secrets, in all their forms, in what a job prints.
     ("aho-corasick", &["executor"]),
-    ("base64", &["executor", "clearml"]),
+    ("base64", &["executor", "clearml", "cli"]),
     // Packages are named by it; certificates are shown by it.
     ("sha2", &["signature", "service"]),
     ("libp2p-identity", &["signature"]),

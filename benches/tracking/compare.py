@@ -62,8 +62,8 @@ def fill_mlflow(database: Path, experiment: str, numbers: range) -> None:
             run = f"{number:032x}"
             connection.execute(
                 "INSERT INTO runs (run_uuid, name, source_type, user_id, status, start_time, end_time, lifecycle_stage,"
-                " artifact_uri, experiment_id) VALUES (?, ?, 'LOCAL', 'user', 'FINISHED', ?, ?, 'active', '', ?)",
-                (run, f"run-{number}", number + 1, number + 2, experiment),
+                " artifact_uri, experiment_id) VALUES (?, ?, 'LOCAL', 'user', 'FINISHED', ?, ?, 'active', ?, ?)",
+                (run, f"run-{number}", number + 1, number + 2, f"mlflow-artifacts:/{experiment}/{run}/artifacts", experiment),
             )
             connection.execute("INSERT INTO tags (key, value, run_uuid) VALUES ('mlflow.runName', ?, ?)", (f"run-{number}", run))
             connection.executemany(f"INSERT INTO params (key, value, run_uuid) VALUES (?, ?, '{run}')", parameters.items())

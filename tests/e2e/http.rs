@@ -154,7 +154,7 @@ const fn change(
 const NO_HASH: &str = "0000000000000000000000000000000000000000000000000000000000000000";
 
 /// Every route that is not only read; the document says whether one is missing.
-const CHANGES: [Change; 59] = [
+const CHANGES: [Change; 62] = [
     change("POST", "/what-if", "", r#"{"since":"x"}"#, Role::Viewer),
     change("DELETE", "/experiments/{id}", "no-such", "", Role::Admin),
     change("POST", "/client-variables", "", "", Role::Viewer),
@@ -208,6 +208,9 @@ const CHANGES: [Change; 59] = [
         r#"{"command":["true"]}"#,
         Role::Member,
     ),
+    change("POST", "/imports", "", "{}", Role::Admin),
+    change("POST", "/imports/{id}/events", "no-such", "{}", Role::Admin),
+    change("PUT", "/imports/{id}/files", "no-such", "", Role::Admin),
     change("POST", "/sessions", "", r#"{"ticket":"00"}"#, Role::Member),
     change("POST", "/scale/policy", "", "{}", Role::Admin),
     change("POST", "/scale/pause", "", "{}", Role::Admin),

@@ -3,6 +3,7 @@
 mod clearml;
 mod clients;
 pub(crate) mod erasure;
+mod imports;
 mod integrity;
 mod malformed;
 mod media;

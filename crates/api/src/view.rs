@@ -9,6 +9,7 @@ mod doctor;
 mod experiment;
 mod facts;
 mod group;
+mod import;
 mod links;
 mod log;
 mod machine;
@@ -44,6 +45,9 @@ pub use facts::{FactsView, GpuFactView, InstalledView};
 pub use group::{
     GroupMemberView, GroupReply, GroupRequest, GroupSummary, GroupView, MetricView, OriginView,
     RerunRequest, StateCount,
+};
+pub use import::{
+    ImportEvents, ImportFormat, ImportKind, ImportReply, ImportRequest, ImportState, ImportStep,
 };
 pub use links::{DownloadLink, DownloadRequest, LoginLink, LoginReply, LoginRequest};
 pub use log::LogItem;

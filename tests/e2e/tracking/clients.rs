@@ -1,5 +1,6 @@
 //! The real packages, from the virtual environment that `E2E_CLIENTS` names.
 
+mod imports;
 mod remote;
 
 use std::fs;

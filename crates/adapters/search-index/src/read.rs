@@ -158,13 +158,20 @@ impl Index {
         })
     }
 
-    /// The runs that `text` can mean: the one with this id, else the newest that has or was submitted with this name, else up to eight whose ids start
+    /// The runs that `text` can mean: the one with this id, here or where it was imported from, else the newest that has or was submitted with this name, else up to eight whose ids start
     /// with it.
     ///
     /// # Errors
     /// The database is damaged.
     pub fn resolve(&self, text: &str) -> Result<Vec<Id>, Error> {
         let id = |row: &Row<'_>| row.get(0).map(id_of);
+        if let Some(imported) = self.by_source_id(text)?
+            && self
+                .entity(imported, &[])?
+                .is_some_and(|entity| entity.kind == Kind::Run)
+        {
+            return Ok(vec![imported]);
+        }
         let by_prefix: Vec<Id> =
             match (format!("{text:0<8}").parse(), format!("{text:z<8}").parse()) {
                 (Ok(low), Ok(high)) if !text.is_empty() => self.rows(
@@ -182,6 +189,16 @@ impl Index {
                       ORDER BY position DESC, id DESC LIMIT 1";
         let named: Vec<Id> = self.rows(newest, [text], id)?;
         Ok(if named.is_empty() { by_prefix } else { named })
+    }
+
+    /// The entity that had this id on the server from which it was imported. Shorter ids than a UUID are not unique.
+    pub(crate) fn by_source_id(&self, text: &str) -> Result<Option<Id>, Error> {
+        if text.len() < 32 {
+            return Ok(None);
+        }
+        let sql = "SELECT id FROM entities WHERE source_id = ? LIMIT 1";
+        let found: Vec<i64> = self.rows(sql, [text], |row| row.get(0))?;
+        Ok(found.first().copied().map(id_of))
     }
 
     /// The record of an archived experiment.

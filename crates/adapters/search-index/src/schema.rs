@@ -11,7 +11,7 @@ use crate::Error;
 use crate::error::damaged;
 
 /// Raise it with any change to the tables or to what is written into them. An index of another version is rebuilt.
-const VERSION: u32 = 3;
+const VERSION: u32 = 4;
 
 /// `state` is what `muster ls` shows: a scheduled experiment's own state while the run follows it. `fields` holds what
 /// searches use; `details` holds large values, which would slow down a table without row ids.
@@ -27,7 +27,7 @@ CREATE TABLE entities (
     name TEXT NOT NULL DEFAULT '', user TEXT NOT NULL, project INT, parent INT, execution INT, sweep TEXT, queue TEXT,
     status TEXT NOT NULL DEFAULT 'draft', job_state TEXT, archived INT NOT NULL DEFAULT 0,
     created INT NOT NULL, updated INT NOT NULL, started INT, ended INT,
-    changed_at INT NOT NULL DEFAULT 0, summarized_at INT NOT NULL DEFAULT 0, submitted_name TEXT,
+    changed_at INT NOT NULL DEFAULT 0, summarized_at INT NOT NULL DEFAULT 0, submitted_name TEXT, source_id TEXT,
     state TEXT AS (CASE WHEN execution = id THEN coalesce(job_state, status) ELSE status END),
     notes TEXT NOT NULL DEFAULT '');
 CREATE INDEX by_position ON entities (kind, position);
@@ -38,6 +38,7 @@ CREATE INDEX by_parent ON entities (kind, parent) WHERE parent IS NOT NULL;
 CREATE INDEX by_sweep ON entities (kind, sweep) WHERE sweep IS NOT NULL;
 CREATE INDEX to_summarize ON entities (id) WHERE changed_at;
 CREATE INDEX by_submitted_name ON entities (submitted_name) WHERE submitted_name != name;
+CREATE INDEX by_source_id ON entities (source_id) WHERE source_id IS NOT NULL;
 CREATE TABLE fields (
     id INT, section INT, name TEXT, value, number REAL, min REAL, max REAL, PRIMARY KEY (id, section, name)) WITHOUT ROWID;
 CREATE INDEX by_metric ON fields (name, number) WHERE section = 2;

@@ -69,6 +69,18 @@ fn time(at: Option<Timestamp>) -> Option<i64> {
     at.map(|at| signed(at.0))
 }
 
+/// The column that an attribute also sets.
+fn column_of(attribute: &str) -> Option<&'static str> {
+    Some(match attribute {
+        Entity::QUEUE => "queue",
+        Entity::SOURCE_ID => "source_id",
+        Entity::SOURCE_USER => "user",
+        Entity::SOURCE_CREATED => "created",
+        Entity::SOURCE_UPDATED => "updated",
+        _ => return None,
+    })
+}
+
 /// The metrics of a run that muster executes, as read from its records.
 #[derive(Clone, Debug)]
 pub struct Summarized {
@@ -283,8 +295,8 @@ impl Writer<'_> {
                 )
                 .map(drop),
             Edit::Set(section, name, value) => {
-                if *section == Section::Attribute && name == Entity::QUEUE {
-                    self.set_column(id, "queue", value)?;
+                if let Some(column) = column_of(name).filter(|_| *section == Section::Attribute) {
+                    self.set_column(id, column, value)?;
                 }
                 match value {
                     Some(value) => self.set_text(id, place_of(*section), name, value),

@@ -16,6 +16,9 @@ impl ClientVariables {
     /// The path below which a node serves ClearML's files.
     pub const CLEARML_FILES: &str = "/clearml/files";
 
+    /// Stands for the file server in stored URLs.
+    pub const CLEARML_STORED_FILES: &str = "muster-files:/";
+
     /// For the node at `url`, and the holder of `token`.
     #[must_use]
     pub fn new(url: &str, token: &str) -> Self {

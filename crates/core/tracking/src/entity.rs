@@ -316,6 +316,21 @@ impl Entity {
     /// Attribute: why it has its status.
     pub const REASON: &str = "reason";
 
+    /// Prefix of the attributes that an import sets.
+    pub const IMPORTED: &str = "imported/";
+    /// Attribute: the server from which it was imported.
+    pub const SOURCE_SERVER: &str = "imported/server";
+    /// Attribute: its id there, by which it can also be found.
+    pub const SOURCE_ID: &str = "imported/id";
+    /// Attribute: present once its import is finished; identifies the source's document.
+    pub const SOURCE_REVISION: &str = "imported/revision";
+    /// Attribute that sets [`Self::user`].
+    pub const SOURCE_USER: &str = "imported/user";
+    /// Attribute that sets [`Self::created`].
+    pub const SOURCE_CREATED: &str = "imported/created";
+    /// Attribute that sets [`Self::updated`], until the next change.
+    pub const SOURCE_UPDATED: &str = "imported/updated";
+
     /// An attribute, or the empty text.
     #[must_use]
     pub fn attribute(&self, name: &str) -> &str {

@@ -65,6 +65,7 @@ pub(super) fn summary_parts() -> Vec<Part> {
         Entity::QUEUE,
         Entity::REASON,
         Entity::EDITED,
+        Entity::IMPORTED,
     ]
     .map(|name| Part::Attributes(name.to_owned()));
     [Part::Tags].into_iter().chain(attributes).collect()

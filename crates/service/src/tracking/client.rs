@@ -91,10 +91,10 @@ impl Tracker {
         text: &str,
         parts: Vec<Part>,
     ) -> Result<Entity, ServiceError> {
-        let id = text
-            .parse()
-            .map_err(|_malformed| unknown_entity(kind, text))?;
-        let entity = self.handle.entity(id, parts).await?;
+        let entity = match text.parse() {
+            Ok(id) => self.handle.entity(id, parts).await?,
+            Err(_) => self.imported(kind, text, parts).await?,
+        };
         entity
             .filter(|entity| entity.kind == kind)
             .ok_or_else(|| unknown_entity(kind, text))

@@ -223,7 +223,11 @@ impl Tracker {
         }
     }
 
-    async fn open(&self, kind: Kind, text: &str) -> Result<(Entity, Run<'_>), ServiceError> {
+    pub(super) async fn open(
+        &self,
+        kind: Kind,
+        text: &str,
+    ) -> Result<(Entity, Run<'_>), ServiceError> {
         let entity = self.get(kind, text, vec![Part::Events]).await?;
         let experiment = match entity.execution {
             Some(id) => Some(

@@ -11,6 +11,7 @@ use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::experiments::submit::key_reused;
 use crate::handle::Handle;
 use crate::rpc::call::ReadOptions;
+use crate::tracking::import::marked;
 use crate::tracking::registry::version_name;
 use crate::tracking::review::Reviewed;
 
@@ -54,8 +55,9 @@ impl Handle {
         } = match target {
             Target::New(kind) => Reviewed {
                 detail: match kind {
-                    Kind::ModelVersion if self.data_level() >= 9 => version_name(&edits),
-                    _ => String::new(),
+                    _ if self.data_level() < 9 => String::new(),
+                    Kind::ModelVersion => marked(version_name(&edits), &edits),
+                    _ => marked(String::new(), &edits),
                 },
                 edits,
                 audited: kind != Kind::Worker,

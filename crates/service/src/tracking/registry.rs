@@ -17,7 +17,7 @@ pub use crate::records::registered::{RUN, SOURCE, STORAGE, VERSION};
 /// Prefix of a model's attributes whose values are version numbers.
 pub const ALIAS: &str = "alias/";
 /// Attribute of a model. Numbers are never reused.
-const LAST_VERSION: &str = "last_version";
+pub const LAST_VERSION: &str = "last_version";
 
 /// The aliases of `model` that point at `version`.
 #[must_use]

@@ -40,7 +40,20 @@ pub(crate) fn reason_of(entity: &Entity) -> String {
         "mlflow" => "MLflow",
         _ => "ClearML",
     };
+    let (server, id) = (
+        entity.attribute(Entity::SOURCE_SERVER),
+        entity.attribute(Entity::SOURCE_ID),
+    );
     let reason = match (entity.status, entity.attribute(Entity::REASON)) {
+        _ if !server.is_empty() && entity.attribute(Entity::SOURCE_REVISION).is_empty() => {
+            format!("its import from {server} is not finished")
+        }
+        (Status::Lost, _) if !server.is_empty() => {
+            format!("imported from {server} while {id} was running there")
+        }
+        (status, _) if !server.is_empty() && status != Status::Queued => {
+            format!("imported from {server}, where it is {id}")
+        }
         (Status::Draft, _) => format!("a {client} draft"),
         (Status::Queued, _) => format!(
             "waiting for a clearml-agent on queue {}",

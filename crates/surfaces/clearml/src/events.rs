@@ -15,7 +15,7 @@ use types::Timestamp;
 
 pub(crate) use self::read::call;
 use crate::documents;
-use crate::{Error, files};
+use crate::{Error, files, import};
 
 /// The step of values reported with `report_single_value`.
 const SINGLE_VALUE_STEP: i64 = i32::MIN as i64;
@@ -69,7 +69,7 @@ pub(crate) fn last_metrics(entity: &Entity) -> Value {
 }
 
 /// The task or model of an event, whether that may be published, and the event unless it is of a type that is not stored.
-pub(crate) fn parse(line: &str) -> Option<(Id, bool, Event)> {
+pub(crate) fn parse(line: &str) -> Option<(String, bool, Event)> {
     let parse = |line: &str| service::parse_json(line.as_bytes()).into_iter().next();
     // Python writes these numbers as bare words, which JSON does not have.
     let quote = |line: String, word| {
@@ -85,6 +85,12 @@ pub(crate) fn parse(line: &str) -> Option<(Id, bool, Event)> {
                 .fold(line.to_owned(), quote),
         )
     })?;
+    let id = event["task"].as_str()?.to_owned();
+    Some((id, event["allow_locked"] == true, event_of(&event)?))
+}
+
+/// `None` if its type is not stored or it is over a limit.
+pub(crate) fn event_of(event: &Value) -> Option<Event> {
     let text = |name: &str| event[name].as_str().unwrap_or_default();
     let at = event["timestamp"]
         .as_u64()
@@ -113,11 +119,7 @@ pub(crate) fn parse(line: &str) -> Option<(Id, bool, Event)> {
         "training_debug_image" => Event::Image(figure("url")),
         _ => return None,
     };
-    let id = text("task").parse().into_iter().next()?;
-    parsed
-        .check()
-        .is_ok()
-        .then(|| (id, event["allow_locked"] == true, parsed))
+    parsed.check().is_ok().then_some(parsed)
 }
 
 /// One bad event never fails the batch: the SDK would log the error, and send that log as the next batch.
@@ -125,19 +127,34 @@ pub(crate) async fn add(
     tracker: &Tracker,
     lines: impl Iterator<Item = &str>,
 ) -> Result<Value, Error> {
-    let mut by_task: BTreeMap<Id, Vec<(bool, Event)>> = BTreeMap::new();
+    let mut by_task: BTreeMap<String, Vec<(bool, Event)>> = BTreeMap::new();
     let (mut added, mut errors) = (0, 0);
     for line in lines.filter(|line| !line.trim().is_empty()) {
         match parse(line) {
             // muster records a job's console itself, with its secrets masked.
-            Some((id, _, Event::Console(..))) if tracker.job() == Some(id) => added += 1,
+            Some((id, _, Event::Console(..)))
+                if tracker.job().is_some_and(|job| job.to_string() == id) =>
+            {
+                added += 1
+            }
             Some((id, allow_locked, event)) => {
                 by_task.entry(id).or_default().push((allow_locked, event))
             }
             None => errors += 1,
         }
     }
-    for (id, sent) in by_task {
+    for (given, mut sent) in by_task {
+        let Some(id) = import::own_id(tracker, &given).await? else {
+            errors += sent.len();
+            continue;
+        };
+        for (_, event) in &mut sent {
+            if let Event::Image(image) = event {
+                image.content = image
+                    .content
+                    .replace(&format!(".{given}/"), &format!(".{id}/"));
+            }
+        }
         let (count, is_locked) = (sent.len(), is_locked(tracker, id).await?);
         let accepted = sent
             .into_iter()

@@ -8,8 +8,7 @@ use regex::Regex;
 use serde_json::Value;
 use tracking::Id;
 
-/// Stands for the file server in stored values.
-const PORTABLE: &str = "muster-files:/";
+const PORTABLE: &str = ClientVariables::CLEARML_STORED_FILES;
 
 pub(crate) fn to_portable(text: &str) -> Cow<'_, str> {
     static FILE_SERVER: LazyLock<Regex> = LazyLock::new(|| {

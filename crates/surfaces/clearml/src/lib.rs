@@ -10,6 +10,7 @@ mod execution;
 pub mod files;
 #[cfg(fuzzing)]
 pub mod fuzzing;
+pub mod import;
 mod models;
 mod projects;
 mod query;
@@ -54,10 +55,11 @@ pub async fn call(
     if (service, action) == ("events", "add_batch") {
         return events::add(tracker, body.lines()).await;
     }
-    let input = match files::to_portable(body).trim() {
+    let mut input = match files::to_portable(body).trim() {
         "" => Value::Null,
         text => service::parse_json(text.as_bytes())?,
     };
+    import::resolve_ids(tracker, &mut input).await?;
     let answer = match service {
         "tasks" => Box::pin(tasks::call(tracker, action, &input)).await,
         "events" => Box::pin(events::call(tracker, action, &input)).await,

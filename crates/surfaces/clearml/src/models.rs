@@ -28,7 +28,7 @@ fn view(model: &Entity) -> Value {
     document(model, defaults)
 }
 
-fn edit(edits: &mut Edits<'_>, input: &Value) {
+pub(crate) fn edit(edits: &mut Edits<'_>, input: &Value) {
     edits.common(input);
     edits.copy_fields(input, &["uri", "framework", "design", "labels", "parent"]);
     edits.replace(METADATA, &input["metadata"]);

@@ -19,7 +19,7 @@ fn view(project: &Entity) -> Value {
     )
 }
 
-fn edit(edits: &mut Edits<'_>, input: &Value) {
+pub(crate) fn edit(edits: &mut Edits<'_>, input: &Value) {
     edits.common(&json!({"name": input["name"], "comment": input["description"], "tags": input["tags"], "system_tags": input["system_tags"]}));
     edits.copy_fields(input, &["default_output_destination"]);
 }

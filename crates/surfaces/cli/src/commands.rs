@@ -16,6 +16,7 @@ mod env;
 mod exec;
 mod forward;
 mod get;
+mod import;
 mod logs;
 mod ls;
 mod media;
@@ -129,6 +130,9 @@ pub enum Command {
     /// Print the variables that point ClearML and MLflow clients at muster
     #[command(after_help = "Example:\n  eval \"$(muster env)\"\n  python train.py")]
     Env,
+    /// Copy the history of an MLflow or ClearML server (administrators only)
+    #[command(subcommand)]
+    Import(import::Command),
     /// List projects
     Projects,
     /// List and register model versions, and set aliases
@@ -253,6 +257,7 @@ async fn dispatch(command: Command, session: &Session) -> Result<ExitCode, Error
         Command::Attach(arguments) => return attach::run(&arguments, session).await,
         Command::Forward(arguments) => return forward::run(&arguments, session).await,
         Command::Stop(arguments) => return stop::run(&arguments, session).await,
+        Command::Import(command) => return Box::pin(import::run(&command, session)).await,
         Command::Ui(arguments) => ui::run(&arguments, session).await?,
         Command::Ls(arguments) => ls::run(&arguments, session).await?,
         Command::Show(arguments) => show::run(&arguments, session).await?,

@@ -24,7 +24,7 @@ pub enum Error {
     /// A scenario, trace or change cannot be simulated.
     #[error(transparent)]
     Simulation(capacity::Error),
-    /// `muster scale init` cannot go on.
+    /// `muster scale init` or `muster import` cannot go on.
     #[error("{problem}")]
     Setup {
         /// What is wrong.

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 pub(crate) const ROOT_SOCKET_DIRECTORY: &str = "/run/muster";
 
 /// Who runs the process and where things lie for them. The only reader of environment variables in this crate,
-/// but for clap's own.
+/// but for clap's own and those of other tools.
 #[derive(Clone, Debug)]
 pub struct Surroundings {
     /// User id of the process.

@@ -46,6 +46,12 @@ impl Error {
         self
     }
 
+    /// What went wrong.
+    #[must_use]
+    pub fn into_message(self) -> String {
+        self.message
+    }
+
     /// The response body.
     #[must_use]
     pub fn body(&self) -> Value {

@@ -33,7 +33,7 @@ impl Evaluation {
         })
     }
 
-    pub(crate) fn names(self, run: Id) -> [String; 2] {
+    pub(crate) fn names(self, run: Option<Id>) -> [String; 2] {
         [
             format!("@{}", json!([self.key, run, self.dataset, self.digest])),
             self.key,

@@ -10,7 +10,7 @@ use crate::runs::NOTES_TAG;
 use crate::{Error, search};
 
 /// Holds the experiments that have no project.
-const DEFAULT: &str = "Default";
+pub(crate) const DEFAULT: &str = "Default";
 /// For this long, a job that creates an existing experiment is taken to have lost a race.
 const RACE_MS: u64 = 30_000;
 /// Attribute of a project or run whose artifacts are in the user's own storage.
@@ -82,7 +82,7 @@ fn view(project: &Entity) -> Value {
     })
 }
 
-fn tag(input: Input<'_>) -> Result<Edit, Error> {
+pub(crate) fn tag(input: Input<'_>) -> Result<Edit, Error> {
     match input.pair()? {
         (NOTES_TAG, notes) => Ok(Edit::Notes(notes.to_owned())),
         (key, value) => Ok(Edit::tag(key, value)),

@@ -8,6 +8,7 @@ mod evaluations;
 mod experiments;
 #[cfg(fuzzing)]
 pub mod fuzzing;
+pub mod import;
 mod input;
 mod logged_models;
 mod metrics;
@@ -38,7 +39,9 @@ pub async fn call(
     input: &Value,
 ) -> Result<Value, Error> {
     let respelled = input::has_camel_case(input).then(|| input::in_snake_case(input));
-    let input = Input(respelled.as_ref().unwrap_or(input));
+    let input = respelled.as_ref().unwrap_or(input);
+    let resolved = import::with_own_experiments(tracker, input).await?;
+    let input = Input(resolved.as_ref().unwrap_or(input));
     let endpoint = path.strip_prefix("/api/2.0/mlflow/").unwrap_or_default();
     let (group, action) = endpoint.split_once('/').unwrap_or((endpoint, ""));
     let call = (method, action);

@@ -22,19 +22,7 @@ impl Points {
     pub(crate) fn read<'a>(items: impl Iterator<Item = Input<'a>>) -> Result<Self, Error> {
         let mut points = Self::default();
         for item in items {
-            let value = match &item.0["value"] {
-                Value::String(text) => text.parse().into_iter().next(),
-                other => other.as_f64(),
-            };
-            let sample = Sample {
-                step: item.integer("step")?.unwrap_or(0),
-                at: item
-                    .time("timestamp")?
-                    .ok_or_else(|| missing("timestamp"))?,
-                bits: value
-                    .ok_or_else(|| Error::invalid("the value of a metric must be a number"))?
-                    .to_bits(),
-            };
+            let sample = sample_of(item)?;
             let event = Event::Point(item.required("key")?.to_owned(), sample);
             event
                 .check()
@@ -56,7 +44,9 @@ impl Points {
         tracker.append(run, &self.run).await?;
         for (model, points) in self.models {
             let events = points.into_iter().flat_map(|(evaluation, sample)| {
-                evaluation.names(run).map(|name| Event::Point(name, sample))
+                evaluation
+                    .names(Some(run))
+                    .map(|name| Event::Point(name, sample))
             });
             let events: Vec<_> = events.collect();
             match tracker.append(model, &events).await {
@@ -71,6 +61,22 @@ impl Points {
         }
         Ok(())
     }
+}
+
+pub(crate) fn sample_of(item: Input<'_>) -> Result<Sample, Error> {
+    let value = match &item.0["value"] {
+        Value::String(text) => text.parse().into_iter().next(),
+        other => other.as_f64(),
+    };
+    Ok(Sample {
+        step: item.integer("step")?.unwrap_or(0),
+        at: item
+            .time("timestamp")?
+            .ok_or_else(|| missing("timestamp"))?,
+        bits: value
+            .ok_or_else(|| Error::invalid("the value of a metric must be a number"))?
+            .to_bits(),
+    })
 }
 
 pub(crate) fn view(key: &str, sample: &Sample) -> Value {

@@ -15,9 +15,9 @@ use crate::input::{Input, pairs};
 use crate::{Error, search};
 
 const STAGES: [&str; 4] = ["None", "Staging", "Production", "Archived"];
-const STAGE: &str = "mlflow/stage";
-const RUN_LINK: &str = "mlflow/run_link";
-const MODEL_ID: &str = "mlflow/model_id";
+pub(crate) const STAGE: &str = "mlflow/stage";
+pub(crate) const RUN_LINK: &str = "mlflow/run_link";
+pub(crate) const MODEL_ID: &str = "mlflow/model_id";
 
 fn stage_of(version: &Entity) -> &str {
     version
@@ -94,7 +94,7 @@ async fn model_view(tracker: &Tracker, model: &Entity) -> Result<Value, Error> {
     }))
 }
 
-fn description(input: Input<'_>) -> Vec<Edit> {
+pub(crate) fn description(input: Input<'_>) -> Vec<Edit> {
     Vec::from_iter(
         input
             .given("description")

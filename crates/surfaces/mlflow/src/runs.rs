@@ -14,7 +14,7 @@ use crate::{Error, search};
 
 pub(crate) const NAME_TAG: &str = "mlflow.runName";
 pub(crate) const NOTES_TAG: &str = "mlflow.note.content";
-const PARENT_TAG: &str = "mlflow.parentRunId";
+pub(crate) const PARENT_TAG: &str = "mlflow.parentRunId";
 /// The models that MLflow 2 logged, as a JSON list.
 const HISTORY_TAG: &str = "mlflow.log-model.history";
 /// Prefix of empty attributes by which searches find runs that used a dataset.
@@ -23,8 +23,8 @@ pub(crate) const DATASET: &str = "mlflow/dataset_";
 const DATASET_INPUT: &str = "mlflow/input/";
 /// A field of a stored input: how many were logged before it.
 const POSITION: &str = "position";
-const MODEL_INPUT: &str = "mlflow/model_input/";
-const MODEL_OUTPUT: &str = "mlflow/model_output/";
+pub(crate) const MODEL_INPUT: &str = "mlflow/model_input/";
+pub(crate) const MODEL_OUTPUT: &str = "mlflow/model_output/";
 
 pub(crate) const fn status_word(status: Status) -> &'static str {
     match status {
@@ -92,7 +92,7 @@ fn view(run: &Entity) -> Value {
     view
 }
 
-fn tags<'a>(items: impl Iterator<Item = Input<'a>>) -> Result<Vec<Edit>, Error> {
+pub(crate) fn tags<'a>(items: impl Iterator<Item = Input<'a>>) -> Result<Vec<Edit>, Error> {
     let mut edits = Vec::new();
     for item in items {
         match item.pair()? {
@@ -342,11 +342,25 @@ fn annotate(run: &Entity, action: &str, input: Input<'_>) -> Result<Vec<Edit>, E
             }
         }
     }
-    for (number, item) in input.list("datasets").enumerate() {
+    edits.extend(datasets(&run.attributes, input.list("datasets"))?);
+    Ok(edits)
+}
+
+/// Adds the data sets that a run with these attributes lacks.
+pub(crate) fn datasets<'a>(
+    attributes: &BTreeMap<String, String>,
+    items: impl Iterator<Item = Input<'a>>,
+) -> Result<Vec<Edit>, Error> {
+    let known = attributes
+        .keys()
+        .filter(|name| name.starts_with(DATASET_INPUT))
+        .count();
+    let mut edits = Vec::new();
+    for (number, item) in items.enumerate() {
         let dataset = Input(&item.0["dataset"]);
         let (name, digest) = (dataset.required("name")?, dataset.required("digest")?);
         let key = format!("{DATASET_INPUT}{name}/{digest}");
-        if !run.attributes.contains_key(&key) {
+        if !attributes.contains_key(&key) {
             let context = item
                 .list("tags")
                 .find(|tag| tag.given("key") == Some("mlflow.data.context"));
@@ -359,7 +373,7 @@ fn annotate(run: &Entity, action: &str, input: Input<'_>) -> Result<Vec<Edit>, E
                 Some(Edit::attribute(format!("{DATASET}{field}/{}", value?), ""))
             }));
             let mut stored = item.0.clone();
-            stored[POSITION] = (run.attributes_under(DATASET_INPUT).count() + number).into();
+            stored[POSITION] = (known + number).into();
             edits.push(Edit::attribute(key, stored.to_string()));
         }
     }

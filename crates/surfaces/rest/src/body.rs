@@ -57,7 +57,7 @@ pub(crate) async fn read_json<T: DeserializeOwned>(request: Request) -> Result<T
         .map_err(|error| Refusal::invalid("bad-json", format!("invalid request body: {error}"), ""))
 }
 
-fn is_json(headers: &HeaderMap) -> bool {
+pub(crate) fn is_json(headers: &HeaderMap) -> bool {
     let Some(Ok(value)) = headers
         .get(header::CONTENT_TYPE)
         .map(|value| value.to_str())

@@ -17,7 +17,7 @@ use crate::identity::name_of;
 use crate::routes::Api;
 
 /// The ClearML SDK sends batches of up to 15 MiB.
-const MAX_BODY_BYTES: usize = 16 << 20;
+pub(crate) const MAX_BODY_BYTES: usize = 16 << 20;
 /// Longest `Authorization` value: ClearML's JWT has about 500 bytes.
 const MAX_AUTHORIZATION_BYTES: usize = 2_048;
 

@@ -8,6 +8,7 @@ mod cluster;
 mod data;
 mod experiments;
 mod groups;
+mod imports;
 mod ledger;
 mod links;
 mod logs;
@@ -149,6 +150,9 @@ fn documented() -> OpenApiRouter<Arc<Api>> {
         .routes(routes!(tracking::models))
         .routes(routes!(tracking::register))
         .routes(routes!(tracking::alias))
+        .routes(routes!(imports::step))
+        .routes(routes!(imports::events))
+        .routes(routes!(imports::file))
         .routes(routes!(
             tracking::task_resources,
             tracking::set_task_resources
@@ -254,7 +258,7 @@ mod tests {
 
     use super::*;
 
-    const ROUTES: [&str; 111] = [
+    const ROUTES: [&str; 114] = [
         "POST /login-links",
         "POST /login",
         "POST /experiments/{id}/outputs/link",
@@ -300,6 +304,9 @@ mod tests {
         "POST /queues/{name}/resources",
         "GET /queues/{name}/inputs",
         "POST /queues/{name}/inputs",
+        "POST /imports",
+        "POST /imports/{id}/events",
+        "PUT /imports/{id}/files",
         "POST /client-variables",
         "GET /projects",
         "GET /models",

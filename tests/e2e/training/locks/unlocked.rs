@@ -86,7 +86,8 @@ fn an_unlocked_project_keeps_its_indexes_and_overrides() {
         let expected = in_checkout(&node, &index, &project, &line);
         assert_eq!(expected, format!("[('tiny', '{version}')]\n"), "{rest}");
 
-        let mut options = vec!["--env-file", "sub/pyproject.toml"];
+        let file = project.join("pyproject.toml");
+        let mut options = vec!["--env-file", file.to_str().unwrap()];
         if rest.contains("more") {
             options.extend(["--env-extra", "more"]);
         }

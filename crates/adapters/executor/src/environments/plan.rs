@@ -188,21 +188,7 @@ fn with_pip(
     if spec.kind == EnvironmentKind::UvLock {
         return Err("uv.lock needs uv, which is not on this machine and could not be installed from its package index: install it there, or submit with the output of `uv export --frozen > requirements.txt` and --env-file requirements.txt".to_owned());
     }
-    let has_sources = |file: &EnvironmentFile| {
-        let project = String::from_utf8_lossy(&file.content).parse::<toml::Table>();
-        project.is_ok_and(|project| {
-            project
-                .get("tool")
-                .and_then(|tool| tool.get("uv")?.get("sources"))
-                .is_some()
-        })
-    };
-    let mut projects = spec
-        .files
-        .iter()
-        .filter(|file| file.path.ends_with("pyproject.toml"));
-    let needs_uv = uv_settings(spec).is_some() || projects.any(has_sources);
-    if spec.kind == EnvironmentKind::Project && needs_uv {
+    if spec.kind == EnvironmentKind::Project && has_uv_settings(spec) {
         return Err("the project has settings that only uv applies, and pip installs in an image or on a node without uv: submit the output of `uv export > requirements.txt` with --env-file requirements.txt".to_owned());
     }
     let mut steps = vec![match python.image {
@@ -260,6 +246,23 @@ fn with_pip(
         ]));
     }
     Ok(steps)
+}
+
+fn has_uv_settings(spec: &EnvironmentSpecV1) -> bool {
+    let has_sources = |file: &EnvironmentFile| {
+        let project = String::from_utf8_lossy(&file.content).parse::<toml::Table>();
+        project.is_ok_and(|project| {
+            project
+                .get("tool")
+                .and_then(|tool| tool.get("uv")?.get("sources"))
+                .is_some()
+        })
+    };
+    let mut projects = spec
+        .files
+        .iter()
+        .filter(|file| file.path.ends_with("pyproject.toml"));
+    uv_settings(spec).is_some() || projects.any(has_sources)
 }
 
 fn with_local(

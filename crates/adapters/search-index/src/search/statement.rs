@@ -404,7 +404,13 @@ impl<'a> Statement<'a> {
         match (holds, text.parse::<f64>()) {
             (Type::Text, _) => Ok(Sql::Text(text.to_owned())),
             // A malformed id matches nothing.
-            (Type::Id, _) => Ok(Sql::Integer(text.parse::<Id>().map_or(-1, key))),
+            (Type::Id, _) => {
+                let id = self
+                    .index
+                    .by_source_id(text)?
+                    .map_or_else(|| text.parse::<Id>(), Ok);
+                Ok(Sql::Integer(id.map_or(-1, key)))
+            }
             (Type::Flag, _) => text
                 .parse::<bool>()
                 .map(Sql::from)

@@ -10,7 +10,7 @@ use crate::documents::{self, Edits, FIELDS, field, required, time, updated};
 use crate::{Error, models};
 
 /// A field: when the task was published.
-const PUBLISHED: &str = "published";
+pub(crate) const PUBLISHED: &str = "published";
 
 /// A lost task stays in progress, because the SDK ends its process when it reads any other status, and a laptop may wake up.
 pub(super) fn word(task: &Entity) -> &'static str {

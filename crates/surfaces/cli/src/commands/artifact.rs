@@ -67,18 +67,7 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
     }
     let opened = File::open(file).and_then(|open| Ok((open.metadata()?.len(), open)));
     let (left, open) = opened.map_err(unreadable(file))?;
-    let (sender, receiver) = mpsc::channel(PIECES_WAITING);
-    let reading = tokio::task::spawn_blocking(move || send_pieces(open, left, &sender));
-    let payload = Payload::Pieces { receiver, left };
-    let sent = session
-        .client
-        .ask(Request::new(Method::PUT, path, payload))
-        .await;
-    reading
-        .await
-        .map_err(Error::Worker)?
-        .map_err(unreadable(file))?;
-    let answer = sent?;
+    let answer = put_file(session, path, (open, left), file).await?;
     if session.terminal.json {
         return session.terminal.print(&String::from_utf8_lossy(&answer));
     }
@@ -90,6 +79,24 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
         bytes(kept.bytes)
     );
     session.terminal.print(&text)
+}
+
+/// Sends so many bytes of an open file to `path`. `name` is for errors.
+pub(super) async fn put_file(
+    session: &Session,
+    path: String,
+    (file, left): (File, u64),
+    name: &Path,
+) -> Result<Bytes, Error> {
+    let (sender, receiver) = mpsc::channel(PIECES_WAITING);
+    let reading = tokio::task::spawn_blocking(move || send_pieces(file, left, &sender));
+    let request = Request::new(Method::PUT, path, Payload::Pieces { receiver, left });
+    let sent = session.client.ask(request.making_copies()).await;
+    reading
+        .await
+        .map_err(Error::Worker)?
+        .map_err(unreadable(name))?;
+    sent
 }
 
 fn send_pieces(

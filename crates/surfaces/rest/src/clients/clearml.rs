@@ -90,6 +90,9 @@ async fn locate(tracker: &Tracker, path: &str) -> Result<(Id, String), Refusal> 
             return Ok((id, file.to_owned()));
         }
     }
+    if let Some((id, file)) = clearml::import::owner(tracker, path).await? {
+        return Ok((id, file.to_owned()));
+    }
     let message = format!(
         "{path:?} is not in the directory of a task or model, and muster stores no other ClearML files"
     );

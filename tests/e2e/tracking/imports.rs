@@ -1,0 +1,109 @@
+//! What a node makes of the steps of an import.
+
+use serde_json::{Value, json};
+
+use super::{Client, steps};
+use crate::harness::{Lab, Node};
+
+const RUN: &str = "0123456789abcdef0123456789abcdef";
+
+fn post(node: &Node, path: &str, body: &Value) -> Value {
+    let bearer = format!("Bearer {}", Client::of(node).token);
+    let headers = [
+        ("Authorization", bearer.as_str()),
+        ("Content-Type", "application/json"),
+    ];
+    let (status, answer) = node.http("POST", path, &headers, &body.to_string());
+    assert_eq!(status, 200, "{answer}");
+    serde_json::from_str(&answer).unwrap()
+}
+
+fn step(node: &Node, step: &str, revision: &str) -> Value {
+    let info = json!({"run_id": RUN, "run_name": "old", "user_id": "ada", "status": "FINISHED", "start_time": 1_000, "end_time": 2_000});
+    let document = json!({"info": info, "data": {"params": [{"key": "lr", "value": revision}, {"key": "a\nb", "value": ""}]}});
+    let request = json!({
+        "format": "mlflow", "server": "http://source", "kind": "run", "step": step, "revision": revision, "events_revision": "1",
+        "source_events": 1, "document": document,
+    });
+    post(node, "/api/v1/imports", &request)
+}
+
+fn add_point(node: &Node, id: &str, step: i64) {
+    let point = json!({"key": "loss", "value": 0.5, "step": step, "timestamp": 1_500});
+    let batch = json!({"format": "mlflow", "kind": "run", "events": [point, {"key": "loss"}]});
+    let skipped = post(node, &format!("/api/v1/imports/{id}/events"), &batch);
+    assert_eq!(skipped.as_array().unwrap().len(), 1);
+}
+
+#[test]
+fn an_import_keeps_its_origin_and_never_overwrites_a_users_change() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let id = step(&node, "begin", "a")["id"].as_str().unwrap().to_owned();
+    add_point(&node, &id, 1);
+    assert!(node.show(&id).summary.reason.contains("is not finished"));
+
+    // The import is interrupted, and begins again.
+    assert_eq!(step(&node, "begin", "a")["id"], id);
+    add_point(&node, &id, 2);
+    let finished = step(&node, "finish", "a");
+    assert_eq!(
+        (&finished["state"], &finished["events"]),
+        (&json!("imported"), &json!(1))
+    );
+    assert!(
+        finished["skipped"][0]
+            .as_str()
+            .unwrap()
+            .contains("invalid name"),
+        "{finished}"
+    );
+    assert_eq!(steps(&node, RUN, "loss"), [2]);
+    let run = node.show(RUN).summary;
+    assert_eq!(
+        (run.user.as_str(), run.state.as_str(), run.edited),
+        ("ada", "finished", false)
+    );
+    assert_eq!((run.submitted_at, run.ended_at), (1_000, Some(2_000)));
+    assert!(
+        node.muster(&["audit", "-e", &id])
+            .success()
+            .contains("imported from http://source")
+    );
+    assert_eq!(step(&node, "begin", "a")["state"], "unchanged");
+
+    assert_eq!(step(&node, "begin", "b")["state"], "outdated");
+    step(&node, "finish", "b");
+    assert!(node.show(RUN).summary.edited);
+    node.muster(&["edit", RUN, "--name", "ours"]).success();
+    let kept = step(&node, "begin", "c");
+    assert_eq!(
+        (&kept["state"], kept["skipped"].as_array().unwrap().len()),
+        (&json!("kept"), 1)
+    );
+    assert_eq!(node.show(RUN).summary.name, "ours");
+}
+
+#[test]
+fn a_source_that_cannot_be_read_is_an_error() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let closed = std::net::TcpListener::bind("127.0.0.1:0")
+        .unwrap()
+        .local_addr()
+        .unwrap();
+    for (words, expected) in [
+        (&["mlflow", "./mlruns"][..], "mlflow server"),
+        (
+            &["mlflow", &format!("http://ada:secret@{closed}")],
+            "does not answer",
+        ),
+        (&["clearml"], "no ClearML server"),
+    ] {
+        let output = node.muster(&[&["import"], words].concat());
+        assert!(
+            output.code == 1 && output.err.contains(expected) && !output.err.contains("secret@"),
+            "{output:?}"
+        );
+    }
+}
