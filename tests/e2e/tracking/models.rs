@@ -192,3 +192,47 @@ fn data_sets_keep_their_order_and_filters_on_them_need_one() {
         "kept"
     );
 }
+
+#[test]
+fn a_change_of_a_models_file_marks_the_job_that_made_it() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let job = finished_job(&node, &[], &json!([[["model"]]]));
+    assert!(!node.show(&job).summary.edited);
+    let found = client.mlflow("logged-models/search", &json!({"experiment_ids": ["0"]}));
+    let model = found["models"][0]["info"]["model_id"].as_str().unwrap();
+    assert_eq!(client.upload(model, "model.pt", "forged"), 200);
+    assert!(node.show(&job).summary.edited);
+    let audit = node.muster(&["audit", "-e", &job]).success();
+    assert!(audit.contains("file artifacts/model.pt"), "{audit}");
+}
+
+#[test]
+fn a_version_keeps_what_its_links_lead_to() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let script = "mkdir steps export bad; echo weights > steps/3.pt; ln -s ../steps/3.pt export/model.pt; ln -s ../steps export/all
+        echo > bad/config; ln -s ../gone bad/model.pt";
+    let job = finished_job(&node, &[], &json!([[["shell", script]]]));
+    let refused = node.muster(&["model", "register", "linked", &job, "bad"]);
+    assert!(
+        refused.code == 1 && refused.err.contains("bad/model.pt"),
+        "{refused:?}"
+    );
+    node.muster(&["model", "register", "linked", &job, "export"])
+        .success();
+    client.mlflow(
+        "model-versions/create",
+        &json!({"name": "linked", "source": format!("runs:/{job}/steps")}),
+    );
+
+    node.muster(&["purge", &job, "--reason", "space"]).success();
+    for path in ["export/model.pt", "export/all/3.pt", "steps/3.pt"] {
+        assert_eq!(
+            node.muster(&["get", &job, path, "--to", "-"]).success(),
+            "weights\n"
+        );
+    }
+}

@@ -223,3 +223,22 @@ fn a_child_run_that_a_later_attempt_resumes_loses_its_abandoned_steps() {
     let filter = "metrics.loss = 22 and metrics.loss.min = 10";
     assert_eq!(names(&node, &["--all", "--where", filter]), ["fold"]);
 }
+
+#[test]
+fn a_retry_does_not_take_over_a_failed_trial_that_the_job_has_left_behind() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let (start, lr) = (json!(["start", "trial"]), |value| {
+        json!(["param", "lr", value])
+    });
+    let attempts = json!([
+        [start, lr("10"), ["fail"], start, lr("0.1")],
+        [start, lr("0.1"), ["finish"]]
+    ]);
+    let id = finished_job(&node, &[], &attempts);
+    let found = names(
+        &node,
+        &["--all", "--where", &format!("id = {id} and params.lr = 10")],
+    );
+    assert_eq!(found, ["trial"]);
+}

@@ -175,3 +175,21 @@ fn verify_pairs_names_with_times_and_covers_the_status_and_tags_of_runs() {
     verify(&edited, &other, 0, "it was edited");
     verify(&other, &edited, 0, "it was edited");
 }
+
+#[test]
+fn verify_compares_the_scalars_that_a_table_of_the_same_name_hides() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let table = json!([
+        "shell",
+        "printf 'step,loss\\n0,1\\n' > metrics.csv; sleep 0.1"
+    ]);
+    let [first, second] =
+        [0.25, 0.5].map(|loss| finished_job(&node, &[], &json!([[table, ["scalar", "tb", loss]]])));
+    let report = lab.path().to_str().unwrap();
+    let output = node.muster(&["verify", &first, "--against", &second, "--report", report]);
+    assert!(
+        output.code == 3 && output.out.contains("loss (TensorBoard) is different"),
+        "{output:?}"
+    );
+}

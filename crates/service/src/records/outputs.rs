@@ -12,7 +12,7 @@ use types::{AttemptToken, BlobHash, KeptOutputs, SourceTree, TreeEntry, TreeEntr
 
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
-use crate::records::registered::versions_of;
+use crate::records::registered::{files_of, versions_of};
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
 use crate::rpc::tracking::TrackingRequest;
@@ -240,13 +240,7 @@ impl Handle {
             && self.require_tracking().is_ok()
         {
             let versions = TrackingRequest::Search(versions_of(subject.id));
-            let files: BTreeMap<_, _> = self
-                .ask_page(caller, versions)
-                .await?
-                .entities
-                .into_iter()
-                .flat_map(|version| version.files)
-                .collect();
+            let files = files_of(self.ask_page(caller, versions).await?.entities);
             uploaded.retain(|entry| !files.contains_key(&entry.path));
             uploaded.extend(files.into_iter().map(file_view));
         }

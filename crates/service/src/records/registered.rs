@@ -1,7 +1,9 @@
 //! Which files the versions of registered models name.
 
+use std::collections::BTreeMap;
+
 use ::tracking::query::{Field, Filter, Operator, Query, Value};
-use ::tracking::{Entity, Id, Kind, Part};
+use ::tracking::{Entity, File, Id, Kind, Part};
 
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
@@ -29,6 +31,21 @@ pub(crate) fn versions_of(id: Id) -> Query {
         Part::Attributes(String::new()),
         Part::Files(String::new()),
     ])
+}
+
+/// The files that versions hold themselves, by path.
+pub(crate) fn files_of(versions: Vec<Entity>) -> BTreeMap<String, File> {
+    let mut files = BTreeMap::new();
+    for version in versions {
+        // Versions that were registered while the job ran may differ at one path.
+        let own = format!("registered/{}/{}", version.name, version.attribute(VERSION));
+        for (path, file) in version.files {
+            if *files.entry(path.clone()).or_insert(file) != file {
+                files.insert(format!("{own}/{path}"), file);
+            }
+        }
+    }
+    files
 }
 
 /// A version as messages name it.

@@ -20,6 +20,9 @@ const BOUND_NAME: &str = "bound_name";
 /// When the job's client finished its own run, in milliseconds since 1970.
 const BOUND_FINISHED: &str = "bound_finished";
 
+/// Present once the job's client has ended its own run as failed or stopped.
+const BOUND_FAILED: &str = "bound_failed";
+
 /// Python prints this for an uncaught exception, before its exit handlers run.
 const TRACEBACK: &str = "Traceback (most recent call last)";
 /// How far back it is looked for, in lines and in time.
@@ -71,11 +74,14 @@ impl Tracker {
             if is_bound {
                 let name = Edit::attribute(BOUND_NAME, requested_name(edits).unwrap_or_default());
                 all.extend(
-                    edits
-                        .iter()
-                        .cloned()
-                        .chain([name, Edit::unset(Section::Attribute, BOUND_FINISHED)]),
+                    edits.iter().cloned().chain([name]).chain(
+                        [BOUND_FINISHED, BOUND_FAILED]
+                            .map(|name| Edit::unset(Section::Attribute, name)),
+                    ),
                 );
+            } else if !is_nested && own.attributes.contains_key(BOUND_FAILED) {
+                // The job has survived that failure, and goes on to its next run.
+                all.push(Edit::attribute(BOUND_FINISHED, now().0.to_string()));
             }
             Ok::<_, ServiceError>(all)
         };
@@ -163,10 +169,18 @@ impl Tracker {
             .map(drop)
     }
 
-    /// Notes in `edits` that the job has finished its own run.
+    /// Notes in `edits` that the job has ended its own run.
     pub(super) fn note_finish(&self, id: Id, edits: &mut Vec<Edit>) {
-        if self.job() == Some(id) && edits.contains(&Edit::Status(Status::Finished)) {
-            edits.push(Edit::attribute(BOUND_FINISHED, now().0.to_string()));
+        let status = edits.iter().find_map(|edit| match edit {
+            Edit::Status(status) if self.job() == Some(id) => Some(*status),
+            _ => None,
+        });
+        match status {
+            Some(Status::Finished) => {
+                edits.push(Edit::attribute(BOUND_FINISHED, now().0.to_string()))
+            }
+            Some(Status::Failed | Status::Stopped) => edits.push(Edit::attribute(BOUND_FAILED, "")),
+            _ => {}
         }
     }
 }

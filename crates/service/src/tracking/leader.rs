@@ -52,6 +52,7 @@ impl Handle {
             edits,
             audited,
             detail,
+            of_runs,
         } = match target {
             Target::New(kind) => Reviewed {
                 detail: match kind {
@@ -61,6 +62,7 @@ impl Handle {
                 },
                 edits,
                 audited: kind != Kind::Worker,
+                of_runs: Vec::new(),
             },
             Target::Any(id) | Target::Revision(id, _) => {
                 let before = self.before(id, Vec::new()).await?;
@@ -68,6 +70,19 @@ impl Handle {
                 self.review(before, edits, submit.is_some()).await?
             }
         };
+        // The marks come first, so that an interruption leaves no change unmarked.
+        for (run, edits) in of_runs {
+            let mark = Track {
+                level: Requires,
+                target: Target::Any(run),
+                edits,
+                audited: true,
+                submit: None,
+                detail: Since(String::new()),
+            };
+            self.propose(author, None, Command::Track(Box::new(mark)))
+                .await?;
+        }
         let mut author = author.clone();
         let submit = match submit {
             Some(request) => {

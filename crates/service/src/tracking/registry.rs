@@ -1,5 +1,7 @@
 //! The model registry: names, numbered versions and aliases.
 
+use std::path::{Component, Path, PathBuf};
+
 use ::tracking::query::{Field, Order, Query};
 use ::tracking::{Edit, Entity, File, Id, Kind, Part, Section};
 use api::{ModelVersionView, ModelView, OutputView, RegisterModelRequest};
@@ -193,13 +195,12 @@ impl Tracker {
             &outputs.experiment,
             request.path.trim_start_matches("./").trim_end_matches('/'),
         );
-        let is_named =
-            |entry: &&OutputView| entry.path == path || entry.path.starts_with(&format!("{path}/"));
-        if !outputs.entries.iter().any(|entry| is_named(&entry)) {
+        let files = files_at(&outputs.entries, path)?;
+        if files.is_empty() {
             let error = ServiceError::new(
                 ErrorKind::NotFound,
                 "no-output",
-                format!("{id} has no output {path:?}"),
+                format!("{id} has no output {path:?} with any file"),
             );
             return Err(error.hint(format!("`muster get {id} --list` lists its outputs")));
         }
@@ -209,24 +210,27 @@ impl Tracker {
             Edit::attribute(RUN, id),
             Edit::attribute(SOURCE, format!("muster:/{id}/{path}")),
         ];
-        // The version keeps its files when the experiment's outputs expire or are purged. Of equal paths, the first rank's wins.
-        let files = outputs
-            .entries
-            .iter()
-            .rev()
-            .filter(is_named)
-            .filter_map(|entry| {
-                let file = File {
-                    hash: entry.hash.parse().ok()?,
-                    bytes: entry.bytes,
-                }; // A link or a directory.
-                Some(Edit::File(entry.path.clone(), Some(file)))
-            });
+        // The version keeps its files when the experiment's outputs expire or are purged.
         edits.extend(files);
         Ok(version_view(
             &model,
             &self.add_version(&model, edits).await?,
         ))
+    }
+
+    /// The edits that give a version what the job `run` wrote at `path`. None if a client uploaded to that place, or nothing is there.
+    pub async fn written_files(&self, run: &str, path: &str) -> Result<Vec<Edit>, ServiceError> {
+        match self
+            .handle
+            .outputs(&self.caller, run, OutputOptions::default())
+            .await
+        {
+            Ok(outputs) if files_at(&outputs.entries, &format!("artifacts/{path}"))?.is_empty() => {
+                files_at(&outputs.entries, path)
+            }
+            Err(error) if error.kind == ErrorKind::Unavailable => Err(error),
+            Ok(_) | Err(_) => Ok(Vec::new()), // MLflow takes any source.
+        }
     }
 
     /// All registered models, by name.
@@ -249,6 +253,69 @@ impl Tracker {
         }
         Ok(views)
     }
+}
+
+/// The files at or below `path`. A link stands for the outputs that it leads to.
+fn files_at(outputs: &[OutputView], path: &str) -> Result<Vec<Edit>, ServiceError> {
+    /// More links than a model has; a cycle ends here.
+    const MAX_LINKS: usize = 1_000;
+    let (mut files, mut links) = (Vec::new(), 0);
+    // Each place is where the version has it, and where the outputs do.
+    let mut places = vec![(PathBuf::from(path), Some(PathBuf::from(path)))];
+    while let Some((name, place)) = places.pop() {
+        let mut is_found = links == 0;
+        // Of equal paths, the first rank's wins.
+        for entry in outputs
+            .iter()
+            .rev()
+            .filter(|_| !path.is_empty() && links <= MAX_LINKS)
+        {
+            let Some(below) = place.as_ref().and_then(|place| {
+                Path::new(&entry.path)
+                    .strip_prefix(place)
+                    .into_iter()
+                    .next()
+            }) else {
+                continue;
+            };
+            is_found = true;
+            let name = PathBuf::from_iter(name.iter().chain(below));
+            if let Ok(hash) = entry.hash.parse() {
+                files.push(Edit::File(
+                    name.display().to_string(),
+                    Some(File {
+                        hash,
+                        bytes: entry.bytes,
+                    }),
+                ));
+            } else if entry.kind == "link" {
+                places.push((name, target_of(entry)));
+            }
+        }
+        if !is_found {
+            let error = invalid(&format!(
+                "the link {} does not lead to an output, so the version would lack it",
+                name.display()
+            ));
+            return Err(error.hint("have the job copy that file, or register the other files"));
+        }
+        links += 1;
+    }
+    Ok(files)
+}
+
+/// Where a link leads, if that is inside the outputs.
+fn target_of(link: &OutputView) -> Option<PathBuf> {
+    let mut place = Path::new(&link.path).parent()?.to_owned();
+    for part in Path::new(&link.target).components() {
+        match part {
+            Component::Normal(name) => place.push(name),
+            Component::ParentDir if place.pop() => {}
+            Component::CurDir => {}
+            Component::ParentDir | Component::RootDir | Component::Prefix(_) => return None,
+        }
+    }
+    Some(place)
 }
 
 fn version_view(model: &Entity, version: &Entity) -> ModelVersionView {

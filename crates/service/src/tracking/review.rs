@@ -3,6 +3,8 @@
 
 mod describe;
 
+use std::collections::BTreeMap;
+
 use ::tracking::{Edit, Entity, File, Id, Kind, Part, Section, Status};
 use state_machine::{Experiment, ExperimentPhase};
 
@@ -29,6 +31,8 @@ pub(super) struct Reviewed {
     pub(super) audited: bool,
     /// For the audit entry itself, which cannot be erased.
     pub(super) detail: String,
+    /// The ended runs whose outputs it changes through their model, each with the edits that say so.
+    pub(super) of_runs: Vec<(Id, Vec<Edit>)>,
 }
 
 impl Before {
@@ -55,7 +59,10 @@ impl Handle {
         id: Id,
         mut parts: Vec<Part>,
     ) -> Result<Before, ServiceError> {
-        parts.extend([Entity::EDITED, Entity::QUEUE].map(|name| Part::Attributes(name.to_owned())));
+        parts.extend(
+            [Entity::EDITED, Entity::QUEUE, Entity::IMPORTED]
+                .map(|name| Part::Attributes(name.to_owned())),
+        );
         let found = self.with_index(move |index, state| {
             let entity = index.entity(id, &parts)?;
             let execution = entity.as_ref().and_then(|entity| entity.execution);
@@ -107,6 +114,7 @@ impl Handle {
 
         let mut reviewed = Reviewed {
             audited: is_audited(&before.entity, &edits),
+            of_runs: self.runs_changed_through(&before, &edits).await?,
             edits,
             detail: String::new(),
         };
@@ -118,13 +126,7 @@ impl Handle {
         }
         reviewed.audited = true;
         let text = joined(changes.iter().map(|(text, _)| text.clone()));
-        // A job may add to the runs that it has started for as long as it runs.
-        let state = self.inner.consensus.state();
-        let parent = before.entity.parent.filter(|_| before.execution.is_none());
-        let is_of_live_job = parent
-            .and_then(|id| state.experiment(id))
-            .is_some_and(|job| job.is_live());
-        if before.is_over() && !is_of_live_job && changes.iter().any(|(_, is_result)| *is_result) {
+        if self.is_settled(&before) && changes.iter().any(|(_, is_result)| *is_result) {
             reviewed.edits.push(Edit::attribute(Entity::EDITED, ""));
         }
         let is_alias = |edit: &Edit| matches!(edit, Edit::Set(Section::Attribute, name, _) if name.starts_with(ALIAS));
@@ -139,13 +141,70 @@ impl Handle {
         Ok(reviewed)
     }
 
+    /// Whether a change of a run's results is an edit. A job may add to the runs that it has started for as long as it runs.
+    fn is_settled(&self, run: &Before) -> bool {
+        let state = self.inner.consensus.state();
+        let parent = run.entity.parent.filter(|_| run.execution.is_none());
+        let job = parent.and_then(|id| state.experiment(id));
+        run.is_over() && !job.is_some_and(|job| job.is_live())
+    }
+
+    /// The files of a model are among the outputs of its run.
+    async fn runs_changed_through(
+        &self,
+        model: &Before,
+        edits: &[Edit],
+    ) -> Result<Vec<(Id, Vec<Edit>)>, ServiceError> {
+        let Entity {
+            id,
+            kind,
+            parent,
+            attributes,
+            ..
+        } = &model.entity;
+        let is_being_imported = attributes.contains_key(Entity::SOURCE_ID)
+            && !attributes.contains_key(Entity::SOURCE_REVISION);
+        let mut changes = BTreeMap::<Id, Vec<String>>::new();
+        for edit in edits
+            .iter()
+            .filter(|_| *kind == Kind::Model && !is_being_imported)
+        {
+            let (runs, text) = match edit {
+                Edit::File(..) => ([*parent, None], describe(model, edit).map(|(text, _)| text)),
+                Edit::Parent(new) if new != parent => {
+                    ([*parent, *new], Some("moved to another run".to_owned()))
+                }
+                _ => continue,
+            };
+            for (run, text) in runs.into_iter().filter_map(|run| run.zip(text.as_ref())) {
+                changes
+                    .entry(run)
+                    .or_default()
+                    .push(format!("model {id}: {text}"));
+            }
+        }
+
+        let mut marked = Vec::new();
+        for (run, texts) in changes {
+            match self.before(run, Vec::new()).await {
+                Ok(before) if self.is_settled(&before) => {
+                    let text = Edit::attribute(Entity::REPLACED, joined(texts.into_iter()));
+                    marked.push((run, vec![text, Edit::attribute(Entity::EDITED, "")]));
+                }
+                Err(error) if error.kind != ErrorKind::NotFound => return Err(error),
+                Ok(_) | Err(_) => {}
+            }
+        }
+        Ok(marked)
+    }
+
     /// The files that `edits` replace or remove; an error if that, or a new file, would change a model version.
     async fn replaced_files(
         &self,
         (id, kind): (Id, Kind),
         edits: &[Edit],
-    ) -> Result<std::collections::BTreeMap<String, File>, ServiceError> {
-        let mut files = std::collections::BTreeMap::new();
+    ) -> Result<BTreeMap<String, File>, ServiceError> {
+        let mut files = BTreeMap::new();
         let versions = self.versions_here(id).await?;
         for edit in edits {
             let Edit::File(path, new) = edit else {

@@ -104,18 +104,26 @@ impl Handle {
                     .push((scalar.step, scalar.value));
             }
             // A recorded name may have a directory before or after its tag.
-            let is_among = |names: &BTreeSet<Key>, tag: &str| {
-                let (prefix, suffix) = (format!("{tag}/"), format!("/{tag}"));
-                names.iter().any(|(of, name)| {
-                    *of == rank
-                        && (name == tag || name.starts_with(&prefix) || name.ends_with(&suffix))
-                })
+            let is_named = |(of, name): &Key, tag: &str| {
+                *of == rank
+                    && (name == tag
+                        || name.starts_with(&format!("{tag}/"))
+                        || name.ends_with(&format!("/{tag}")))
             };
             for (tag, scalars) in by_tag {
-                if !is_among(&recorded, &tag) {
+                let curves = from_files
+                    .iter()
+                    .filter(|key| is_named(key, &tag))
+                    .filter_map(|key| points.get(key));
+                let known: BTreeSet<_> = curves
+                    .flatten()
+                    .map(|(step, value)| (*step, value.to_bits()))
+                    .collect();
+                if !recorded.iter().any(|key| is_named(key, &tag)) {
                     points.entry((rank, tag)).or_default().extend(scalars);
-                } else if from_files.contains(&(rank, tag.clone()))
-                    || is_among(from_files, &tag) && !recorded.contains(&(rank, tag.clone()))
+                } else if scalars
+                    .iter()
+                    .all(|(step, value)| known.contains(&(*step, value.to_bits())))
                 {
                     // They are the recorded points.
                 } else if was_retried {

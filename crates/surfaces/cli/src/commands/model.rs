@@ -1,9 +1,9 @@
 //! `muster model`.
 
-use api::{AliasRequest, ModelVersionView, ModelView, RegisterModelRequest};
+use api::{AliasRequest, ExperimentDetail, ModelVersionView, ModelView, RegisterModelRequest};
 
 use super::Session;
-use crate::client::{Request, encode};
+use crate::client::{Request, encode, parse};
 use crate::error::Error;
 use crate::output;
 use crate::output::amounts::plain;
@@ -60,6 +60,16 @@ pub(super) async fn run(command: &Command, session: &Session) -> Result<(), Erro
             let bytes = session
                 .change(|| Request::json(&format!("/models/{}/versions", encode(name)), &request))
                 .await?;
+            let shown = session
+                .read(&format!("/experiments/{}", encode(experiment)))
+                .await?;
+            if parse::<ExperimentDetail>(&shown, "an experiment")?
+                .cause
+                .is_none()
+            {
+                let warning = "the experiment has not ended: the version keeps the files as they are now, while its outputs may still change";
+                session.terminal.warn(warning);
+            }
             session.print(&bytes, "a model version", |new: &ModelVersionView, _| {
                 format!("registered {} version {}", plain(name), new.version)
             })

@@ -177,7 +177,14 @@ async fn new_version(tracker: &Tracker, input: Input<'_>) -> Result<Vec<Edit>, E
                     .map(|run| Edit::attribute(RUN, run.to_string())),
             );
         }
-        None => {}
+        None => {
+            if let Some((run, path)) = source
+                .strip_prefix("runs:/")
+                .and_then(|rest| rest.split_once('/'))
+            {
+                edits.extend(tracker.written_files(run, path.trim_matches('/')).await?);
+            }
+        }
     }
     for (name, attribute) in [
         ("run_id", RUN),

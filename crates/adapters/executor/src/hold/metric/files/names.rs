@@ -157,6 +157,10 @@ impl Names {
             }
             if owner != directory {
                 name = name_beside(owner, directory, tag);
+                let own = (directory.to_owned(), is_event_file(path));
+                if self.owners.entry(name.clone()).or_insert(own).0 != directory {
+                    name = format!("./{directory}/{tag}").replace("//", "/");
+                }
             }
         }
         Some(MetricPoint {
@@ -171,7 +175,14 @@ impl Names {
 fn name_beside(owner: &str, directory: &str, tag: &str) -> String {
     let pairs = owner.split('/').zip(directory.split('/'));
     let common = pairs.take_while(|(a, b)| a == b).count();
-    let own: Vec<&str> = directory.split('/').skip(common).chain([tag]).collect();
+    // A directory above the owner keeps its last part.
+    let parts = directory.split('/');
+    let common = common.min(parts.clone().count() - 1);
+    let own: Vec<&str> = parts
+        .skip(common)
+        .map(|part| if part.is_empty() { "." } else { part })
+        .chain([tag])
+        .collect();
     own.join("/")
 }
 
@@ -213,6 +224,10 @@ mod tests {
                 Some("loss/val/tumor"),
             ),
             ("logs/validation/x.tfevents", Some("validation/loss")),
+            ("runs/today/x.tfevents", Some("today/loss")),
+            ("fold1/x.tfevents", Some("./fold1/loss")),
+            ("x.tfevents", Some("./loss")),
+            ("runs/today/fold1/x.tfevents", Some("fold1/loss")),
             ("csv/metrics.csv", None),
         ] {
             assert_eq!(
