@@ -72,3 +72,41 @@ fn a_named_member_of_a_workspace_gets_the_extras_of_uv_run() {
     let job = follow(&node, &code, &options.split(' ').collect::<Vec<_>>());
     assert_eq!(job.out, expected, "{}", job.err);
 }
+
+#[test]
+fn a_local_package_is_built_with_the_projects_settings_and_the_jobs_variables() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let mut node = index.told(lab.machine("a"));
+    if !add_uv(&mut node) {
+        return;
+    }
+    node.up(&["--new"]);
+    let code = lab.path().join("code");
+    let rest = "[tool.uv]\nsources.lib = { path = 'my lib' }\nconfig-settings = { cuda = 'on' }\nextra-build-variables.lib.FLAVOR = 'fast'";
+    write_project(&code, "'lib'", rest);
+    let version = "'version = %r' % [os.getenv('FLAVOR'), os.getenv('ARCH'), _[0]]";
+    write(
+        &code,
+        &[(
+            "my lib/backend.py",
+            &super::BACKEND.replace("'version = str(1)'", version),
+        )],
+    );
+
+    let expected = in_checkout(&node, &index, &code, "ARCH=8.6 uv run list.py");
+    assert_eq!(expected, "[('lib', ['fast', '8.6', {'cuda': 'on'}])]\n");
+    let job = follow(
+        &node,
+        &code,
+        &["--env", "ARCH=8.6", "--", "python", "list.py"],
+    );
+    assert_eq!(job.out, expected, "{}", job.err);
+    in_checkout(&node, &index, &code, "rm uv.lock");
+    let job = follow(
+        &node,
+        &code,
+        &["--env", "ARCH=8.6", "--", "python", "list.py"],
+    );
+    assert_eq!(job.out, expected, "{}", job.err);
+}

@@ -11,7 +11,7 @@ use super::build::{self, Job};
 use super::flight::{Failure, Line};
 use super::installer::Installer;
 use super::order::BuildOrder;
-use super::plan::{has_file, text};
+use super::plan::{has_file, text, uv_settings};
 use super::{Environments, Provided};
 use crate::os::accounts::{give, make_passable};
 use crate::os::durable_file;
@@ -22,6 +22,13 @@ pub(crate) const PREFIX_VARIABLE: &str = "MUSTER_PROJECT_PREFIX";
 /// Makes setuptools rebuild everything. The working tree lacks the modification times of the checkout, so a stale `build/`
 /// could look newer than its source.
 const SETUPTOOLS_CONFIG: &str = "setuptools.cfg";
+/// Prefixes of uv's settings that change how a local package is built.
+const BUILD_SETTINGS: [&str; 4] = [
+    "build-constraint-",
+    "config-settings",
+    "extra-build-",
+    "no-build-isolation",
+];
 
 /// The directories of one attempt that an installation uses.
 #[derive(Clone, Debug)]
@@ -42,14 +49,15 @@ pub(crate) fn has_project(spec: &EnvironmentSpecV1) -> bool {
 }
 
 impl Environments {
-    /// Returns false if an editable project could not be installed, and must be imported from its directory instead.
+    /// Returns false if an editable project could not be installed, and must be imported from its directory instead. The builds
+    /// get the job's own variables, `given`, because no other job shares their result.
     ///
     /// # Errors
     /// A package that the user's requirements name, or that cannot be imported that way, could not be installed.
     pub(crate) async fn install_project(
         self: &Arc<Self>,
         provided: &Provided,
-        paths: &ProjectPaths,
+        (paths, given): (&ProjectPaths, &[(String, String)]),
         say: &mpsc::Sender<Vec<Line>>,
     ) -> Result<bool, Failure> {
         let job = &provided.job;
@@ -60,7 +68,7 @@ impl Environments {
         let installer = Installer::new(uv.as_deref(), &provided.path);
         let install = async |listing: &Path| {
             let step = installer.install_into(&paths.prefix, listing);
-            self.run_in_tree(job, step, paths, say).await
+            self.run_in_tree(job, step, (paths, given), say).await
         };
         let required = provided.path.join(EnvironmentSpec::LOCAL);
         if tokio::fs::metadata(&required)
@@ -86,11 +94,16 @@ impl Environments {
         &self,
         job: &Job,
         step: Vec<String>,
-        paths: &ProjectPaths,
+        (paths, given): (&ProjectPaths, &[(String, String)]),
         say: &mpsc::Sender<Vec<Line>>,
     ) -> Result<(), Failure> {
         let scratch = paths.scratch.join("build");
         let mut variables = self.variables(job).await;
+        variables.extend_from_slice(given);
+        variables.push((
+            "UV_CONFIG_FILE".to_owned(),
+            text(&scratch.join(EnvironmentSpec::UV_SETTINGS)),
+        ));
         variables.push((
             "DIST_EXTRA_CONFIG".to_owned(),
             text(&scratch.join(SETUPTOOLS_CONFIG)),
@@ -134,6 +147,14 @@ fn write_order(place: &Path, order: &BuildOrder, spec: &EnvironmentSpecV1) -> io
         std::fs::write(scratch.join(&file.path), &file.content)?;
     }
     std::fs::write(scratch.join(SETUPTOOLS_CONFIG), "[build]\nforce = 1\n")?;
+    let settings = uv_settings(spec).map(|file| String::from_utf8_lossy(&file.content));
+    let settings = settings.unwrap_or_default().parse::<toml::Table>();
+    let mut settings = settings.map_err(io::Error::other)?;
+    settings.retain(|name, _| BUILD_SETTINGS.iter().any(|prefix| name.starts_with(prefix)));
+    std::fs::write(
+        scratch.join(EnvironmentSpec::UV_SETTINGS),
+        settings.to_string(),
+    )?;
     make_passable(place)?;
     if let Some(account) = &order.confinement.account {
         give(&scratch, account)?;

@@ -54,7 +54,11 @@ impl Package {
             let mut urls = declared.split_whitespace();
             urls.any(|url| url.trim_end_matches('/') == registry.trim_end_matches('/'))
         });
+        // `uv pip` reads the constraints from the project.
         let settings = content(spec, EnvironmentSpec::UV_SETTINGS).to_lowercase();
+        let settings: String = (settings.split_inclusive('\n'))
+            .filter(|line| !line.starts_with("build-constraint"))
+            .collect();
         let is_named = (settings.replace(['_', '.'], "-"))
             .split(|letter: char| !letter.is_alphanumeric() && letter != '-')
             .any(|word| word == self.name || word == "no-binary");

@@ -178,9 +178,10 @@ pub(super) async fn workspace_and_packages(
         }
         if has_project(spec) {
             let paths = workspace.project_paths(&attempt.directory);
+            let given = start.wanted.spec.filled_variables();
             let install = async {
                 environments
-                    .install_project(&provided, &paths, &say)
+                    .install_project(&provided, (&paths, &given), &say)
                     .await
                     .map_err(PrepareError::Environment)
             };

@@ -6,6 +6,8 @@ use crate::GpuProcess;
 /// stay below these limits together; above them they are more likely simulators, or training jobs that render.
 const MAX_MIXED_BYTES: u64 = 1 << 30;
 const MAX_MIXED_PERCENT: u32 = 20;
+/// The most that displays take beyond their processes. More belongs to a process that the driver does not list.
+const MAX_DISPLAY_BYTES: u64 = 1 << 30;
 
 /// Marks the desktop's processes, given the ids in NVML's graphics and compute lists.
 pub(super) fn mark(processes: &mut [GpuProcess], drawing: &[u32], computing: &[u32]) {
@@ -26,7 +28,7 @@ pub(super) fn mark(processes: &mut [GpuProcess], drawing: &[u32], computing: &[u
 }
 
 /// The desktop's part of `used_bytes`. Its processes' figures only approximate it: they count shared buffers twice, and
-/// omit those of the display. So with an active display it has all that the other processes do not explain.
+/// omit those of the display. So with an active display it also has what the other processes do not explain.
 pub(super) fn bytes(processes: &[GpuProcess], used_bytes: u64, has_display: bool) -> u64 {
     let (desktop, others): (Vec<_>, Vec<_>) = processes.iter().partition(|process| process.desktop);
     if desktop.is_empty() {
@@ -37,8 +39,9 @@ pub(super) fn bytes(processes: &[GpuProcess], used_bytes: u64, has_display: bool
     let others_are_known = others.iter().all(|process| process.vram_bytes.is_some());
     match desktop.iter().map(size).sum::<Option<u64>>() {
         Some(listed) if !(has_display && others_are_known) => listed.min(unexplained),
-        _ if others_are_known => unexplained,
-        _ => 0,
+        Some(listed) => unexplained.min(listed + MAX_DISPLAY_BYTES),
+        None if others_are_known => unexplained,
+        None => 0,
     }
 }
 
@@ -61,6 +64,7 @@ mod tests {
         assert_eq!(bytes(&both, 100, false), 10);
         assert_eq!(bytes(&both, 25, false), 5, "shared buffers");
         assert_eq!(bytes(&[], 100, true), 0);
+        assert_eq!(bytes(&both, 4 << 30, true), 10 + MAX_DISPLAY_BYTES);
     }
 
     #[test]

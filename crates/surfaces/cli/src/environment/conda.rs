@@ -52,6 +52,19 @@ pub(super) fn read(text: &str) -> CondaFile {
     file
 }
 
+/// The names under `variables` that muster gives every job, or every job with a GPU.
+pub(super) fn overridden_variables(text: &str) -> impl Iterator<Item = &str> {
+    const PREFIXES: &str = "CUDA_VISIBLE_DEVICES CUDA_DEVICE_ORDER PET_NPROC_PER_NODE MLFLOW_TRACKING_ CLEARML_API_ CLEARML_WEB_HOST \
+        CLEARML_FILES_HOST";
+    let section = text
+        .lines()
+        .skip_while(|line| !line.starts_with("variables:"))
+        .skip(1);
+    let entries = section.take_while(|line| !line.starts_with(char::is_alphabetic));
+    let names = entries.filter_map(|line| Some(line.split_once(':')?.0.trim()));
+    names.filter(|name| PREFIXES.split(' ').any(|prefix| name.starts_with(prefix)))
+}
+
 impl CondaFile {
     fn add(&mut self, item: String) {
         let end = item
@@ -79,6 +92,15 @@ fn plain_version(version: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn variables_that_muster_sets_itself_are_found() {
+        let text = "variables:\n  SEED: 1\n  # CLEARML_API_HOST: x\n  MLFLOW_TRACKING_URI: file:./mlruns\nname: x\n";
+        assert_eq!(
+            Vec::from_iter(overridden_variables(text)),
+            ["MLFLOW_TRACKING_URI"]
+        );
+    }
 
     #[test]
     fn what_is_condas_is_told_from_what_is_pips() {

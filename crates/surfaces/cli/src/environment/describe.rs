@@ -63,6 +63,9 @@ fn describe_conda(root: &Path, path: &str) -> Result<Found, Error> {
         }
         format!("{} requirements of pip", conda.pip.len())
     } else {
+        warnings.extend(conda::overridden_variables(&text).map(|name| {
+            format!("muster sets {name}, in place of the value in {path}: pass yours with --env")
+        }));
         let (own, pip) = (conda.packages.len(), conda.pip.len());
         format!(
             "{own} packages of conda and {pip} of pip, on a machine with micromamba, mamba or conda"

@@ -276,7 +276,8 @@ pub(super) fn settings(project: &str, uv_toml: Option<&str>) -> toml::Table {
 
 /// Those that change how uv builds packages.
 pub(super) fn build_settings(mut settings: toml::Table) -> toml::Table {
-    const PREFIXES: [&str; 4] = [
+    const PREFIXES: [&str; 5] = [
+        "build-constraint-dependencies",
         "no-binary",
         "no-build-isolation",
         "config-settings",

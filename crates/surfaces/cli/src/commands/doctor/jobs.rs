@@ -130,7 +130,8 @@ fn plan(nodes: &[&NodeView]) -> (Vec<Probe>, Vec<(String, CheckView)>) {
             skip(
                 Kind::Gpus(offered.len() - gpus),
                 "weak",
-                "not run: in use, or MIG instances".to_owned(),
+                "not run: they are in use or withheld (see `gpus`), or further MIG instances"
+                    .to_owned(),
             );
         }
         if offered.is_empty() && !node.gpus.is_empty() {
