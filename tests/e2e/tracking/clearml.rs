@@ -236,3 +236,44 @@ fn parameters_of_different_sections_and_bare_nans_are_kept() {
     let summary = node.muster(&["metrics", task.as_str().unwrap()]).success();
     assert!(summary.contains("NaN"), "{summary}");
 }
+
+#[test]
+fn models_iterations_and_references_follow_clearmls_server() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let call = |endpoint: &str, body: Value| {
+        client.post(&format!("/v2.23/{endpoint}"), &body)["data"].take()
+    };
+    let task = call("tasks.create", json!({"name": "parent"}))["id"].take();
+    let child = call("tasks.create", json!({"name": "child", "parent": task}))["id"].take();
+    let model = call("models.create", json!({"name": "net", "task": task}))["id"].take();
+    for (name, iteration) in [("a", 1_000), ("b", 500), ("a", 0)] {
+        call(
+            "tasks.add_or_update_model",
+            json!({"task": task, "type": "output", "name": name, "model": model}),
+        );
+        call(
+            "models.update",
+            json!({"model": model, "task": task, "iteration": iteration}),
+        );
+    }
+    let found = call("tasks.get_by_id", json!({"task": task}))["task"].take();
+    assert_eq!(
+        (
+            &found["last_iteration"],
+            &found["models"]["output"][0]["name"]
+        ),
+        (&json!(1_000), &json!("a"))
+    );
+    assert_eq!(
+        call("tasks.get_all_ex", json!({"id": [child]}))["tasks"][0]["parent"],
+        json!({"id": task})
+    );
+
+    let deleted = call("tasks.delete", json!({"task": task, "force": true}));
+    assert_eq!(
+        (&deleted["updated_children"], &deleted["updated_models"]),
+        (&json!(1), &json!(1))
+    );
+}

@@ -236,3 +236,58 @@ fn a_version_keeps_what_its_links_lead_to() {
         );
     }
 }
+
+#[test]
+fn versions_tags_and_times_of_the_registry_follow_mlflows_server() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let get = |path: &str| -> Value {
+        serde_json::from_str(&client.send("GET", &format!("/api/2.0/mlflow/{path}"), "").1).unwrap()
+    };
+    let model = client.mlflow(
+        "logged-models",
+        &json!({"experiment_id": "0", "source_run_id": "elsewhere"}),
+    )["model"]["info"]
+        .take();
+    assert_eq!(model["source_run_id"], "elsewhere");
+    let id = model["model_id"].as_str().unwrap();
+    for name in ["a", "b"] {
+        client.mlflow("registered-models/create", &json!({"name": name}));
+        client.mlflow(
+            "model-versions/create",
+            &json!({"name": name, "source": "s3://m", "model_id": id}),
+        );
+    }
+    let tag = &get(&format!("logged-models/{id}"))["model"]["info"]["tags"][0]["value"];
+    assert_eq!(
+        tag,
+        r#"[{"name": "a", "version": 1}, {"name": "b", "version": 1}]"#
+    );
+    assert_eq!(
+        client
+            .send(
+                "DELETE",
+                &format!("/api/2.0/mlflow/logged-models/{id}/tags/none"),
+                ""
+            )
+            .0,
+        404
+    );
+    assert_eq!(
+        get("model-versions/search?order_by=version_number")["model_versions"][0]["name"],
+        "a"
+    );
+    let parent = format!("logged-models/{id}/artifacts/directories?artifact_directory_path=../x");
+    assert_eq!(get(&parent)["message"], "Invalid path");
+
+    let updated = || {
+        get("registered-models/get?name=a")["registered_model"]["last_updated_timestamp"].as_u64()
+    };
+    let before = updated();
+    client.mlflow(
+        "model-versions/transition-stage",
+        &json!({"name": "a", "version": "1", "stage": "Staging"}),
+    );
+    assert!(updated() > before);
+}

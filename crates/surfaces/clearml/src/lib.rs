@@ -60,6 +60,8 @@ pub async fn call(
         text => service::parse_json(text.as_bytes())?,
     };
     import::resolve_ids(tracker, &mut input).await?;
+    let is_extended = action == "get_all_ex" && matches!(service, "tasks" | "models");
+    let action = if is_extended { "get_all" } else { action };
     let answer = match service {
         "tasks" => Box::pin(tasks::call(tracker, action, &input)).await,
         "events" => Box::pin(events::call(tracker, action, &input)).await,
@@ -74,6 +76,9 @@ pub async fn call(
         _ => Err(Error::unsupported()),
     };
     let mut data = answer.map_err(|error| error.at(service, action))?;
+    if is_extended {
+        query::expand_references(&input, &mut data[service])?;
+    }
     files::localize(&mut data, origin);
     Ok(data)
 }

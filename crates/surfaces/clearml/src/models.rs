@@ -10,9 +10,10 @@ use tracking::{Edit, Entity, Kind, Part, Status};
 use crate::documents::{
     self, Edits, document, items, read_map, reference, required, texts, updated,
 };
+use crate::tasks::document::note_iteration;
 use crate::{Error, events, projects, query};
 
-pub(crate) use self::lifecycle::{hide, publish_last_output, unused_outputs};
+pub(crate) use self::lifecycle::{dependents, hide, publish_last_output, unused_outputs};
 
 const METADATA: &str = "clearml/metadata/";
 
@@ -93,6 +94,16 @@ pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Resu
                 |_, edits| change(edits, action, input),
             )
             .await?;
+            if let Some(task) = input["task"]
+                .as_str()
+                .filter(|_| input["iteration"].as_i64() > Some(0))
+            {
+                let raise = |task: &Entity, edits: &mut Edits<'_>| {
+                    note_iteration(task, edits, input);
+                    Ok(())
+                };
+                documents::update(tracker, Kind::Run, task, raise).await?;
+            }
             Ok(updated())
         }
         _ => Err(Error::unsupported()),

@@ -139,6 +139,25 @@ fn window(input: &Value) -> Result<(usize, usize), Error> {
     })
 }
 
+/// Turns the documents of `get_all` into those of `get_all_ex`, whose references are objects.
+pub(crate) fn expand_references(input: &Value, documents: &mut Value) -> Result<(), Error> {
+    const REFERENCES: [&str; 5] = ["user", "company", "project", "parent", "task"];
+    let mut paths = projection(input).into_iter();
+    if let Some(path) = paths.find(|path| path.contains('.') && REFERENCES.contains(&top(path))) {
+        return Err(Error::invalid(format!(
+            "muster does not return the fields of referenced documents: {path}"
+        )));
+    }
+    for document in documents.as_array_mut().into_iter().flatten() {
+        for name in REFERENCES {
+            if let Some(id) = document.get_mut(name).filter(|id| id.is_string()) {
+                *id = json!({"id": id});
+            }
+        }
+    }
+    Ok(())
+}
+
 fn sort(documents: &mut Vec<Value>, order: &str) {
     let (path, descending) = (order.trim_start_matches('-'), order.starts_with('-'));
     let mut keyed: Vec<_> = (documents.drain(..))

@@ -9,7 +9,7 @@ mod status;
 use serde_json::{Value, json};
 use service::Tracker;
 use tracking::query::Field;
-use tracking::{Edit, Entity, Kind, Part, Section};
+use tracking::{Edit, Entity, Kind, Part, Section, Status};
 
 use self::document::{ARTIFACTS, CONFIGURATION, SCRIPT, edit, view};
 pub(crate) use self::status::{PUBLISHED, is_published, publish, set_status};
@@ -31,8 +31,15 @@ pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Resu
                 documents::get(tracker, Kind::Run, required(input, "task")?, Vec::new()).await?;
             if tracker.is_admin() || task.user == tracker.user() {
                 tracker.alive(task.id);
+                // It moves `last_update`, except for running tasks, whose heartbeats stay out of the log.
+                if task.status == Status::Draft {
+                    tracker
+                        .edit(task.id, vec![Edit::Started(task.started)])
+                        .await?;
+                }
             }
         }
+        "validate" => return required(input, "name").map(|_| json!({})),
         "clone" => return make_clone(tracker, input).await,
         "adopt" => return launch::adopt(tracker, input).await,
         "enqueue" => return queues::enqueue(tracker, input).await,
@@ -109,6 +116,7 @@ fn change(task: &Entity, edits: &mut Edits<'_>, action: &str, input: &Value) -> 
             let model =
                 json!({"name": required(input, "name")?, "model": required(input, "model")?});
             document::add_model(task, edits, required(input, "type")?, &model)?;
+            document::note_iteration(task, edits, input);
         }
         "delete_models" => {
             let is_named = |kind: &str, model: &Value| {

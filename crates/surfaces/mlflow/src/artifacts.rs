@@ -118,6 +118,9 @@ pub(crate) async fn list_from_root(
 ) -> Result<Value, Error> {
     let (directory, prefix) = match path.unwrap_or_default().trim_matches('/') {
         "" | "." => (ROOT.to_owned(), String::new()),
+        path if path.split('/').any(|part| part == "..") => {
+            return Err(Error::invalid("Invalid path"));
+        }
         path => (format!("{ROOT}/{path}"), format!("{path}/")),
     };
     let mut answer = json!({"files": entries(tracker, entity.id, &directory, &prefix).await?});

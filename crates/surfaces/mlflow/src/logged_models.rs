@@ -10,6 +10,8 @@ use crate::input::{Input, pairs};
 use crate::{Error, artifacts, evaluations, runs, search};
 
 pub(crate) const MODEL_TYPE: &str = "mlflow/model_type";
+/// Attribute: a source run that this cluster does not have.
+const UNKNOWN_RUN: &str = "mlflow/source_run_id";
 
 pub(crate) fn parse_id(text: &str) -> Option<Id> {
     text.strip_prefix("m-")?.parse().into_iter().next()
@@ -53,7 +55,7 @@ fn view(model: &Entity) -> Value {
             "artifact_uri": artifact_uri(model),
             "status": format!("LOGGED_MODEL_{}", status_word(model.status)),
             "model_type": model.attributes.get(MODEL_TYPE),
-            "source_run_id": model.parent,
+            "source_run_id": model.attributes.get(UNKNOWN_RUN).cloned().or(model.parent.map(|id| id.to_string())),
             "tags": pairs(&model.tags),
         },
         "data": {"params": pairs(&model.parameters), "metrics": latest},
@@ -116,7 +118,17 @@ pub(crate) async fn call(
             )?
         }
         ("DELETE", _, tag) if tag.starts_with("tags/") => {
-            vec![Edit::unset(Section::Tag, &tag["tags/".len()..])]
+            let key = &tag["tags/".len()..];
+            if !get(tracker, id, vec![Part::Tags])
+                .await?
+                .tags
+                .contains_key(key)
+            {
+                return Err(Error::missing(format!(
+                    "No tag with key {key:?} on the model {id}"
+                )));
+            }
+            vec![Edit::unset(Section::Tag, key)]
         }
         _ => return Err(Error::unsupported()),
     };
@@ -154,16 +166,20 @@ async fn search(tracker: &Tracker, input: Input<'_>) -> Result<Value, Error> {
 async fn create(tracker: &Tracker, input: Input<'_>) -> Result<Id, Error> {
     let project = experiments::get(tracker, &input.id("experiment_id")?).await?;
     check_active(&project)?;
+    let source = input.text("source_run_id");
+    let run = match source.map(|text| (text, text.parse())) {
+        Some((_, Ok(id))) => Some(id),
+        Some((text, Err(_))) => tracker
+            .imported(Kind::Run, text, Vec::new())
+            .await?
+            .map(|run| run.id),
+        None => None,
+    };
     let mut edits = vec![
         Edit::Name(input.text("name").unwrap_or("model").to_owned()),
         Edit::Project(experiments::membership(&project)),
-        Edit::Parent(
-            input
-                .text("source_run_id")
-                .and_then(|id| id.parse().into_iter().next())
-                // A job's model is among its outputs also without an active run.
-                .or(tracker.job()),
-        ),
+        // A job's model is among its outputs also without an active run.
+        Edit::Parent(run.or(tracker.job())),
         Edit::Status(Status::Running),
         Edit::attribute(Entity::CLIENT, "mlflow"),
     ];
@@ -177,6 +193,11 @@ async fn create(tracker: &Tracker, input: Input<'_>) -> Result<Id, Error> {
         input
             .text("model_type")
             .map(|kind| Edit::attribute(MODEL_TYPE, kind)),
+    );
+    edits.extend(
+        source
+            .filter(|_| run.is_none())
+            .map(|id| Edit::attribute(UNKNOWN_RUN, id)),
     );
     edits.extend(input.edits("params", Section::Parameter)?);
     edits.extend(input.edits("tags", Section::Tag)?);

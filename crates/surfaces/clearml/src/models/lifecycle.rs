@@ -129,6 +129,13 @@ pub(crate) async fn hide(tracker: &Tracker, model: &Entity) -> Result<(), Error>
     Ok(tracker.edit(model.id, edits.list).await?)
 }
 
+/// How many tasks and models name this task as their parent.
+pub(crate) async fn dependents(tracker: &Tracker, task: Id) -> Result<[usize; 2], Error> {
+    let children = existing(tracker, Kind::Run, Field::Parent.equals(task)).await?;
+    let models = existing(tracker, Kind::Model, Field::Parent.equals(task)).await?;
+    Ok([children.len(), models.len()])
+}
+
 /// The models that go when their task is reset or deleted. An error if something published depends on the task.
 pub(crate) async fn unused_outputs(
     tracker: &Tracker,

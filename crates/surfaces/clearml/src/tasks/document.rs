@@ -12,6 +12,15 @@ pub(super) const CONFIGURATION: &str = "clearml/configuration/";
 pub(super) const ARTIFACTS: &str = "clearml/artifacts/";
 pub(super) const RUNTIME: &str = "clearml/runtime/";
 const EXECUTION: &str = "clearml/execution/";
+/// A field: the highest iteration at which the task saved a model.
+pub(super) const MODEL_ITERATION: &str = "model_iteration";
+
+/// Raises the task's last iteration to that of a call about its model.
+pub(crate) fn note_iteration(task: &Entity, edits: &mut Edits<'_>, input: &Value) {
+    if input["iteration"].as_i64() > field(task, MODEL_ITERATION).as_i64().or(Some(0)) {
+        edits.set(FIELDS, MODEL_ITERATION, &input["iteration"]);
+    }
+}
 
 pub(crate) fn view(task: &Entity) -> Value {
     let mut execution = read_map(task, EXECUTION);
@@ -52,11 +61,12 @@ pub(crate) fn view(task: &Entity) -> Value {
         "runtime": read_map(task, RUNTIME),
         "models": {"input": [], "output": []},
         "last_metrics": events::last_metrics(task),
-        "last_iteration": task.metrics.iter().filter(|(name, _)| !name.starts_with(":monitor:")).map(|(_, one)| one.last.step).fold(0, i64::max),
+        "last_iteration": task.metrics.iter().filter(|(name, _)| !name.starts_with(":monitor:")).map(|(_, one)| one.last.step).fold(field(task, MODEL_ITERATION).as_i64().unwrap_or(0), i64::max),
     });
     let mut view = document(task, defaults);
-    view.as_object_mut()
-        .and_then(|fields| fields.remove("output_dest"));
+    for name in ["output_dest", MODEL_ITERATION] {
+        view.as_object_mut().and_then(|fields| fields.remove(name));
+    }
     view
 }
 
@@ -120,10 +130,12 @@ pub(super) fn add_model(
         ));
     }
     let mut models = view(task)["models"].take();
-    let others = items(&models[kind])
-        .iter()
-        .filter(|other| other["name"] != model["name"]);
-    models[kind] = others.chain([model]).cloned().collect();
+    let mut list = items(&models[kind]).to_vec();
+    match list.iter_mut().find(|other| other["name"] == model["name"]) {
+        Some(other) => other.clone_from(model),
+        None => list.push(model.clone()),
+    }
+    models[kind] = list.into();
     edits.set(FIELDS, "models", &models);
     Ok(())
 }

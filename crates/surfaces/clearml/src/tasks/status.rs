@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use service::Tracker;
 use tracking::{Edit, Entity, Id, Kind, Part, Section, Status};
 
-use super::document::{ARTIFACTS, RUNTIME, view};
+use super::document::{ARTIFACTS, MODEL_ITERATION, RUNTIME, view};
 use super::rules::check_change;
 use crate::documents::{self, Edits, FIELDS, field, required, time, updated};
 use crate::{Error, models};
@@ -59,7 +59,9 @@ pub(crate) fn set_status(task: &Entity, edits: &mut Edits<'_>, status: Status, i
 }
 
 fn publishes(action: &str, input: &Value) -> bool {
-    action == "publish" || input["publish"] == true
+    action == "publish"
+        || input["publish"] == true
+        || action == "dequeue" && input["new_status"] == "published"
 }
 
 pub(super) async fn change(tracker: &Tracker, action: &str, input: &Value) -> Result<Value, Error> {
@@ -79,6 +81,7 @@ async fn change_task(
     let id = required(input, "task")?;
     let task = documents::get(tracker, Kind::Run, id, Part::metadata()).await?;
     check_change(tracker, &task, action, input)?;
+    dequeued_status(input)?;
     let removes = matches!(action, "reset" | "delete");
     let unused = if removes {
         models::unused_outputs(tracker, &task, input).await?
@@ -103,13 +106,15 @@ async fn change_task(
             }
             "publish" | "delete" if task.status.is_final() => task.status,
             "stop" | "stopped" | "publish" | "delete" => Status::Stopped,
-            "dequeue" if input["new_status"] == "in_progress" => Status::Running,
+            "dequeue" => dequeued_status(input)?,
             _ => Status::Draft,
         };
         set_status(task, edits, status, input);
+        edits
+            .list
+            .extend((action == "dequeue").then_some(Edit::Execution(None)));
         match action {
             "reset" => reset(task, edits),
-            "dequeue" => edits.list.push(Edit::Execution(None)),
             "delete" => edits.delete(),
             _ if publishes(action, input) => {
                 edits.set(FIELDS, PUBLISHED, &time(service::now()).into());
@@ -126,7 +131,11 @@ async fn change_task(
     }
     let mut answer = updated();
     match action {
-        "delete" => answer = json!({"deleted": true}),
+        "delete" => {
+            let [children, models] = models::dependents(tracker, task.id).await?;
+            answer =
+                json!({"deleted": true, "updated_children": children, "updated_models": models});
+        }
         "dequeue" => answer["dequeued"] = 1.into(),
         "started" => answer["started"] = 1.into(),
         _ => {}
@@ -135,6 +144,21 @@ async fn change_task(
         answer["deleted_models"] = unused.len().into();
     }
     Ok((task, answer))
+}
+
+fn dequeued_status(input: &Value) -> Result<Status, Error> {
+    Ok(match input["new_status"].as_str().unwrap_or_default() {
+        "" | "created" => Status::Draft,
+        "in_progress" => Status::Running,
+        "stopped" => Status::Stopped,
+        "failed" => Status::Failed,
+        "completed" | "published" => Status::Finished,
+        other => {
+            return Err(Error::invalid(format!(
+                "a task cannot be dequeued as {other}"
+            )));
+        }
+    })
 }
 
 /// Publishes the task without its models.
@@ -162,6 +186,7 @@ fn reset(task: &Entity, edits: &mut Edits<'_>) {
     ]);
     edits.retain(ARTIFACTS, |key| key.starts_with("input/"));
     edits.retain(RUNTIME, |_| false);
+    edits.set(FIELDS, MODEL_ITERATION, &Value::Null);
     edits.set(
         FIELDS,
         "models",

@@ -47,10 +47,16 @@ pub(crate) async fn call_version(
     input: Input<'_>,
 ) -> Result<Value, Error> {
     if call == ("GET", "search") {
-        let order = vec![
-            Order::by(Field::Updated, true),
-            Order::by(Field::Position, true),
+        let newest = input
+            .list("order_by")
+            .next()
+            .is_none()
+            .then(|| Order::by(Field::Updated, true));
+        let ties = [
+            Order::by(Field::Name, false),
+            Order::by(Field::Attribute(VERSION.to_owned()), true),
         ];
+        let order = newest.into_iter().chain(ties).collect();
         let page = tracker
             .search(search::query(Kind::ModelVersion, input, order)?)
             .await?;
@@ -88,6 +94,7 @@ pub(crate) async fn call_version(
                         .collect(),
                 )
                 .await?;
+            touch(tracker, &model).await?;
             return Ok(json!({}));
         }
         _ => return Err(Error::unsupported()),
@@ -132,7 +139,17 @@ async fn mark_logged_model(tracker: &Tracker, version: &Entity) -> Result<(), Er
             .next()
             .unwrap_or_default();
         list.push(json!({"name": version.name, "version": version.attribute(VERSION).parse::<u32>().unwrap_or_default()}));
-        Ok::<_, service::ServiceError>(vec![Edit::tag(TAG, Value::from(list).to_string())])
+        // As Python writes it.
+        let entries = list.iter().map(|entry| {
+            format!(
+                r#"{{"name": {}, "version": {}}}"#,
+                entry["name"], entry["version"]
+            )
+        });
+        Ok::<_, service::ServiceError>(vec![Edit::tag(
+            TAG,
+            format!("[{}]", Vec::from_iter(entries).join(", ")),
+        )])
     };
     match tracker
         .update(Kind::Model, &id.to_string(), vec![Part::Tags], add)
@@ -217,5 +234,11 @@ async fn transition(tracker: &Tracker, model: &Entity, input: Input<'_>) -> Resu
             }
         }
     }
+    touch(tracker, model).await?;
     Ok(Edit::attribute(STAGE, stage))
+}
+
+/// Moves a registered model's update time, by an edit that changes nothing else.
+async fn touch(tracker: &Tracker, model: &Entity) -> Result<(), Error> {
+    Ok(tracker.edit(model.id, vec![Edit::Started(None)]).await?)
 }
