@@ -14,7 +14,7 @@ from compare import fill_mlflow
 
 
 def read_all(source: servers.Server, experiment: str) -> None:
-    """The requests that any copy needs: each run's histories and its list of artifacts."""
+    """The requests that any copy needs: each run, its histories and its list of artifacts."""
     call, page = source.connect(), {"next_page_token": ""}
     while "next_page_token" in page:
         search = {"experiment_ids": [experiment], "max_results": 100, "page_token": page["next_page_token"]}
@@ -22,6 +22,7 @@ def read_all(source: servers.Server, experiment: str) -> None:
         for run in answer.get("runs", []):
             for metric in run["data"]["metrics"]:
                 call(f"metrics/get-history?run_id={run['info']['run_id']}&metric_key={metric['key']}&max_results=25000")
+            call(f"runs/get?run_id={run['info']['run_id']}")
             call(f"artifacts/list?run_id={run['info']['run_id']}")
 
 

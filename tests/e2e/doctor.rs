@@ -216,6 +216,13 @@ fn a_node_without_pip_installs_uv_and_builds_a_locked_project() {
     let cached = node.muster(&["doctor", "--run"]).success();
     assert!(cached.contains("it does not have six"), "{cached}");
 
+    std::fs::write(lab.path().join("index/overloaded"), "").unwrap();
+    let overloaded = node.muster(&["doctor", "--run"]).success();
+    assert!(
+        overloaded.contains("it answered with an error"),
+        "{overloaded}"
+    );
+
     drop(index);
     let offline = node.muster(&["doctor", "--run"]).success();
     assert!(offline.contains("package index"), "{offline}");

@@ -72,9 +72,13 @@ impl Index {
         Self::served_by(directory, &["-m", "http.server"])
     }
 
-    /// The download of uv takes 20 s, which is longer than pip's default timeout.
+    /// The download of uv takes 20 s, which is longer than pip's default timeout. With a file `overloaded`, it answers 503.
     pub(crate) fn with_slow_uv(lab: &Lab) -> Self {
-        let server = "import runpy, shutil, time
+        let server = "import os, runpy, shutil, socketserver, sys, time
+def setup(handler, real=socketserver.StreamRequestHandler.setup):
+    real(handler)
+    if os.path.exists(sys.argv[-1] + '/overloaded'): handler.do_GET = lambda: handler.send_error(503)
+socketserver.StreamRequestHandler.setup = setup
 def trickle(source, target, copy=shutil.copyfileobj):
     for _ in range(5 * ('/uv-' in getattr(source, 'name', ''))):
         target.write(source.read(1)); time.sleep(4)

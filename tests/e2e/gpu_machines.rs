@@ -156,6 +156,17 @@ fn a_job_with_its_own_device_order_gets_its_gpus_by_uuid() {
 }
 
 #[test]
+fn gpus_that_the_driver_does_not_list_in_pci_order_are_named_by_uuid() {
+    let lab = Lab::new();
+    let mut world = World::named("dgx-station").unwrap();
+    world.gpus.swap(0, 3);
+    let (node, _fake) = machine_with(&lab, &world, &[]);
+    let id = node.submit(&["--gpus", "1", "--", "printenv", "CUDA_VISIBLE_DEVICES"]);
+    node.wait_end(&id);
+    assert!(node.logs(&id).starts_with("GPU-"), "{}", node.logs(&id));
+}
+
+#[test]
 fn a_small_card_is_the_last_choice_unless_the_job_says_that_it_suffices() {
     let lab = Lab::new();
     let mut world = World::named("dgx-station").unwrap();

@@ -13,7 +13,7 @@ import time
 from pathlib import Path
 
 import mlflow
-from mlflow.entities import Dataset, DatasetInput, InputTag, LoggedModelOutput, Metric, ViewType
+from mlflow.entities import Dataset, DatasetInput, InputTag, LoggedModelInput, LoggedModelOutput, Metric, ViewType
 
 MUSTER = sys.argv[1:]
 
@@ -67,6 +67,8 @@ def fill(source):
         source.log_outputs(ids[name], [LoggedModelOutput(model.model_id, 7)])
         source.log_metric(ids[name], "dice", 0.91, step=7, model_id=model.model_id, dataset_name="videos", dataset_digest="d1")
         source.create_model_version("segmenter", f"models:/{model.model_id}", ids[name], model_id=model.model_id)
+    source.log_inputs(ids["child"], models=[LoggedModelInput(model.model_id)])
+    source.register_prompt("greeting", "Hello {{name}}")
     for _ in range(2):
         source.create_model_version("segmenter", f"runs:/{ids['child']}/a dir", ids["child"], tags={"ok": "yes"}, description="third")
     source.delete_model_version("segmenter", "3")
@@ -99,6 +101,7 @@ def run_of(client, run_id):
         "points": points,
         "datasets": [(one.dataset.name, one.dataset.digest, [tag.value for tag in one.tags]) for one in run.inputs.dataset_inputs],
         "files": files(info.artifact_uri, client.tracking_uri),
+        "inputs": [client.get_logged_model(one.model_id).name for one in run.inputs.model_inputs],
         "models": [
             (one.name, one.params, one.tags, one.status, one.creation_timestamp, one.source_run_id == info.run_id,
              [(point.key, point.value, point.dataset_name, point.run_id == info.run_id) for point in one.metrics])
@@ -125,6 +128,11 @@ def compare(source, cluster, ids):
         for part in expected:
             assert found[part] == expected[part], f"{name}, {part}:\n{str(found[part])[:999]}\n{str(expected[part])[:999]}"
     assert registry_of(cluster) == registry_of(source)
+    assert cluster.get_prompt_version("greeting", 1).template == "Hello {{name}}"
+    for client in (source, cluster):
+        assert list(files(f"runs:/{ids['parent']}/net", client.tracking_uri)) == ["weights.bin"]
+        assert len(client.search_model_versions(f"run_id = '{ids['child']}'")) == 1
+        assert len(client.search_runs(["1"], f"tags.mlflow.parentRunId = '{ids['parent']}'")) == 1
     assert len(cluster.search_runs(["0", "1", "2"], run_view_type=ViewType.ALL)) == len(ids)
     assert cluster.get_experiment("1").tags == source.get_experiment("1").tags
 

@@ -51,6 +51,8 @@ for kind, *given in attempts[number - 1]:
         post(f"/api/2.0/mlflow-artifacts/artifacts/0/models/{model}/artifacts/model.pt", time.time(), "PUT")
     elif kind == "threshold":
         post("/api/2.0/mlflow/logged-models", {"experiment_id": "0", "name": "m", "params": [{"key": "cut", "value": given[0]}]})
+    elif kind == "weights":
+        post("/v2.23/models.create", {"name": "net", "task": run, "uri": given[0]})
     elif kind == "table":
         listed = json.dumps([{"path": "t.json", "type": "table"}])
         mlflow("set-tag", run_id=run, key="mlflow.loggedArtifacts", value=listed)

@@ -265,3 +265,59 @@ fn the_audit_log_shows_a_repeated_step_of_a_reopened_run_and_a_late_change_in_a_
     .map(|text| entries.contains(text));
     assert_eq!(has, [true, true, true, false], "{entries}");
 }
+
+#[test]
+fn a_clearml_clone_outlives_its_original_and_a_new_model_address_marks_its_task() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let call = |endpoint: &str, body: Value| {
+        client.post(&format!("/v2.23/{endpoint}"), &body)["data"]["id"].take()
+    };
+    let base = call("tasks.create", json!({"name": "base"}));
+    let model = call(
+        "models.create",
+        json!({"name": "net", "task": base, "uri": "s3://good", "ready": false}),
+    );
+    let clone = call("tasks.clone", json!({"task": base}));
+    for task in [&base, &clone] {
+        call("tasks.started", json!({"task": task}));
+        assert_eq!(client.upload(task.as_str().unwrap(), "result", "kept"), 200);
+        call("tasks.completed", json!({"task": task}));
+    }
+    let [base, clone] = [&base, &clone].map(|id| id.as_str().unwrap());
+
+    call("models.edit", json!({"model": model, "uri": "s3://bad"}));
+    assert!(node.show(base).summary.edited);
+    let audit = node.muster(&["audit", "-e", base]).success();
+    assert!(
+        audit.contains("s3://good") && audit.contains("s3://bad"),
+        "{audit}"
+    );
+
+    node.muster(&["purge", base, "--reason", "space"]).success();
+    node.muster(&["delete", base, "--reason", "asked"])
+        .success();
+    assert_eq!(
+        node.muster(&["get", clone, "artifacts/result", "--to", "-"])
+            .success(),
+        "kept"
+    );
+}
+
+#[test]
+fn a_version_protects_its_files_however_its_source_is_spelled() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    client.mlflow("registered-models/create", &json!({"name": "net"}));
+    for source in ["./a b", "other/../a b/", "a%20b"] {
+        let run = client.start("train");
+        assert_eq!(client.upload(&run, "a%20b/w", "approved"), 200);
+        client.mlflow(
+            "model-versions/create",
+            &json!({"name": "net", "source": format!("runs:/{run}/{source}")}),
+        );
+        assert_eq!(client.upload(&run, "a%20b/w", "replaced"), 403, "{source}");
+    }
+}

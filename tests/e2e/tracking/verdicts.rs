@@ -177,6 +177,30 @@ fn verify_pairs_names_with_times_and_covers_the_status_and_tags_of_runs() {
 }
 
 #[test]
+fn verify_names_a_model_that_is_stored_elsewhere() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let steps = json!([[
+        ["start", "train"],
+        ["print", "loss", 0, 1],
+        ["weights", "file:///shared/model.pt"]
+    ]]);
+    let [first, second] = [(); 2].map(|()| finished_job(&node, &[], &steps));
+    let output = node.muster(&[
+        "verify",
+        &first,
+        "--against",
+        &second,
+        "--report",
+        lab.path().to_str().unwrap(),
+    ]);
+    assert!(
+        output.out.contains("the model net (stored elsewhere)"),
+        "{output:?}"
+    );
+}
+
+#[test]
 fn verify_compares_the_scalars_that_a_table_of_the_same_name_hides() {
     let lab = Lab::new();
     let node = lab.one();

@@ -284,13 +284,27 @@ pub struct Entity {
 
 impl Entity {
     /// Whether this run was started by its parent, which belongs to `owner`. A clone or a pipeline's step has a parent too, but a
-    /// life of its own. It must be loaded with the attribute [`Self::QUEUE`].
+    /// life of its own. It must be loaded with [`Self::origin_parts`].
     #[must_use]
     pub fn is_part_of_parent(&self, owner: &str) -> bool {
-        self.user == owner
+        // ClearML's parents mostly say what a task was cloned or derived from.
+        let is_started_by_parent = self.attribute(Self::CLIENT) != "clearml"
+            || self
+                .parent
+                .is_some_and(|parent| parent.to_string() == self.attribute(Self::CREATED_BY));
+        is_started_by_parent
+            && self.user == owner
             && self.execution.is_none()
             && self.status != Status::Draft
             && self.attribute(Self::QUEUE).is_empty()
+    }
+
+    /// The attributes that say how a run came to be.
+    #[must_use]
+    pub fn origin_parts() -> Vec<Part> {
+        [Self::QUEUE, Self::CLIENT, Self::CREATED_BY]
+            .map(|name| Part::Attributes(name.to_owned()))
+            .into()
     }
 
     /// Attribute: the tracking client that reports for it, `mlflow` or `clearml`.

@@ -70,14 +70,20 @@ impl Handle {
         resources.gpus.iter().map(minor).collect()
     }
 
-    /// Whether CUDA, in PCI order, numbers the GPUs as this node does: every card responds and none is partitioned.
+    /// Whether CUDA, in PCI order, numbers the GPUs as this node does: every card responds, none is partitioned, and the driver lists them in that order.
     #[must_use]
     pub fn gpu_numbers_match_cuda(&self) -> bool {
         let look = self.inner.telemetry.gpu_look();
         let is_whole =
             |gpu: &telemetry::GpuHealth| gpu.problem.is_none() && gpu.uuid.starts_with("GPU-");
+        let machine = self.inner.telemetry.machine();
         look.age.is_some()
-            && look.gpus.len() == self.inner.telemetry.machine().gpus.len()
+            && look.gpus.len() == machine.gpus.len()
+            && machine
+                .gpus
+                .iter()
+                .filter_map(|gpu| gpu.pci_address.as_ref())
+                .is_sorted()
             && look.gpus.iter().all(is_whole)
     }
 

@@ -79,10 +79,7 @@ impl Handle {
         owner: String,
     ) -> Result<Vec<BlobHash>, ServiceError> {
         let found = self.with_index(move |index, _| {
-            let parts = vec![
-                Part::Files(String::new()),
-                Part::Attributes(Entity::QUEUE.to_owned()),
-            ];
+            let parts = [vec![Part::Files(String::new())], Entity::origin_parts()].concat();
             let (mut found, mut done) = (Vec::from_iter(index.entity(id, &parts)?), 0);
             while let Some(parent) = found.get(done).map(|entity| entity.id) {
                 done += 1;

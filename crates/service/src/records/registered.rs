@@ -1,6 +1,7 @@
 //! Which files the versions of registered models name.
 
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 use ::tracking::query::{Field, Filter, Operator, Query, Value};
 use ::tracking::{Entity, File, Id, Kind, Part};
@@ -62,13 +63,27 @@ fn covers(uri: &str, id: Id, path: &str) -> bool {
     let Some((_, named)) = uri.split_once(&id.to_string()) else {
         return false;
     };
-    let (named, path) = (
-        std::path::Path::new(named.trim_start_matches('/')),
-        std::path::Path::new(path),
-    );
-    let inner = |path| std::path::Path::strip_prefix(path, "artifacts").unwrap_or(path);
-    // muster's own URIs have the whole path.
-    path.starts_with(named) || !uri.starts_with("muster:/") && inner(path).starts_with(inner(named))
+    let decoded = percent_encoding::percent_decode_str(named).decode_utf8_lossy();
+    let path = Path::new(path);
+    [named, &decoded].map(normalized).iter().any(|named| {
+        let inner = |path| Path::strip_prefix(path, "artifacts").unwrap_or(path);
+        // muster's own URIs have the whole path.
+        path.starts_with(named)
+            || !uri.starts_with("muster:/") && inner(path).starts_with(inner(named))
+    })
+}
+
+/// A path without `.` and `..`, which clients resolve before they ask for it.
+fn normalized(path: &str) -> PathBuf {
+    let mut parts = PathBuf::new();
+    for part in path.split('/') {
+        match part {
+            "" | "." => {}
+            ".." => _ = parts.pop(),
+            name => parts.push(name),
+        }
+    }
+    parts
 }
 
 impl Handle {

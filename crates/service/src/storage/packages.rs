@@ -52,8 +52,8 @@ pub(crate) struct Packages {
     offers: Mutex<BTreeMap<(String, String), OfferedFile>>,
     /// When the machine's indexes did not answer, and what was said.
     silent: Mutex<Option<(tokio::time::Instant, String)>>,
-    /// A cached project that the indexes did not have, as when their address is wrong.
-    lacking: Mutex<Option<String>>,
+    /// An error that the indexes answered with, or a cached project that they did not have, as when their address is wrong.
+    last_failure: Mutex<Option<String>>,
     readers: Semaphore,
 }
 
@@ -63,7 +63,7 @@ impl Packages {
             kept: Kept { directory },
             offers: Mutex::default(),
             silent: Mutex::default(),
-            lacking: Mutex::default(),
+            last_failure: Mutex::default(),
             readers: Semaphore::new(READERS),
         }
     }
@@ -129,7 +129,8 @@ impl Handle {
             (false, failed) => {
                 if let Some(error) = failed {
                     if error == IndexError::NotFound {
-                        *lock(&self.inner.storage.packages.lacking) = Some(project.clone());
+                        *lock(&self.inner.storage.packages.last_failure) =
+                            Some(format!("it does not have {project}"));
                     }
                     tracing::debug!(project, %error, "only kept packages are offered");
                 }
@@ -224,9 +225,8 @@ impl Handle {
     /// How the machine's package index last failed, if it has offered nothing since.
     pub(crate) fn package_index_failure(&self) -> Option<String> {
         let silent = lock(&self.inner.storage.packages.silent).clone();
-        let lacking = lock(&self.inner.storage.packages.lacking).clone();
-        (silent.map(|(_at, why)| format!("it did not respond ({why})")))
-            .or_else(|| lacking.map(|project| format!("it does not have {project}")))
+        let last_failure = lock(&self.inner.storage.packages.last_failure).clone();
+        (silent.map(|(_at, why)| format!("it did not respond ({why})"))).or(last_failure)
     }
 
     /// What the indexes offer; nothing is asked while they are known to be silent.
@@ -243,7 +243,7 @@ impl Handle {
         match &offered {
             Ok(files) => {
                 *lock(&packages.silent) = None;
-                *lock(&packages.lacking) = None;
+                *lock(&packages.last_failure) = None;
                 let mut offers = lock(&packages.offers);
                 if offers.len() + files.len() > MAX_OFFERS {
                     offers.clear();
@@ -256,7 +256,10 @@ impl Handle {
                 let silent = (tokio::time::Instant::now(), why.clone());
                 *lock(&packages.silent) = Some(silent);
             }
-            Err(IndexError::NotFound | IndexError::Transient(_)) => {}
+            Err(IndexError::Transient(why)) => {
+                *lock(&packages.last_failure) = Some(format!("it answered with an error ({why})"))
+            }
+            Err(IndexError::NotFound) => {}
         }
         offered
     }

@@ -90,6 +90,7 @@ impl Handle {
         let has_files = edits.iter().any(|edit| matches!(edit, Edit::File(..)));
         let is_registry = matches!(kind, Kind::RegisteredModel | Kind::ModelVersion)
             || kind == Kind::Model && before.entity.status.is_final();
+        let is_registry = is_registry || kind == Kind::Model && edits.iter().any(changes_model);
         let is_described =
             (is_registry || before.has_history()) && !edits.iter().all(Edit::is_bookkeeping);
         if is_described {
@@ -118,9 +119,15 @@ impl Handle {
             edits,
             detail: String::new(),
         };
-        let changes: Vec<_> = (reviewed.edits.iter().filter(|_| is_described))
-            .filter_map(|edit| describe(&before, edit))
-            .collect();
+        // What a running process sets in its own model is its record.
+        let is_logging =
+            kind == Kind::Model && !before.entity.status.is_final() && reviewed.of_runs.is_empty();
+        let changes: Vec<_> = (reviewed
+            .edits
+            .iter()
+            .filter(|_| is_described && !is_logging))
+        .filter_map(|edit| describe(&before, edit))
+        .collect();
         if changes.is_empty() {
             return Ok(reviewed);
         }
@@ -149,7 +156,7 @@ impl Handle {
         run.is_over() && !job.is_some_and(|job| job.is_live())
     }
 
-    /// The files of a model are among the outputs of its run.
+    /// The files and settings of a model are among the results of its run.
     async fn runs_changed_through(
         &self,
         model: &Before,
@@ -170,7 +177,9 @@ impl Handle {
             .filter(|_| *kind == Kind::Model && !is_being_imported)
         {
             let (runs, text) = match edit {
-                Edit::File(..) => ([*parent, None], describe(model, edit).map(|(text, _)| text)),
+                edit if matches!(edit, Edit::File(..)) || changes_model(edit) => {
+                    ([*parent, None], describe(model, edit).map(|(text, _)| text))
+                }
                 Edit::Parent(new) if new != parent => {
                     ([*parent, *new], Some("moved to another run".to_owned()))
                 }
@@ -232,6 +241,20 @@ impl Handle {
             files.extend(old.map(|old| (path.clone(), old)));
         }
         Ok(files)
+    }
+}
+
+/// Whether it changes where a model's weights are, or what they mean.
+fn changes_model(edit: &Edit) -> bool {
+    const FIELDS: [&str; 3] = [
+        "clearml/fields/uri",
+        "clearml/fields/design",
+        "clearml/fields/labels",
+    ];
+    match edit {
+        Edit::Set(Section::Attribute, name, _) => FIELDS.contains(&name.as_str()),
+        Edit::Set(section, ..) => *section == Section::Parameter,
+        _ => false,
     }
 }
 

@@ -4,10 +4,11 @@ use api::{ImportKind, ImportRequest};
 use serde_json::Value;
 use service::{Imported, ServiceError, Tracker};
 use tracking::events::Event;
+use tracking::query::{Field, Query};
 use tracking::{Edit, Id, Kind, Status};
 use types::Timestamp;
 
-use crate::documents::{Edits, FIELDS};
+use crate::documents::{Edits, FIELDS, items};
 use crate::{events, models, projects, tasks};
 
 /// The fields of a call that may hold ids.
@@ -57,7 +58,10 @@ pub async fn item(tracker: &Tracker, request: &ImportRequest) -> Result<Imported
         item.is_unresolved |= !resolve(tracker, &[kind], reference).await?;
     }
     match request.kind {
-        ImportKind::Run => task(&mut edits, &mut document),
+        ImportKind::Run => {
+            item.skipped = left_behind(tracker, &document).await?;
+            task(&mut edits, &mut document);
+        }
         ImportKind::Model => {
             item.kind = Kind::Model;
             models::edit(&mut edits, &document);
@@ -69,6 +73,34 @@ pub async fn item(tracker: &Tracker, request: &ImportRequest) -> Result<Imported
     }
     item.edits = edits.list;
     Ok(item)
+}
+
+/// What differs from the source although the task is imported.
+async fn left_behind(tracker: &Tracker, document: &Value) -> Result<Vec<String>, ServiceError> {
+    let links = document["runtime"]["ds_link_count"]
+        .as_u64()
+        .filter(|count| *count > 0);
+    let mut notes =
+        Vec::from_iter(links.map(|count| {
+            format!("the {count} external files of this Dataset, which remain links")
+        }));
+    let query = Query::all(
+        Kind::Model,
+        vec![Field::Parent.equals(document["id"].as_str().unwrap_or_default())],
+    );
+    let outputs = items(&document["models"]["output"]);
+    for model in tracker.search(query).await?.entities {
+        if outputs
+            .iter()
+            .all(|entry| entry["model"] != model.id.to_string())
+        {
+            notes.push(format!(
+                "the removal of its model {}, which the source no longer lists",
+                model.id
+            ));
+        }
+    }
+    Ok(notes)
 }
 
 fn task(edits: &mut Edits<'_>, document: &mut Value) {

@@ -7,7 +7,7 @@ use service::Tracker;
 use tracking::{Entity, Id, Kind, Part};
 
 use crate::input::Input;
-use crate::{Error, logged_models, registry, runs};
+use crate::{Error, import, logged_models, registry, runs};
 
 /// The route of artifacts; a file's path follows after a slash.
 pub const ROUTE: &str = "/api/2.0/mlflow-artifacts/artifacts";
@@ -50,6 +50,9 @@ pub fn locate(path: &str) -> Result<(Id, String), Error> {
 /// # Errors
 /// As for [`locate`], or the service fails.
 pub async fn resolve(tracker: &Tracker, path: &str) -> Result<(Id, String), Error> {
+    if let Some(found) = import::artifact(tracker, path).await? {
+        return Ok(found);
+    }
     let (mut id, mut file) = locate(path)?;
     if path.trim_start_matches('/').starts_with(VERSIONS)
         && let Some(version) = tracker

@@ -7,14 +7,14 @@ use serde_json::Value;
 use service::registry::{ALIAS, LAST_VERSION, RUN, SOURCE, STORAGE, VERSION};
 use service::{Imported, Tracker};
 use tracking::events::Event;
-use tracking::query::{Field, Query};
-use tracking::{Edit, Entity, Kind, Section, Status};
+use tracking::query::{Field, Filter, Query, Value as Literal};
+use tracking::{Edit, Entity, Id, Kind, Section, Status};
 
 use crate::evaluations::Evaluation;
 use crate::input::Input;
 use crate::logged_models::MODEL_TYPE;
 use crate::runs::{MODEL_INPUT, MODEL_OUTPUT, PARENT_TAG};
-use crate::{Error, experiments, logged_models, metrics, registry, runs};
+use crate::{Error, experiments, logged_models, metrics, registry, runs, search};
 
 struct Translation<'a> {
     tracker: &'a Tracker,
@@ -127,6 +127,69 @@ pub(crate) async fn with_own_experiments(
         resolved.get_or_insert_with(|| input.clone())[name] = value;
     }
     Ok(resolved)
+}
+
+/// Replaces the source's ids in the conditions on a version's run and on a run's parent. The index translates the others.
+pub(crate) async fn with_own_runs(tracker: &Tracker, mut query: Query) -> Result<Query, Error> {
+    let fields = [
+        Field::Attribute(RUN.to_owned()),
+        Field::Tag(PARENT_TAG.to_owned()),
+    ];
+    let mut waiting = Vec::from_iter(&mut query.filters);
+    while let Some(filter) = waiting.pop() {
+        match filter {
+            Filter::All(filters) | Filter::Any(filters) => waiting.extend(filters),
+            Filter::Not(filter) => waiting.push(filter),
+            Filter::Test(field, _, values) if fields.contains(field) => {
+                for Literal::Text(id) | Literal::Number(id) in values {
+                    if let Some(run) = tracker.imported(Kind::Run, id, Vec::new()).await? {
+                        *id = run.id.to_string();
+                    }
+                }
+            }
+            Filter::Test(..) => {}
+        }
+    }
+    Ok(query)
+}
+
+/// The owner and file for `…/ID/artifacts/…` with the source's id of a run. A client that is given `runs:/ID/NAME` looks for a
+/// logged model whose run has exactly that id, so here the model's files appear in the run's directory.
+pub(crate) async fn artifact(tracker: &Tracker, path: &str) -> Result<Option<(Id, String)>, Error> {
+    let parts: Vec<_> = path
+        .split('/')
+        .filter(|part| !matches!(*part, "" | "."))
+        .collect();
+    let Some(at) = parts
+        .windows(2)
+        .position(|pair| pair[0].len() == 32 && pair[1] == "artifacts")
+    else {
+        return Ok(None);
+    };
+    let Some(run) = tracker.imported(Kind::Run, parts[at], Vec::new()).await? else {
+        return Ok(None);
+    };
+    if let [name, rest @ ..] = &parts[at + 2..]
+        && tracker
+            .files(run.id, &format!("artifacts/{name}"))
+            .await?
+            .is_empty()
+    {
+        let filters = vec![
+            Field::Parent.equals(run.id),
+            Field::Name.equals(name),
+            Field::Archived.equals(false),
+        ];
+        if let Some(model) = tracker
+            .page(Query::all(Kind::Model, filters))
+            .await?
+            .entities
+            .first()
+        {
+            return Ok(Some((model.id, [&["artifacts"], rest].concat().join("/"))));
+        }
+    }
+    Ok(Some((run.id, parts[at + 1..].join("/"))))
 }
 
 impl Translation<'_> {
@@ -349,7 +412,10 @@ impl Translation<'_> {
         let source = document.given("source").unwrap_or_default();
         let place = document.text("download_uri").unwrap_or(source);
         let storage = self.artifact_uri(place).await?;
-        if storage.is_none() {
+        let is_prompt = document
+            .list("tags")
+            .any(|tag| tag.given("key") == Some(search::PROMPT_TAG));
+        if storage.is_none() && !is_prompt {
             self.item.skipped.push(format!(
                 "its files at {place}, which belong to no imported run or model"
             ));

@@ -10,7 +10,7 @@ use tracking::{Edit, Entity, Kind, Part, Section, Status};
 use crate::experiments::{self, ARTIFACT_LOCATION, check_active, experiment_id, lifecycle};
 use crate::input::{Input, pairs};
 use crate::metrics::{self, Points};
-use crate::{Error, search};
+use crate::{Error, import, search};
 
 pub(crate) const NAME_TAG: &str = "mlflow.runName";
 pub(crate) const NOTES_TAG: &str = "mlflow.note.content";
@@ -118,13 +118,22 @@ pub(crate) async fn call(
     match call {
         ("POST", "create") => return create(tracker, input).await,
         ("GET", "get") => {
-            return Ok(
-                json!({"run": view(&tracker.get(Kind::Run, input.run_id()?, Part::details()).await?)}),
-            );
+            let run = tracker
+                .get(Kind::Run, input.run_id()?, Part::details())
+                .await?;
+            let mut view = view(&run);
+            // An imported run's files keep the id by which it was asked for: see `import::artifact`.
+            if input.run_id()? == run.attribute(Entity::SOURCE_ID) {
+                view["info"]["artifact_uri"] = artifact_uri(&run)
+                    .replace(&run.id.to_string(), input.run_id()?)
+                    .into();
+            }
+            return Ok(json!({"run": view}));
         }
         ("POST", "search") => {
             let mut query = search::query(Kind::Run, input, vec![Order::by(Field::Started, true)])?;
             query.filters.insert(0, experiments::members(input));
+            let query = import::with_own_runs(tracker, query).await?;
             return Ok(search::results("runs", &tracker.search(query).await?, view));
         }
         ("POST", "update") => return update(tracker, input).await,

@@ -15,7 +15,7 @@ const VIEWS: [&str; 3] = ["ACTIVE_ONLY", "DELETED_ONLY", "ALL"];
 /// Most results of a page, as on MLflow's server.
 const MAX_RESULTS: i64 = 50_000;
 /// Clients add `!= 'true'` on this tag to every registry search, and it must match models without the tag.
-const PROMPT_TAG: &str = "mlflow.prompt.is_prompt";
+pub(crate) const PROMPT_TAG: &str = "mlflow.prompt.is_prompt";
 
 pub(crate) fn field(kind: Kind, name: &str) -> Result<Field, String> {
     let (prefix, key) = name.split_once('.').unwrap_or(("attribute", name));

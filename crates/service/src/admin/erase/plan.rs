@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ::tracking::query::{Field, Query};
-use ::tracking::{Change, Edit, Entity, Id, Kind, Part, Status};
+use ::tracking::{Change, Edit, Entity, Id, Kind, Status};
 use futures::future::join_all;
 use state_machine::{ArchiveContent, ClusterState, Command, Erase, NamedBlobs};
 use types::codec::{self, Requires};
@@ -110,7 +110,7 @@ impl Handle {
                 let children = |kind| {
                     index.all(
                         &Query::all(kind, vec![Field::Parent.equals(parent)])
-                            .with(vec![Part::Attributes(Entity::QUEUE.to_owned())]),
+                            .with(Entity::origin_parts()),
                     )
                 };
                 let is_own = |run: &Entity| {

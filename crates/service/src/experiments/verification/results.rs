@@ -1,5 +1,6 @@
 //! Gathers what a verification compares: the metrics and files of a job, and of the runs that it started.
 
+mod external;
 mod pairing;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -122,7 +123,10 @@ impl Handle {
             .parameters
             .push(own.map(|own| own.parameters.clone()).unwrap_or_default());
         let details = match own {
-            Some(own) => self.details_with_models(caller, job, own).await?,
+            Some(own) => {
+                self.details_with_models(caller, (job, own), &mut results)
+                    .await?
+            }
             None => Parameters::new(),
         };
         results.details.push(details);
@@ -138,9 +142,10 @@ impl Handle {
         results: &mut Results,
     ) -> Result<(), ServiceError> {
         for (number, run) in (2..).zip(runs) {
-            results
-                .details
-                .push(self.details_with_models(caller, job, &run).await?);
+            let details = self
+                .details_with_models(caller, (job, &run), results)
+                .await?;
+            results.details.push(details);
             results.parameters.push(run.parameters.clone());
             if is_edited(&run) {
                 let message = format!(
@@ -171,11 +176,12 @@ impl Handle {
     }
 
     /// The details of a run, and the settings and last metrics of the models that the job's last attempt made for it.
+    /// Notes which of their files cannot be compared.
     async fn details_with_models(
         &self,
         caller: &Caller,
-        job: &Experiment,
-        run: &Entity,
+        (job, run): (&Experiment, &Entity),
+        results: &mut Results,
     ) -> Result<Parameters, ServiceError> {
         let mut query = Query::all(Kind::Model, vec![Field::Parent.equals(run.id)])
             .with([parts(), vec![Part::Metrics]].concat());
@@ -189,6 +195,24 @@ impl Handle {
                 .last()
                 .is_some_and(|last| model.created >= last.placed_at)
         });
+        let is_output = |uri: &str| {
+            let path = uri
+                .strip_prefix("file://")
+                .filter(|path| path.starts_with(types::WORKSPACE_PATH));
+            path.is_some_and(|path| {
+                results
+                    .files
+                    .keys()
+                    .any(|(_, output)| path.ends_with(&format!("/{output}")))
+            })
+        };
+        let elsewhere: Vec<_> = models
+            .iter()
+            .chain([run])
+            .flat_map(|entity| external::files(entity, is_output))
+            .collect();
+        results.left_out.extend(elsewhere);
+
         let mut details = details_of(run);
         for (number, model) in (1..).zip(models) {
             // MLflow copies the run's parameters.
@@ -356,6 +380,7 @@ impl Handle {
 fn parts() -> Vec<Part> {
     let attributes = [Entity::EDITED, Entity::LOGGED_TO]
         .into_iter()
+        .chain(external::ATTRIBUTES)
         .chain(DETAILS.map(|(prefix, _)| prefix));
     let attributes = attributes.map(|name| Part::Attributes(name.to_owned()));
     [Part::Events, Part::Parameters, Part::Tags]
@@ -375,7 +400,7 @@ fn details_of(run: &Entity) -> Parameters {
         run.attributes_under(prefix)
             .map(move |(name, value)| (format!("{noun} {name}"), value.to_owned()))
     });
-    tags.chain(others).collect()
+    tags.chain(others).chain(external::metadata(run)).collect()
 }
 
 /// Within a step, a client's points stay in the order of their arrival, because their times differ from run to run.

@@ -8,7 +8,7 @@ mod server;
 mod transfer;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead as _, BufReader, Seek as _, Write as _};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -124,9 +124,13 @@ impl<S: Source> Importer<'_, S> {
     async fn import_all(&self) -> Result<(), Failure> {
         for &kind in S::KINDS {
             let projects: Vec<_> = self.projects.borrow().keys().cloned().collect();
-            let mut cursor = None;
+            let (mut cursor, mut seen) = (None, BTreeSet::new());
             loop {
-                let (items, next) = self.source.page(kind, &projects, cursor).await?;
+                let (mut items, next) = self.source.page(kind, &projects, cursor).await?;
+                // An item that is added during the import pushes others onto the next page.
+                items.retain(|item| {
+                    seen.insert(*blake3::hash(report::title(kind, item).as_bytes()).as_bytes())
+                });
                 // Items begin one after the other, so that they keep their order.
                 let begun = stream::iter(items).then(|item| self.begin(kind, item));
                 let copies = begun.map(async |begun| match begun? {

@@ -12,6 +12,8 @@ pub(super) struct CondaFile {
     pub(super) packages: Vec<String>,
     /// Requirements for pip.
     pub(super) pip: Vec<String>,
+    /// The installers among conda's packages, as requirements for pip.
+    pub(super) tools: Vec<String>,
 }
 
 /// Reads the `dependencies` of the file: a list with one item a line, and one inner list of pip's. Written in another of
@@ -73,7 +75,14 @@ impl CondaFile {
         let (name, version) = item.split_at(end);
         match name {
             "python" => self.python = plain_version(version),
-            name if OWN_OF_PYTHON.contains(&name) => {}
+            name if OWN_OF_PYTHON.contains(&name) => {
+                self.tools.push(match plain_version(version) {
+                    version if version.starts_with(char::is_numeric) => {
+                        format!("{name}=={version}.*")
+                    }
+                    version => format!("{name}{version}"),
+                })
+            }
             _ => self.packages.push(item),
         }
     }
@@ -108,6 +117,11 @@ mod tests {
         let file = read(text);
         assert_eq!(file.python, "3.11");
         assert_eq!(file.packages, ["cudatoolkit=11.8"]);
+        assert_eq!(file.tools, ["pip"]);
+        assert_eq!(
+            read("dependencies:\n- setuptools=69.5=h1\n- wheel<1\n").tools,
+            ["setuptools==69.5.*", "wheel<1"]
+        );
         assert_eq!(file.pip, ["torch==2.1", "-r more.txt"]);
         let short = read("dependencies: [python, numpy]\n");
         assert_eq!(short.packages.len(), 1);

@@ -49,6 +49,20 @@ fn describe_conda(root: &Path, path: &str) -> Result<Found, Error> {
     let what = if only_pip {
         spec.kind = EnvironmentKind::Requirements;
         spec.requirements = vec![made];
+        // They have no hashes, and pip's section may name other versions of them.
+        let is_in_pip =
+            |tool: &&String| conda.pip.iter().any(|line| name_of(line) == name_of(tool));
+        let tools: Vec<_> = conda
+            .tools
+            .iter()
+            .filter(|tool| !is_in_pip(tool))
+            .cloned()
+            .collect();
+        if !tools.is_empty() && !files.hashed {
+            let path = below(directory, "environment-tools.txt");
+            files.add_made(&path, tools.join("\n"));
+            spec.requirements.push(path);
+        }
         if text.lines().any(|line| line.starts_with("variables:")) {
             warnings.push(format!(
                 "{path} is installed without conda, so its `variables` are not set: pass them with --env"
@@ -77,6 +91,12 @@ fn describe_conda(root: &Path, path: &str) -> Result<Found, Error> {
         summary: format!("{path}, {what}"),
         warnings,
     })
+}
+
+fn name_of(requirement: &str) -> Option<&str> {
+    requirement
+        .split(|letter: char| !letter.is_alphanumeric() && !"-_.".contains(letter))
+        .next()
 }
 
 /// Reads what the file `path` says.

@@ -9,7 +9,7 @@ use tracking::{Edit, Entity, Kind, Part, Section};
 use super::{MODEL_ID, RUN_LINK, STAGE, description, parse_stage, stage_of, version_view};
 use crate::artifacts::VERSIONS;
 use crate::input::Input;
-use crate::{Error, logged_models, search};
+use crate::{Error, import, logged_models, search};
 
 /// Where the files are.
 fn storage_of(version: &Entity) -> &str {
@@ -57,9 +57,10 @@ pub(crate) async fn call_version(
             Order::by(Field::Attribute(VERSION.to_owned()), true),
         ];
         let order = newest.into_iter().chain(ties).collect();
-        let page = tracker
-            .search(search::query(Kind::ModelVersion, input, order)?)
-            .await?;
+        let query =
+            import::with_own_runs(tracker, search::query(Kind::ModelVersion, input, order)?)
+                .await?;
+        let page = tracker.search(query).await?;
         return Ok(search::results("model_versions", &page, |version| {
             version_view(None, version)
         }));

@@ -1,5 +1,7 @@
 //! Reads an MLflow tracking server through its REST API.
 
+use std::collections::BTreeSet;
+
 use api::{ImportFormat, ImportKind};
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
@@ -14,6 +16,9 @@ const API: &str = "/api/2.0/mlflow";
 const PROXY: &str = "/api/2.0/mlflow-artifacts/artifacts";
 const PAGE_ITEMS: &str = "100";
 const PAGE_POINTS: &str = "25000";
+const PROMPT_TAG: &str = "mlflow.prompt.is_prompt";
+/// Starts the cursors of the pages of prompts.
+const PROMPT_PAGES: &str = "prompts ";
 
 pub(super) struct Mlflow(Server);
 
@@ -51,11 +56,51 @@ impl Mlflow {
             .await
     }
 
+    /// Prompts are entries of the registry that a search returns only if it asks for them. Their pages follow the others.
+    async fn search_registry(
+        &self,
+        endpoint: &str,
+        order: &[(&str, &str)],
+        cursor: Option<&str>,
+    ) -> Result<Value, Failure> {
+        let of_prompts = cursor.and_then(|cursor| cursor.strip_prefix(PROMPT_PAGES));
+        let filter = format!("tag.`{PROMPT_TAG}` = 'true'");
+        let mut query = [&[("max_results", PAGE_ITEMS)], order].concat();
+        query.extend(of_prompts.map(|_| ("filter", filter.as_str())));
+        let token = of_prompts.or(cursor).filter(|token| !token.is_empty());
+        let mut page = self
+            .get(&format!("{endpoint}/search"), &query, token)
+            .await?;
+
+        // Some servers return them in any case.
+        let is_prompt = |entry: &Value| {
+            list(entry["tags"].clone())
+                .iter()
+                .any(|tag| tag["key"] == PROMPT_TAG && tag["value"] == "true")
+        };
+        if let Some(Value::Array(entries)) = page.get_mut(endpoint.replace('-', "_")) {
+            entries.retain(|entry| is_prompt(entry) == of_prompts.is_some());
+        }
+        page["next_page_token"] = match (next_cursor(&page), of_prompts) {
+            (Some(token), Some(_)) => format!("{PROMPT_PAGES}{token}").into(),
+            (None, None) => PROMPT_PAGES.into(),
+            (token, _) => token.into(),
+        };
+        Ok(page)
+    }
+
     /// Adds what the search leaves out.
     async fn complete(&self, kind: ImportKind, mut document: Value) -> Result<Value, Failure> {
         let (name, version) = (text(&document["name"]), text(&document["version"]));
         match kind {
-            // The searches of some versions lack the aliases.
+            // Searches lack the models that a run used, and in some versions a model's aliases.
+            ImportKind::Run => {
+                let id = text(&document["info"]["run_id"]);
+                document = take(
+                    &mut self.get("runs/get", &[("run_id", &id)], None).await?,
+                    "run",
+                );
+            }
             ImportKind::RegisteredModel => {
                 document = take(
                     &mut self
@@ -78,7 +123,7 @@ impl Mlflow {
                     Err(failure) => drop(failure.of_one_item()?),
                 }
             }
-            ImportKind::Project | ImportKind::Run | ImportKind::Model => {}
+            ImportKind::Project | ImportKind::Model => {}
         }
         Ok(document)
     }
@@ -181,21 +226,13 @@ impl Source for Mlflow {
                 (self.search("logged-models", body, cursor).await, "models")
             }
             ImportKind::RegisteredModel => (
-                self.get(
-                    "registered-models/search",
-                    &[("max_results", PAGE_ITEMS)],
-                    cursor,
-                )
-                .await,
+                self.search_registry("registered-models", &[], cursor).await,
                 "registered_models",
             ),
             ImportKind::ModelVersion => {
-                let query = [
-                    ("max_results", PAGE_ITEMS),
-                    ("order_by", "creation_timestamp ASC"),
-                ];
+                let order = [("order_by", "creation_timestamp ASC")];
                 (
-                    self.get("model-versions/search", &query, cursor).await,
+                    self.search_registry("model-versions", &order, cursor).await,
                     "model_versions",
                 )
             }
@@ -231,7 +268,10 @@ impl Source for Mlflow {
                 let mut page = self
                     .get("metrics/get-history", &query, cursor.as_deref())
                     .await?;
-                points.extend(list(take(&mut page, "metrics")));
+                // A file store repeats the points of a call that was sent again, which count once here.
+                let mut seen = BTreeSet::new();
+                let history = list(take(&mut page, "metrics")).into_iter();
+                points.extend(history.filter(|point| seen.insert(point.to_string())));
                 if points.len() >= 5_000 {
                     transfer.add_events(std::mem::take(&mut points)).await?;
                 }

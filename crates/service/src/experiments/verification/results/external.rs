@@ -1,0 +1,48 @@
+//! What clients record about files that muster does not hold.
+
+use ::tracking::Entity;
+use api::ClientVariables;
+use serde_json::Value;
+
+const MLFLOW_LOCATION: &str = "mlflow/artifact_location";
+const CLEARML_WEIGHTS: &str = "clearml/fields/uri";
+const CLEARML_ARTIFACTS: &str = "clearml/artifacts/output/";
+/// The attributes that these functions read.
+pub(super) const ATTRIBUTES: [&str; 3] = [MLFLOW_LOCATION, CLEARML_WEIGHTS, CLEARML_ARTIFACTS];
+
+fn artifacts(run: &Entity) -> impl Iterator<Item = (&str, Value)> {
+    let stored = run.attributes_under(CLEARML_ARTIFACTS);
+    stored.map(|(name, text)| (name, serde_json::from_str(text).unwrap_or_default()))
+}
+
+/// Names the files of a run or model that are stored elsewhere. `is_output` says whether a URI ends in one of the job's outputs.
+pub(super) fn files(entity: &Entity, is_output: impl Fn(&str) -> bool) -> Vec<String> {
+    let is_external = |uri: &Value| {
+        (uri.as_str()).is_some_and(|uri| {
+            !uri.is_empty()
+                && !uri.starts_with(ClientVariables::CLEARML_STORED_FILES)
+                && !is_output(uri)
+        })
+    };
+    let location = entity.attributes.get(MLFLOW_LOCATION);
+    let location = location.filter(|root| !root.starts_with("mlflow-artifacts:"));
+    let weights = serde_json::from_str(entity.attribute(CLEARML_WEIGHTS)).unwrap_or_default();
+
+    let mut names = Vec::from_iter(location.map(|root| format!("MLflow's artifacts in {root}")));
+    names.extend(
+        is_external(&weights).then(|| format!("the model {} (stored elsewhere)", entity.name)),
+    );
+    let external = artifacts(entity).filter(|(_, artifact)| is_external(&artifact["uri"]));
+    names.extend(external.map(|(name, _)| format!("the artifact {name} (stored elsewhere)")));
+    names
+}
+
+/// The metadata of a run's artifacts, by name.
+pub(super) fn metadata(run: &Entity) -> impl Iterator<Item = (String, String)> {
+    artifacts(run).map(|(name, artifact)| {
+        (
+            format!("metadata of the artifact {name}"),
+            artifact["display_data"].to_string(),
+        )
+    })
+}
