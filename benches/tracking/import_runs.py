@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import argparse
 import os
+import sqlite3
 import subprocess
 import tempfile
 import time
+from contextlib import closing
 from pathlib import Path
 
 import servers
@@ -44,6 +46,9 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as name, servers.mlflow(directory := Path(name)) as source:
         experiment = source.connect()("experiments/create", {"name": "history"})["experiment_id"]
         fill_mlflow(directory / "mlflow.db", experiment, range(options.runs))
+        with closing(sqlite3.connect(directory / "mlflow.db")) as connection, connection:
+            # Each metric is one request to the source, which would otherwise take most of the time.
+            connection.execute("DELETE FROM latest_metrics WHERE key != 'm0'")
         began = time.monotonic()
         read_all(source, experiment)
         print(f"reading alone: {time.monotonic() - began:.0f} s", flush=True)

@@ -26,7 +26,9 @@ def real_server():
     environment = {name: value for name, value in os.environ.items() if not name.startswith("MLFLOW_TRACKING")}
     environment["MLFLOW_SERVER_ENABLE_JOB_EXECUTION"] = "false"
     with open("server.log", "w") as log:
-        server = subprocess.Popen([*command, "--backend-store-uri", "sqlite:///source.db"], env=environment, stdout=log, stderr=log)
+        server = subprocess.Popen(
+            [*command, "--backend-store-uri", "sqlite:///source.db"], env=environment, stdout=log, stderr=log
+        )
     try:
         while True:
             assert server.poll() is None, Path("server.log").read_text()
@@ -45,8 +47,13 @@ def fill(source):
     project = source.create_experiment("Größe/α", tags={"team": "a", "mlflow.note.content": "notes"})
     local = source.create_experiment("local", artifact_location=Path("own-store").resolve().as_uri())
     ids = {}
-    for name, experiment, start in [("parent", project, 2_000), ("child", project, 1_000), ("local", local, 3_000),
-                                    ("deleted", "0", 4_000), ("running", project, 5_000)]:
+    for name, experiment, start in [
+        ("parent", project, 2_000),
+        ("child", project, 1_000),
+        ("local", local, 3_000),
+        ("deleted", "0", 4_000),
+        ("running", project, 5_000),
+    ]:
         tags = {"mlflow.user": "ada", "note": "<b>'a'\n"} | ({"mlflow.parentRunId": ids["parent"]} if name == "child" else {})
         run = ids[name] = source.create_run(experiment, start_time=start, tags=tags, run_name=name).info.run_id
         source.log_param(run, "opt/lr", "1e-3")
@@ -56,7 +63,9 @@ def fill(source):
         source.log_text(run, "", "empty")
     for first in range(0, 26_000, 1_000):
         source.log_batch(ids["parent"], [Metric("loss", 1 / (step + 3), step, step) for step in range(first, first + 1_000)])
-    source.log_inputs(ids["parent"], [DatasetInput(Dataset("videos", "d1", "s3", "{}"), [InputTag("mlflow.data.context", "train")])])
+    source.log_inputs(
+        ids["parent"], [DatasetInput(Dataset("videos", "d1", "s3", "{}"), [InputTag("mlflow.data.context", "train")])]
+    )
 
     source.create_registered_model("segmenter", tags={"task": "masks"}, description="the model")
     Path("weights.bin").write_bytes(os.urandom(3 << 20))
@@ -70,7 +79,9 @@ def fill(source):
     source.log_inputs(ids["child"], models=[LoggedModelInput(model.model_id)])
     source.register_prompt("greeting", "Hello {{name}}")
     for _ in range(2):
-        source.create_model_version("segmenter", f"runs:/{ids['child']}/a dir", ids["child"], tags={"ok": "yes"}, description="third")
+        source.create_model_version(
+            "segmenter", f"runs:/{ids['child']}/a dir", ids["child"], tags={"ok": "yes"}, description="third"
+        )
     source.delete_model_version("segmenter", "3")
     source.set_registered_model_alias("segmenter", "production", "2")
     source.transition_model_version_stage("segmenter", "4", "Staging")
@@ -92,19 +103,31 @@ def run_of(client, run_id):
     info, tags = run.info, dict(run.data.tags)
     if "mlflow.parentRunId" in tags:
         tags["mlflow.parentRunId"] = client.get_run(tags["mlflow.parentRunId"]).info.run_name
-    points = {key: sorted((one.step, one.timestamp, one.value.hex()) for one in client.get_metric_history(run_id, key)) for key in run.data.metrics}
+    points = {
+        key: sorted((one.step, one.timestamp, one.value.hex()) for one in client.get_metric_history(run_id, key))
+        for key in run.data.metrics
+    }
     models = [client.get_logged_model(output.model_id) for output in run.outputs.model_outputs]
     return {
         "info": [info.run_name, info.user_id, info.start_time, info.end_time, info.status, info.lifecycle_stage],
         "experiment": client.get_experiment(info.experiment_id).name,
         "data": [tags, run.data.params, {key: value.hex() for key, value in run.data.metrics.items()}],
         "points": points,
-        "datasets": [(one.dataset.name, one.dataset.digest, [tag.value for tag in one.tags]) for one in run.inputs.dataset_inputs],
+        "datasets": [
+            (one.dataset.name, one.dataset.digest, [tag.value for tag in one.tags]) for one in run.inputs.dataset_inputs
+        ],
         "files": files(info.artifact_uri, client.tracking_uri),
         "inputs": [client.get_logged_model(one.model_id).name for one in run.inputs.model_inputs],
         "models": [
-            (one.name, one.params, one.tags, one.status, one.creation_timestamp, one.source_run_id == info.run_id,
-             [(point.key, point.value, point.dataset_name, point.run_id == info.run_id) for point in one.metrics])
+            (
+                one.name,
+                one.params,
+                one.tags,
+                one.status,
+                one.creation_timestamp,
+                one.source_run_id == info.run_id,
+                [(point.key, point.value, point.dataset_name, point.run_id == info.run_id) for point in one.metrics],
+            )
             for one in models
         ],
     }
@@ -113,11 +136,25 @@ def run_of(client, run_id):
 def registry_of(client):
     model = client.get_registered_model("segmenter")
     versions = [client.get_model_version("segmenter", one.version) for one in client.search_model_versions("name = 'segmenter'")]
-    return [model.description, model.tags, model.aliases, model.creation_timestamp, sorted(
-        (str(one.version), one.current_stage, one.description or "", one.tags, one.aliases, one.creation_timestamp,
-         client.get_run(one.run_id).info.run_name, files(f"models:/segmenter/{one.version}", client.tracking_uri))
-        for one in versions
-    )]
+    return [
+        model.description,
+        model.tags,
+        model.aliases,
+        model.creation_timestamp,
+        sorted(
+            (
+                str(one.version),
+                one.current_stage,
+                one.description or "",
+                one.tags,
+                one.aliases,
+                one.creation_timestamp,
+                client.get_run(one.run_id).info.run_name,
+                files(f"models:/segmenter/{one.version}", client.tracking_uri),
+            )
+            for one in versions
+        ),
+    ]
 
 
 def compare(source, cluster, ids):
