@@ -177,6 +177,28 @@ fn verify_pairs_names_with_times_and_covers_the_status_and_tags_of_runs() {
 }
 
 #[test]
+fn the_order_in_which_folds_start_does_not_decide_the_verdict() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let job = |folds: [(u32, u32); 2]| {
+        let steps = folds.map(|(fold, loss)| json!(["scalar", format!("runs/fold{fold}"), loss]));
+        finished_job(&node, &[], &json!([steps]))
+    };
+    let original = job([(0, 10), (1, 11)]);
+    for (folds, code) in [([(1, 11), (0, 10)], 0), ([(1, 10), (0, 11)], 3)] {
+        let output = node.muster(&[
+            "verify",
+            &original,
+            "--against",
+            &job(folds),
+            "--report",
+            lab.path().to_str().unwrap(),
+        ]);
+        assert_eq!(output.code, code, "{output:?}");
+    }
+}
+
+#[test]
 fn verify_names_a_model_that_is_stored_elsewhere() {
     let lab = Lab::new();
     let node = lab.one();

@@ -1,5 +1,16 @@
 //! `environment.yml`, as far as muster needs to understand it: which Python, what is conda's, and what is pip's.
 
+use std::path::Path;
+
+use types::{EnvironmentKind, EnvironmentSpecV1, python_fits};
+
+use super::Found;
+use super::describe::wanted_python;
+use super::detect::below;
+use super::local::Local;
+use super::requirements::{Files, included, joined, relative_links};
+use crate::error::Error;
+
 /// Packages that every Python has, or that only install others.
 const OWN_OF_PYTHON: [&str; 5] = ["python", "pip", "setuptools", "wheel", "uv"];
 
@@ -14,6 +25,82 @@ pub(super) struct CondaFile {
     pub(super) pip: Vec<String>,
     /// The installers among conda's packages, as requirements for pip.
     pub(super) tools: Vec<String>,
+}
+
+/// An `environment.yml`: where conda brings nothing but Python, pip does it all on any machine.
+pub(super) fn describe(root: &Path, path: &str) -> Result<Found, Error> {
+    let mut files = Files::default();
+    let text = files.add(root, path)?;
+    let conda = read(&text);
+    let only_pip = conda.packages.is_empty();
+    let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
+    let made = below(directory, "environment-requirements.txt");
+    if only_pip {
+        files.add_lines(root, &made, &conda.pip.join("\n"))?;
+    }
+    // A file in YAML's flow style is not taken apart.
+    files.needs_code |= !only_pip && conda.pip.is_empty() && text.contains("pip:");
+    for line in conda.pip.iter().filter(|_| !only_pip) {
+        files.needs_code |= Local::parse(line).is_some() || relative_links(line).is_some();
+        if let Some(other) = included(line) {
+            files.add_requirements(root, &joined(directory, other.trim_start_matches("file:"))?)?;
+        }
+    }
+    let mut spec = EnvironmentSpecV1 {
+        kind: EnvironmentKind::Conda,
+        python: String::new(), // Conda brings its own.
+        files: Vec::new(),
+        requirements: vec![path.to_owned()],
+        packages: Vec::new(),
+        import_paths: Vec::new(),
+        extras: Vec::new(),
+        groups: Vec::new(),
+    };
+    let mut warnings = std::mem::take(&mut files.warnings);
+    let what = if only_pip {
+        spec.kind = EnvironmentKind::Requirements;
+        spec.requirements = vec![made];
+        let tools = conda.missing_tools();
+        // They have no hashes.
+        if !tools.is_empty() && !files.hashed {
+            let path = below(directory, "environment-tools.txt");
+            files.add_made(&path, tools.join("\n"));
+            spec.requirements.push(path);
+        }
+        if text.lines().any(|line| line.starts_with("variables:")) {
+            warnings.push(format!(
+                "{path} is installed without conda, so its `variables` are not set: pass them with --env"
+            ));
+        }
+        spec.python = wanted_python(root, directory, Some(conda.python.clone()), &mut warnings);
+        if spec.python != conda.python && python_fits(&conda.python, &spec.python) == Some(false) {
+            warnings.push(format!(
+                "{path} asks for Python {}, but .python-version wins with {}",
+                conda.python, spec.python
+            ));
+        }
+        format!("{} requirements of pip", conda.pip.len())
+    } else {
+        warnings.extend(overridden_variables(&text).map(|name| {
+            format!("muster sets {name}, in place of the value in {path}: pass yours with --env")
+        }));
+        let (own, pip) = (conda.packages.len(), conda.pip.len());
+        format!(
+            "{own} packages of conda and {pip} of pip, on a machine with micromamba, mamba or conda"
+        )
+    };
+    spec.files = files.finish();
+    Ok(Found {
+        spec: Some(spec),
+        summary: format!("{path}, {what}"),
+        warnings,
+    })
+}
+
+fn name_of(requirement: &str) -> Option<&str> {
+    requirement
+        .split(|letter: char| !letter.is_alphanumeric() && !"-_.".contains(letter))
+        .next()
 }
 
 /// Reads the `dependencies` of the file: a list with one item a line, and one inner list of pip's. Written in another of
@@ -55,7 +142,7 @@ pub(super) fn read(text: &str) -> CondaFile {
 }
 
 /// The names under `variables` that muster gives every job, or every job with a GPU.
-pub(super) fn overridden_variables(text: &str) -> impl Iterator<Item = &str> {
+fn overridden_variables(text: &str) -> impl Iterator<Item = &str> {
     const PREFIXES: &str = "CUDA_VISIBLE_DEVICES CUDA_DEVICE_ORDER PET_NPROC_PER_NODE MLFLOW_TRACKING_ CLEARML_API_ CLEARML_WEB_HOST \
         CLEARML_FILES_HOST";
     let section = text
@@ -68,6 +155,14 @@ pub(super) fn overridden_variables(text: &str) -> impl Iterator<Item = &str> {
 }
 
 impl CondaFile {
+    /// The installers for which pip's section has no version of its own.
+    fn missing_tools(&self) -> Vec<&str> {
+        let tools = self.tools.iter().map(String::as_str);
+        tools
+            .filter(|tool| self.pip.iter().all(|line| name_of(line) != name_of(tool)))
+            .collect()
+    }
+
     fn add(&mut self, item: String) {
         let end = item
             .find(['=', '<', '>', '!', ' ', '['])

@@ -8,96 +8,13 @@ use types::{EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, narrowed_python
 use super::detect::{below, has_dependencies, side_file, upwards};
 use super::extras::Extras;
 use super::local::Local;
-use super::requirements::{Files, included, joined, read, relative_links, without_credentials};
+use super::requirements::{Files, joined, read, without_credentials};
 use super::workspace::{
     LOCK, PROJECT, UvLock, build_settings, conflicting_defaults, default_groups, lock_of,
     outdated_lock, settings, venv_python,
 };
 use super::{Found, active_python, conda, locks, poetry, problem, uv_settings};
 use crate::error::Error;
-
-/// An `environment.yml`: where conda brings nothing but Python, pip does it all on any machine.
-fn describe_conda(root: &Path, path: &str) -> Result<Found, Error> {
-    let mut files = Files::default();
-    let text = files.add(root, path)?;
-    let conda = conda::read(&text);
-    let only_pip = conda.packages.is_empty();
-    let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
-    let made = below(directory, "environment-requirements.txt");
-    if only_pip {
-        files.add_lines(root, &made, &conda.pip.join("\n"))?;
-    }
-    // A file in YAML's flow style is not taken apart.
-    files.needs_code |= !only_pip && conda.pip.is_empty() && text.contains("pip:");
-    for line in conda.pip.iter().filter(|_| !only_pip) {
-        files.needs_code |= Local::parse(line).is_some() || relative_links(line).is_some();
-        if let Some(other) = included(line) {
-            files.add_requirements(root, &joined(directory, other.trim_start_matches("file:"))?)?;
-        }
-    }
-    let mut spec = EnvironmentSpecV1 {
-        kind: EnvironmentKind::Conda,
-        python: String::new(), // Conda brings its own.
-        files: Vec::new(),
-        requirements: vec![path.to_owned()],
-        packages: Vec::new(),
-        import_paths: Vec::new(),
-        extras: Vec::new(),
-        groups: Vec::new(),
-    };
-    let mut warnings = std::mem::take(&mut files.warnings);
-    let what = if only_pip {
-        spec.kind = EnvironmentKind::Requirements;
-        spec.requirements = vec![made];
-        // They have no hashes, and pip's section may name other versions of them.
-        let is_in_pip =
-            |tool: &&String| conda.pip.iter().any(|line| name_of(line) == name_of(tool));
-        let tools: Vec<_> = conda
-            .tools
-            .iter()
-            .filter(|tool| !is_in_pip(tool))
-            .cloned()
-            .collect();
-        if !tools.is_empty() && !files.hashed {
-            let path = below(directory, "environment-tools.txt");
-            files.add_made(&path, tools.join("\n"));
-            spec.requirements.push(path);
-        }
-        if text.lines().any(|line| line.starts_with("variables:")) {
-            warnings.push(format!(
-                "{path} is installed without conda, so its `variables` are not set: pass them with --env"
-            ));
-        }
-        spec.python = wanted_python(root, directory, Some(conda.python.clone()), &mut warnings);
-        if spec.python != conda.python && python_fits(&conda.python, &spec.python) == Some(false) {
-            warnings.push(format!(
-                "{path} asks for Python {}, but .python-version wins with {}",
-                conda.python, spec.python
-            ));
-        }
-        format!("{} requirements of pip", conda.pip.len())
-    } else {
-        warnings.extend(conda::overridden_variables(&text).map(|name| {
-            format!("muster sets {name}, in place of the value in {path}: pass yours with --env")
-        }));
-        let (own, pip) = (conda.packages.len(), conda.pip.len());
-        format!(
-            "{own} packages of conda and {pip} of pip, on a machine with micromamba, mamba or conda"
-        )
-    };
-    spec.files = files.finish();
-    Ok(Found {
-        spec: Some(spec),
-        summary: format!("{path}, {what}"),
-        warnings,
-    })
-}
-
-fn name_of(requirement: &str) -> Option<&str> {
-    requirement
-        .split(|letter: char| !letter.is_alphanumeric() && !"-_.".contains(letter))
-        .next()
-}
 
 /// Reads what the file `path` says.
 pub(super) fn describe(
@@ -118,7 +35,7 @@ pub(super) fn describe(
         ));
     }
     match kind {
-        EnvironmentKind::Conda => describe_conda(root, path),
+        EnvironmentKind::Conda => conda::describe(root, path),
         _ => describe_packages(root, path, kind, extras),
     }
 }

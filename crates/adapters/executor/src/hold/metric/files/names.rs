@@ -82,8 +82,17 @@ impl Names {
                 .get(&name)
                 .or_else(|| earlier.iter().rfind(|known| pattern_of(known) == key));
             let follows = |known: &String| is_later_sibling(&key, &pattern_of(known));
+            // A name such as `version_2` does not say whose curve it holds. Only later steps show that it is no new fold.
+            let continues = |same: &String| {
+                let is_anonymous =
+                    !pattern_of(&name[..name.len() - tag.len()]).contains(char::is_alphanumeric);
+                let mut firsts = restored.iter().filter(|((known, directory), _)| {
+                    known == tag && format!("{directory}/{tag}").ends_with(same)
+                });
+                *same == name || !is_anonymous || firsts.any(|(_, first)| first < step)
+            };
             match same {
-                Some(same) if !is_claimed(same) => Some(same.clone()),
+                Some(same) if !is_claimed(same) && continues(same) => Some(same.clone()),
                 Some(_) => Some(name),
                 None => earlier.iter().any(follows).then_some(name),
             }
@@ -281,19 +290,22 @@ mod tests {
     }
 
     #[test]
-    fn one_directory_at_most_continues_an_earlier_name() {
-        let mut names = Names::new(["loss", "version_1/loss"].map(str::to_owned).into());
-        let scalar = Scalar {
+    fn one_directory_at_most_continues_an_earlier_name_and_only_with_later_steps() {
+        let scalar = |step| Scalar {
             tag: "loss".to_owned(),
-            step: 5,
+            step,
             value: 0.0,
         };
-        let given = ["version_2", "version_3"].map(|run| {
-            names
-                .point(&format!("{run}/a.tfevents"), &scalar)
-                .unwrap()
-                .name
-        });
-        assert_eq!(given, ["version_1/loss", "version_3/loss"]);
+        for (step, first) in [(50, "version_1/loss"), (5, "version_2/loss")] {
+            let mut names = Names::new(["loss", "version_1/loss"].map(str::to_owned).into());
+            names.note_restored("version_1/a.tfevents", &scalar(5));
+            let given = ["version_2", "version_3"].map(|run| {
+                names
+                    .point(&format!("{run}/a.tfevents"), &scalar(step))
+                    .unwrap()
+                    .name
+            });
+            assert_eq!(given, [first, "version_3/loss"]);
+        }
     }
 }
