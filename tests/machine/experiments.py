@@ -56,11 +56,14 @@ def other_experiments(lab: Lab) -> None:
         in_project(lab, pattern)
         return sorted(ids() - before)
 
+    # Under this load an emulated node misses the 5 s lease of a new job. The only voter's own jobs have a longer one.
+    gpu1.run("sudo muster node drain gpu2")
     sweep, [evaluation], [resumable] = (submit(f"muster run --{flag}") for flag in ("sweep", "after", "checkpoint"))
     assert len(sweep) == 8
     for experiment in (*sweep, evaluation, resumable):
         lab.wait_for_state(experiment, "finished")
     expect("weight 1.000, tqdm from /var/lib/muster/", gpu1.run(f"muster logs {evaluation}"))
+    gpu1.run("sudo muster node undrain gpu2")
     # No guest has two GPUs.
     [distributed] = submit("muster run --nodes")
     expect("GPU", gpu1.run(f"muster why {distributed}; muster stop {distributed}"))
