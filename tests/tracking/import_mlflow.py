@@ -1,6 +1,7 @@
 """Fills a real MLflow server, imports it, and compares what the real client reads from both."""
 
 import contextlib
+import http.server
 import json
 import math
 import os
@@ -9,7 +10,9 @@ import socket
 import subprocess
 import sys
 import tempfile
+import threading
 import time
+import urllib.request
 from pathlib import Path
 
 import mlflow
@@ -40,6 +43,26 @@ def real_server():
     finally:
         server.terminate()
         server.wait()
+
+
+def without_models(url):
+    """The address of a proxy that hides the logged models and the registry of `url`."""
+
+    class Proxy(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            if re.search("logged-models|registered-models|model-versions", self.path):
+                return self.send_error(404)
+            body = self.rfile.read(int(self.headers["Content-Length"] or 0)) or None
+            with urllib.request.urlopen(urllib.request.Request(url + self.path, body, {"Content-Type": "application/json"})) as got:
+                self.send_response(got.status)
+                self.end_headers()
+                self.wfile.write(got.read())
+
+        do_POST = do_GET
+
+    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Proxy)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    return f"http://127.0.0.1:{server.server_port}"
 
 
 def fill(source):
@@ -187,6 +210,8 @@ def copied(url):
 
 def main(url):
     source, cluster = mlflow.MlflowClient(url, url), mlflow.MlflowClient()
+    report = muster("import", "mlflow", without_models(url), code=3)
+    assert "of the models:" in report and "of the registered models:" in report, report
     ids = fill(source)
 
     with subprocess.Popen([*MUSTER, "import", "mlflow", url]) as interrupted:

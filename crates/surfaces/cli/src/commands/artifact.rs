@@ -81,7 +81,7 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
     session.terminal.print(&text)
 }
 
-/// Sends so many bytes of an open file to `path`. `name` is for errors.
+/// Sends the given number of bytes of an open file to `path`. `name` is for errors.
 pub(super) async fn put_file(
     session: &Session,
     path: String,

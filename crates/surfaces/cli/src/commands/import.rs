@@ -126,7 +126,16 @@ impl<S: Source> Importer<'_, S> {
             let projects: Vec<_> = self.projects.borrow().keys().cloned().collect();
             let (mut cursor, mut seen) = (None, BTreeSet::new());
             loop {
-                let (mut items, next) = self.source.page(kind, &projects, cursor).await?;
+                let (mut items, next) = match self.source.page(kind, &projects, cursor).await {
+                    // A server may have no registry, or be behind a proxy that hides it.
+                    Err(Failure::Missing(reason)) if kind >= ImportKind::Model => {
+                        self.report
+                            .borrow_mut()
+                            .skip(&format!("{}s", report::noun(kind)), &reason);
+                        break;
+                    }
+                    page => page?,
+                };
                 // An item that is added during the import pushes others onto the next page.
                 items.retain(|item| {
                     seen.insert(*blake3::hash(report::title(kind, item).as_bytes()).as_bytes())

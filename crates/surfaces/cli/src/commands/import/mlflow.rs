@@ -56,6 +56,20 @@ impl Mlflow {
             .await
     }
 
+    async fn predates_logged_models(&self) -> bool {
+        let version = async {
+            self.0
+                .request(Method::GET, "/version")
+                .send()
+                .await?
+                .text()
+                .await
+        };
+        version
+            .await
+            .is_ok_and(|version| version.starts_with("1.") || version.starts_with("2."))
+    }
+
     /// Prompts are entries of the registry that a search returns only if it asks for them. Their pages follow the others.
     async fn search_registry(
         &self,
@@ -238,8 +252,9 @@ impl Source for Mlflow {
             }
         };
         let mut answer = match answer {
-            // MLflow 2 has no logged models, and a server may have no registry.
-            Err(Failure::Missing(_)) if kind >= ImportKind::Model && cursor.is_none() => {
+            Err(Failure::Missing(_))
+                if kind == ImportKind::Model && self.predates_logged_models().await =>
+            {
                 return Ok((Vec::new(), None));
             }
             answer => answer?,

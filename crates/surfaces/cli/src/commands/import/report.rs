@@ -47,7 +47,7 @@ pub(super) struct Report<'a> {
     skipped: u64,
 }
 
-const fn noun(kind: ImportKind) -> &'static str {
+pub(super) const fn noun(kind: ImportKind) -> &'static str {
     match kind {
         ImportKind::Project => "project",
         ImportKind::Run => "run",
