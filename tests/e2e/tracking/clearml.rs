@@ -277,3 +277,95 @@ fn models_iterations_and_references_follow_clearmls_server() {
         (&json!(1), &json!(1))
     );
 }
+
+#[test]
+fn events_are_selected_paged_and_summarized_as_asked() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let ask = |endpoint: &str, body: Value| call(&client, endpoint, &body);
+    let task = create(&client, "tasks", &json!({"name": "train"}));
+    for (step, value) in [(1, 2.0), (2, 7.0), (3, -1.0), (4, 4.0)] {
+        for (kind, series) in ["training_stats_scalar", "plot", "training_debug_image"]
+            .into_iter()
+            .flat_map(|kind| [(kind, "train"), (kind, "val")])
+        {
+            let event = json!({"task": task, "type": kind, "metric": "loss", "variant": series, "iter": step, "value": value, "plot_str": "{}", "url": "s3://a"});
+            ask("events.add", event).unwrap();
+        }
+    }
+    let places = |events: &Value| {
+        let events = events.as_array().unwrap().iter();
+        Vec::from_iter(
+            events.map(|event| format!("{} {}", event["variant"].as_str().unwrap(), event["iter"])),
+        )
+    };
+    let val = json!([{"task": task, "metric": "loss", "variants": ["val"]}]);
+
+    let last = json!({"task": task, "metrics": val, "event_type": "training_stats_scalar", "order": "desc", "batch_size": 2});
+    assert_eq!(
+        places(&ask("events.get_task_events", last).unwrap()["events"]),
+        ["val 4", "val 3"]
+    );
+    let plots = ask(
+        "events.get_task_plots",
+        json!({"task": task, "metrics": val}),
+    );
+    assert_eq!(places(&plots.unwrap()["plots"]), ["val 4"]);
+    let first = ask("events.debug_images", json!({"metrics": val, "iters": 3})).unwrap();
+    let rest = ask(
+        "events.debug_images",
+        json!({"metrics": val, "iters": 3, "scroll_id": first["scroll_id"]}),
+    )
+    .unwrap();
+    assert_eq!(
+        places(&rest["metrics"][0]["iterations"][0]["events"]),
+        ["val 1"]
+    );
+
+    let latest = ask(
+        "events.get_task_latest_scalar_values",
+        json!({"task": task}),
+    )
+    .unwrap();
+    assert_eq!(
+        (&latest["last_iter"], &latest["metrics"][0]["variants"][1]),
+        (&json!(4), &json!({"name": "val", "last_value": 4.0}))
+    );
+    let found = ask("tasks.get_by_id", json!({"task": task})).unwrap();
+    let (title, variants) = found["task"]["last_metrics"]
+        .as_object()
+        .unwrap()
+        .iter()
+        .next()
+        .unwrap();
+    let (series, summary) = variants.as_object().unwrap().iter().next().unwrap();
+    let fields = [
+        "count",
+        "mean_value",
+        "first_value",
+        "min_value_iteration",
+        "max_value_iteration",
+    ];
+    assert_eq!(
+        Value::from_iter(fields.map(|name| summary[name].clone())),
+        json!([4, 3.0, 2.0, 3, 2])
+    );
+
+    for (endpoint, body) in [
+        (
+            "events.get_task_events",
+            json!({"task": task, "from_iteration": 2}),
+        ),
+        (
+            "events.get_task_log",
+            json!({"task": task, "order": "newest"}),
+        ),
+        (
+            "tasks.get_all",
+            json!({"order_by": [format!("last_metrics.{title}.{series}.mean_value")]}),
+        ),
+    ] {
+        assert_eq!(ask(endpoint, body).err(), Some(12), "{endpoint}");
+    }
+}

@@ -1,6 +1,7 @@
 //! What clients log for a run, and what they read back.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use ::records::journal;
 use ::records::{Axis, Bucket, Buckets, Page, Range};
@@ -16,6 +17,9 @@ use crate::records::uploads::{REPLACED_FILES, replaced_upload};
 use crate::rpc::call::ReadOptions;
 use crate::tracking::client::Tracker;
 use crate::tracking::review::{joined, quoted};
+
+/// Statistics are an optional part of a run's document, which must be readable while a storage node is down.
+const STATISTICS_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[expect(
     clippy::missing_errors_doc,
@@ -288,6 +292,24 @@ impl Tracker {
             take(Event::Image(image));
         }
         Ok(entity)
+    }
+
+    /// The count, mean and extremes of each metric of a run. Empty if its points cannot all be read soon.
+    pub async fn statistics(&self, id: Id) -> BTreeMap<String, Bucket> {
+        let read = async {
+            let (_, run) = self.open(Kind::Run, &id.to_string()).await?;
+            match run.gaps.is_empty() {
+                true => run.summaries().await,
+                false => Ok(BTreeMap::new()),
+            }
+        };
+        match tokio::time::timeout(STATISTICS_TIMEOUT, Box::pin(read)).await {
+            Ok(Ok(statistics)) => statistics,
+            failure => {
+                tracing::debug!(%id, ?failure, "statistics not read");
+                BTreeMap::new()
+            }
+        }
     }
 
     /// Up to `limit` different points of a run's metric after `cursor`, by time, and the cursor of the next page.

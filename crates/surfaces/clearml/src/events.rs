@@ -45,14 +45,52 @@ fn number(value: f64) -> Value {
     }
 }
 
+/// The fields of `last_metrics` that only [`add_statistics`] fills.
+pub(crate) const STATISTICS: [&str; 6] = [
+    "count",
+    "mean_value",
+    "first_value",
+    "first_value_iteration",
+    "min_value_iteration",
+    "max_value_iteration",
+];
+
+fn key(text: &str) -> String {
+    Md5::digest(text)
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
+}
+
+/// Adds to a task's `last_metrics` what can only be computed from its points.
+pub(crate) async fn add_statistics(tracker: &Tracker, task: &Entity, metrics: &mut Value) {
+    // A running task reloads itself at each change.
+    if task.status == tracking::Status::Running || task.metrics.is_empty() {
+        return;
+    }
+    for (name, all) in tracker.statistics(task.id).await {
+        let (title, series) = title_and_series(&name);
+        let values = [
+            json!(all.count),
+            json!(all.mean()),
+            json!(all.first.value),
+            json!(all.first.step),
+            json!(all.min.step),
+            json!(all.max.step),
+        ];
+        if let Some(known) = metrics
+            .get_mut(key(title))
+            .and_then(|variants| variants.get_mut(key(&series)))
+        {
+            for (field, value) in STATISTICS.into_iter().zip(values) {
+                known[field] = value;
+            }
+        }
+    }
+}
+
 /// The `last_metrics` of a task or model, keyed by the MD5 of title and series.
 pub(crate) fn last_metrics(entity: &Entity) -> Value {
-    let key = |text: &str| {
-        Md5::digest(text)
-            .iter()
-            .map(|byte| format!("{byte:02x}"))
-            .collect::<String>()
-    };
     let mut metrics = json!({});
     for (name, summary) in &entity.metrics {
         let (title, series) = title_and_series(name);

@@ -14,7 +14,7 @@ use tracking::{Edit, Entity, Kind, Part, Section, Status};
 use self::document::{ARTIFACTS, CONFIGURATION, SCRIPT, edit, view};
 pub(crate) use self::status::{PUBLISHED, is_published, publish, set_status};
 use crate::documents::{self, Edits, FIELDS, entries, items, required, texts, updated};
-use crate::{Error, projects, query, queues};
+use crate::{Error, events, projects, query, queues};
 
 pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Result<Value, Error> {
     match action {
@@ -22,9 +22,16 @@ pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Resu
         "get_all" => return get_all(tracker, input).await,
         "get_hyper_params" => return get_hyperparameters(tracker, input).await,
         "get_by_id" => {
-            return Ok(
-                json!({"task": view(&documents::get(tracker, Kind::Run, required(input, "task")?, Part::details()).await?)}),
-            );
+            let task = documents::get(
+                tracker,
+                Kind::Run,
+                required(input, "task")?,
+                Part::details(),
+            )
+            .await?;
+            let mut document = view(&task);
+            events::add_statistics(tracker, &task, &mut document["last_metrics"]).await;
+            return Ok(json!({"task": document}));
         }
         "ping" => {
             let task =

@@ -9,11 +9,13 @@ use tracking::{Kind, Part, Sample};
 
 use super::{SINGLE_VALUE_STEP, add, number, title_and_series};
 use crate::Error;
-use crate::documents::{self, items, required, texts, time};
+use crate::documents::{self, entries, items, required, texts, time};
 
-/// Events of a page, whatever `batch_size` is. Each page reads all events of the task, so smaller ones would be slow, and each
-/// event takes about 2 KiB until it is sent.
+/// Events of a page whose `batch_size` is at least [`BULK_BATCH`]. Each page reads all events of the task, so smaller ones would be
+/// slow, and each event takes about 2 KiB until it is sent.
 const PAGE: usize = 30_000;
+/// The default `batch_size`, and the least with which the SDK reads all events.
+const BULK_BATCH: usize = 500;
 
 fn view(task: &str, event: &Event) -> Value {
     let (kind, at, mut view) = match event {
@@ -70,22 +72,85 @@ fn count(input: &Value, name: &str) -> Option<usize> {
     usize::try_from(count).into_iter().next()
 }
 
+/// Whether `metrics`, a list of titles with optional series, selects this series. An empty list selects all.
+fn is_selected(metrics: &[Value], title: &str, series: &str) -> bool {
+    let selects = |one: &Value| {
+        one["metric"].as_str().is_none_or(|asked| asked == title)
+            && (items(&one["variants"]).is_empty()
+                || texts(&one["variants"]).any(|asked| asked == series))
+    };
+    metrics.is_empty() || metrics.iter().any(selects)
+}
+
+fn is_metric_selected(metrics: &[Value], name: &str) -> bool {
+    metrics.is_empty() || {
+        let (title, series) = title_and_series(name);
+        is_selected(metrics, title, &series)
+    }
+}
+
+fn is_event_selected(metrics: &[Value], event: &Event) -> bool {
+    match event {
+        Event::Point(name, _) => is_metric_selected(metrics, name),
+        Event::Plot(figure) | Event::Image(figure) => {
+            is_selected(metrics, &figure.title, &figure.series)
+        }
+        Event::Console(..) => metrics.is_empty(),
+    }
+}
+
+/// Refuses the options that a call would ignore.
+fn check_options(action: &str, input: &Value) -> Result<(), Error> {
+    let own = match action {
+        "get_task_log" => "task metrics batch_size order navigate_earlier from_timestamp",
+        "get_task_events" => {
+            "task metrics batch_size order event_type scroll_id count_total model_events"
+        }
+        "scalar_metrics_iter_histogram" => "task metrics samples key model_events",
+        "get_task_single_value_metrics" => "tasks metrics model_events",
+        "get_task_latest_scalar_values" => "task",
+        "get_task_plots" => "task metrics iters no_scroll model_events",
+        "debug_images" => "metrics iters scroll_id navigate_earlier refresh model_events",
+        _ => return Ok(()),
+    };
+    let is_supported = |name: &str, value: &Value| match (name, action) {
+        ("method", _) => true,
+        _ if !own.split(' ').any(|known| known == name) => false,
+        ("navigate_earlier", "debug_images") => value == true,
+        ("refresh", _) => value == false,
+        ("order", _) => value == "asc" || value == "desc",
+        ("key", _) => ["iter", "timestamp", "iso_time"]
+            .iter()
+            .any(|key| value == key),
+        ("metrics", _) => value
+            .as_array()
+            .is_some_and(|all| all.iter().all(Value::is_object)),
+        _ => true,
+    };
+    match entries(input).find(|(name, value)| !value.is_null() && !is_supported(name, value)) {
+        Some((name, value)) => Err(Error::invalid(format!(
+            "unknown or unsupported option: {name} = {value}"
+        ))),
+        None => Ok(()),
+    }
+}
+
 pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Result<Value, Error> {
+    check_options(action, input)?;
     match action {
         "add" => add(tracker, [input.to_string().as_str()].into_iter()).await,
         "get_task_log" => log(tracker, input).await,
         "get_task_events" => page(tracker, input).await,
         "scalar_metrics_iter_histogram" => histogram(tracker, input).await,
         "get_task_single_value_metrics" => single_values(tracker, input).await,
+        "get_task_latest_scalar_values" => latest_values(tracker, input).await,
         "get_task_plots" => {
             let task = required(input, "task")?;
-            let plots = latest(
-                read(tracker, task, input, |event| {
-                    matches!(event, Event::Plot(_))
-                })
-                .await?,
-                input,
-            );
+            let is_asked = |event: &Event| {
+                matches!(event, Event::Plot(_))
+                    && is_event_selected(items(&input["metrics"]), event)
+            };
+            let plots = latest(read(tracker, task, input, is_asked).await?, 0, input);
             Ok(
                 json!({"returned": plots.len(), "total": plots.len(), "plots": plots.iter().map(|plot| view(task, plot)).collect::<Value>()}),
             )
@@ -115,6 +180,7 @@ async fn log(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
             .await?
         }
     };
+    events.retain(|event| is_event_selected(items(&input["metrics"]), event));
     let (total, from_end) = (events.len(), input["navigate_earlier"] != false);
     if from_end {
         events.reverse();
@@ -162,7 +228,10 @@ async fn repeated_steps(
             _ => drop(highest.insert(name, sample)),
         }
     };
-    if input["event_type"].is_null() || input["event_type"] == "training_stats_scalar" {
+    if matches!(
+        input["event_type"].as_str(),
+        None | Some("*" | "training_stats_scalar")
+    ) {
         tracker.events(kind_of(input), task, note).await?;
     }
     Ok(repeated)
@@ -175,16 +244,17 @@ async fn page(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
         Some("log") => matches!(event, Event::Console(..)),
         Some("plot") => matches!(event, Event::Plot(_)),
         Some("training_debug_image") => matches!(event, Event::Image(_)),
-        other => other.is_none(),
+        other => other.is_none_or(|kind| kind == "*"),
     };
     let repeated = repeated_steps(tracker, task, input).await?;
     let is_wanted = |event: &Event| {
         let is_replaced = matches!(event, Event::Point(name, sample)
             if repeated.get(name).and_then(|steps| steps.get(&sample.step)).is_some_and(|last| last != sample));
-        is_of_type(event) && !is_replaced
+        is_of_type(event) && !is_replaced && is_event_selected(items(&input["metrics"]), event)
     };
     let first = count(input, "scroll_id").unwrap_or(0);
-    let mut places = first..first.saturating_add(PAGE);
+    let size = count(input, "batch_size").filter(|size| (1..BULK_BATCH).contains(size));
+    let mut places = first..first.saturating_add(size.unwrap_or(PAGE));
     let is_descending = input["order"] == "desc";
     if is_descending {
         let mut total = 0_usize;
@@ -220,13 +290,7 @@ async fn histogram(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
         .unwrap_or(6_000);
     let asked = items(&input["metrics"]);
     let is_wanted = |name: &str, sample: &Sample| {
-        let is_asked = |one: &Value| {
-            let (title, series) = title_and_series(name);
-            one["metric"] == title
-                && (items(&one["variants"]).is_empty()
-                    || texts(&one["variants"]).any(|one| one == series))
-        };
-        sample.step != SINGLE_VALUE_STEP && (asked.is_empty() || asked.iter().any(is_asked))
+        sample.step != SINGLE_VALUE_STEP && is_metric_selected(asked, name)
     };
     let place = |sample: &Sample| match input["key"].as_str() {
         _ if by_step => json!(sample.step),
@@ -258,10 +322,10 @@ async fn single_values(tracker: &Tracker, input: &Value) -> Result<Value, Error>
     let mut tasks = Vec::new();
     for id in texts(&input["tasks"]) {
         let task = documents::get(tracker, kind, id, vec![Part::Metrics]).await?;
-        let single = task
-            .metrics
-            .into_iter()
-            .filter(|(_, summary)| summary.last.step == SINGLE_VALUE_STEP);
+        let single = task.metrics.into_iter().filter(|(name, summary)| {
+            summary.last.step == SINGLE_VALUE_STEP
+                && is_metric_selected(items(&input["metrics"]), name)
+        });
         let values: Vec<_> = single
             .map(|(name, summary)| view(id, &Event::Point(name, summary.last)))
             .collect();
@@ -273,8 +337,37 @@ async fn single_values(tracker: &Tracker, input: &Value) -> Result<Value, Error>
     Ok(json!({"tasks": tasks}))
 }
 
-/// The figures of the last `iters` steps of each series, newest first.
-fn latest(events: Vec<Event>, input: &Value) -> Vec<Event> {
+async fn latest_values(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
+    let task = documents::get(
+        tracker,
+        Kind::Run,
+        required(input, "task")?,
+        Part::details(),
+    )
+    .await?;
+    let mut titles: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (name, summary) in &task.metrics {
+        let (title, series) = title_and_series(name);
+        titles
+            .entry(title)
+            .or_default()
+            .push(json!({"name": series, "last_value": summary.last.value()}));
+    }
+    let metrics = titles
+        .into_iter()
+        .map(|(title, variants)| json!({"name": title, "variants": variants}));
+    let document = crate::tasks::document::view(&task);
+    Ok(json!({
+        "metrics": metrics.collect::<Value>(),
+        "name": task.name,
+        "status": document["status"],
+        "last_iter": document["last_iteration"],
+        "last_timestamp": task.metrics.values().map(|summary| summary.last.at.0).max().unwrap_or(0),
+    }))
+}
+
+/// The figures of `iters` steps of each series, newest first, after the `skipped` newest.
+fn latest(events: Vec<Event>, skipped: usize, input: &Value) -> Vec<Event> {
     let mut series: BTreeMap<(String, String), BTreeMap<i64, Event>> = BTreeMap::new();
     for event in events {
         if let Event::Plot(figure) | Event::Image(figure) = &event {
@@ -287,28 +380,27 @@ fn latest(events: Vec<Event>, input: &Value) -> Vec<Event> {
     let steps = count(input, "iters").unwrap_or(1);
     series
         .into_values()
-        .flat_map(|by_step| by_step.into_values().rev().take(steps))
+        .flat_map(|by_step| by_step.into_values().rev().skip(skipped).take(steps))
         .collect()
 }
 
-/// Everything is in the first page.
+/// The scroll id counts the steps that were returned.
 async fn images(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
+    let skipped = count(input, "scroll_id").unwrap_or(0);
     let mut metrics = Vec::new();
-    for asked in items(&input["metrics"])
-        .iter()
-        .filter(|_| input["scroll_id"].is_null())
-    {
+    for asked in items(&input["metrics"]) {
         let task = required(asked, "task")?;
         let is_asked = |event: &Event| {
-            matches!(event, Event::Image(image) if asked["metric"].as_str().is_none_or(|title| title == image.title)
-                && (items(&asked["variants"]).is_empty() || texts(&asked["variants"]).any(|series| series == image.series)))
+            matches!(event, Event::Image(_))
+                && is_event_selected(std::slice::from_ref(asked), event)
         };
-        let images = latest(read(tracker, task, input, is_asked).await?, input);
+        let images = latest(read(tracker, task, input, is_asked).await?, skipped, input);
         let iterations = images
             .iter()
             .map(|image| view(task, image))
             .map(|image| json!({"iter": image["iter"], "events": [image]}));
         metrics.push(json!({"task": task, "iterations": iterations.collect::<Value>()}));
     }
-    Ok(json!({"metrics": metrics, "scroll_id": "end"}))
+    let next = skipped.saturating_add(count(input, "iters").unwrap_or(1));
+    Ok(json!({"metrics": metrics, "scroll_id": next.to_string()}))
 }

@@ -1,6 +1,7 @@
 //! The fields of each kind of document, and how a `get_all` call tests them.
 
 use crate::Error;
+use crate::events::STATISTICS;
 
 /// Parameters that are not conditions on a field. `task_types` is here because the SDK's data set trigger sends it, and ClearML's
 /// server ignores it.
@@ -68,6 +69,16 @@ impl Schema {
         let name = top(path);
         if !has(COMMON, name) && !has(self.fields, name) {
             return Err(Error::invalid(format!("unknown field or option: {path}")));
+        }
+        if name == "last_metrics"
+            && path
+                .rsplit('.')
+                .next()
+                .is_some_and(|last| STATISTICS.contains(&last))
+        {
+            return Err(Error::invalid(format!(
+                "only tasks.get_by_id has the field {path}"
+            )));
         }
         Ok(match name {
             "ready" | "runtime" => Test::Equal,
