@@ -57,6 +57,12 @@ pub(super) fn jobs(raw: &RawConfig) -> anyhow::Result<Jobs> {
 /// Read-only unless it says `:rw`.
 fn allowed(text: &str) -> anyhow::Result<HostMount> {
     let mount = HostMount::parse(text, true).context("mounts.allowed")?;
+    if !mount.target.is_empty() {
+        bail!(
+            "mounts.allowed: write only {}; each job chooses the path in its container",
+            mount.path
+        );
+    }
     let first = mount.path.split('/').nth(1).unwrap_or_default();
     if OF_THE_SYSTEM.iter().any(|one| one[1..] == *first) {
         bail!(

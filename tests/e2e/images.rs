@@ -109,3 +109,44 @@ fn podman_adds_packages_to_an_image_once() {
 fn apptainer_adds_packages_to_an_image_once() {
     adds_packages("apptainer");
 }
+
+#[test]
+#[ignore = "needs podman and apptainer; run by the clients stage"]
+fn a_mounted_directory_can_have_another_path_in_an_image() {
+    for runtime in ["podman", "apptainer"] {
+        let lab = Lab::new();
+        let Some(image) = python_image(&lab, runtime) else {
+            continue;
+        };
+        let (node, nas) = (lab.machine("a"), lab.path().join("nas"));
+        fs::create_dir(&nas).unwrap();
+        fs::write(nas.join("video"), "frames").unwrap();
+        for directory in [lab.path(), &nas] {
+            fs::set_permissions(directory, fs::Permissions::from_mode(0o755)).unwrap();
+        }
+        leave_out_job_user(&node);
+        let settings = node.data().join("muster.toml");
+        let allowed = format!("\n[mounts]\nallowed = [{nas:?}]\n");
+        fs::write(&settings, fs::read_to_string(&settings).unwrap() + &allowed).unwrap();
+        node.up(&["--new"]);
+
+        let mount = format!("{}:/input/videos:ro", nas.display());
+        let command = [
+            "--container",
+            &image,
+            "--mount",
+            &mount,
+            "--",
+            "/bin/sh",
+            "-c",
+            "read -r word </input/videos/video; echo got $word",
+        ];
+        let id = node.submit(&command);
+        assert_eq!(node.wait_end(&id).mounts, [mount]);
+        assert!(
+            node.logs(&id).contains("got frames"),
+            "{runtime}: {:?}",
+            node.muster(&["logs", &id])
+        );
+    }
+}

@@ -5,6 +5,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::codec::Since;
+
 /// What is let into the sandbox of an attempt.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sandbox {
@@ -34,6 +36,8 @@ pub struct HostMount {
     pub path: String,
     /// The command may not write there.
     pub read_only: bool,
+    /// Its path in the container; empty if that is the same.
+    pub target: Since<9, String>,
 }
 
 /// Begins the name of a label by which a node offers a directory; the rest is its path, the value `ro` or `rw`.
@@ -50,12 +54,12 @@ const READ_WRITE: &str = "rw";
 /// The text names no directory that could be used.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error(
-    "{0:?} is no directory of a machine: write an absolute path without . or .., such as /data or /data:ro"
+    "{0:?} is no directory of a machine: write an absolute path without . or .., such as /data, /data:ro or /nas/videos:/data:ro"
 )]
 pub struct HostMountError(String);
 
 impl HostMount {
-    /// Reads `PATH`, `PATH:ro` or `PATH:rw`; without either it is `read_only` as given.
+    /// Reads `PATH[:TARGET][:ro|:rw]`; without a mode it is `read_only` as given.
     ///
     /// # Errors
     /// It is not absolute, not in its shortest form, or the root itself.
@@ -65,18 +69,38 @@ impl HostMount {
             Some((path, READ_WRITE)) => (path, false),
             Some(_) | None => (text, read_only),
         };
-        let path = path.trim_end_matches('/');
-        let below = path.strip_prefix('/');
+        let (path, target) = path.split_once(':').unwrap_or((path, path));
+        let [path, target] = [path, target].map(|path| path.trim_end_matches('/'));
         let plain = |part: &str| !matches!(part, "" | "." | "..");
         let good =
             |below: &str| below.split('/').all(plain) && !below.contains([':', ',', '\0', '\n']);
-        match below {
-            Some(below) if good(below) => Ok(Self {
-                path: path.to_owned(),
-                read_only,
-            }),
-            Some(_) | None => Err(HostMountError(text.to_owned())),
+        if ![path, target]
+            .iter()
+            .all(|path| path.strip_prefix('/').is_some_and(good))
+        {
+            return Err(HostMountError(text.to_owned()));
         }
+        Ok(Self {
+            path: path.to_owned(),
+            read_only,
+            target: Since(if target == path { "" } else { target }.to_owned()),
+        })
+    }
+
+    /// Where the job sees the directory.
+    #[must_use]
+    pub fn destination(&self) -> &str {
+        if self.target.is_empty() {
+            &self.path
+        } else {
+            &self.target
+        }
+    }
+
+    /// Whether its destination is `path`, or above or below it.
+    #[must_use]
+    pub fn overlaps(&self, path: &str) -> bool {
+        is_below(self.destination(), path) || is_below(path, self.destination())
     }
 
     /// Whether a node that offers `self` lets `wanted` be used.
@@ -100,6 +124,7 @@ impl HostMount {
         Some(Self {
             path: name.strip_prefix(MOUNT_LABEL)?.to_owned(),
             read_only: value != READ_WRITE,
+            target: Since::default(),
         })
     }
 }
@@ -121,10 +146,14 @@ impl FromStr for HostMount {
 
 impl fmt::Display for HostMount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.read_only {
-            true => write!(f, "{}:{READ_ONLY}", self.path),
-            false => f.write_str(&self.path),
+        f.write_str(&self.path)?;
+        if !self.target.is_empty() {
+            write!(f, ":{}", *self.target)?;
         }
+        if self.read_only {
+            write!(f, ":{READ_ONLY}")?;
+        }
+        Ok(())
     }
 }
 
@@ -133,6 +162,7 @@ impl Sandbox {
     #[must_use]
     pub fn labels(&self) -> Vec<(String, String)> {
         let mut labels: Vec<_> = self.mounts.iter().map(HostMount::label).collect();
+        labels.dedup();
         if !self.container.is_empty() {
             labels.push((CONTAINER_LABEL.to_owned(), ANY.to_owned()));
         }
@@ -211,8 +241,12 @@ mod tests {
         assert!(mount("/data:ro").read_only && !mount("/data:rw").read_only);
         assert!(HostMount::parse("/data", true).unwrap().read_only);
         assert_eq!(mount("/data/sets:ro").to_string(), "/data/sets:ro");
+        assert_eq!(mount("/nas/:/data/:ro").to_string(), "/nas:/data:ro");
+        assert_eq!(mount("/data:/data"), mount("/data"));
         for bad in [
             "",
+            "/a:/",
+            "/a:/b:/c",
             "/",
             "data",
             "/data/../etc",

@@ -314,15 +314,18 @@ fn places(
 ) -> Vec<(String, String, bool)> {
     let own = writable.iter().map(|path| (text(path), false));
     let data = confinement.visible.iter().map(|path| (path.clone(), true));
-    let mounts = container
-        .mounts
-        .iter()
-        .map(|mount| (mount.path.clone(), mount.read_only));
+    let mounts = (container.mounts.iter()).map(|mount| {
+        (
+            mount.path.clone(),
+            mount.destination().to_owned(),
+            mount.read_only,
+        )
+    });
     let same_path = own
         .chain(data)
-        .chain(mounts)
         .map(|(path, read_only)| (path.clone(), path, read_only));
     same_path
+        .chain(mounts)
         .chain(workspace.map(|work| (work, types::WORKSPACE_PATH.to_owned(), false)))
         .collect()
 }

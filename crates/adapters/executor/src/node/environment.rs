@@ -4,6 +4,7 @@ use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
+use types::codec::Since;
 use types::{GpuShare, HostMount};
 
 use super::build::Packages;
@@ -220,6 +221,7 @@ pub(super) fn mps_mounts(gpus: &[GpuShare], directory: &Path) -> Vec<HostMount> 
     let mount = |path: &str| HostMount {
         path: path.to_owned(),
         read_only: false,
+        target: Since::default(),
     };
     places.into_iter().flatten().map(mount).collect()
 }

@@ -40,6 +40,15 @@ fn check_one(
             "--mount {path}: the data directory of the node is there"
         ));
     }
+    if !mount.target.is_empty()
+        && private
+            .and_then(Path::to_str)
+            .is_some_and(|private| mount.overlaps(private))
+    {
+        return Err(format!(
+            "--mount {mount}: the container needs that path for the data directory of the node"
+        ));
+    }
     match found.is_dir() {
         true => Ok(()),
         false => Err(format!("--mount {path}: it is no directory")),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use types::codec::Since;
 use types::{HostMount, NodeId, WantedAttempt};
 
 use crate::error::Error;
@@ -316,6 +317,7 @@ impl Protection {
         let checkpoints = HostMount {
             path: wanted.spec.policy.checkpoint_directory.clone(),
             read_only: false,
+            target: Since::default(),
         };
         if self.allowed.iter().any(|one| one.covers(&checkpoints)) {
             writes.push(checkpoints.path);

@@ -34,10 +34,14 @@ pub(super) fn by_name(pairs: &mut Vec<(String, String)>, change: Vec<(String, St
     }
 }
 
-/// Appends mounts; one with a known path replaces that mount, so that it can become read-only.
+/// Appends mounts; one with a known destination replaces that mount, so that it can become read-only.
 pub(super) fn mounts(value: &mut Vec<String>, change: Vec<String>) {
     // An invalid mount is reported when the request is validated.
-    let path = |text: &String| text.parse::<HostMount>().ok().map(|mount| mount.path);
+    let path = |text: &String| {
+        text.parse::<HostMount>()
+            .ok()
+            .map(|mount| mount.destination().to_owned())
+    };
     value.retain(|old| change.iter().all(|new| path(new) != path(old)));
     value.extend(change);
 }

@@ -31,7 +31,7 @@ fn require<const LEVEL: u32, E: ser::Error>() -> Result<(), E> {
 
 /// A field that was added at `LEVEL`. In records of a lower level it takes no bytes and has its default value, which
 /// must therefore never change. In JSON it is a plain `T` that may be absent.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Since<const LEVEL: u32, T>(pub T);
 
 impl<const LEVEL: u32, T> Deref for Since<LEVEL, T> {

@@ -2,6 +2,7 @@
 
 use api::SubmitRequest;
 use serde_json::Value;
+use types::HostMount;
 
 /// muster does what these ask for in any case: it shares the host's network, lets shared memory and locked memory take all that
 /// the job may have, and passes on the GPUs of the task's queue.
@@ -49,7 +50,8 @@ pub(super) fn apply(container: &Value, request: &mut SubmitRequest) -> Result<()
         };
         match option {
             "-e" | "--env" => request.variables.push(variable(&value())?),
-            "-v" | "--volume" => request.mounts.push(mount(&value())?),
+            "-v" | "--volume" => request.mounts.push(volume(&value())?),
+            "--mount" => request.mounts.push(bind_mount(&value())?),
             _ if IMPLIED_OPTIONS.contains(&option) => drop(value()),
             _ if IMPLIED_VALUES.contains(&(option, &value())) => {}
             _ => return Err(format!("muster does not allow the Docker argument {word}")),
@@ -65,15 +67,37 @@ fn variable(text: &str) -> Result<(String, String), String> {
     pair.ok_or_else(|| format!("the Docker argument -e {text} would copy a variable of the node; `muster queue inputs` can set it"))
 }
 
-fn mount(text: &str) -> Result<String, String> {
-    let parts = Vec::from_iter(text.split(':').map(|part| part.trim_end_matches('/')));
-    match parts[..] {
-        [source, target] | [source, target, "rw"] if source == target => Ok(source.to_owned()),
-        [source, target, "ro"] if source == target => Ok(format!("{source}:ro")),
-        _ => Err(format!(
-            "the Docker argument -v {text} is not supported: a directory keeps its path, as in -v /data:/data:ro"
-        )),
+fn volume(text: &str) -> Result<String, String> {
+    // With one path, Docker creates an empty volume.
+    let mount = text
+        .parse::<HostMount>()
+        .into_iter()
+        .find(|_| text.contains(":/"));
+    mount.map(|mount| mount.to_string()).ok_or_else(|| {
+        format!("the Docker argument -v {text} is not supported: name a directory of the node, as in -v /nas/videos:/data:ro")
+    })
+}
+
+fn bind_mount(text: &str) -> Result<String, String> {
+    let refusal = || {
+        format!(
+            "the Docker argument --mount {text} is not supported: write type=bind,source=PATH,target=PATH[,readonly]"
+        )
+    };
+    let (mut is_bind, mut source, mut target, mut mode) = (false, "", "", "rw");
+    for field in text.split(',') {
+        match field.split_once('=').unwrap_or((field, "true")) {
+            ("type", "bind") => is_bind = true,
+            ("source" | "src", path) => source = path,
+            ("target" | "destination" | "dst", path) => target = path,
+            ("readonly" | "ro", "true" | "1") => mode = "ro",
+            _ => return Err(refusal()),
+        }
     }
+    volume(&format!("{source}:{target}:{mode}"))
+        .into_iter()
+        .find(|_| is_bind)
+        .ok_or_else(refusal)
 }
 
 #[cfg(test)]
@@ -93,7 +117,7 @@ mod tests {
 
     #[test]
     fn usual_arguments_become_options_of_the_job() {
-        let request = applied("--ipc=host --shm-size 8g -e 'A=b c' -eD=e=f --env=G= -v /data/:/data:ro --network host -it").unwrap();
+        let request = applied("--ipc=host --shm-size 8g -e 'A=b c' -eD=e=f --env=G= -v /data/:/data:ro --mount type=bind,src=/a,dst=/b,readonly --network host -it").unwrap();
         let variables = request
             .variables
             .iter()
@@ -101,7 +125,10 @@ mod tests {
         assert_eq!(Vec::from_iter(variables), ["A:b c", "D:e=f", "G:"]);
         assert_eq!(
             (request.container.as_str(), request.mounts),
-            ("python:3.11", vec!["/data:ro".to_owned()])
+            (
+                "python:3.11",
+                ["/data:ro", "/a:/b:ro"].map(str::to_owned).into()
+            )
         );
     }
 
@@ -114,6 +141,9 @@ mod tests {
             "--network=none",
             "-u0",
             "-v /:/host",
+            "-v /data",
+            "-v cache:/cache",
+            "--mount type=tmpfs,dst=/a",
             "-e TOKEN",
         ] {
             let why = applied(argument).unwrap_err();

@@ -194,8 +194,8 @@ pub(super) struct Needs {
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Sandbox")]
 pub(super) struct Machine {
-    /// Use a directory of the node, read-only with :ro. Only nodes that allow it run the job (repeatable)
-    #[arg(long = "mount", value_name = "PATH[:ro]")]
+    /// Use a directory of the node, at TARGET in a container, read-only with :ro. Only nodes that allow it run the job (repeatable)
+    #[arg(long = "mount", value_name = "PATH[:TARGET][:ro]")]
     pub(super) mounts: Vec<HostMount>,
     /// Run in this image, with the node's docker, podman or apptainer
     #[arg(long, value_name = "IMAGE")]

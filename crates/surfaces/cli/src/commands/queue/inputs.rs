@@ -21,8 +21,8 @@ pub struct Arguments {
     /// Pass a secret of the user who enqueues the task, or a shared one (repeatable)
     #[arg(long = "secret", value_name = "[VARIABLE=]NAME", value_parser = secret_request)]
     secrets: Vec<SecretRequest>,
-    /// Use a directory of the node, read-only with :ro (repeatable)
-    #[arg(long = "mount", value_name = "PATH[:ro]")]
+    /// Use a directory of the node, at TARGET in a container, read-only with :ro (repeatable)
+    #[arg(long = "mount", value_name = "PATH[:TARGET][:ro]")]
     mounts: Vec<HostMount>,
     /// Remove all earlier inputs
     #[arg(long)]
@@ -47,7 +47,11 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
     replace(&mut wanted.secrets, arguments.secrets.clone(), variable_of);
     let mounts = arguments.mounts.iter().map(ToString::to_string);
     replace(&mut wanted.mounts, mounts.collect(), |mount| {
-        mount.trim_end_matches(":ro")
+        mount
+            .trim_end_matches(":ro")
+            .rsplit(':')
+            .next()
+            .unwrap_or_default()
     });
     if wanted != known {
         answer = session.change(|| Request::json(&path, &wanted)).await?;

@@ -17,7 +17,7 @@ pub(super) fn redirect(request: &mut SubmitRequest, code: &Capture) -> Vec<Strin
     let mounts = request
         .mounts
         .iter()
-        .map(|mount| mount.split(':').next().unwrap_or(mount));
+        .filter_map(|mount| mount.rsplit(':').find(|part| part.starts_with('/')));
     let data = request.data.iter().map(|data| data.path.as_str());
     let after = request
         .after
