@@ -242,3 +242,25 @@ fn a_retry_does_not_take_over_a_failed_trial_that_the_job_has_left_behind() {
     );
     assert_eq!(found, ["trial"]);
 }
+
+#[test]
+fn metrics_names_the_curves_that_lost_points_to_a_later_attempt() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let point = |name: &str, step: u32| json!(["print", name, step, 1]);
+    let first = json!([
+        point("setup", 0),
+        point("loss", 0),
+        point("loss", 1),
+        point("loss", 2)
+    ]);
+    for (resumed_at, is_named) in [(2, true), (3, false)] {
+        let id = finished_job(&node, &[], &json!([first, [point("loss", resumed_at)]]));
+        let warning = node.muster(&["metrics", &id]).err;
+        assert_eq!(
+            warning.contains("replaced points of loss;"),
+            is_named,
+            "{warning}"
+        );
+    }
+}

@@ -6,7 +6,7 @@ use types::Source;
 
 use crate::media::WITHOUT_STEPS;
 use crate::survey::Extent;
-use crate::{Bucket, Point, Stream, Survey, Timeline};
+use crate::{Bucket, Stream, Survey, Timeline};
 
 /// For each metric, the streams that count, each with the steps that later attempts replace.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -16,8 +16,8 @@ pub struct Plan(BTreeMap<String, Vec<(Stream, Replaced)>>);
 struct Replaced {
     /// This step and all after it.
     from: Option<i64>,
-    /// A step that every attempt logs at its start.
-    baseline: Option<i64>,
+    /// An earlier step that a later attempt evaluates again, at its start or end.
+    evaluated: Option<i64>,
 }
 
 /// Whether `later` logs only step 0, or the first step of `earlier` again and then skips ahead, as an evaluation does.
@@ -37,6 +37,8 @@ fn has_baseline(earlier: &Extent, later: &Extent) -> bool {
 fn start_of(earlier: &Extent, later: &Extent) -> Option<i64> {
     if has_baseline(earlier, later) {
         later.second_step
+    } else if later.ends_by_going_back() {
+        Some(later.opening.step)
     } else {
         Some(later.all.first.step)
     }
@@ -111,9 +113,14 @@ impl Plan {
 
             let cut = |(own, points): &(Stream, Extent)| {
                 // Without steps, nothing shows which points were repeated.
+                let repeats = |(other, one): &&(Stream, Extent)| {
+                    other.attempt >= own.attempt
+                        && one.has_one_repeated_step()
+                        && one.all.first.step == points.all.first.step
+                };
                 let has_no_steps = own.source == Source::Client
-                    && points.repeats_start
-                    && points.second_step.is_none();
+                    && points.second_step.is_none()
+                    && streams.iter().any(repeats);
                 let later = streams.iter().filter(|(other, _)| {
                     own.attempt > 0 && other.attempt > own.attempt && !has_no_steps
                 });
@@ -129,12 +136,12 @@ impl Plan {
                 let (first, last) = (points.all.first.step, points.all.last.step);
                 let replaced = Replaced {
                     from: from.filter(|from| *from <= last),
-                    baseline: later
-                        .clone()
-                        .any(|(_, later)| {
-                            has_baseline(points, later) && later.all.first.step == first
-                        })
-                        .then_some(first),
+                    evaluated: later.clone().rev().find_map(|(_, later)| {
+                        let step = later.all.first.step;
+                        let is_evaluation =
+                            has_baseline(points, later) || later.ends_by_going_back();
+                        (is_evaluation && (first..=last).contains(&step)).then_some(step)
+                    }),
                 };
                 from.is_none_or(|from| from > first)
                     .then_some((*own, replaced))
@@ -150,7 +157,18 @@ impl Plan {
     pub fn keeps(&self, name: &str, stream: Stream, step: i64) -> bool {
         let mut streams = self.0.get(name).into_iter().flatten();
         streams.any(|(kept, cut)| {
-            *kept == stream && cut.baseline != Some(step) && cut.from.is_none_or(|from| step < from)
+            *kept == stream
+                && cut.evaluated != Some(step)
+                && cut.from.is_none_or(|from| step < from)
+        })
+    }
+
+    /// Whether it leaves out points of a stream, other than for a source of higher precedence.
+    pub(crate) fn replaces(&self, name: &str, stream: Stream) -> bool {
+        let mut kept = self.0.get(name).into_iter().flatten();
+        !kept.any(|(other, cut)| {
+            precedence(other.source) > precedence(stream.source)
+                || *other == stream && *cut == Replaced::default()
         })
     }
 
@@ -190,8 +208,7 @@ impl Resume {
         let intervals = i64::try_from(self.curve.count - 1).unwrap_or(i64::MAX);
         let interval = last.saturating_sub(first).checked_div(intervals)?;
         let is_comparable = other.last.step <= last.saturating_add(interval);
-        let order = |point: &Point| (point.sequence, point.at);
-        let is_of_earlier_stage = order(&other.last) < order(&self.curve.first);
+        let is_of_earlier_stage = other.last.order() < self.curve.first.order();
         // What was measured at the step itself may precede the checkpoint.
         (is_comparable && !is_of_earlier_stage).then(|| self.step.saturating_add(1))
     }

@@ -34,6 +34,11 @@ fn signed(number: u64) -> i64 {
 }
 
 impl Point {
+    /// When it was recorded, relative to the other points of its attempt and source.
+    pub(crate) const fn order(&self) -> (Option<u64>, u64) {
+        (self.sequence, self.at)
+    }
+
     /// The name and point of a scalar record.
     #[must_use]
     pub fn of(record: &Record) -> Option<(&str, Self)> {

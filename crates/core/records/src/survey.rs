@@ -27,6 +27,8 @@ pub(crate) struct Extent {
     pub(crate) second_step: Option<i64>,
     /// The first step has several points.
     pub(crate) repeats_start: bool,
+    /// The point that was recorded first.
+    pub(crate) opening: Point,
 }
 
 impl Extent {
@@ -35,6 +37,7 @@ impl Extent {
             all: Bucket::of(point),
             second_step: None,
             repeats_start: false,
+            opening: point,
         }
     }
 
@@ -43,7 +46,23 @@ impl Extent {
         self.repeats_start = point.step == first || self.repeats_start && point.step > first;
         let other = (point.step != first).then(|| point.step.max(first));
         self.second_step = self.second_step.into_iter().chain(other).min();
+        self.opening = std::cmp::min_by_key(self.opening, point, |one| {
+            (one.order(), one.key(Axis::Step))
+        });
         self.all.add(&Bucket::of(point), Axis::Step);
+    }
+
+    /// Whether it went back to a step before its opening after its highest step, as an evaluation of the best epoch does.
+    pub(crate) fn ends_by_going_back(&self) -> bool {
+        let Bucket {
+            first, last, count, ..
+        } = self.all;
+        let is_descending = self.opening.step == last.step && count > 2;
+        first.step < self.opening.step && first.order() > last.order() && !is_descending
+    }
+
+    pub(crate) const fn has_one_repeated_step(&self) -> bool {
+        self.repeats_start && self.second_step.is_none()
     }
 }
 
@@ -114,6 +133,17 @@ impl Survey {
             survey: self,
             seen: BTreeSet::new(),
         }
+    }
+
+    /// The metrics of which `plan` leaves out points of the attempts before `attempt`.
+    pub fn replaced<'a>(&'a self, plan: &'a Plan, attempt: u32) -> impl Iterator<Item = &'a str> {
+        let all = self.metrics.iter().filter(move |(name, streams)| {
+            let mut earlier = streams
+                .iter()
+                .filter(|(stream, _)| (1..attempt).contains(&stream.attempt));
+            earlier.any(|(stream, _)| plan.replaces(name, *stream))
+        });
+        all.map(|(name, _)| name.as_str())
     }
 
     /// Each metric over the streams that `plan` keeps. If the plan [cuts](Plan::has_cuts) streams, the survey must be one of the

@@ -258,6 +258,18 @@ impl Run<'_> {
         self.plan.source(name)
     }
 
+    /// Names the metrics that have lost points to a later attempt. The rules infer that from steps, so users should see it.
+    pub(crate) fn replacement_note(&self) -> Option<String> {
+        const SHOWN: usize = 5;
+        let names = Vec::from_iter(self.survey.replaced(&self.plan, self.attempt));
+        let more = match names.len().saturating_sub(SHOWN) {
+            0 => String::new(),
+            count => format!(" and {count} more"),
+        };
+        let shown = names[..names.len().min(SHOWN)].join(", ");
+        (self.only.is_none() && !names.is_empty()).then(|| format!("a later attempt replaced points of {shown}{more}; --attempt N shows what each attempt recorded"))
+    }
+
     pub(crate) fn has(&self, name: &str) -> bool {
         self.plan.has(name)
     }

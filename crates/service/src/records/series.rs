@@ -67,7 +67,7 @@ impl Handle {
             attempt: run.attempt,
             rank: run.rank,
             metrics: metrics.collect(),
-            warnings: run.gaps,
+            warnings: run.replacement_note().into_iter().chain(run.gaps).collect(),
         })
     }
 

@@ -3,7 +3,7 @@
 use types::Timestamp;
 
 use super::*;
-use crate::AttemptSpan;
+use crate::{AttemptSpan, Point};
 
 /// Attempt, source, metric and steps.
 type Logged = (u32, Source, &'static str, std::ops::Range<i64>);
@@ -157,6 +157,27 @@ fn a_resume_adds_to_the_points_that_a_client_logged_without_steps() {
     let logged = [1, 1, 2].map(|attempt| (attempt, Source::Client, "a", 0..1));
     assert_eq!(result(&[None, Some(1)], &logged), "a0@1 a0@1 a0@2");
     assert_eq!(result(&[None, None], &logged), "a0@2");
+    let early = [1, 2, 2].map(|attempt| (attempt, Source::Client, "a", 0..1));
+    assert_eq!(result(&[None, Some(1)], &early), "a0@1 a0@2 a0@2");
+}
+
+#[test]
+fn a_final_evaluation_of_the_best_epoch_replaces_only_that_step() {
+    let source = Source::Printed;
+    for (steps, expected) in [(4..6, "a4@2 a5@2"), (4..5, "a4@2")] {
+        let logged = [
+            (1, source, "a", 0..5),
+            (1, source, "b", 3..4),
+            (2, source, "a", steps),
+            (2, source, "a", 1..2),
+        ];
+        for restored in [None, Some(1)] {
+            assert_eq!(
+                result(&[None, restored], &logged),
+                format!("a0@1 a2@1 a3@1 b3@1 {expected} a1@2")
+            );
+        }
+    }
 }
 
 #[test]
