@@ -321,3 +321,46 @@ fn a_version_protects_its_files_however_its_source_is_spelled() {
         assert_eq!(client.upload(&run, "a%20b/w", "replaced"), 403, "{source}");
     }
 }
+
+#[test]
+fn a_task_that_leaves_for_remote_execution_is_edited_only_if_it_has_results() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let script = json!({"entry_point": "train.py", "diff": "pass"});
+    let point =
+        json!({"type": "training_stats_scalar", "metric": "dice", "variant": "dice", "value": 0.5});
+    let artifact = json!({"artifacts": [{"key": "report", "type": "text"}]});
+    node.muster(&["queue", "resources", "default", "--gpus", "9"])
+        .success();
+    for last in ["tasks.enqueue", "tasks.reset"] {
+        for (endpoint, body, is_edited) in [
+            ("tasks.ping", &json!({}), false),
+            ("events.add", &point, true),
+            ("tasks.add_or_update_artifacts", &artifact, true),
+        ] {
+            let task = client.post(
+                "/v2.23/tasks.create",
+                &json!({"name": "remote", "script": script}),
+            )["data"]["id"]
+                .take();
+            let force = json!({"force": true});
+            for (endpoint, body) in [
+                ("tasks.started", &force),
+                (endpoint, body),
+                ("tasks.completed", &force),
+                ("tasks.stopped", &force),
+                (last, &force),
+            ] {
+                let mut body = body.clone();
+                body["task"] = task.clone();
+                client.post(&format!("/v2.23/{endpoint}"), &body);
+            }
+            assert_eq!(
+                node.show(task.as_str().unwrap()).summary.edited,
+                is_edited,
+                "{endpoint}, {last}"
+            );
+        }
+    }
+}

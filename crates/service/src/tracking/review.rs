@@ -95,15 +95,15 @@ impl Handle {
             (is_registry || before.has_history()) && !edits.iter().all(Edit::is_bookkeeping);
         if is_described {
             let has_attribute = |edit: &Edit| matches!(edit, Edit::Set(Section::Attribute, name, _) if is_of_client(name));
-            let mut parts = if is_registry || edits.iter().any(has_attribute) {
+            let changes_status = edits
+                .iter()
+                .any(|edit| matches!(edit, Edit::Status(_) | Edit::ClearEvents));
+            let mut parts = if is_registry || changes_status || edits.iter().any(has_attribute) {
                 Part::metadata()
             } else {
                 vec![Part::Parameters, Part::Tags]
             };
-            if edits
-                .iter()
-                .any(|edit| matches!(edit, Edit::Status(_) | Edit::ClearEvents))
-            {
+            if changes_status {
                 self.refresh_metrics(Some(vec![id])).await?;
                 parts.push(Part::Metrics);
             }

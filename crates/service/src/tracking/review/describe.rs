@@ -100,6 +100,31 @@ fn attribute_title(entity: &Entity, name: &str) -> String {
     }
 }
 
+/// ClearML's `execute_remotely` finishes its task, stops it, and then enqueues or resets it. That changes no result if there is none yet.
+fn is_handed_over(before: &Before, edit: &Edit) -> bool {
+    let run = &before.entity;
+    let is_step = matches!(
+        (run.status, edit),
+        (Status::Finished, Edit::Status(Status::Stopped))
+            | (
+                Status::Stopped,
+                Edit::Status(Status::Queued | Status::Draft) | Edit::ClearEvents
+            )
+    );
+    let has_outputs = ["clearml/artifacts/", "clearml/fields/models"]
+        .iter()
+        .any(|prefix| run.attributes_under(prefix).next().is_some());
+    let has_metrics = run
+        .metrics
+        .keys()
+        .any(|name| !name.starts_with(":monitor:"));
+    is_step
+        && run.attribute(Entity::CLIENT) == "clearml"
+        && run.execution.is_none()
+        && !has_outputs
+        && !has_metrics
+}
+
 /// What an edit changes, and whether that is a result of the run.
 pub(super) fn describe(before: &Before, edit: &Edit) -> Option<(String, bool)> {
     let entity = &before.entity;
@@ -130,9 +155,14 @@ pub(super) fn describe(before: &Before, edit: &Edit) -> Option<(String, bool)> {
         {
             let (old, new, values) = (entity.status.word(), new.word(), last_values(entity));
             let text = format!("status: {old} -> {new}, with the last values [{values}]");
-            return Some((text, true));
+            return Some((text, !is_handed_over(before, edit)));
         }
-        Edit::ClearEvents => return Some((format!("cleared [{}]", last_values(entity)), true)),
+        Edit::ClearEvents => {
+            return Some((
+                format!("cleared [{}]", last_values(entity)),
+                !is_handed_over(before, edit),
+            ));
+        }
         Edit::Set(Section::Parameter, name, new) => {
             let values = [entity.parameters.get(name).cloned(), new.clone()];
             (format!("parameter {name}"), values, true)

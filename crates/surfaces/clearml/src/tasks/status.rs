@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use service::Tracker;
 use tracking::{Edit, Entity, Id, Kind, Part, Section, Status};
 
-use super::document::{ARTIFACTS, MODEL_ITERATION, RUNTIME, view};
+use super::document::{ARTIFACTS, MODEL_ITERATION, RUNTIME, remove_models};
 use super::rules::check_change;
 use crate::documents::{self, Edits, FIELDS, field, required, time, updated};
 use crate::{Error, models};
@@ -187,9 +187,5 @@ fn reset(task: &Entity, edits: &mut Edits<'_>) {
     edits.retain(ARTIFACTS, |key| key.starts_with("input/"));
     edits.retain(RUNTIME, |_| false);
     edits.set(FIELDS, MODEL_ITERATION, &Value::Null);
-    edits.set(
-        FIELDS,
-        "models",
-        &json!({"input": view(task)["models"]["input"], "output": []}),
-    );
+    remove_models(task, edits, |kind, _| kind == "output");
 }
