@@ -53,6 +53,9 @@ for kind, *given in attempts[number - 1]:
         post("/api/2.0/mlflow/logged-models", {"experiment_id": "0", "name": "m", "params": [{"key": "cut", "value": given[0]}]})
     elif kind == "weights":
         post("/v2.23/models.create", {"name": "net", "task": run, "uri": given[0]})
+    elif kind == "model_plot":
+        model = post("/v2.23/models.create", {"name": "net", "task": run, "ready": False})["data"]["id"]
+        post("/v2.23/events.add", {"task": model, "type": "plot", "metric": "roc", "variant": "", "plot_str": given[0]})
     elif kind == "table":
         listed = json.dumps([{"path": "t.json", "type": "table"}])
         mlflow("set-tag", run_id=run, key="mlflow.loggedArtifacts", value=listed)

@@ -291,3 +291,41 @@ fn versions_tags_and_times_of_the_registry_follow_mlflows_server() {
     );
     assert!(updated() > before);
 }
+
+#[test]
+fn later_metrics_of_a_clearml_model_are_audited_and_a_replaced_one_marks_its_task() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let call = |endpoint: &str, body| {
+        client.post(&format!("/v2.23/{endpoint}"), &body)["data"]["id"].take()
+    };
+    let task = call("tasks.create", json!({"name": "train"}));
+    call("tasks.started", json!({"task": task}));
+    let model = call(
+        "models.create",
+        json!({"name": "net", "task": task, "ready": false}),
+    );
+    let log = |name: &str, value: f64| {
+        call(
+            "events.add",
+            json!({"task": model, "model_event": true, "type": "training_stats_scalar", "metric": name, "variant": name, "value": value}),
+        )
+    };
+    log("auc", 0.71);
+    call("tasks.completed", json!({"task": task}));
+
+    let task = task.as_str().unwrap();
+    for (name, expected, is_edited) in [
+        ("dice", "was none, logged 0.99", false),
+        ("auc", "was 0.71 at step 0, logged 0.99", true),
+    ] {
+        log(name, 0.99);
+        let audit = node.muster(&["audit", "-e", task]).success();
+        assert!(
+            audit.contains(&format!("metric {name}: {expected}")),
+            "{audit}"
+        );
+        assert_eq!(node.show(task).summary.edited, is_edited);
+    }
+}

@@ -239,3 +239,55 @@ fn verify_compares_the_scalars_that_a_table_of_the_same_name_hides() {
         "{output:?}"
     );
 }
+
+#[test]
+fn verify_pairs_the_last_attempt_and_sees_the_plots_of_models_and_the_steps_of_images() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let same = json!(["print", "loss", 0, 1]);
+    let save = |time: u32, weights: &str| {
+        json!([
+            same,
+            [
+                "shell",
+                format!("mkdir out-{time}; echo {weights} > out-{time}/model.pt")
+            ]
+        ])
+    };
+    let plot = |content: &str| json!([[same, ["model_plot", content]]]);
+    let image = |step: u32| {
+        json!([[
+            same,
+            [
+                "upload",
+                format!("images/a+step+{step}+timestamp+1798444527351.png"),
+                1
+            ]
+        ]])
+    };
+    for (first, second, code, text) in [
+        (
+            json!([save(105_101, "partial"), save(105_102, "final")]),
+            json!([save(105_103, "final")]),
+            0,
+            "out-105101/model.pt",
+        ),
+        (
+            json!([save(105_101, "final"), save(105_102, "other")]),
+            json!([save(105_103, "final")]),
+            3,
+            "model.pt is different",
+        ),
+        (plot("1"), plot("2"), 0, "curves and plots of model 1"),
+        (plot("1"), plot("1"), 0, "bit by bit"),
+        (image(3), image(7), 3, "step+3"),
+    ] {
+        let [first, second] = [first, second].map(|attempts| finished_job(&node, &[], &attempts));
+        let report = lab.path().display().to_string();
+        let verified = node.muster(&["verify", &first, "--against", &second, "--report", &report]);
+        assert!(
+            verified.code == code && verified.out.contains(text),
+            "{text}: {verified:?}"
+        );
+    }
+}

@@ -122,8 +122,10 @@ impl Handle {
                 .await?;
         }
         let paths: BTreeSet<_> = one.files.keys().cloned().collect();
+        files::leave_out_abandoned(&mut one, &other.files, original);
+        files::leave_out_abandoned(&mut other, &one.files, repeat);
         pair_by_pattern(&mut one.files, &mut other.files);
-        // Numbers in a file's own name may be a result. MLflow's images have only their step, a time and an id there.
+        // Numbers in a file's own name may be a result. The pattern of an MLflow image hides only a time and an id.
         let is_renamed = |key: &&(u32, String)| {
             !paths.contains(key)
                 && key

@@ -1,12 +1,14 @@
 //! What clients log for a run, and what they read back.
 
+mod late;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ::records::journal;
 use ::records::{Axis, Bucket, Buckets, Page, Range};
-use ::tracking::events::{Event, Figure};
-use ::tracking::{Edit, Entity, File, Id, Kind, Part, Sample, Summary};
+use ::tracking::events::Event;
+use ::tracking::{Edit, Entity, File, Id, Kind, Part, Sample};
 use percent_encoding::percent_decode_str;
 use types::{AttemptToken, MetricPoint};
 
@@ -16,7 +18,6 @@ use crate::records::run::{Run, Selection};
 use crate::records::uploads::{REPLACED_FILES, replaced_upload};
 use crate::rpc::call::ReadOptions;
 use crate::tracking::client::Tracker;
-use crate::tracking::review::{joined, quoted};
 
 /// Statistics are an optional part of a run's document, which must be readable while a storage node is down.
 const STATISTICS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -54,8 +55,13 @@ impl Tracker {
 
     /// Whether the caller is the job that executes the run; none if its next call must be checked again.
     async fn check_writer(&self, id: Id, events: &[Event]) -> Result<Option<bool>, ServiceError> {
-        let parts = [Entity::EDITED, Entity::CREATED_BY, Entity::CONTINUED_BY]
-            .map(|name| Part::Attributes(name.to_owned()));
+        let parts = [
+            Entity::EDITED,
+            Entity::CREATED_BY,
+            Entity::CONTINUED_BY,
+            Entity::CLIENT,
+        ]
+        .map(|name| Part::Attributes(name.to_owned()));
         let Some(run) = self.handle.entity(id, parts.into()).await? else {
             return Ok(None);
         };
@@ -69,6 +75,10 @@ impl Tracker {
                 !job.is_live()
             }
             None if run.parent.is_some() && run.parent == self.job() => return Ok(Some(false)),
+            // The points of an MLflow model belong to the run that logs them, and are audited there.
+            None if run.kind == Kind::Model && run.attribute(Entity::CLIENT) == "clearml" => {
+                return self.audit_model_events(&run, events).await.map(|()| None);
+            }
             None if run.kind == Kind::Run && run.status.is_final() => true,
             None if run.attributes.contains_key(Entity::EDITED) => {
                 return self.audit_replacements(id, events).await.map(|()| None);
@@ -123,85 +133,6 @@ impl Tracker {
             }
         }
         Ok(())
-    }
-
-    /// A reopened run may go on with new steps. Figures, and points at steps that it has passed, may hide what it had.
-    async fn audit_replacements(&self, id: Id, events: &[Event]) -> Result<(), ServiceError> {
-        let before = self
-            .get(Kind::Run, &id.to_string(), vec![Part::Metrics])
-            .await?;
-        let replaces = |event: &&Event| match event {
-            Event::Point(name, sample) => before
-                .metrics
-                .get(name)
-                .is_some_and(|known| sample.step <= known.last.step),
-            Event::Plot(_) | Event::Image(_) => true,
-            Event::Console(..) => false,
-        };
-        let replacing: Vec<_> = events.iter().filter(replaces).cloned().collect();
-        if replacing.is_empty() {
-            return Ok(());
-        }
-        let text = self.describe_late(&before, &replacing).await?;
-        self.edit(id, vec![Edit::attribute(Entity::REPLACED, text)])
-            .await
-    }
-
-    /// For each metric, the last new point beside the value that its step had, or else the metric's last.
-    async fn describe_late(&self, run: &Entity, events: &[Event]) -> Result<String, ServiceError> {
-        let mut logged = BTreeMap::new();
-        for event in events {
-            if let Event::Point(name, sample) = event {
-                Summary::add_to(&mut logged, name, *sample);
-            }
-        }
-        let mut old: BTreeMap<&str, Sample> = (run.metrics.iter())
-            .map(|(name, summary)| (name.as_str(), summary.last))
-            .collect();
-        if logged.iter().any(|(name, new)| {
-            old.get(name.as_str())
-                .is_some_and(|last| new.last.step < last.step)
-        }) {
-            let (_, stored) = self.open(Kind::Run, &run.id.to_string()).await?;
-            let note = |name: &str, point: ::records::Point| {
-                if logged
-                    .get(name)
-                    .is_some_and(|new| new.last.step == point.step)
-                {
-                    old.get_mut(name)
-                        .into_iter()
-                        .for_each(|known| *known = point.sample());
-                }
-            };
-            stored.scan(note).await?;
-        }
-        let figures = self.earlier_figures(run.id, events).await?;
-        Ok(describe_events((&old, &figures), &logged, events))
-    }
-
-    /// The content of the figures that `events` replace.
-    async fn earlier_figures(&self, id: Id, events: &[Event]) -> Result<Figures, ServiceError> {
-        let mut figures: Figures = events
-            .iter()
-            .filter_map(figure_of)
-            .map(|figure| (place_of(figure), None))
-            .collect();
-        if !figures.is_empty() {
-            let (_, run) = self.open(Kind::Run, &id.to_string()).await?;
-            run.scan_others(|_, record, counts| {
-                if let Some(figure) = journal::event_of(record.clone())
-                    .as_ref()
-                    .and_then(figure_of)
-                    .filter(|_| counts)
-                {
-                    figures
-                        .entry(place_of(figure))
-                        .and_modify(|old| *old = Some(figure.content.clone()));
-                }
-            })
-            .await?;
-        }
-        Ok(figures)
     }
 
     /// The job's stop rule and diagnosis see what it logs.
@@ -379,23 +310,6 @@ impl Tracker {
     }
 }
 
-/// The content of figures, by [`place_of`].
-type Figures = BTreeMap<String, Option<String>>;
-
-const fn figure_of(event: &Event) -> Option<&Figure> {
-    match event {
-        Event::Plot(figure) | Event::Image(figure) => Some(figure),
-        Event::Point(..) | Event::Console(..) => None,
-    }
-}
-
-fn place_of(figure: &Figure) -> String {
-    format!(
-        "figure {}/{} at step {}",
-        figure.title, figure.series, figure.step
-    )
-}
-
 /// The URL under which an attempt's sample is kept, if a later attempt uploaded another under its name.
 fn kept_sample(url: &str, (id, attempt): (Id, u32), replaced: &[(String, File)]) -> Option<String> {
     let (directory, encoded) = url.split_once(&format!(".{id}/"))?;
@@ -407,37 +321,4 @@ fn kept_sample(url: &str, (id, attempt): (Id, u32), replaced: &[(String, File)])
         .filter(|(by, own)| attempt > 0 && *by > attempt && *own == path)
         .min()?;
     Some(format!("{directory}.{id}/{REPLACED_FILES}{by}/{encoded}"))
-}
-
-fn describe_events(
-    (old, figures): (&BTreeMap<&str, Sample>, &Figures),
-    logged: &BTreeMap<String, Summary>,
-    events: &[Event],
-) -> String {
-    let place = |sample: &Sample| format!("{} at step {}", sample.value(), sample.step);
-    let metrics = logged.iter().map(|(name, new)| {
-        let old = old
-            .get(name.as_str())
-            .map_or_else(|| "none".to_owned(), place);
-        let range = (new.min_bits != new.max_bits)
-            .then(|| format!(", among values from {} to {}", new.min(), new.max()));
-        format!(
-            "metric {name}: was {old}, logged {}{}",
-            place(&new.last),
-            range.unwrap_or_default()
-        )
-    });
-    let others = events.iter().filter_map(|event| match event {
-        Event::Point(..) => None,
-        Event::Plot(figure) | Event::Image(figure) => {
-            let place = place_of(figure);
-            let [old, new] = quoted(&[
-                figures.get(&place).cloned().flatten(),
-                Some(figure.content.clone()),
-            ]);
-            Some(format!("{place}: {old} -> {new}"))
-        }
-        Event::Console(_, text) => Some(format!("console: {} bytes added", text.len())),
-    });
-    joined(metrics.chain(others))
 }

@@ -318,11 +318,23 @@ fn target_of(link: &OutputView) -> Option<PathBuf> {
     Some(place)
 }
 
+/// MLflow's clients need not name the run of a version.
+fn experiment_of(version: &Entity) -> &str {
+    let of_source = version
+        .attribute(SOURCE)
+        .strip_prefix("runs:/")
+        .and_then(|rest| rest.split('/').next());
+    Some(version.attribute(RUN))
+        .filter(|run| !run.is_empty())
+        .or(of_source)
+        .unwrap_or_default()
+}
+
 fn version_view(model: &Entity, version: &Entity) -> ModelVersionView {
     ModelVersionView {
         version: version.attribute(VERSION).parse().unwrap_or(0),
         aliases: aliases_of(model, version),
-        experiment: version.attribute(RUN).to_owned(),
+        experiment: experiment_of(version).to_owned(),
         source: version.attribute(SOURCE).to_owned(),
         user: version.user.clone(),
         created_at: version.created.0,

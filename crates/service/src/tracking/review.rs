@@ -156,6 +156,18 @@ impl Handle {
         run.is_over() && !job.is_some_and(|job| job.is_live())
     }
 
+    /// `run`, if it exists and a change of its results is an edit.
+    pub(super) async fn settled_run(&self, run: Option<Id>) -> Result<Option<Id>, ServiceError> {
+        let Some(id) = run else {
+            return Ok(None);
+        };
+        match self.before(id, Vec::new()).await {
+            Ok(before) => Ok(run.filter(|_| self.is_settled(&before))),
+            Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
     /// The files and settings of a model are among the results of its run.
     async fn runs_changed_through(
         &self,
@@ -195,13 +207,9 @@ impl Handle {
 
         let mut marked = Vec::new();
         for (run, texts) in changes {
-            match self.before(run, Vec::new()).await {
-                Ok(before) if self.is_settled(&before) => {
-                    let text = Edit::attribute(Entity::REPLACED, joined(texts.into_iter()));
-                    marked.push((run, vec![text, Edit::attribute(Entity::EDITED, "")]));
-                }
-                Err(error) if error.kind != ErrorKind::NotFound => return Err(error),
-                Ok(_) | Err(_) => {}
+            if self.settled_run(Some(run)).await?.is_some() {
+                let text = Edit::attribute(Entity::REPLACED, joined(texts.into_iter()));
+                marked.push((run, vec![text, Edit::attribute(Entity::EDITED, "")]));
             }
         }
         Ok(marked)

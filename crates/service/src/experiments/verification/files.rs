@@ -6,6 +6,7 @@ use std::path::Path;
 use api::VerifiedOutput;
 use formats::events::{EventReader, Scalar, is_event_file};
 use formats::table::Table;
+use state_machine::Experiment;
 use tokio::io::AsyncReadExt as _;
 use types::ExperimentSpec;
 
@@ -182,7 +183,14 @@ pub(super) fn pattern_of(path: &str) -> String {
         });
         previous = part;
     }
-    parts.push(without_numbers(&without_uuid(name)).unwrap_or_else(|| name.to_owned()));
+    // The step in the name of an MLflow image is a result.
+    let (kept, rest) = name.split_at(
+        name.find("timestamp")
+            .filter(|at| name[..*at].contains("step"))
+            .unwrap_or(0),
+    );
+    let rest = without_numbers(&without_uuid(rest)).unwrap_or_else(|| rest.to_owned());
+    parts.push(format!("{kept}{rest}"));
     parts.join("/")
 }
 
@@ -284,6 +292,40 @@ pub(super) fn pair_first_directories(original: &mut Results, repeat: &mut Result
     }
 }
 
+/// Each attempt of a retried job may write to a directory of its own, named by time. If `other` has fewer files of a pattern, the
+/// newest are compared.
+pub(super) fn leave_out_abandoned(own: &mut Results, other: &Files, job: &Experiment) {
+    let earlier_attempts = job.attempts.len().saturating_sub(1);
+    let mut groups: BTreeMap<Key, (Vec<Key>, usize)> = BTreeMap::new();
+    for key in own
+        .files
+        .keys()
+        .filter(|key| earlier_attempts > 0 && !other.contains_key(key))
+    {
+        groups
+            .entry((key.0, pattern_of(&key.1)))
+            .or_default()
+            .0
+            .push(key.clone());
+    }
+    for (rank, path) in other.keys().filter(|key| !own.files.contains_key(key)) {
+        groups
+            .entry((*rank, pattern_of(path)))
+            .and_modify(|(_, count)| *count += 1);
+    }
+    // The ids of models are in no order.
+    for (_, (keys, count)) in groups
+        .into_iter()
+        .filter(|((_, pattern), (_, count))| *count > 0 && !pattern.contains("models/*/"))
+    {
+        for key in &keys[..keys.len().saturating_sub(count)] {
+            own.files.remove(key);
+            own.left_out
+                .push(format!("{} (probably of an earlier attempt)", key.1));
+        }
+    }
+}
+
 /// Gives the same name to files of the two runs whose paths differ only in times and ids.
 pub(super) fn pair_by_pattern(original: &mut Files, repeat: &mut Files) {
     let mut groups: BTreeMap<Key, [Vec<String>; 2]> = BTreeMap::new();
@@ -368,7 +410,7 @@ mod tests {
             ("fold1/model_20261227_105157.pt", "fold1/model_*_*.pt"),
             (
                 "images/a+step+1+timestamp+1798444527351+g2f1c0de-1a2b-4c3d-8e4f-0a1b2c3d4e5f.png",
-                "images/a+step+*+timestamp+*+*.png",
+                "images/a+step+1+timestamp+*+*.png",
             ),
             ("model_acc0.26318025.pt", "model_acc0.26318025.pt"),
             (

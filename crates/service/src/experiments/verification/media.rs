@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use ::tracking::Id;
+use ::records::journal;
+use ::tracking::events::Event;
+use ::tracking::{Entity, Id};
 use api::VerifiedOutput;
 use types::BlobHash;
 
@@ -12,6 +14,7 @@ use super::results::Results;
 use crate::error::ServiceError;
 use crate::handle::Handle;
 use crate::records::media::MediaOptions;
+use crate::records::run::Selection;
 use crate::rpc::caller::Caller;
 
 impl Handle {
@@ -47,6 +50,42 @@ impl Handle {
             results.media.insert((rank, name), hash.to_string());
         }
         Ok(())
+    }
+
+    /// One hash of the points and figures of a model, if it has any.
+    pub(super) async fn hash_of_events(
+        &self,
+        model: &Entity,
+    ) -> Result<Option<String>, ServiceError> {
+        let run = self
+            .open_run(model.id, Some(model), None, Selection::default())
+            .await?;
+        // Names are left out of it, because MLflow's hold the id of a run. The summaries of the metrics have them.
+        let mut points: BTreeMap<String, Vec<_>> = BTreeMap::new();
+        run.scan(|name, point| {
+            points
+                .entry(name.to_owned())
+                .or_default()
+                .push((point.step, point.value.to_bits()))
+        })
+        .await?;
+        let mut parts = Vec::from_iter(points.into_values().map(|mut curve| {
+            curve.sort_unstable();
+            BlobHash::of(format!("{curve:?}").as_bytes())
+        }));
+        run.scan_others(|_, record, _| {
+            if let Some(Event::Plot(one) | Event::Image(one)) = journal::event_of(record.clone()) {
+                parts.push(BlobHash::of(
+                    format!("{:?}", (one.title, one.series, one.step, one.content)).as_bytes(),
+                ));
+            }
+        })
+        .await?;
+        parts.sort();
+        Ok((!parts.is_empty()).then(|| {
+            BlobHash::of(String::from_iter(parts.iter().map(ToString::to_string)).as_bytes())
+                .to_string()
+        }))
     }
 }
 

@@ -122,12 +122,12 @@ impl Handle {
         results
             .parameters
             .push(own.map(|own| own.parameters.clone()).unwrap_or_default());
-        let details = match own {
-            Some(own) => {
+        let details = match self.require_tracking() {
+            Ok(()) => {
                 self.details_with_models(caller, (job, own), &mut results)
                     .await?
             }
-            None => Parameters::new(),
+            Err(_) => Parameters::new(),
         };
         results.details.push(details);
         self.with_paired_runs(caller, (job, runs), results, other)
@@ -143,7 +143,7 @@ impl Handle {
     ) -> Result<(), ServiceError> {
         for (number, run) in (2..).zip(runs) {
             let details = self
-                .details_with_models(caller, (job, &run), results)
+                .details_with_models(caller, (job, Some(&run)), results)
                 .await?;
             results.details.push(details);
             results.parameters.push(run.parameters.clone());
@@ -180,10 +180,12 @@ impl Handle {
     async fn details_with_models(
         &self,
         caller: &Caller,
-        (job, run): (&Experiment, &Entity),
+        (job, run): (&Experiment, Option<&Entity>),
         results: &mut Results,
     ) -> Result<Parameters, ServiceError> {
-        let mut query = Query::all(Kind::Model, vec![Field::Parent.equals(run.id)])
+        // A job that no client has edited has no entity, but it may have models.
+        let id = run.map_or(job.id, |run| run.id);
+        let mut query = Query::all(Kind::Model, vec![Field::Parent.equals(id)])
             .with([parts(), vec![Part::Metrics]].concat());
         query.order = vec![Order::by(Field::Position, false)];
         let mut models = self
@@ -208,23 +210,23 @@ impl Handle {
         };
         let elsewhere: Vec<_> = models
             .iter()
-            .chain([run])
+            .chain(run)
             .flat_map(|entity| external::files(entity, is_output))
             .collect();
         results.left_out.extend(elsewhere);
 
-        let mut details = details_of(run);
+        let mut details = run.map(details_of).unwrap_or_default();
         for (number, model) in (1..).zip(models) {
             // MLflow copies the run's parameters.
-            let parameters = model
-                .parameters
-                .iter()
-                .filter(|(name, value)| run.parameters.get(*name) != Some(value));
+            let parameters = model.parameters.iter().filter(|(name, value)| {
+                run.and_then(|run| run.parameters.get(*name)) != Some(value)
+            });
             let parameters =
                 parameters.map(|(name, value)| (format!("parameter {name}"), value.clone()));
+            let events = self.hash_of_events(&model).await?;
             let metrics = model.metrics.iter().map(|(name, one)| {
                 // MLflow's names hold the run and the data set of an evaluation.
-                let name = name.replace(&format!("\"{}\",", run.id), "");
+                let name = name.replace(&format!("\"{id}\","), "");
                 (
                     format!("metric {name}"),
                     format!("{} {} {}", one.last.value(), one.min(), one.max()),
@@ -233,7 +235,8 @@ impl Handle {
             let all = details_of(&model)
                 .into_iter()
                 .chain(parameters)
-                .chain(metrics);
+                .chain(metrics)
+                .chain(events.map(|hash| ("curves and plots".to_owned(), hash)));
             details.extend(
                 all.map(|(name, value)| (format!("{} of model {number}", name.trim_end()), value)),
             );

@@ -31,7 +31,7 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
             "an experiment",
             |purged: &ExperimentSummary, _look| {
                 let (id, name) = (plain(&purged.id), plain(&purged.name));
-                format!("{id}  {name}  outputs deleted; the disk space is freed within a day")
+                format!("{id}  {name}  outputs deleted, except any that a model version names; the disk space is freed within a day")
             },
         )?;
     }
