@@ -12,7 +12,7 @@ use types::{
 
 use crate::documents::{field, read_map, texts};
 use crate::queues;
-use crate::tasks::document::SCRIPT;
+use crate::tasks::document::{SCRIPT, view};
 
 const LAUNCHER: &str = include_str!("launch.py");
 const LAUNCHER_PATH: &str = ".muster-clearml/launch.py";
@@ -105,6 +105,9 @@ pub(crate) fn job_of(task: &Entity) -> Result<(SubmitRequest, TaskCode), Service
     ] {
         launch[name] = text(name).into();
     }
+    if let Some((module, arguments)) = replaced_arguments(task, entry_point) {
+        (launch["entry_point"], launch["replaced_arguments"]) = (module.into(), arguments.into());
+    }
     let mut files = vec![
         (LAUNCHER_PATH.to_owned(), LAUNCHER.into()),
         (
@@ -158,6 +161,17 @@ pub(crate) fn job_of(task: &Entity) -> Result<(SubmitRequest, TaskCode), Service
         .into();
     }
     Ok((request, (files, environment(built, text("binary")))))
+}
+
+/// For `python -m MODULE`, the SDK records the arguments twice: as parameters, and in the entry point after two spaces. There they
+/// are unquoted, and would win over changed parameters. Returns the entry point without them, and them.
+fn replaced_arguments<'a>(task: &Entity, entry_point: &'a str) -> Option<(&'a str, &'a str)> {
+    let (module, arguments) = entry_point.split_once("  ")?;
+    let is_module = module
+        .strip_prefix("-m ")
+        .is_some_and(|name| !name.contains(' '));
+    (is_module && view(task)["hyperparams"]["Args"].is_object())
+        .then_some((module, arguments.trim()))
 }
 
 fn check_code(task: &Entity, script: &Value) -> Result<(), ServiceError> {

@@ -119,6 +119,16 @@ fn a_run_from_a_laptop_is_cloned_onto_the_cluster_with_other_parameters() {
             .contains("of_last_year")
     );
 
+    shell(&clients.home, "sed -i s/laptop/module/ train.py");
+    clients.run(
+        &node,
+        &["python", "-m", "train", "--epochs", "7", "--lr", "0.3"],
+    );
+    assert_eq!(
+        result(&node, &clone("module", &["--param", "epochs=8"])),
+        "changed 0.3 8 2"
+    );
+
     clients.run(&node, &["python", "with_mlflow.py"]);
     for (words, reason) in [
         (
