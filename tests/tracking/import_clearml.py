@@ -69,6 +69,7 @@ def task_of(task_id):
         "times": [str(one) for one in (data.created, data.started, data.completed)],
         "parent": data.parent and Task.get_task(data.parent).name or None,
         "inputs": [task.get_parameters(), task.get_configuration_objects(), data.script.entry_point, data.script.diff],
+        "iteration": task.get_last_iteration(),
         "scalars": task.get_all_reported_scalars(),
         "plots": sorted((one["metric"], one["iter"], one["plot_str"]) for one in task.get_reported_plots(max_iterations=9)),
         "console": "".join(task.get_reported_console_output(1_000)),
@@ -81,8 +82,12 @@ def task_of(task_id):
 def read(project, *ids):
     from clearml import Dataset
 
-    copy = Path(Dataset.get(dataset_project=project, dataset_name="videos").get_local_copy())
-    return [{"dataset": {path.name: digest(path) for path in copy.iterdir()}}, *map(task_of, ids)]
+    dataset = Dataset.get(dataset_project=project, dataset_name="videos")
+    history = [dataset.list_added_files(), dataset.get_dependency_graph()]
+    child = Dataset.create("child", project, parent_datasets=[dataset])
+    child.finalize(auto_upload=True)
+    copies = [{path.name: digest(path) for path in Path(one.get_local_copy()).iterdir()} for one in (dataset, child)]
+    return [{"dataset": copies, "history": history}, *map(task_of, ids)]
 
 
 def go_on(task_id):
@@ -113,11 +118,12 @@ def main(conf, *muster):
     command = [*muster, "import", "clearml", "--conf", conf]
     subprocess.run(command, check=True)
 
+    counts = json.loads(subprocess.run([*command, "--json"], stdout=subprocess.PIPE, check=True).stdout)
+    assert not any(count["copied"] for name, count in counts.items() if name != "skipped"), counts
+
     for expected, found in zip(with_sdk(source, "read", project, *ids), with_sdk(os.environ, "read", project, *ids)):
         for part in expected:
             assert found[part] == expected[part], f"{part}:\n{str(found[part])[:999]}\n{str(expected[part])[:999]}"
-    counts = json.loads(subprocess.run([*command, "--json"], stdout=subprocess.PIPE, check=True).stdout)
-    assert not any(count["copied"] for name, count in counts.items() if name != "skipped"), counts
     assert with_sdk(os.environ, "go_on", ids[1]) == [[0.5], "text"]
 
 

@@ -278,22 +278,27 @@ fn models_iterations_and_references_follow_clearmls_server() {
     );
 }
 
-#[test]
-fn events_are_selected_paged_and_summarized_as_asked() {
-    let lab = Lab::new();
-    let node = lab.one();
-    let client = Client::of(&node);
-    let ask = |endpoint: &str, body: Value| call(&client, endpoint, &body);
-    let task = create(&client, "tasks", &json!({"name": "train"}));
-    for (step, value) in [(1, 2.0), (2, 7.0), (3, -1.0), (4, 4.0)] {
+fn task_with_events(client: &Client<'_>) -> Value {
+    let task = create(client, "tasks", &json!({"name": "train"}));
+    for (step, value) in [(1, 2.0), (2, 7.0), (4, 4.0), (3, -1.0)] {
         for (kind, series) in ["training_stats_scalar", "plot", "training_debug_image"]
             .into_iter()
             .flat_map(|kind| [(kind, "train"), (kind, "val")])
         {
             let event = json!({"task": task, "type": kind, "metric": "loss", "variant": series, "iter": step, "value": value, "plot_str": "{}", "url": "s3://a"});
-            ask("events.add", event).unwrap();
+            call(client, "events.add", &event).unwrap();
         }
     }
+    task
+}
+
+#[test]
+fn events_are_selected_and_paged_as_asked() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let ask = |endpoint: &str, body: Value| call(&client, endpoint, &body);
+    let task = task_with_events(&client);
     let places = |events: &Value| {
         let events = events.as_array().unwrap().iter();
         Vec::from_iter(
@@ -322,7 +327,15 @@ fn events_are_selected_paged_and_summarized_as_asked() {
         places(&rest["metrics"][0]["iterations"][0]["events"]),
         ["val 1"]
     );
+}
 
+#[test]
+fn metrics_have_their_statistics_and_unknown_options_are_refused() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let ask = |endpoint: &str, body: Value| call(&client, endpoint, &body);
+    let task = task_with_events(&client);
     let latest = ask(
         "events.get_task_latest_scalar_values",
         json!({"task": task}),

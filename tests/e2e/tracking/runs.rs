@@ -191,6 +191,12 @@ fn bad_calls_fail_in_each_clients_own_form() {
         (&owner, "/api/2.0/mlflow/traces", "{}", 404),
         (
             &owner,
+            "/api/2.0/mlflow/runs/search",
+            r#"{"experiment_ids": ["0"], "order_by": ["metrics.acc DECS"]}"#,
+            400,
+        ),
+        (
+            &owner,
             "/api/2.0/mlflow/runs/create",
             r#"{"run_name": "a\nb"}"#,
             400,
@@ -206,6 +212,10 @@ fn bad_calls_fail_in_each_clients_own_form() {
         };
         assert!(status == expected && has_form, "{path}: {status} {answer}");
     }
+    assert_eq!(
+        owner.upload(&owner.start("train"), "fold%231.txt", "text"),
+        400
+    );
 }
 
 #[test]

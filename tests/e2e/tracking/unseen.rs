@@ -364,3 +364,23 @@ fn a_task_that_leaves_for_remote_execution_is_edited_only_if_it_has_results() {
         }
     }
 }
+
+#[test]
+fn what_a_reopened_run_gains_is_audited() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let id = client.start("train");
+    client.finish(&id);
+    client.mlflow("runs/update", &json!({"run_id": id, "status": "RUNNING"}));
+    client.mlflow(
+        "runs/log-parameter",
+        &json!({"run_id": id, "key": "cohort", "value": "v2"}),
+    );
+    assert_eq!(client.upload(&id, "late.txt", "text"), 200);
+    let audit = node.muster(&["audit", "-e", &id]).success();
+    assert!(
+        audit.contains(r#"cohort: none -> "v2""#) && audit.contains("late.txt: none -> "),
+        "{audit}"
+    );
+}

@@ -279,6 +279,12 @@ fn verify_pairs_the_last_attempt_and_sees_the_plots_of_models_and_the_steps_of_i
             "model.pt is different",
         ),
         (plot("1"), plot("2"), 0, "curves and plots of model 1"),
+        (
+            json!([[same, ["shell", "echo [1] > results.json"]]]),
+            json!([[same]]),
+            3,
+            "results.json is different",
+        ),
         (plot("1"), plot("1"), 0, "bit by bit"),
         (image(3), image(7), 3, "step+3"),
     ] {

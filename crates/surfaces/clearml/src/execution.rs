@@ -10,7 +10,7 @@ use types::{
     EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, validate_tree_path,
 };
 
-use crate::documents::{field, read_map, texts};
+use crate::documents::{entries, field, read_map, texts};
 use crate::queues;
 use crate::tasks::document::{SCRIPT, view};
 
@@ -93,21 +93,7 @@ pub(crate) fn job_of(task: &Entity) -> Result<(SubmitRequest, TaskCode), Service
     check_code(task, &script)?;
 
     let (built, deferred) = requirements(&script);
-    let mut launch = json!({"task": task.id, "requirements": deferred.unwrap_or_default()});
-    for name in [
-        "binary",
-        "repository",
-        "branch",
-        "tag",
-        "version_num",
-        "entry_point",
-        "working_dir",
-    ] {
-        launch[name] = text(name).into();
-    }
-    if let Some((module, arguments)) = replaced_arguments(task, entry_point) {
-        (launch["entry_point"], launch["replaced_arguments"]) = (module.into(), arguments.into());
-    }
+    let launch = launch_settings(task, &script, deferred);
     let mut files = vec![
         (LAUNCHER_PATH.to_owned(), LAUNCHER.into()),
         (
@@ -163,15 +149,52 @@ pub(crate) fn job_of(task: &Entity) -> Result<(SubmitRequest, TaskCode), Service
     Ok((request, (files, environment(built, text("binary")))))
 }
 
+/// What `launch.py` reads from `task.json`.
+fn launch_settings(task: &Entity, script: &Value, deferred: Option<String>) -> Value {
+    let text = |name: &str| script[name].as_str().unwrap_or_default();
+    let mut launch = json!({"task": task.id, "requirements": deferred.unwrap_or_default()});
+    for name in [
+        "binary",
+        "repository",
+        "branch",
+        "tag",
+        "version_num",
+        "entry_point",
+        "working_dir",
+    ] {
+        launch[name] = text(name).into();
+    }
+    if let Some((module, arguments)) = recorded_arguments(text("entry_point")) {
+        let parameters = view(task)["hyperparams"]["Args"].take();
+        // The SDK records a subcommand as the list of all words from there on, and cannot restore it.
+        let is_subcommand = |parameter: &Value| {
+            let list = parameter["value"]
+                .as_str()
+                .and_then(|value| value.strip_prefix("['")?.strip_suffix("']"));
+            list.is_some_and(|list| arguments.ends_with(&list.replace("', '", " ")))
+        };
+        if entries(&parameters).any(|(_, parameter)| is_subcommand(parameter)) {
+            launch["note"] = format!(
+                "the recorded arguments {arguments} win over any changes of their parameters"
+            )
+            .into();
+        } else if parameters.is_object() {
+            launch["entry_point"] = module.into();
+            launch["note"] =
+                format!("the task's parameters take the place of the arguments {arguments}").into();
+        }
+    }
+    launch
+}
+
 /// For `python -m MODULE`, the SDK records the arguments twice: as parameters, and in the entry point after two spaces. There they
 /// are unquoted, and would win over changed parameters. Returns the entry point without them, and them.
-fn replaced_arguments<'a>(task: &Entity, entry_point: &'a str) -> Option<(&'a str, &'a str)> {
+fn recorded_arguments(entry_point: &str) -> Option<(&str, &str)> {
     let (module, arguments) = entry_point.split_once("  ")?;
     let is_module = module
         .strip_prefix("-m ")
         .is_some_and(|name| !name.contains(' '));
-    (is_module && view(task)["hyperparams"]["Args"].is_object())
-        .then_some((module, arguments.trim()))
+    is_module.then_some((module, arguments.trim()))
 }
 
 fn check_code(task: &Entity, script: &Value) -> Result<(), ServiceError> {

@@ -1,14 +1,16 @@
 //! Translates the documents of a ClearML server for an import.
 
+use std::collections::BTreeMap;
+
 use api::{ImportKind, ImportRequest};
 use serde_json::Value;
 use service::{Imported, ServiceError, Tracker};
 use tracking::events::Event;
 use tracking::query::{Field, Query};
-use tracking::{Edit, Id, Kind, Status};
+use tracking::{Edit, Entity, Id, Kind, Status};
 use types::Timestamp;
 
-use crate::documents::{Edits, FIELDS, items};
+use crate::documents::{Edits, FIELDS, field, items, texts};
 use crate::{events, models, projects, tasks};
 
 /// The fields of a call that may hold ids.
@@ -107,6 +109,12 @@ fn task(edits: &mut Edits<'_>, document: &mut Value) {
     document["output_dest"] = document["output"]["destination"].clone();
     tasks::document::edit(edits, document);
     edits.copy_fields(document, &["status_reason", "status_message"]);
+    // It also counts the iterations of plots and samples.
+    edits.set(
+        FIELDS,
+        tasks::document::MODEL_ITERATION,
+        &document["last_iteration"],
+    );
     let status = match document["status"].as_str().unwrap_or_default() {
         // A queued task is still waiting at the source, and must not run twice.
         "created" | "queued" => Status::Draft,
@@ -159,6 +167,24 @@ pub(crate) async fn resolve_ids(tracker: &Tracker, input: &mut Value) -> Result<
         }
     }
     Ok(())
+}
+
+/// Gives imported Datasets their old ids in `documents`. Their stored state names them so, and the SDK looks itself up in it.
+pub(crate) fn restore_dataset_ids(tasks: &[Entity], documents: &mut Value) {
+    let is_imported_dataset = |task: &&Entity| {
+        task.attributes.contains_key(Entity::SOURCE_ID)
+            && texts(&field(task, "system_tags")).any(|tag| tag == "dataset")
+    };
+    let old_ids = tasks
+        .iter()
+        .filter(is_imported_dataset)
+        .map(|task| (task.id.to_string(), task.attribute(Entity::SOURCE_ID)));
+    let old_ids = BTreeMap::from_iter(old_ids);
+    for document in documents.as_array_mut().into_iter().flatten() {
+        if let Some(old) = document["id"].as_str().and_then(|id| old_ids.get(id)) {
+            document["id"] = (*old).into();
+        }
+    }
 }
 
 /// The id of a task or model, which an SDK keeps using in the form that it was given.

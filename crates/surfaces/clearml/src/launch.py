@@ -136,8 +136,8 @@ def prepare(task: dict[str, str]) -> list[str]:
     os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, [str(ROOT), os.environ.get("PYTHONPATH")]))
     os.chdir(ROOT / task["working_dir"].lstrip("/"))
     entry_point = task["entry_point"]
-    if task.get("replaced_arguments"):
-        print(f"muster: the task's parameters take the place of the arguments {task['replaced_arguments']}", file=sys.stderr)
+    if task.get("note"):
+        print(f"muster: {task['note']}", file=sys.stderr)
     if entry_point.endswith(".ipynb"):
         run(python, "-m", "nbconvert", "--log-level=WARN", "--to", "python", str(Path(entry_point).resolve()))
         # Magics become calls of `get_ipython()`.

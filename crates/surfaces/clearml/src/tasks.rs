@@ -14,7 +14,7 @@ use tracking::{Edit, Entity, Kind, Part, Section, Status};
 use self::document::{ARTIFACTS, CONFIGURATION, SCRIPT, edit, view};
 pub(crate) use self::status::{PUBLISHED, is_published, publish, set_status};
 use crate::documents::{self, Edits, FIELDS, entries, items, required, texts, updated};
-use crate::{Error, events, projects, query, queues};
+use crate::{Error, events, import, projects, query, queues};
 
 pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Result<Value, Error> {
     match action {
@@ -223,7 +223,11 @@ async fn get_all(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
         ],
     ) {
         true => Part::metadata(),
-        false => vec![Part::Tags, Part::Attributes(FIELDS.to_owned())],
+        false => vec![
+            Part::Tags,
+            Part::Attributes(FIELDS.to_owned()),
+            Part::Attributes(Entity::SOURCE_ID.to_owned()),
+        ],
     };
     parts.extend(query::uses(input, &["last_metrics", "last_iteration"]).then_some(Part::Metrics));
     let references = [
@@ -232,11 +236,13 @@ async fn get_all(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
         ("user", Field::User),
     ];
     let tasks = query::candidates(tracker, Kind::Run, input, &references, parts).await?;
-    query::answer(
+    let mut answer = query::answer(
         ("tasks", query::schema::TASKS),
         input,
         tasks.iter().map(view),
-    )
+    )?;
+    import::restore_dataset_ids(&tasks, &mut answer["tasks"]);
+    Ok(answer)
 }
 
 async fn get_hyperparameters(tracker: &Tracker, input: &Value) -> Result<Value, Error> {

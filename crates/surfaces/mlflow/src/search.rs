@@ -124,6 +124,26 @@ fn translate(kind: Kind, filter: Filter) -> Result<Filter, Error> {
     }
 }
 
+/// muster's own syntax allows spaces in a bare name, so a misspelled direction would name a metric that no run has.
+fn check_order(text: &str) -> Result<&str, Error> {
+    let after_name = match text.rfind(['`', '"', '\'']) {
+        Some(quote) => &text[quote + 1..],
+        None => text
+            .trim()
+            .split_once(char::is_whitespace)
+            .map_or("", |(_, rest)| rest),
+    };
+    match ["", "asc", "desc"]
+        .iter()
+        .any(|word| after_name.trim().eq_ignore_ascii_case(word))
+    {
+        true => Ok(text),
+        false => Err(Error::invalid(format!(
+            "invalid order_by {text:?}: write one field, in backticks if it has spaces, and then ASC or DESC"
+        ))),
+    }
+}
+
 /// The query of a search call. `default_order` follows the requested keys.
 pub(crate) fn query(
     kind: Kind,
@@ -134,7 +154,7 @@ pub(crate) fn query(
     let mut order = Vec::new();
     for key in input.list("order_by") {
         let requested = match key.0.as_str() {
-            Some(text) => parse_order(text, &resolve)?,
+            Some(text) => parse_order(check_order(text)?, &resolve)?,
             None => Order::by(
                 parse_order(key.required("field_name")?, &resolve)?.field,
                 key.0["ascending"] == false,

@@ -119,16 +119,6 @@ fn a_run_from_a_laptop_is_cloned_onto_the_cluster_with_other_parameters() {
             .contains("of_last_year")
     );
 
-    shell(&clients.home, "sed -i s/laptop/module/ train.py");
-    clients.run(
-        &node,
-        &["python", "-m", "train", "--epochs", "7", "--lr", "0.3"],
-    );
-    assert_eq!(
-        result(&node, &clone("module", &["--param", "epochs=8"])),
-        "changed 0.3 8 2"
-    );
-
     clients.run(&node, &["python", "with_mlflow.py"]);
     for (words, reason) in [
         (
@@ -241,4 +231,32 @@ for name, arguments in [('image', '--ipc=host -e A=given'), ('escape', '--privil
         "{printed}"
     );
     assert_eq!(result(&node, "image"), "given-set-up");
+}
+
+#[test]
+#[ignore = "installs packages; run by the clients stage"]
+fn a_clone_of_a_module_gets_changed_parameters_and_keeps_its_subcommand() {
+    let lab = Lab::new();
+    let Some(clients) = Clients::new(&lab) else {
+        return;
+    };
+    let node = builder(&lab, "");
+    let with_subcommand = TRAIN
+        .replace("laptop", "staged")
+        .replace(
+            "arguments = ",
+            "parser.add_subparsers(dest='stage').add_parser('fit')\narguments = ",
+        )
+        .replace("committed", "{arguments.stage}");
+    fs::write(clients.home.join("train.py"), TRAIN).unwrap();
+    fs::write(clients.home.join("staged.py"), with_subcommand).unwrap();
+    clients.use_git();
+    for (words, name, expected) in [
+        (&["train", "--epochs", "7"], "laptop", "committed 0.5 8 2"),
+        (&["staged", "--lr=0.3", "fit"], "staged", "fit 0.3 8 2"),
+    ] {
+        clients.run(&node, &[&["python", "-m"][..], words].concat());
+        let clone: SubmitReply = node.ask(&["clone", name, "--param", "epochs=8"]);
+        assert_eq!(result(&node, &clone.id), expected);
+    }
 }

@@ -35,9 +35,9 @@ impl Handle {
                 return Ok(None);
             };
             let (length, mut file) = self.read_blob(hash).await?;
-            let mut text = String::new();
-            let is_text = length <= MAX_TABLE_BYTES && file.read_to_string(&mut text).await.is_ok();
-            Ok::<_, ServiceError>(is_text.then_some(text))
+            let mut bytes = Vec::new();
+            let is_read = length <= MAX_TABLE_BYTES && file.read_to_end(&mut bytes).await.is_ok();
+            Ok::<_, ServiceError>(formats::text::decode(&bytes).into_iter().find(|_| is_read))
         };
         let checkpoint = &spec.policy.checkpoint_directory;
         for output in outputs {
@@ -50,14 +50,19 @@ impl Handle {
                     || Table::parse(text).is_ok_and(|table| table.column("step").is_some());
                 is_left_out && Path::new(&output.path).ends_with("metrics.csv") && has_steps()
             };
-            if [DIFFERENT, LEFT_OUT].contains(&output.verdict.as_str())
-                && tables::is_readable(&output.path)
-                && !(is_left_out && is_checkpoint)
-                && let (Some(original), Some(repeat)) =
-                    (read(&output.original).await?, read(&output.repeat).await?)
-                && !is_log(&original)
-                && let Some(verdict) = tables::verdict(&output.path, &original, &repeat)
+            if ![DIFFERENT, LEFT_OUT].contains(&output.verdict.as_str())
+                || !tables::is_readable(&output.path)
+                || is_left_out && is_checkpoint
             {
+                continue;
+            }
+            let verdict = match (read(&output.original).await?, read(&output.repeat).await?) {
+                (Some(original), _) if is_log(&original) => None,
+                (Some(original), Some(repeat)) => tables::verdict(&output.path, &original, &repeat),
+                // It is missing or too large, so nothing shows that only its times differ.
+                _ => Some(DIFFERENT),
+            };
+            if let Some(verdict) = verdict {
                 verdict.clone_into(&mut output.verdict);
             }
         }

@@ -31,7 +31,9 @@ pub(super) fn verdict(path: &str, original: &str, repeat: &str) -> Option<&'stat
     if !is_table && large_integers(original).ne(large_integers(repeat)) {
         return Some(DIFFERENT);
     }
-    let (original, repeat) = (read(original)?, read(repeat)?);
+    let Some((original, repeat)) = read(original).zip(read(repeat)) else {
+        return Some(DIFFERENT);
+    };
     if original == repeat {
         return Some(LEFT_OUT);
     }
@@ -89,8 +91,12 @@ fn as_records(mut value: Value) -> Value {
 }
 
 fn leaves(text: &str) -> Option<Fields> {
+    // Python writes these words, which JSON does not have. Any numbers that no result has can stand for them.
+    let text = text
+        .replace("NaN", "1.7e308")
+        .replace("Infinity", "1.79e308");
     let mut fields = Fields::new();
-    for document in serde_json::Deserializer::from_str(text).into_iter() {
+    for document in serde_json::Deserializer::from_str(&text).into_iter() {
         let mut waiting = vec![(String::new(), document.ok()?)]; // Then only its hash is compared.
         while let Some((name, value)) = waiting.pop() {
             match as_records(value) {
@@ -157,6 +163,24 @@ mod tests {
                 r#"{"out": "runs/1"}"#,
                 r#"{"out": "runs/2"}"#,
                 None,
+            ),
+            (
+                "a.json",
+                r#"{"dice": NaN, "time": 1}"#,
+                r#"{"dice": NaN, "time": 2}"#,
+                Some(LEFT_OUT),
+            ),
+            (
+                "a.json",
+                r#"{"dice": NaN}"#,
+                r#"{"dice": -Infinity}"#,
+                Some(DIFFERENT),
+            ),
+            (
+                "a.csv",
+                "# fold\ncase,dice\n1,0.5\n",
+                "# fold\ncase,dice\n1,0.6\n",
+                Some(DIFFERENT),
             ),
             (
                 "a.jsonl",

@@ -182,8 +182,8 @@ pub(super) fn describe(before: &Before, edit: &Edit) -> Option<(String, bool)> {
         _ if has_ended_before => later_change(entity, edit)?,
         _ => return None,
     };
-    // While a run goes on, new values are its record, and only replacements are changes.
-    if values[0] == values[1] || !is_settled && values[0].is_none() {
+    // Until a run has ended once, new values are its record, and only replacements are changes.
+    if values[0] == values[1] || !has_ended_before && values[0].is_none() {
         return None;
     }
     let [old, new] = quoted(&values);

@@ -273,6 +273,9 @@ async fn page(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
         }
     };
     tracker.events(kind_of(input), task, take).await?;
+    if input["event_type"] == "training_stats_scalar" {
+        page.sort_by_key(|event| event["iter"].as_i64());
+    }
     if is_descending {
         page.reverse();
     }

@@ -13,7 +13,7 @@ pub(super) const ARTIFACTS: &str = "clearml/artifacts/";
 pub(super) const RUNTIME: &str = "clearml/runtime/";
 const EXECUTION: &str = "clearml/execution/";
 /// A field: the highest iteration at which the task saved a model.
-pub(super) const MODEL_ITERATION: &str = "model_iteration";
+pub(crate) const MODEL_ITERATION: &str = "model_iteration";
 
 /// Raises the task's last iteration to that of a call about its model.
 pub(crate) fn note_iteration(task: &Entity, edits: &mut Edits<'_>, input: &Value) {

@@ -72,6 +72,12 @@ async fn answer_artifacts(
             let response = download(tracker.open_file(id, &file).await?, &parts.headers).await;
             return response.map_err(|refusal| Error::invalid(refusal.into_message()));
         }
+        // The client refuses to list a directory that has such a name.
+        "PUT" if file.contains('#') => {
+            return Err(Error::invalid(format!(
+                "invalid path {file:?}: MLflow does not allow # in it"
+            )));
+        }
         "PUT" => {
             tracker
                 .put_file(
