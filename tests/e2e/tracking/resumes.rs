@@ -264,3 +264,21 @@ fn metrics_names_the_curves_that_lost_points_to_a_later_attempt() {
         );
     }
 }
+
+#[test]
+fn files_that_only_a_failed_attempt_wrote_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let attempts = json!([
+        [["shell", "touch model.pt results.json"]],
+        [["shell", "touch model.pt"]]
+    ]);
+    let id = finished_job(&node, &[], &attempts);
+    let listed = node.muster(&["get", &id, "--list"]).success();
+    assert!(
+        listed.contains(
+            "new versions of results.json (the outputs have those of an earlier attempt)"
+        ),
+        "{listed}"
+    );
+}

@@ -117,7 +117,18 @@ impl Handle {
         let mut new =
             crate::records::outputs::hashes_of(&entries.values().cloned().collect::<Vec<_>>());
         match self.files_of_earlier_attempts(token, rank).await {
-            Ok(earlier) => add_absent(&mut entries, earlier),
+            Ok(earlier) => {
+                let own: BTreeSet<_> = entries.keys().cloned().collect();
+                add_absent(&mut entries, earlier);
+                let files = entries
+                    .values()
+                    .filter(|entry| crate::records::outputs::file_of(entry).is_some());
+                left_out.extend(inherited_note(
+                    files
+                        .map(|entry| entry.path.as_str())
+                        .filter(|path| !own.contains(*path)),
+                ));
+            }
             Err(error) => left_out.push(format!(
                 "outputs of earlier attempts ({error}); see --attempt"
             )),
@@ -197,6 +208,19 @@ fn last_outputs(experiment: &Experiment, rank: u32, before: u32) -> Option<(u32,
     earlier.find_map(|attempt| {
         let (_, kept) = last_kept(attempt).find(|(of, kept)| *of == rank && kept.files > 0)?;
         Some((attempt.token.attempt, kept.tree))
+    })
+}
+
+/// Names the files that an attempt did not write, because they look like its results.
+fn inherited_note<'a>(mut paths: impl Iterator<Item = &'a str>) -> Option<String> {
+    const SHOWN: usize = 3;
+    let names = Vec::from_iter(paths.by_ref().take(SHOWN)).join(", ");
+    let more = match paths.count() {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    (!names.is_empty()).then(|| {
+        format!("new versions of {names}{more} (the outputs have those of an earlier attempt)")
     })
 }
 
