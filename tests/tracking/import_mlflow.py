@@ -53,7 +53,8 @@ def without_models(url):
             if re.search("logged-models|registered-models|model-versions", self.path):
                 return self.send_error(404)
             body = self.rfile.read(int(self.headers["Content-Length"] or 0)) or None
-            with urllib.request.urlopen(urllib.request.Request(url + self.path, body, {"Content-Type": "application/json"})) as got:
+            request = urllib.request.Request(url + self.path, body, {"Content-Type": "application/json"})
+            with urllib.request.urlopen(request) as got:
                 self.send_response(got.status)
                 self.end_headers()
                 self.wfile.write(got.read())

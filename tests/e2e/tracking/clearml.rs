@@ -85,6 +85,7 @@ fn the_status_of_a_task_decides_what_may_change() {
         json!({"branch": "main", "entry_point": "train.py"})
     );
     assert_eq!(found["execution"]["artifacts"][0]["mode"], "output");
+    assert_eq!(found["status_changed"], found["published"]);
     let metrics = found["last_metrics"].to_string();
     assert!(
         metrics.contains("0.71") && !metrics.contains("0.99"),

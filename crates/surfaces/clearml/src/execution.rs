@@ -73,9 +73,20 @@ pub async fn clone_run(
     let request = tracker
         .in_queue(request, changes.queue.as_deref().unwrap_or(queues::DEFAULT))
         .await?;
-    tracker
+    let mut reply = tracker
         .submit_clone(run.id, request.with_changes(changes), code, key)
-        .await
+        .await?;
+    // The job does this too when it starts, so a failure only delays it.
+    if let Ok(job) = reply.id.parse()
+        && Box::pin(crate::tasks::copy_into(tracker, &run, job))
+            .await
+            .is_err()
+    {
+        reply
+            .warnings
+            .push("it gets the original's project and other values when it starts".to_owned());
+    }
+    Ok(reply)
 }
 
 fn unrunnable(task: &Entity, why: &str) -> ServiceError {

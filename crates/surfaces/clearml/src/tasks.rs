@@ -12,6 +12,7 @@ use tracking::query::Field;
 use tracking::{Edit, Entity, Kind, Part, Section, Status};
 
 use self::document::{ARTIFACTS, CONFIGURATION, SCRIPT, edit, view};
+pub(crate) use self::launch::copy_into;
 pub(crate) use self::status::{PUBLISHED, is_published, publish, set_status};
 use crate::documents::{self, Edits, FIELDS, entries, items, required, texts, updated};
 use crate::{Error, events, import, projects, query, queues};

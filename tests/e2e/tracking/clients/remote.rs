@@ -257,6 +257,7 @@ fn a_clone_of_a_module_gets_changed_parameters_and_keeps_its_subcommand() {
     ] {
         clients.run(&node, &[&["python", "-m"][..], words].concat());
         let clone: SubmitReply = node.ask(&["clone", name, "--param", "epochs=8"]);
+        assert_eq!(node.show(&clone.id).summary.project, "examples");
         assert_eq!(result(&node, &clone.id), expected);
     }
 }

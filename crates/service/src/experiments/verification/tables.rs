@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn results_make_a_file_different_and_times_do_not() {
+    fn the_columns_of_a_logged_table_name_its_values() {
         let table = |dice, seconds| {
             format!(r#"{{"columns": ["dice", "epoch_time"], "data": [[{dice}, {seconds}]]}}"#)
         };
@@ -139,6 +139,10 @@ mod tests {
             verdict("a.json", &table(1, 1), &table(2, 1)),
             Some(DIFFERENT)
         );
+    }
+
+    #[test]
+    fn results_make_a_file_different_and_times_do_not() {
         for (path, original, repeat, expected) in [
             (
                 "a.json",

@@ -64,6 +64,9 @@ pub(crate) fn view(task: &Entity) -> Value {
         "last_iteration": task.metrics.iter().filter(|(name, _)| !name.starts_with(":monitor:")).map(|(_, one)| one.last.step).fold(field(task, MODEL_ITERATION).as_i64().unwrap_or(0), i64::max),
     });
     let mut view = document(task, defaults);
+    if status::is_published(task) {
+        view["status_changed"] = view[status::PUBLISHED].clone();
+    }
     for name in ["output_dest", MODEL_ITERATION] {
         view.as_object_mut().and_then(|fields| fields.remove(name));
     }

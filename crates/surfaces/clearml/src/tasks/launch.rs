@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use service::Tracker;
-use tracking::{Edit, Entity, Kind, Part};
+use tracking::{Edit, Entity, Id, Kind, Part};
 
 use super::document::{SCRIPT, edit};
 use super::{hyperparameters, template};
@@ -28,14 +28,7 @@ pub(super) async fn adopt(tracker: &Tracker, input: &Value) -> Result<Value, Err
         job
     };
     if id == job && id != original.id {
-        let parameters = tracker.submitted_values(job).await?;
-        let copy = |own: &Entity, edits: &mut Edits<'_>| {
-            if own.attribute(Entity::QUEUE).is_empty() {
-                copy_task(&original, &parameters, edits);
-            }
-            Ok(())
-        };
-        documents::update(tracker, Kind::Run, &id.to_string(), copy).await?;
+        copy_into(tracker, &original, job).await?;
     }
 
     let record = |own: &Entity, edits: &mut Edits<'_>| {
@@ -50,6 +43,20 @@ pub(super) async fn adopt(tracker: &Tracker, input: &Value) -> Result<Value, Err
     };
     let own = documents::update(tracker, Kind::Run, &id.to_string(), record).await?;
     Ok(json!({"id": id, "commit": commit_of(&own), "installed": own.attribute(Entity::INSTALLED)}))
+}
+
+/// Makes a job a copy of `original` with its submitted parameters, unless it is one already.
+pub(crate) async fn copy_into(tracker: &Tracker, original: &Entity, job: Id) -> Result<(), Error> {
+    let parameters = tracker.submitted_values(job).await?;
+    let copy = |own: &Entity, edits: &mut Edits<'_>| {
+        if own.attribute(Entity::QUEUE).is_empty() {
+            copy_task(original, &parameters, edits);
+        }
+        Ok(())
+    };
+    documents::update(tracker, Kind::Run, &job.to_string(), copy)
+        .await
+        .map(drop)
 }
 
 fn commit_of(task: &Entity) -> String {
