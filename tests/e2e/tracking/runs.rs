@@ -249,3 +249,20 @@ fn jobs_that_create_the_same_mlflow_experiment_all_get_its_id() {
     node.wait_end(&id);
     assert_eq!(node.logs(&id).trim(), created.to_string());
 }
+
+#[test]
+fn restoring_an_mlflow_experiment_restores_its_runs() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let experiment = client.mlflow("experiments/create", &json!({"name": "old"}));
+    let run = client.mlflow("runs/create", &experiment)["run"]["info"]["run_id"].take();
+    client.mlflow("runs/delete", &json!({"run_id": run}));
+    client.mlflow("experiments/delete", &experiment);
+    client.mlflow("experiments/restore", &experiment);
+    let found = client.mlflow(
+        "runs/search",
+        &json!({"experiment_ids": [experiment["experiment_id"]]}),
+    );
+    assert_eq!(found["runs"][0]["info"]["run_id"], run);
+}

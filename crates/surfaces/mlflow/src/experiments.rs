@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use service::Tracker;
-use tracking::query::{Field, Filter, Order};
+use tracking::query::{Field, Filter, Order, Query};
 use tracking::{Edit, Entity, Id, Kind, Part, Section};
 
 use crate::input::{Input, pairs};
@@ -150,8 +150,30 @@ pub(crate) async fn call(
         Edit::Archived(_) => {}
         _ => check_active(&project)?,
     }
+    let restores = matches!(edit, Edit::Archived(false));
     tracker.edit(project.id, vec![edit]).await?;
+    if restores {
+        restore_runs(tracker, project.id).await?;
+    }
     Ok(json!({}))
+}
+
+/// MLflow's server deletes an experiment's runs with it, so those of an imported one are deleted.
+async fn restore_runs(tracker: &Tracker, project: Id) -> Result<(), Error> {
+    let filters = vec![
+        Field::ProjectId.equals(project),
+        Field::Archived.equals(true),
+    ];
+    for run in tracker
+        .search(Query::all(Kind::Run, filters))
+        .await?
+        .entities
+    {
+        if tracker.is_admin() || run.user == tracker.user() {
+            tracker.edit(run.id, vec![Edit::Archived(false)]).await?;
+        }
+    }
+    Ok(())
 }
 
 async fn create(tracker: &Tracker, input: Input<'_>) -> Result<Value, Error> {
