@@ -387,23 +387,33 @@ fn latest(events: Vec<Event>, skipped: usize, input: &Value) -> Vec<Event> {
         .collect()
 }
 
-/// The scroll id counts the steps that were returned.
+/// The scroll id counts the steps that were returned, and is `end` after the last page.
 async fn images(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
-    let skipped = count(input, "scroll_id").unwrap_or(0);
-    let mut metrics = Vec::new();
+    let skipped = match input["scroll_id"].as_str() {
+        Some("end") => return Ok(json!({"metrics": [], "scroll_id": "end"})),
+        _ => count(input, "scroll_id").unwrap_or(0),
+    };
+    let next = skipped.saturating_add(count(input, "iters").unwrap_or(1));
+    let (mut metrics, mut has_more) = (Vec::new(), false);
     for asked in items(&input["metrics"]) {
         let task = required(asked, "task")?;
         let is_asked = |event: &Event| {
             matches!(event, Event::Image(_))
                 && is_event_selected(std::slice::from_ref(asked), event)
         };
-        let images = latest(read(tracker, task, input, is_asked).await?, skipped, input);
+        let all = read(tracker, task, input, is_asked).await?;
+        has_more |= !latest(all.clone(), next, input).is_empty();
+        let images = latest(all, skipped, input);
         let iterations = images
             .iter()
             .map(|image| view(task, image))
             .map(|image| json!({"iter": image["iter"], "events": [image]}));
         metrics.push(json!({"task": task, "iterations": iterations.collect::<Value>()}));
     }
-    let next = skipped.saturating_add(count(input, "iters").unwrap_or(1));
-    Ok(json!({"metrics": metrics, "scroll_id": next.to_string()}))
+    let scroll_id = if has_more {
+        next.to_string()
+    } else {
+        "end".to_owned()
+    };
+    Ok(json!({"metrics": metrics, "scroll_id": scroll_id}))
 }
