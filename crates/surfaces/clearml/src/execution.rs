@@ -13,6 +13,7 @@ use types::{
 use crate::documents::{entries, field, read_map, texts};
 use crate::queues;
 use crate::tasks::document::{SCRIPT, view};
+use crate::tasks::hyperparameters;
 
 const LAUNCHER: &str = include_str!("launch.py");
 const LAUNCHER_PATH: &str = ".muster-clearml/launch.py";
@@ -34,7 +35,7 @@ const SKIPPED_DIFF: &str = "# WARNING! git diff too large to store";
 pub async fn clone_run(
     tracker: &Tracker,
     id: &str,
-    mut changes: CloneRequest,
+    changes: CloneRequest,
     key: Option<&str>,
 ) -> Result<SubmitReply, ServiceError> {
     let run = tracker.find_run(id).await?;
@@ -60,15 +61,6 @@ pub async fn clone_run(
     if changes.from_checkpoint {
         return Err(unrunnable(&run, "muster has no checkpoint of it"));
     }
-    for (name, _) in &mut changes.parameters {
-        // ClearML users know `lr` as `Args/lr` or `General/lr`.
-        let plain = ["Args/", "General/"]
-            .iter()
-            .find_map(|section| name.strip_prefix(section));
-        if let Some(plain) = plain.filter(|_| !run.parameters.contains_key(name)) {
-            *name = plain.to_owned();
-        }
-    }
     let (request, code) = job_of(&run)?;
     let request = tracker
         .in_queue(request, changes.queue.as_deref().unwrap_or(queues::DEFAULT))
@@ -87,6 +79,29 @@ pub async fn clone_run(
             .push("it gets the original's project and other values when it starts".to_owned());
     }
     Ok(reply)
+}
+
+/// If the script of `id` reads its parameters from its ClearML task, gives the changed ones the names and forms that it expects.
+///
+/// # Errors
+/// The script would ignore a value, or the cluster is unavailable.
+pub async fn adapt_parameters(
+    tracker: &Tracker,
+    id: &str,
+    changes: &mut CloneRequest,
+) -> Result<(), ServiceError> {
+    if changes.parameters.is_empty() {
+        return Ok(());
+    }
+    let task = match tracker.find_run(id).await {
+        Ok(run) if run.execution.is_none() || !run.attribute(Entity::QUEUE).is_empty() => run,
+        Err(error) if error.kind == ErrorKind::Unavailable => return Err(error),
+        Ok(_) | Err(_) => return Ok(()), // It is no such task.
+    };
+    for (name, value) in &mut changes.parameters {
+        hyperparameters::adapt(&task, name, value).map_err(|why| unrunnable(&task, &why))?;
+    }
+    Ok(())
 }
 
 fn unrunnable(task: &Entity, why: &str) -> ServiceError {

@@ -19,7 +19,7 @@ mod tasks;
 mod workers;
 
 pub use envelope::{Error, envelope};
-pub use execution::clone_run;
+pub use execution::{adapt_parameters, clone_run};
 use serde_json::Value;
 use service::Tracker;
 

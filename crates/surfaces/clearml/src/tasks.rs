@@ -1,7 +1,7 @@
 //! The calls that create, read and edit tasks.
 
 pub(crate) mod document;
-mod hyperparameters;
+pub(crate) mod hyperparameters;
 mod launch;
 mod rules;
 mod status;

@@ -82,17 +82,8 @@ fn a_run_from_a_laptop_is_cloned_onto_the_cluster_with_other_parameters() {
         );
         reply.id
     };
-    let first = clone(
-        &laptop,
-        &[
-            "--param",
-            "Args/lr=0.1",
-            "--param",
-            "model/depth=5",
-            "--cpus",
-            "0.5",
-        ],
-    );
+    let changes = "--param Args/lr=0.1 --param model.depth=5 --cpus 0.5";
+    let first = clone(&laptop, &Vec::from_iter(changes.split(' ')));
     assert_eq!(result(&node, &first), "changed 0.1 7 5");
     let second = clone(&first, &["--param", "epochs=9"]);
     assert_eq!(result(&node, &second), "changed 0.1 9 5");
@@ -126,6 +117,8 @@ fn a_run_from_a_laptop_is_cloned_onto_the_cluster_with_other_parameters() {
             "neither the command line nor the packages",
         ),
         (&["clone", &laptop, "--", "python", "train.py"], "--param"),
+        (&["clone", &laptop, "--param=model/depth=2.5"], "an integer"),
+        (&["clone", &second, "--param=model/depth=x"], "an integer"),
     ] {
         let refusal = format!("{:?}", node.muster(words));
         assert!(refusal.contains(reason), "{refusal}");

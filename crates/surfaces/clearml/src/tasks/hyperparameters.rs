@@ -45,6 +45,56 @@ pub(super) fn view_with(task: &Entity, changes: &[(String, String)]) -> Value {
     sections
 }
 
+/// Gives a changed parameter the name and form in which the task's script reads it.
+///
+/// # Errors
+/// The SDK could not convert the value, and would run the script with its default instead.
+pub(crate) fn adapt(task: &Entity, name: &mut String, value: &mut String) -> Result<(), String> {
+    // ClearML users know `lr` as `Args/lr` or `General/lr`, and a file of parameters has dots between its levels.
+    let plain = ["Args/", "General/"]
+        .iter()
+        .find_map(|section| name.strip_prefix(section));
+    let plain = plain.unwrap_or(name);
+    let known = [name.clone(), plain.to_owned(), plain.replace('.', "/")]
+        .into_iter()
+        .find(|key| task.parameters.contains_key(key));
+    *name = known.unwrap_or_else(|| plain.to_owned());
+
+    let details = read_map(task, DETAILS);
+    let Some(item) = details.get(name).filter(|item| item["section"] != "Hydra") else {
+        return Ok(());
+    };
+    let old = task.parameters.get(name).map_or("", String::as_str);
+    let kind = item["type"].as_str().unwrap_or_default();
+    // The SDK stores `None` as no text.
+    if value == "null" && (kind != "str" || old.is_empty()) {
+        value.clear();
+    }
+    let is_list = |text: &str| text.trim_start().starts_with(['[', '(']);
+    let is_number = value.trim().parse::<f64>().is_ok();
+    // argparse reports a bad scalar itself.
+    let is_connected = item["section"] != "Args";
+    let expected = match kind {
+        _ if value.is_empty() => return Ok(()),
+        "int" if is_connected && value.trim().parse::<i128>().is_err() => "an integer",
+        "float" if is_connected && !is_number => "a number",
+        "bool" if !is_number && !["true", "false"].contains(&value.to_lowercase().trim()) => {
+            "true or false"
+        }
+        _ if kind != "str"
+            && is_list(old)
+            && !is_list(value)
+            && (is_connected || value.contains([',', ' '])) =>
+        {
+            "a list in brackets"
+        }
+        _ => return Ok(()),
+    };
+    Err(format!(
+        "its script would not use {name}={value}: it expects {expected}, like {old}"
+    ))
+}
+
 pub(super) fn replace(edits: &mut Edits<'_>, sections: &Value) {
     let mut by_key = BTreeMap::new();
     for (section, names) in entries(sections) {

@@ -38,10 +38,11 @@ pub(super) async fn make_clone(
     caller: Authenticated,
     Path(id): Path<String>,
     headers: HeaderMap,
-    Json(request): Json<CloneRequest>,
+    Json(mut request): Json<CloneRequest>,
 ) -> Result<Response, Refusal> {
     let key = idempotency_key(&headers)?;
     let service = &api.service;
+    clearml::adapt_parameters(&service.tracker(&caller.0), &id, &mut request).await?;
     let reply = match service
         .clone_experiment(&caller.0, &id, request.clone(), key)
         .await
