@@ -3,7 +3,9 @@
 //! Servers and clients both depend on this crate; it depends on neither.
 
 pub mod audit;
+mod text;
 pub mod verification;
 mod view;
 
+pub use text::abridged;
 pub use view::*;

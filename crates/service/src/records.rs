@@ -2,6 +2,7 @@
 
 pub(crate) mod artifacts;
 pub(crate) mod attempt_records;
+pub(crate) mod earlier_outputs;
 mod journal;
 pub(crate) mod logs;
 pub(crate) mod media;

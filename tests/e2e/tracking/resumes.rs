@@ -1,7 +1,7 @@
 //! A later attempt leaves alone what it does not repeat.
 
 use serde_json::json;
-use service::view::{ClientVariables, SeriesView};
+use service::view::{ClientVariables, OutputsView, SeriesView};
 
 use super::integrity::finished_job;
 use super::media::listed;
@@ -266,19 +266,69 @@ fn metrics_names_the_curves_that_lost_points_to_a_later_attempt() {
 }
 
 #[test]
-fn files_that_only_a_failed_attempt_wrote_are_named() {
+fn files_that_only_a_failed_attempt_wrote_are_no_result_of_the_last() {
     let lab = Lab::new();
     let node = lab.one();
     let attempts = json!([
-        [["shell", "touch model.pt results.json"]],
-        [["shell", "touch model.pt"]]
+        [[
+            "shell",
+            "mkdir m; echo 1 > m/best7.pt; echo 1 > m/same; echo 1 > results.json"
+        ]],
+        [["shell", "mkdir m; echo 2 > m/best3.pt; echo 1 > m/same"]]
     ]);
     let id = finished_job(&node, &[], &attempts);
-    let listed = node.muster(&["get", &id, "--list"]).success();
-    assert!(
-        listed.contains(
-            "new versions of results.json (the outputs have those of an earlier attempt)"
-        ),
-        "{listed}"
+    let files = |id: &str, more: &[&str]| {
+        let view: OutputsView = node.ask(&[&["get", id, "--list"], more].concat());
+        let entries = view.entries.into_iter();
+        Vec::from_iter(entries.map(|file| format!("{} {:?}", file.path, file.earlier_attempt)))
+    };
+    let own = ["m/best3.pt None", "m/same None"];
+    assert_eq!(
+        files(&id, &[]),
+        [own[0], "m/best7.pt Some(1)", own[1], "results.json Some(1)"]
     );
+    assert_eq!(files(&id, &["--attempt", "2"]), own);
+    let printed = node.muster(&["get", &id, "results.json", "--to", "-"]);
+    assert!(
+        printed
+            .err
+            .contains("only an earlier attempt wrote results.json"),
+        "{}",
+        printed.err
+    );
+
+    let after = [
+        "run",
+        "-f",
+        "--no-source",
+        "--after",
+        &format!("{id}:in"),
+        "--",
+        "find",
+        "-L",
+        "in",
+        "-type",
+        "f",
+    ];
+    let seen = node.muster(&after).success();
+    assert!(seen.contains("best3") && !seen.contains("best7"), "{seen}");
+
+    let refused = node
+        .muster(&["model", "register", "net", &id, "results.json"])
+        .err;
+    assert!(refused.contains("--attempt 1"), "{refused}");
+    node.muster(&["model", "register", "net", &id, "m"])
+        .success();
+    node.muster(&[
+        "model",
+        "register",
+        "net",
+        &id,
+        "results.json",
+        "--attempt",
+        "1",
+    ])
+    .success();
+    node.muster(&["purge", &id, "--reason", "test"]).success();
+    assert_eq!(files(&id, &[]), [own[0], own[1], "results.json None"]);
 }

@@ -98,6 +98,11 @@ fn a_plot_for_a_reopened_job_is_audited_and_text_views_show_nans() {
             .success()
             .contains("not drawn")
     );
+
+    let point = json!({"task": job, "type": "training_stats_scalar", "metric": "loss", "variant": "loss", "iter": 1, "value": 0.1});
+    clearml("events.add", point);
+    let warning = node.muster(&["metrics", &job]).err;
+    assert!(warning.contains("hide its own of loss"), "{warning}");
 }
 
 #[test]

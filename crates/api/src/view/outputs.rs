@@ -39,6 +39,9 @@ pub struct OutputView {
     pub hash: String,
     /// Where a link leads; else empty.
     pub target: String,
+    /// The attempt that wrote it, if the last attempt neither wrote it nor resumed with it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier_attempt: Option<u32>,
 }
 
 /// What was kept of a rank, in numbers.

@@ -119,6 +119,9 @@ pub struct RegisterModelRequest {
     pub experiment: String,
     /// A file or directory among its outputs.
     pub path: String,
+    /// The attempt whose files to take; default: the last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub attempt: Option<u32>,
 }
 
 /// Points an alias at a version.

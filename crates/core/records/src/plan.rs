@@ -187,6 +187,11 @@ impl Plan {
         self.0.contains_key(name)
     }
 
+    /// The run's metrics.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(String::as_str)
+    }
+
     /// Whether the run has no metrics.
     #[must_use]
     pub fn is_empty(&self) -> bool {

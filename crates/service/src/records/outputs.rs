@@ -26,7 +26,7 @@ const BATCH_BYTES: usize = 8 << 20;
 /// Which outputs of an experiment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OutputOptions {
-    /// Of this attempt; default: the last one that left any.
+    /// Of this attempt alone; default: the last one that left any, and what only earlier ones wrote.
     pub attempt: Option<u32>,
     /// What this replica knows will do: reads without a majority.
     pub stale: bool,
@@ -300,6 +300,9 @@ impl Handle {
             let seen = entries.into_iter().map(|entry| output_view(rank, entry));
             view.entries.extend(seen);
             view.left_out.extend(kept.left_out.iter().cloned());
+        }
+        if number.is_none() {
+            self.add_earlier_outputs(experiment, &mut view).await;
         }
         self.describe_artifacts(&mut view.entries).await;
         if attempt.end.is_none() {

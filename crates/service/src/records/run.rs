@@ -258,16 +258,31 @@ impl Run<'_> {
         self.plan.source(name)
     }
 
-    /// Names the metrics that have lost points to a later attempt. The rules infer that from steps, so users should see it.
-    pub(crate) fn replacement_note(&self) -> Option<String> {
-        const SHOWN: usize = 5;
-        let names = Vec::from_iter(self.survey.replaced(&self.plan, self.attempt));
-        let more = match names.len().saturating_sub(SHOWN) {
-            0 => String::new(),
-            count => format!(" and {count} more"),
-        };
-        let shown = names[..names.len().min(SHOWN)].join(", ");
-        (self.only.is_none() && !names.is_empty()).then(|| format!("a later attempt replaced points of {shown}{more}; --attempt N shows what each attempt recorded"))
+    /// Names the metrics that have lost points to a later attempt, or to a client outside the job. Users may expect neither.
+    pub(crate) fn replacement_notes(&self) -> Vec<String> {
+        if self.only.is_some() {
+            return Vec::new();
+        }
+        let of_job = Plan::result_of_job(&self.survey, &self.timeline);
+        let replaced = Vec::from_iter(self.survey.replaced(&of_job, self.attempt));
+        let hidden = Vec::from_iter(
+            of_job
+                .names()
+                .filter(|name| of_job.source(name) != self.plan.source(name)),
+        );
+        [
+            ("a later attempt replaced points of", replaced),
+            ("points logged from outside the job hide its own of", hidden),
+        ]
+        .into_iter()
+        .filter(|(_, names)| !names.is_empty())
+        .map(|(what, names)| {
+            format!(
+                "{what} {}; --attempt N shows what each attempt recorded",
+                api::abridged(&names)
+            )
+        })
+        .collect()
     }
 
     pub(crate) fn has(&self, name: &str) -> bool {

@@ -67,7 +67,11 @@ impl Handle {
             attempt: run.attempt,
             rank: run.rank,
             metrics: metrics.collect(),
-            warnings: run.replacement_note().into_iter().chain(run.gaps).collect(),
+            warnings: run
+                .replacement_notes()
+                .into_iter()
+                .chain(run.gaps)
+                .collect(),
         })
     }
 

@@ -4,7 +4,7 @@ use std::path::{Component, Path, PathBuf};
 
 use ::tracking::query::{Field, Order, Query};
 use ::tracking::{Edit, Entity, File, Id, Kind, Part, Section};
-use api::{ModelVersionView, ModelView, OutputView, RegisterModelRequest};
+use api::{ModelVersionView, ModelView, OutputView, OutputsView, RegisterModelRequest};
 use state_machine::Target;
 use types::Author;
 
@@ -187,15 +187,19 @@ impl Tracker {
         name: &str,
         request: &RegisterModelRequest,
     ) -> Result<ModelVersionView, ServiceError> {
+        let options = OutputOptions {
+            attempt: request.attempt,
+            stale: false,
+        };
         let outputs = self
             .handle
-            .outputs(&self.caller, &request.experiment, OutputOptions::default())
+            .outputs(&self.caller, &request.experiment, options)
             .await?;
         let (id, path) = (
             &outputs.experiment,
             request.path.trim_start_matches("./").trim_end_matches('/'),
         );
-        let files = files_at(&outputs.entries, path)?;
+        let files = last_files_at(&outputs, path)?;
         if files.is_empty() {
             let error = ServiceError::new(
                 ErrorKind::NotFound,
@@ -226,7 +230,7 @@ impl Tracker {
             .await
         {
             Ok(outputs) if files_at(&outputs.entries, &format!("artifacts/{path}"))?.is_empty() => {
-                files_at(&outputs.entries, path)
+                last_files_at(&outputs, path)
             }
             Err(error) if error.kind == ErrorKind::Unavailable => Err(error),
             Ok(_) | Err(_) => Ok(Vec::new()), // MLflow takes any source.
@@ -253,6 +257,27 @@ impl Tracker {
         }
         Ok(views)
     }
+}
+
+/// [`files_at`] without the files of earlier attempts, so that a version never mixes two trainings.
+fn last_files_at(outputs: &OutputsView, path: &str) -> Result<Vec<Edit>, ServiceError> {
+    let (earlier, own): (Vec<_>, Vec<_>) =
+        (outputs.entries.iter().cloned()).partition(|entry| entry.earlier_attempt.is_some());
+    let files = files_at(&own, path)?;
+    let writer = (earlier.iter())
+        .filter(|entry| files.is_empty() && Path::new(&entry.path).starts_with(path))
+        .filter_map(|entry| entry.earlier_attempt)
+        .max();
+    let Some(attempt) = writer else {
+        return Ok(files);
+    };
+    let id = &outputs.experiment;
+    let message = format!("attempt {attempt} of {id} wrote {path:?}, but its last attempt has not");
+    Err(
+        ServiceError::new(ErrorKind::Conflict, "earlier-attempt", message).hint(format!(
+            "`muster model register --attempt {attempt}` takes those files"
+        )),
+    )
 }
 
 /// The files at or below `path`. A link stands for the outputs that it leads to.

@@ -11,6 +11,7 @@ use types::{
 
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
+use crate::records::earlier_outputs::{add_absent, resumes};
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
 use crate::views::outputs::last_kept;
@@ -61,7 +62,10 @@ impl Handle {
                 .iter()
                 .filter(|id| seen.insert(**id))
             {
-                let kept = last_outputs(&self.own_record(*id).await?, 0, u32::MAX);
+                let experiment = self.own_record(*id).await?;
+                let last = experiment.attempts.last().map(|last| last.token.attempt);
+                let kept = last_outputs(&experiment, 0, u32::MAX)
+                    .filter(|(attempt, _)| resumes(&experiment) || Some(*attempt) == last);
                 let hash = match kept {
                     Some((_, hash)) => hash,
                     None => self.list_left(Vec::new(), Vec::new()).await?.tree,
@@ -85,8 +89,7 @@ impl Handle {
         Ok(all)
     }
 
-    /// Stores the outputs and the last checkpoint of an ended attempt, and lists them with the files that only earlier
-    /// attempts have. `None` if there is nothing to keep or report.
+    /// Stores the outputs and the last checkpoint of an ended attempt. `None` if there is nothing to keep or report.
     ///
     /// # Errors
     /// Its directory cannot be read, or the list cannot be stored: to be tried again.
@@ -117,18 +120,7 @@ impl Handle {
         let mut new =
             crate::records::outputs::hashes_of(&entries.values().cloned().collect::<Vec<_>>());
         match self.files_of_earlier_attempts(token, rank).await {
-            Ok(earlier) => {
-                let own: BTreeSet<_> = entries.keys().cloned().collect();
-                add_absent(&mut entries, earlier);
-                let files = entries
-                    .values()
-                    .filter(|entry| crate::records::outputs::file_of(entry).is_some());
-                left_out.extend(inherited_note(
-                    files
-                        .map(|entry| entry.path.as_str())
-                        .filter(|path| !own.contains(*path)),
-                ));
-            }
+            Ok(earlier) => add_absent(&mut entries, earlier),
             Err(error) => left_out.push(format!(
                 "outputs of earlier attempts ({error}); see --attempt"
             )),
@@ -146,7 +138,7 @@ impl Handle {
         Ok(Some(kept))
     }
 
-    /// Empty if they were restored into the working tree, where the job may have deleted some on purpose.
+    /// The files that an attempt should have resumed with, but that were unavailable at its start.
     async fn files_of_earlier_attempts(
         &self,
         token: &AttemptToken,
@@ -161,11 +153,9 @@ impl Handle {
         {
             return Ok(Vec::new());
         }
-        let Some((_, tree)) = last_outputs(
-            &self.own_record(token.experiment).await?,
-            rank,
-            token.attempt,
-        ) else {
+        let experiment = self.own_record(token.experiment).await?;
+        let earlier = last_outputs(&experiment, rank, token.attempt);
+        let Some((_, tree)) = earlier.filter(|_| resumes(&experiment)) else {
             return Ok(Vec::new());
         };
         let SourceTree::V1 { entries, .. } = self.source_tree(tree, &[]).await?;
@@ -209,38 +199,6 @@ fn last_outputs(experiment: &Experiment, rank: u32, before: u32) -> Option<(u32,
         let (_, kept) = last_kept(attempt).find(|(of, kept)| *of == rank && kept.files > 0)?;
         Some((attempt.token.attempt, kept.tree))
     })
-}
-
-/// Names the files that an attempt did not write, because they look like its results.
-fn inherited_note<'a>(mut paths: impl Iterator<Item = &'a str>) -> Option<String> {
-    const SHOWN: usize = 3;
-    let names = Vec::from_iter(paths.by_ref().take(SHOWN)).join(", ");
-    let more = match paths.count() {
-        0 => String::new(),
-        count => format!(" and {count} more"),
-    };
-    (!names.is_empty()).then(|| {
-        format!("new versions of {names}{more} (the outputs have those of an earlier attempt)")
-    })
-}
-
-/// Adds the entries whose paths are free, so that the result is still a tree.
-fn add_absent(tree: &mut BTreeMap<String, TreeEntry>, entries: Vec<TreeEntry>) {
-    for entry in entries {
-        let path = &entry.path;
-        let below = format!("{path}/");
-        let has_children = tree
-            .range(below.clone()..)
-            .next()
-            .is_some_and(|(other, _)| other.starts_with(&below));
-        let mut parents = path
-            .match_indices('/')
-            .filter_map(|(end, _)| tree.get(&path[..end]));
-        let is_below_leaf = parents.any(|parent| parent.kind != types::TreeEntryKind::Directory);
-        if !has_children && !is_below_leaf {
-            tree.entry(path.clone()).or_insert(entry);
-        }
-    }
 }
 
 fn internal(error: &executor::Error) -> ServiceError {

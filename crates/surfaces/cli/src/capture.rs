@@ -313,25 +313,17 @@ fn missing_parts(git: &GitFacts) -> Vec<String> {
     if !absent.is_empty() {
         warnings.push(format!(
             "submodules that are not checked out are empty in the experiment: {}; `git submodule update --init` fetches them",
-            first_few(&absent)
+            api::abridged(&absent)
         ));
     }
     let pointers: Vec<&str> = git.lfs_missing.iter().map(String::as_str).collect();
     if !pointers.is_empty() {
         warnings.push(format!(
             "these Git LFS files are only pointers, which the experiment will read instead: {}; `git lfs pull` fetches the files",
-            first_few(&pointers)
+            api::abridged(&pointers)
         ));
     }
     warnings
-}
-
-fn first_few(names: &[&str]) -> String {
-    const NAMED: usize = 3;
-    match names.len().saturating_sub(NAMED) {
-        0 => names.join(", "),
-        more => format!("{} and {more} more", names[..NAMED].join(", ")),
-    }
 }
 
 /// The untracked paths that are captured.

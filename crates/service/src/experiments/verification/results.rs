@@ -227,6 +227,16 @@ impl Handle {
             let metrics = model.metrics.iter().map(|(name, one)| {
                 // MLflow's names hold the run and the data set of an evaluation.
                 let name = name.replace(&format!("\"{id}\","), "");
+                let parts = name
+                    .strip_prefix('@')
+                    .map(serde_json::from_str::<Vec<Option<String>>>);
+                let name = match parts {
+                    Some(Ok(parts)) => format!(
+                        "({})",
+                        Vec::from_iter(parts.into_iter().flatten()).join(", ")
+                    ),
+                    _ => name,
+                };
                 (
                     format!("metric {name}"),
                     format!("{} {} {}", one.last.value(), one.min(), one.max()),

@@ -26,7 +26,7 @@ pub struct Arguments {
     /// Destination (default: a directory named after the id); - prints one file
     #[arg(long, value_name = "DIR")]
     to: Option<PathBuf>,
-    /// Attempt number (default: the last with outputs)
+    /// Only the files of this attempt
     #[arg(long, value_name = "NUMBER")]
     attempt: Option<u32>,
     /// List the files without downloading them
@@ -222,6 +222,7 @@ async fn download(
         make_link(to, &place_of(view, entry), &entry.target)?;
     }
     drop(progress);
+    warn_of_earlier_attempts(wanted, session);
     for line in &view.left_out {
         session.terminal.warn(&format!("not kept: {line}"));
     }
@@ -242,8 +243,22 @@ async fn download(
     Ok((text, report))
 }
 
+fn warn_of_earlier_attempts(wanted: &[&OutputView], session: &Session) {
+    let earlier = wanted
+        .iter()
+        .filter(|entry| entry.earlier_attempt.is_some());
+    let paths: Vec<_> = earlier.map(|entry| plain(&entry.path)).collect();
+    if !paths.is_empty() {
+        session.terminal.warn(&format!(
+            "only an earlier attempt wrote {}; --attempt N gives the files of one attempt",
+            api::abridged(&paths)
+        ));
+    }
+}
+
 /// Prints the only file among these.
 async fn print_one(wanted: &[&OutputView], session: &Session) -> Result<(), Error> {
+    warn_of_earlier_attempts(wanted, session);
     let files: Vec<_> = wanted.iter().filter(|one| one.kind == "file").collect();
     let [only] = files.as_slice() else {
         return Err(Error::NotOneFile { count: files.len() });

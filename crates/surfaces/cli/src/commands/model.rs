@@ -21,6 +21,9 @@ pub enum Command {
         experiment: String,
         /// A file or directory that `muster get --list` shows
         path: String,
+        /// Take the files of this attempt (default: the last)
+        #[arg(long, value_name = "NUMBER")]
+        attempt: Option<u32>,
     },
     /// Point an alias, such as `production`, at a version
     Alias {
@@ -52,10 +55,12 @@ pub(super) async fn run(command: &Command, session: &Session) -> Result<(), Erro
             name,
             experiment,
             path,
+            attempt,
         } => {
             let request = RegisterModelRequest {
                 experiment: experiment.clone(),
                 path: path.clone(),
+                attempt: *attempt,
             };
             let bytes = session
                 .change(|| Request::json(&format!("/models/{}/versions", encode(name)), &request))

@@ -29,7 +29,10 @@ fn list(head: &str, view: &OutputsView, look: &Look) -> String {
             true => format!("rank {:<3} ", entry.rank),
             false => String::new(),
         };
-        text.push_str(&format!("  {rank}{}\n", line(entry)));
+        let earlier = entry
+            .earlier_attempt
+            .map_or_else(String::new, |attempt| format!("  (from attempt {attempt})"));
+        text.push_str(&format!("  {rank}{}{earlier}\n", line(entry)));
     }
     if view.entries.is_empty() {
         text.push_str("  nothing was kept\n");

@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 
 use super::command::{Input, git, git_with};
 use super::{Checkout, LISTING_LIMIT_BYTES, remote, unless_silent};
-use crate::capture::first_few;
 use crate::capture::ignore::IgnoreRules;
 use crate::capture::listing::ListedRepository;
 use crate::error::Error;
@@ -81,7 +80,7 @@ impl Checkout {
         ]
         .concat();
         let found = git(&self.root, &search, LISTING_LIMIT_BYTES).ok()?; // git fails if nothing matches.
-        let files = first_few(&String::from_utf8_lossy(&found).lines().collect::<Vec<_>>());
+        let files = api::abridged(&String::from_utf8_lossy(&found).lines().collect::<Vec<_>>());
         Some(format!(
             "the path {root} is written in {files}; it leads to the node's own files, not to the submitted code"
         ))

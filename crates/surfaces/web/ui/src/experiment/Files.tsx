@@ -61,6 +61,11 @@ function Preview({ id, file, onClose }: { id: string; file: Output; onClose: () 
   );
 }
 
+function describe(file: Output): string {
+  const type = file.target ? `link to ${file.target}` : file.holds;
+  return file.earlier_attempt ? `${type}, from attempt ${file.earlier_attempt}` : type;
+}
+
 export function Files({ detail }: { detail: Detail }): ReactNode {
   const { id } = detail.summary;
   const [text, setText] = useState("");
@@ -87,7 +92,7 @@ export function Files({ detail }: { detail: Detail }): ReactNode {
               empty={isLive(detail.summary.state) ? "No files yet" : "No files"}
               columns={[
                 ["Path", (file) => (file.rank > 0 ? `${file.path} (rank ${file.rank})` : file.path), "mono wrap"],
-                ["Type", (file) => (file.target ? `link to ${file.target}` : file.holds)],
+                ["Type", describe],
                 ["Size", (file) => bytes(file.bytes), "number"],
                 ["Actions", actions, "number"],
               ]}
