@@ -127,6 +127,20 @@ fn an_erased_experiment_is_in_no_file_of_any_node_even_one_that_was_down() {
 }
 
 #[test]
+fn erasing_a_job_names_another_run_that_it_logged_to() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let run = Client::of(&node).mlflow("runs/create", &json!({"experiment_id": "0"}))["run"]["info"]["run_id"].take();
+    let body = json!({"run_id": run, "key": "patient", "value": "x"});
+    let log = format!(
+        "curl -sf -H \"Authorization: Bearer $MUSTER_TOKEN\" -H 'Content-Type: application/json' -d '{body}' $MLFLOW_TRACKING_URI/api/2.0/mlflow/runs/log-parameter"
+    );
+    let job = finished_job(&node, &[], &json!([[["shell", log]]]));
+    let report = node.muster(&["delete", &job]).success();
+    assert!(report.contains(run.as_str().unwrap()), "{report}");
+}
+
+#[test]
 fn erasing_a_job_erases_a_model_that_it_logged_without_a_run() {
     let lab = Lab::new();
     let node = lab.one();

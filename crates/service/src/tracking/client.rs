@@ -2,7 +2,7 @@
 
 use ::records::journal::{RECORDS_LEVEL, encode_upload};
 use ::tracking::query::{Field, Page, Query};
-use ::tracking::{Edit, Entity, File, Id, Kind, Part, Status};
+use ::tracking::{Edit, Entity, File, Id, Kind, Part, Section, Status};
 use state_machine::Target;
 use tokio::io::AsyncRead;
 use types::{Media, Role};
@@ -190,6 +190,22 @@ impl Tracker {
         };
         if self.caller.role >= Role::Member && edits.iter().any(closes) {
             self.handle.close_journals(id).await?;
+        }
+        let is_result = |edit: &Edit| {
+            matches!(
+                edit,
+                Edit::Set(Section::Parameter | Section::Tag, ..) | Edit::Notes(_)
+            )
+        };
+        if self.job().is_some_and(|job| job != id)
+            && edits.iter().any(is_result)
+            && let Some(entity) = self
+                .handle
+                .entity(id, Vec::new())
+                .await?
+                .filter(|entity| entity.kind == Kind::Run)
+        {
+            self.note_other_run(&entity).await?;
         }
         self.note_finish(id, &mut edits);
         if edits.contains(&Edit::Status(Status::Running)) {

@@ -252,15 +252,18 @@ impl Handle {
     }
 }
 
-/// Whether it changes where a model's weights are, or what they mean.
+/// Whether it changes where a model's weights are, what they mean, or how they scored.
 fn changes_model(edit: &Edit) -> bool {
-    const FIELDS: [&str; 3] = [
+    const PREFIXES: [&str; 4] = [
+        "clearml/metadata/",
         "clearml/fields/uri",
         "clearml/fields/design",
         "clearml/fields/labels",
     ];
     match edit {
-        Edit::Set(Section::Attribute, name, _) => FIELDS.contains(&name.as_str()),
+        Edit::Set(Section::Attribute, name, _) => {
+            PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+        }
         Edit::Set(section, ..) => *section == Section::Parameter,
         _ => false,
     }

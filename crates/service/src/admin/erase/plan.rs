@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ::tracking::query::{Field, Query};
-use ::tracking::{Change, Edit, Entity, Id, Kind, Status};
+use ::tracking::{Change, Edit, Entity, Id, Kind, Part, Status};
 use futures::future::join_all;
 use state_machine::{ArchiveContent, ClusterState, Command, Erase, NamedBlobs};
 use types::codec::{self, Requires};
@@ -57,6 +57,7 @@ impl Handle {
         }
         let (mut ids, mut not_reached) = self.related(id).await?;
         not_reached.extend(self.evaluated_models(ids.clone()).await?);
+        not_reached.extend(self.runs_logged_to(ids.clone()).await?);
         // The points in journals become segments, which the plan then lists.
         let writers = self.with_index(|index, _| index.writers()).await?;
         let seals = writers
@@ -155,6 +156,26 @@ impl Handle {
             )
         });
         Ok((ids, Vec::from_iter(others)))
+    }
+
+    /// Names the other runs that the jobs among these wrote to.
+    async fn runs_logged_to(&self, ids: Vec<Id>) -> Result<Option<String>, ServiceError> {
+        let found = self.with_index(move |index, _| {
+            let mut runs = BTreeSet::new();
+            for id in &ids {
+                let job = index.entity(*id, &[Part::Attributes(Entity::LOGGED_TO.to_owned())])?;
+                let others = job
+                    .iter()
+                    .flat_map(|job| job.attributes_under(Entity::LOGGED_TO));
+                runs.extend(others.map(|(run, _)| run.to_owned()));
+            }
+            runs.retain(|run| ids.iter().all(|id| id.to_string() != *run));
+            Ok(Vec::from_iter(runs))
+        });
+        let runs = found.await?.join(", ");
+        Ok((!runs.is_empty()).then(|| {
+            format!("what it logged to other runs, which `muster delete` can erase too: {runs}")
+        }))
     }
 
     /// Names the models of other runs that have metrics from these.

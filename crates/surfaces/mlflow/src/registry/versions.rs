@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use service::registry::{ALIAS, RUN, SOURCE, STORAGE, VERSION, aliases_of};
 use service::{ErrorKind, Tracker};
-use tracking::query::{Field, Order};
+use tracking::query::{Field, Order, Query};
 use tracking::{Edit, Entity, Kind, Part, Section};
 
 use super::{MODEL_ID, RUN_LINK, STAGE, description, parse_stage, stage_of, version_view};
@@ -174,14 +174,7 @@ async fn new_version(tracker: &Tracker, input: Input<'_>) -> Result<Vec<Edit>, E
     .concat();
     match source.strip_prefix("models:/") {
         Some(reference) if reference.contains(['/', '@']) => {
-            let original = referenced(tracker, reference).await?;
-            edits.push(Edit::attribute(STORAGE, storage_of(&original)));
-            let files = tracker.files(original.id, "").await?;
-            edits.extend(
-                files
-                    .into_iter()
-                    .map(|(path, file)| Edit::File(path, Some(file))),
-            );
+            edits.extend(copy_of(tracker, &referenced(tracker, reference).await?).await?);
         }
         Some(id) => {
             let logged = logged_models::get(tracker, id, Part::metadata()).await?;
@@ -195,14 +188,7 @@ async fn new_version(tracker: &Tracker, input: Input<'_>) -> Result<Vec<Edit>, E
                     .map(|run| Edit::attribute(RUN, run.to_string())),
             );
         }
-        None => {
-            if let Some((run, path)) = source
-                .strip_prefix("runs:/")
-                .and_then(|rest| rest.split_once('/'))
-            {
-                edits.extend(tracker.written_files(run, path.trim_matches('/')).await?);
-            }
-        }
+        None => edits.extend(pinned(tracker, source).await?),
     }
     for (name, attribute) in [
         ("run_id", RUN),
@@ -216,6 +202,86 @@ async fn new_version(tracker: &Tracker, input: Input<'_>) -> Result<Vec<Edit>, E
         );
     }
     Ok(edits)
+}
+
+/// The edits that give a version the files of another.
+async fn copy_of(tracker: &Tracker, original: &Entity) -> Result<Vec<Edit>, Error> {
+    let files = tracker.files(original.id, "").await?.into_iter();
+    let files = files.map(|(path, file)| Edit::File(path, Some(file)));
+    Ok(files
+        .chain([Edit::attribute(STORAGE, storage_of(original))])
+        .collect())
+}
+
+/// Fixes the files of a source that only refers to them: a job's outputs, a logged model by its name, or another version.
+async fn pinned(tracker: &Tracker, source: &str) -> Result<Vec<Edit>, Error> {
+    if let Some(rest) = source.strip_prefix(&format!("mlflow-artifacts:/{VERSIONS}")) {
+        let id = rest.trim_end_matches('/').strip_suffix("/artifacts");
+        let id = id
+            .ok_or_else(|| Error::invalid("a part of a version cannot be the source of another"))?;
+        return copy_of(
+            tracker,
+            &tracker
+                .get(Kind::ModelVersion, id, Part::metadata())
+                .await?,
+        )
+        .await;
+    }
+    if source.starts_with("muster:/") {
+        let query = Query::all(
+            Kind::ModelVersion,
+            vec![Field::Attribute(SOURCE.to_owned()).equals(source)],
+        );
+        let mut versions = tracker
+            .search(query.with(Part::metadata()))
+            .await?
+            .entities
+            .into_iter();
+        let original = versions
+            .next()
+            .ok_or_else(|| Error::missing(format!("no model version has the source {source}")))?;
+        let files = tracker.files(original.id, "").await?;
+        for other in versions {
+            if tracker.files(other.id, "").await? != files {
+                return Err(Error::invalid(format!(
+                    "versions with the source {source} differ: name one as models:/NAME/NUMBER"
+                )));
+            }
+        }
+        return copy_of(tracker, &original).await;
+    }
+    let Some((run, path)) = source
+        .strip_prefix("runs:/")
+        .and_then(|rest| rest.split_once('/'))
+    else {
+        return Ok(Vec::new());
+    };
+    let path = path.trim_matches('/');
+    let (written, Ok(run)) = (tracker.written_files(run, path).await?, run.parse()) else {
+        return Ok(Vec::new());
+    };
+    let mut query = Query::all(
+        Kind::Model,
+        vec![Field::Parent.equals(run), Field::Name.equals(path)],
+    )
+    .with(Part::metadata());
+    query.order = vec![Order::by(Field::Position, true)];
+    let is_uploaded = !tracker
+        .files(run, &format!("artifacts/{path}"))
+        .await?
+        .is_empty();
+    Ok(
+        match tracker
+            .page(query)
+            .await?
+            .entities
+            .iter()
+            .find(|model| !model.archived && !is_uploaded && written.is_empty())
+        {
+            Some(model) => vec![Edit::attribute(STORAGE, logged_models::artifact_uri(model))],
+            None => written,
+        },
+    )
 }
 
 /// Archives the versions that are in the new stage, if asked to, and returns the edit that enters it.
