@@ -6,6 +6,7 @@ use api::{
     TaskInputs,
 };
 use bytes::Bytes;
+use futures::StreamExt as _;
 use futures::TryStreamExt as _;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -270,6 +271,21 @@ impl Tracker {
             Err(error) if error.code == "already-ended" => Ok(()),
             stopped => stopped.map(drop),
         }
+    }
+
+    /// Whether the start of a run's console has this text.
+    pub async fn has_printed_early(&self, run: Id, wanted: &str) -> Result<bool, ServiceError> {
+        const ITEMS: usize = 200;
+        let items = self
+            .handle
+            .logs(&self.caller, &run.to_string(), LogOptions::default())
+            .await?;
+        let has_it = |item| {
+            std::future::ready(
+                matches!(item, Ok(LogItem::Console { text, .. }) if text.contains(wanted)),
+            )
+        };
+        Ok(items.take(ITEMS).any(has_it).await)
     }
 
     /// The names of the parameters that a job was submitted with.

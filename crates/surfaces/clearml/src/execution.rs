@@ -28,6 +28,9 @@ const MAX_NAME_BYTES: usize = 128;
 /// What the SDK records in place of a diff of more than 500 kB.
 const SKIPPED_DIFF: &str = "# WARNING! git diff too large to store";
 
+/// What the SDK prints when it records no diff at all.
+const LOST_DIFF: &str = "Can't get diff information";
+
 /// Submits a job that repeats a run which muster did not execute, with changes.
 ///
 /// # Errors
@@ -60,6 +63,17 @@ pub async fn clone_run(
     }
     if changes.from_checkpoint {
         return Err(unrunnable(&run, "muster has no checkpoint of it"));
+    }
+    if read_map(&run, SCRIPT)
+        .get("diff")
+        .is_none_or(|diff| diff == "")
+        && tracker.has_printed_early(run.id, LOST_DIFF).await?
+    {
+        let error = unrunnable(
+            &run,
+            "ClearML could not record its uncommitted changes, probably because a changed file is not UTF-8",
+        );
+        return Err(error.hint("commit and push them, and run it once more"));
     }
     let (request, code) = job_of(&run)?;
     let request = tracker
@@ -117,6 +131,12 @@ pub(crate) fn job_of(task: &Entity) -> Result<(SubmitRequest, TaskCode), Service
     let text = |name: &str| script[name].as_str().unwrap_or_default();
     let (entry_point, repository, diff) = (text("entry_point"), text("repository"), text("diff"));
     check_code(task, &script)?;
+    if diff.starts_with('\u{1b}') {
+        return Err(unrunnable(
+            task,
+            "its diff has colours: set git's color.ui to auto, and run it once more",
+        ));
+    }
 
     let (built, deferred) = requirements(&script);
     let launch = launch_settings(task, &script, deferred);
@@ -172,6 +192,8 @@ pub(crate) fn job_of(task: &Entity) -> Result<(SubmitRequest, TaskCode), Service
         .map(str::to_owned)
         .into();
     }
+    // The launcher ignores it. Resources are estimated from earlier jobs with the same command.
+    request.command.push(entry_point.to_owned());
     Ok((request, (files, environment(built, text("binary")))))
 }
 
