@@ -89,7 +89,15 @@ impl Study {
     /// # Errors
     /// The file is neither a valid CSV trace nor the output of `sacct`.
     pub fn of_trace(path: &Path) -> Result<Self, Error> {
-        let workload = Workload::read(path)?;
+        Self::of_trace_with(path, &[])
+    }
+
+    /// The same for a table of another system. `columns` has the names of fields, and of the columns that hold them.
+    ///
+    /// # Errors
+    /// As for [`Self::of_trace`], or a field or column does not exist.
+    pub fn of_trace_with(path: &Path, columns: &[(String, String)]) -> Result<Self, Error> {
+        let workload = Workload::read(path, columns)?;
         let mut fleet = Fleet::default();
         fleet.cloud.spot_lifetime = crate::fleet::catalog::SPOT_LIFETIME;
         Ok(Self::new(file_title(path), workload, fleet))

@@ -1,5 +1,6 @@
 //! Jobs to replay, from a trace, a cluster's history or a generator.
 
+mod foreign;
 pub(crate) mod generator;
 pub(crate) mod history;
 mod sacct;
@@ -95,14 +96,28 @@ pub(crate) struct Workload {
 }
 
 impl Workload {
-    /// Reads a CSV trace or the output of `sacct`.
-    pub(crate) fn read(path: &Path) -> Result<Self, Error> {
+    /// Reads a trace in any of the known formats.
+    pub(crate) fn read(path: &Path, columns: &foreign::Columns) -> Result<Self, Error> {
         let text = read_file(path)?;
-        let parsed = match sacct::is_sacct(&text) {
-            true => sacct::read(&text),
-            false => read_trace(&text).map(|jobs| (jobs, Vec::new())),
+        let start = text
+            .lines()
+            .take(20)
+            .collect::<String>()
+            .to_ascii_lowercase();
+        let is_sacct = sacct::is_sacct(&text)
+            && (!start.contains("submit_time") && !start.contains("submitted_time"));
+        let parsed = match () {
+            () if foreign::is_swf(&text) => foreign::read_swf(&text, columns),
+            () if !columns.is_empty() => foreign::read_table(&text, columns),
+            () if start.trim_start().starts_with('[') => foreign::read_philly(&text),
+            () if is_sacct => sacct::read(&text).map_err(Error::from),
+            () if start.contains("arrival_s") => read_trace(&text)
+                .map(|jobs| (jobs, Vec::new()))
+                .map_err(Error::from),
+            () => foreign::read_table(&text, columns),
         };
-        let (recorded, warnings) = parsed.map_err(|error| Error::from(error).in_file(path))?;
+        let (mut recorded, mut warnings) = parsed.map_err(|error| error.in_file(path))?;
+        warnings.extend(start_at_bulk(&mut recorded));
         let (Some(first), Some(last)) = (recorded.first(), recorded.last()) else {
             return Err(invalid("it has no job that started").in_file(path));
         };
@@ -182,6 +197,66 @@ impl Workload {
     }
 }
 
+/// A record of a period also has the few jobs that were submitted long before it, and that waited or ran until then. They would
+/// stretch the period, so they start with the other jobs, for what was left of their run time.
+fn start_at_bulk(jobs: &mut Vec<Job>) -> Option<String> {
+    let (first, last) = (jobs.first()?.arrival, jobs.last()?.arrival);
+    let starts_bulk = |at: &usize| {
+        let start = jobs[*at].arrival;
+        let (gap, span) = (start.since(jobs[at - 1].arrival).0, last.since(start).0);
+        let longest_later_gap = || {
+            jobs[*at..]
+                .windows(2)
+                .map(|pair| pair[1].arrival.since(pair[0].arrival).0)
+                .max()
+                .unwrap_or(0)
+        };
+        span >= DAY_MS
+            && gap >= DAY_MS
+            && start.since(first).0 > span / 4
+            && gap > 2 * longest_later_gap()
+    };
+    let old = (1..=jobs.len() / 5).rev().find(starts_bulk)?;
+    let start = jobs[old].arrival;
+    let mut early: Vec<Job> = jobs.drain(..old).collect();
+    early.retain_mut(|job| {
+        let started = job.arrival + job.recorded_wait.unwrap_or_default();
+        job.duration = DurationMs(job.duration.0.saturating_sub(start.since(started).0));
+        (job.arrival, job.recorded_wait) = (start, job.recorded_wait.map(|_| started.since(start)));
+        job.duration.0 > 0
+    });
+    jobs.splice(..0, early);
+    let (old, days) = (
+        crate::study::text::count(old as u64, "job"),
+        start.since(first).0 / DAY_MS,
+    );
+    Some(format!(
+        "The period starts after {old} submitted up to {days} days before all others. Only what ran within it counts."
+    ))
+}
+
 pub(crate) fn is_one(growth: f64) -> bool {
     (growth - 1.0).abs() < 1e-9
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_old_job_does_not_stretch_the_period() {
+        let days = (200..228).map(|day| format!("{},3600,1,0\n", day * 86_400));
+        let trace = format!(
+            "arrival_s,duration_s,num_gpu,wait_s\n{}",
+            String::from_iter(days)
+        );
+        let mut regular = read_trace(&trace).unwrap();
+        assert_eq!(start_at_bulk(&mut regular), None);
+        let mut jobs = read_trace(&format!("{trace}0,{},1,0\n", 201 * 86_400)).unwrap();
+        assert!(start_at_bulk(&mut jobs).is_some());
+        assert_eq!(
+            (jobs[0].arrival.0, jobs[0].duration.0),
+            (200 * DAY_MS, DAY_MS)
+        );
+    }
 }

@@ -118,7 +118,7 @@ fn workload(file: &File, directory: &Path, trace: Option<&Path>) -> Result<Workl
     let table = &file.workload;
     let own = table.trace.as_ref().map(|name| directory.join(name));
     let mut workload = match trace.or(own.as_deref()) {
-        Some(path) => Workload::read(path)?,
+        Some(path) => Workload::read(path, &Vec::from_iter(table.columns.clone()))?,
         None if file.jobs.is_empty() => {
             return Err(invalid(
                 "it has no workload: add [[jobs]], or a trace under [workload]",

@@ -38,6 +38,8 @@ pub(super) struct File {
 #[serde(deny_unknown_fields)]
 pub(super) struct WorkloadTable {
     pub(super) trace: Option<PathBuf>,
+    #[serde(default)]
+    pub(super) columns: BTreeMap<String, String>,
     pub(super) period: Option<Time>,
     pub(super) growth: Option<Amount>,
     pub(super) checkpoint: Option<Time>,

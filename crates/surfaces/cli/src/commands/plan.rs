@@ -27,9 +27,12 @@ pub struct Simulate {
     /// A scenario file (TOML)
     #[arg(required_unless_present = "trace")]
     scenario: Option<PathBuf>,
-    /// The jobs, as a CSV trace or the output of Slurm's sacct; replaces the scenario's workload
+    /// The jobs, as a CSV or SWF trace or the output of Slurm's sacct; replaces the scenario's workload
     #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
+    /// Which columns of the trace hold which fields, such as `arrival_s=created,num_gpu=cards`
+    #[arg(long, value_name = "FIELD=COLUMN", value_delimiter = ',', value_parser = super::options::pair, conflicts_with = "scenario")]
+    columns: Vec<(String, String)>,
     #[command(flatten)]
     changes: Changes,
 }
@@ -139,14 +142,17 @@ pub(super) fn simulate(arguments: &Simulate, terminal: &Terminal) -> Result<(), 
     let study = match &arguments.scenario {
         Some(path)
             if trace.is_none()
-                && path
-                    .extension()
-                    .is_some_and(|ending| ending.eq_ignore_ascii_case("csv")) =>
+                && path.extension().is_some_and(|ending| {
+                    ending.eq_ignore_ascii_case("csv") || ending == "swf"
+                }) =>
         {
             Study::of_trace(path)
         }
         Some(path) => Study::of_scenario(path, trace),
-        None => Study::of_trace(trace.expect("clap requires a scenario or a trace")),
+        None => Study::of_trace_with(
+            trace.expect("clap requires a scenario or a trace"),
+            &arguments.columns,
+        ),
     };
     answer(study, &arguments.changes, terminal)
 }
