@@ -143,6 +143,11 @@ async fn report_of(
         tree_kill_method: known.tree_kill_method,
         outputs: outputs.map(Box::new),
     };
+    if rank == 0
+        && let Err(error) = Box::pin(handle.record_hydra_trials(&token, &end)).await
+    {
+        tracing::warn!(%token, %error, "trials of the multirun not recorded");
+    }
     let start = match ran {
         true => Some(Box::new(
             handle.attempt_start(&token, known.started_at).await,

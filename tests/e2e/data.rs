@@ -50,7 +50,8 @@ fn a_data_set_is_read_on_another_machine_in_the_version_of_its_submission() {
     );
     let script = "cat $MUSTER_DATA_CELLS/deep/er/latest.csv; cat data/cells/deep/er/labels.csv; \
         wc -c < data/cells/large.bin; test -d data/cells/empty && echo empty; \
-        stat -L -c 'mode %a' data/cells data/cells/deep/er/labels.csv";
+        stat -L -c 'mode %a' data/cells/deep/er/labels.csv; \
+        test -e data/cells/deep/cache || { echo cached > data/cells/deep/cache; cat data/cells/deep/cache; }";
     let read = |options: &[&str]| {
         let whole = [options, &["--", "sh", "-c", script]].concat();
         nodes[1].submit(&whole)
@@ -67,7 +68,7 @@ fn a_data_set_is_read_on_another_machine_in_the_version_of_its_submission() {
     let logs = nodes[1].logs(&old);
     assert_eq!(logs.matches("1,1").count(), 2, "{logs}");
     assert!(
-        logs.contains("3000000\nempty\nmode 555\nmode 444\n"),
+        logs.contains("3000000\nempty\nmode 444\ncached\n"),
         "{logs}"
     );
 

@@ -83,6 +83,7 @@ mod packages;
 #[cfg(test)]
 mod planning;
 #[cfg(test)]
+mod projects;
 mod recovery;
 #[cfg(test)]
 mod released_data;

@@ -43,8 +43,8 @@ pub use experiment::{
 };
 pub use facts::{FactsView, GpuFactView, InstalledView};
 pub use group::{
-    GroupMemberView, GroupReply, GroupRequest, GroupSummary, GroupView, MetricView, OriginView,
-    RerunRequest, StateCount,
+    GroupMemberView, GroupOriginal, GroupReply, GroupRequest, GroupSummary, GroupView, MetricView,
+    OriginView, RerunRequest, StateCount,
 };
 pub use import::{
     ImportEvents, ImportFormat, ImportKind, ImportReply, ImportRequest, ImportState, ImportStep,

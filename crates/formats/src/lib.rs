@@ -1,6 +1,7 @@
 //! Readers for the files and patterns that users bring. Each format has one reader, shared by every crate that needs it.
 
 pub mod archive;
+pub mod curves;
 pub mod events;
 pub mod log_directory;
 pub mod metric_pattern;

@@ -30,6 +30,7 @@ pub(crate) struct State {
     surveys: Mutex<SurveyCache>,
     /// Where the interface of this node is, for its jobs.
     api_url: std::sync::OnceLock<String>,
+    api_pin: std::sync::OnceLock<String>,
     owners: Mutex<owners::Answers>,
     journals: journal::Journals,
     /// Held while the metrics of many ended experiments are indexed.

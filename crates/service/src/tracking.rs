@@ -6,6 +6,7 @@ mod credentials;
 mod editing;
 mod events;
 pub(crate) mod execution;
+mod hydra;
 pub(crate) mod import;
 pub(crate) mod json;
 mod leader;

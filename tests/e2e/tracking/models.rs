@@ -94,6 +94,57 @@ fn models_are_filtered_and_ranked_on_the_data_set_that_the_search_names() {
     );
 }
 
+fn download_uri(client: &Client<'_>, name: &str, version: u32) -> String {
+    let path =
+        format!("/api/2.0/mlflow/model-versions/get-download-uri?name={name}&version={version}");
+    let answer: Value = serde_json::from_str(&client.send("GET", &path, "").1).unwrap();
+    answer["artifact_uri"].as_str().unwrap().to_owned()
+}
+
+#[test]
+fn a_version_of_a_logged_model_by_its_name_keeps_that_model() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let run = client.mlflow("runs/create", &json!({"experiment_id": "0"}))["run"]["info"]["run_id"]
+        .take();
+    let run = run.as_str().unwrap();
+    let log = |weights: &str| {
+        let model = client.mlflow(
+            "logged-models",
+            &json!({"experiment_id": "0", "name": "net", "source_run_id": run}),
+        );
+        let root = model["model"]["info"]["artifact_uri"]
+            .as_str()
+            .unwrap()
+            .replace("mlflow-artifacts:/", "");
+        assert_eq!(
+            client
+                .send(
+                    "PUT",
+                    &format!("/api/2.0/mlflow-artifacts/artifacts/{root}/model.pt"),
+                    weights
+                )
+                .0,
+            200
+        );
+    };
+    log("first");
+    client.mlflow("registered-models/create", &json!({"name": "seg"}));
+    client.mlflow(
+        "model-versions/create",
+        &json!({"name": "seg", "source": format!("runs:/{run}/net")}),
+    );
+    log("second");
+    client.mlflow("runs/update", &json!({"run_id": run, "status": "FINISHED"}));
+    node.muster(&["purge", run, "--reason", "test"]).success();
+    assert_eq!(
+        node.muster(&["get", "seg@1", "model.pt", "--to", "-"])
+            .success(),
+        "first"
+    );
+}
+
 #[test]
 fn a_version_that_muster_registered_and_its_copy_download_through_mlflow() {
     let lab = Lab::new();
@@ -109,21 +160,32 @@ fn a_version_that_muster_registered_and_its_copy_download_through_mlflow() {
             .success();
         node.muster(&["model", "alias", name, "production", "1"])
             .success();
-        client.mlflow(
-            "model-versions/create",
-            &json!({"name": name, "source": format!("models:/{name}@production")}),
+        assert_eq!(
+            node.muster(&["get", &format!("{name}@production"), "--to", "-"])
+                .success(),
+            "weights\n"
         );
-        for version in 1..=2 {
+        for source in [
+            format!("models:/{name}@production"),
+            format!("muster:/{job}/{path}"),
+            download_uri(&client, name, 1),
+        ] {
+            client.mlflow(
+                "model-versions/create",
+                &json!({"name": name, "source": source}),
+            );
+        }
+        let first = json!({"name": name, "version": "1"}).to_string();
+        assert_eq!(
+            client
+                .send("DELETE", "/api/2.0/mlflow/model-versions/delete", &first)
+                .0,
+            200
+        );
+        for version in 2..=4 {
             let get = |path: &str| client.send("GET", path, "").1;
-            let uri: Value = serde_json::from_str(&get(&format!(
-                "/api/2.0/mlflow/model-versions/get-download-uri?name={name}&version={version}"
-            )))
-            .unwrap();
-            let root = uri["artifact_uri"]
-                .as_str()
-                .unwrap()
-                .strip_prefix("mlflow-artifacts:/")
-                .unwrap();
+            let uri = download_uri(&client, name, version);
+            let root = uri.strip_prefix("mlflow-artifacts:/").unwrap();
             let route = "/api/2.0/mlflow-artifacts/artifacts";
             assert!(get(&format!("{route}?path={root}")).contains(r#""path":"model.pt""#));
             assert_eq!(
@@ -328,4 +390,10 @@ fn later_metrics_of_a_clearml_model_are_audited_and_a_replaced_one_marks_its_tas
         );
         assert_eq!(node.show(task).summary.edited, is_edited);
     }
+    call(
+        "models.add_or_update_metadata",
+        json!({"model": model, "metadata": [{"key": "dice", "value": "0.93"}]}),
+    );
+    let audit = node.muster(&["audit", "-e", task]).success();
+    assert!(audit.contains("0.93"), "{audit}");
 }

@@ -7,6 +7,7 @@
 pub(crate) mod activation;
 mod build;
 pub(crate) mod conda;
+mod fallback;
 mod flight;
 pub(crate) mod image;
 mod index;
@@ -24,7 +25,7 @@ mod upstream;
 pub(crate) mod uv_lock;
 pub(crate) mod uv_wrapper;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -97,6 +98,13 @@ pub(crate) struct Provided {
     job: build::Job,
 }
 
+impl Provided {
+    /// What it was built from.
+    pub(crate) const fn spec(&self) -> &EnvironmentSpecV1 {
+        &self.job.spec
+    }
+}
+
 /// All environments of this node.
 #[derive(Debug)]
 pub(crate) struct Environments {
@@ -113,6 +121,8 @@ pub(crate) struct Environments {
     builds: AtomicU64,
     /// Keys that attempts on this node name, with how many do.
     pins: Mutex<BTreeMap<String, usize>>,
+    /// Descriptions with a fallback whose builds have failed: when, and why.
+    failures: Mutex<BTreeMap<[u8; 32], (std::time::Instant, String)>>,
 }
 
 /// Keeps an environment from being collected.
@@ -179,6 +189,7 @@ impl Environments {
             flights: Mutex::default(),
             builds: AtomicU64::new(0),
             pins: Mutex::default(),
+            failures: Mutex::default(),
         }
     }
 
@@ -223,14 +234,13 @@ impl Environments {
 
     /// The environment of a description, built if there is none; `say` is sent what the build says. Dropped, it waits no
     /// longer, and the last who waited ends the build.
-    pub(crate) async fn provide(
+    async fn provide_exactly(
         self: &Arc<Self>,
-        (spec, source): (&EnvironmentSpec, impl FnOnce() -> Option<Source>),
+        (wanted, source): (&EnvironmentSpecV1, impl FnOnce() -> Option<Source>),
         confinement: &Confinement,
         variables: &[(String, String)],
         (secrets, say): (&Arc<[GivenSecret]>, &mpsc::Sender<Vec<Line>>),
     ) -> Result<(Provided, Pin), Failure> {
-        let EnvironmentSpec::V1(wanted) = spec;
         let source = plan::has_file(wanted, EnvironmentSpec::LOCAL)
             .then(source)
             .flatten();
@@ -248,12 +258,7 @@ impl Environments {
             Some(_) => self.python_of_image(&job, say).await?,
             None => self.python(&wanted.python, variables, say).await?,
         };
-        let key = &self.shelf.unchanged_key(cache_key(
-            wanted,
-            job.source.as_deref(),
-            &job.python,
-            confinement,
-        ));
+        let key = &self.key_for(&job);
         job.key.clone_from(key);
         let pin = self.pin(key);
         loop {
@@ -298,6 +303,39 @@ impl Environments {
                 }
             }
         }
+    }
+
+    /// A repeat pins the versions of the original, so the original's own build has what it asks for.
+    fn key_for(&self, job: &build::Job) -> String {
+        let key_of = |spec: &EnvironmentSpecV1| {
+            self.shelf.unchanged_key(cache_key(
+                spec,
+                job.source.as_deref(),
+                &job.python,
+                &job.confinement,
+            ))
+        };
+        let mut unpinned = job.spec.clone();
+        let pins = unpinned
+            .files
+            .extract_if(.., |file| file.path == EnvironmentSpec::PINS)
+            .next();
+        let original = pins.and_then(|pins| {
+            let key = key_of(&unpinned);
+            let built = self.shelf.get(&key).ok()??; // It is then built again.
+            let installed: BTreeSet<_> = built
+                .packages
+                .iter()
+                .map(|(name, version)| format!("{name}=={version}"))
+                .collect();
+            (installed
+                == String::from_utf8_lossy(&pins.content)
+                    .lines()
+                    .map(str::to_owned)
+                    .collect())
+            .then_some(key)
+        });
+        original.unwrap_or_else(|| key_of(&job.spec))
     }
 
     /// Provides uv to a job without an environment. Returns its directory, unless the job finds it already or it cannot be installed.
@@ -410,8 +448,10 @@ fn cache_key(
     confinement: &Confinement,
 ) -> String {
     let user = confinement.account.as_ref().map(|account| account.uid);
+    let mut files = Vec::from_iter(&spec.files);
+    files.sort_by_key(|file| &file.path);
     let mut built_from = codec::encode(&(
-        (spec.kind, &spec.files, &spec.requirements),
+        (spec.kind, &files, &spec.requirements),
         (&spec.extras, &spec.groups),
         (&spec.packages, &python.executable, &python.version),
         (&python.platform, user),

@@ -152,7 +152,7 @@ fn hold_attempt(directory: &AttemptDirectory) -> Result<(), HoldError> {
     }
     drop(secrets);
     let artifacts = keeper::Keeper::new(directory.clone(), order.0.working_directory.clone());
-    let lines = metric::RecordLines::new(&plan.metric_patterns);
+    let lines = metric::RecordLines::new(&plan.metric_patterns, plan.has_earlier_outputs);
     let is_path_unstable = !plan.is_mounted && !plan.checkpoint.is_empty();
     let files = metric::files::MetricFiles::follow(
         directory.work(),

@@ -13,6 +13,7 @@ mod points;
 mod prepare;
 mod runner;
 mod sessions;
+mod slurm;
 mod surroundings;
 mod workspace;
 

@@ -10,8 +10,11 @@ use super::{NodeRefView, SubmitRequest};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct GroupRequest {
-    /// What all of them have in common.
+    /// What all of them have in common; ignored if `original` is given.
     pub experiment: SubmitRequest,
+    /// An experiment whose clones they are.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub original: Option<GroupOriginal>,
     /// Such as `lr=log:1e-4..1e-1:8 bs=32,64`.
     pub sweep: String,
     /// So many combinations at random instead of all.
@@ -20,6 +23,17 @@ pub struct GroupRequest {
     /// Of what the samples are drawn; default: chosen and told.
     #[serde(default)]
     pub seed: Option<u64>,
+}
+
+/// The experiment that a sweep clones.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct GroupOriginal {
+    /// An id, a unique prefix or a name.
+    pub experiment: String,
+    /// The changes that all clones have.
+    #[serde(default)]
+    pub changes: super::CloneRequest,
 }
 
 /// What became of a sweep.

@@ -27,7 +27,10 @@ fn of_program(kind: &CauseKind) -> &'static [&'static str] {
             "check the spelling, and that the program is installed on that node; your own programs need `./` before their name",
         ],
         CauseKind::PermissionDenied { .. } => &[
-            "run `chmod +x` on your program, or start it with its interpreter; for other files, check their permissions on that node",
+            "the job's account may not use that path: write below the working directory, or request a directory of the node with `--mount`",
+        ],
+        CauseKind::ImportFailed { what } if what.contains(".so") => &[
+            "a system library is missing or does not fit: install it on that node, or use `--container` with an image that has it",
         ],
         CauseKind::ImportFailed { .. } => &[
             "add it to the experiment's packages, or use the interpreter of an environment that has it",

@@ -46,6 +46,15 @@ pub fn diagnose(facts: &Facts<'_>) -> Cause {
     found.extend(findings(facts.course, &facts.request));
     let (mut evidence, stood) = (evidence, stacks::words(&console));
     let mut advice = advice(&kind);
+    if matches!(kind, CauseKind::PermissionDenied { .. })
+        && (facts.launch.is_some() || raised.is_none())
+    {
+        advice.insert(
+            0,
+            "if that is your program, run `chmod +x` on it, or start it with its interpreter"
+                .to_owned(),
+        );
+    }
     if !is_success && facts.stop.is_none() {
         advice.extend(hints(&evidence, &facts.request));
     }

@@ -13,7 +13,22 @@ const NO_GPU: [&str; 4] = [
 ];
 
 /// Words of a message, and what helps.
-const KNOWN: [(&[&str], &str); 9] = [
+const KNOWN: [(&[&str], &str); 12] = [
+    (
+        &["bdb.BdbQuit"],
+        "it reached a breakpoint without a terminal: submit it with `muster run -t`",
+    ),
+    (
+        &[
+            "No such file or directory: '../",
+            "No such file or directory: \"../",
+        ],
+        "directories beside the checkout are not submitted: add one with `--include ../NAME`",
+    ),
+    (
+        &["libGL.so", "libgthread-2.0.so"],
+        "for OpenCV, use the package opencv-python-headless, which needs no such library",
+    ),
     (
         &[
             "Torch not compiled with CUDA enabled",
@@ -45,11 +60,11 @@ const KNOWN: [(&[&str], &str); 9] = [
     ),
     (
         &["Address already in use", "EADDRINUSE"],
-        "another program on that node uses the port: let the system choose one (port 0), or use $MASTER_PORT",
+        "another program on that node uses the port: let the system choose one (port 0, or torchrun's --standalone)",
     ),
     (
         &["Read-only file system"],
-        "data sets and most of the machine are read-only for experiments: write below the working directory, and keep it with `--output`",
+        "the files of data sets and most of the machine are read-only for experiments: write below the working directory",
     ),
     (
         &[

@@ -44,15 +44,6 @@ fn start_of(earlier: &Extent, later: &Extent) -> Option<i64> {
     }
 }
 
-/// Of the sources that have points of a metric, only those with the highest precedence count.
-const fn precedence(source: Source) -> u8 {
-    match source {
-        Source::File => 0,
-        Source::Printed | Source::Api => 1,
-        Source::Client => 2,
-    }
-}
-
 impl Plan {
     /// The result of the run: its last attempt, what that continues, and what was logged from outside.
     #[must_use]
@@ -67,7 +58,7 @@ impl Plan {
             Source::Client => {
                 with_outside && stream.attempt == 0 || of_clients.contains(&stream.attempt)
             }
-            Source::Printed | Source::Api | Source::File => of_job.contains(&stream.attempt),
+            _ => of_job.contains(&stream.attempt),
         })
     }
 
@@ -107,9 +98,9 @@ impl Plan {
                 .collect();
             let highest = streams
                 .iter()
-                .map(|(stream, _)| precedence(stream.source))
+                .map(|(stream, _)| stream.source.precedence())
                 .max()?;
-            streams.retain(|(stream, _)| precedence(stream.source) == highest);
+            streams.retain(|(stream, _)| stream.source.precedence() == highest);
 
             let cut = |(own, points): &(Stream, Extent)| {
                 // Without steps, nothing shows which points were repeated.
@@ -167,7 +158,7 @@ impl Plan {
     pub(crate) fn replaces(&self, name: &str, stream: Stream) -> bool {
         let mut kept = self.0.get(name).into_iter().flatten();
         !kept.any(|(other, cut)| {
-            precedence(other.source) > precedence(stream.source)
+            other.source.precedence() > stream.source.precedence()
                 || *other == stream && *cut == Replaced::default()
         })
     }

@@ -15,11 +15,17 @@ impl ClusterState {
         Some(messages::prerequisite_pending(&pending))
     }
 
+    /// Whether what waits for an experiment may start after this end of it.
+    #[must_use]
+    pub fn lets_dependents_start(&self, cause: &Cause) -> bool {
+        cause.is_success() || self.data_level() >= 9 && cause.is_intended()
+    }
+
     /// Why an experiment could never start.
     pub(crate) fn failed_prerequisite(&self, spec: &ExperimentSpec) -> Option<Message> {
         let has_failed = |id: &ExperimentId| {
             let phase = self.experiments.get(id).map(|one| &one.phase);
-            matches!(phase, Some(ExperimentPhase::Ended { cause, .. }) if !cause.is_success())
+            matches!(phase, Some(ExperimentPhase::Ended { cause, .. }) if !self.lets_dependents_start(cause))
         };
         let failed = spec.prerequisites().find(has_failed)?;
         Some(messages::prerequisite_failed(&failed))

@@ -190,6 +190,12 @@ impl Cause {
         self.kind == CauseKind::Finished
     }
 
+    /// It succeeded, or its own stop rule ended it.
+    #[must_use]
+    pub fn is_intended(&self) -> bool {
+        self.is_success() || matches!(self.kind, CauseKind::RuleMet { .. })
+    }
+
     /// The machine failed, not the experiment: retried up to the limit for lost nodes.
     #[must_use]
     pub fn is_node_failure(&self) -> bool {

@@ -21,6 +21,16 @@ pub struct DataUse {
 }
 
 impl DataUse {
+    /// Stands for `../` at the start of a path, which must be a valid path in a tree.
+    pub const PARENT: &str = "@parent/";
+
+    /// Its path as the user wrote it.
+    #[must_use]
+    pub fn written_path(&self) -> String {
+        let rest = self.path.trim_start_matches(Self::PARENT);
+        "../".repeat((self.path.len() - rest.len()) / Self::PARENT.len()) + rest
+    }
+
     /// Most data sets of one experiment.
     pub const MAX: usize = 32;
 

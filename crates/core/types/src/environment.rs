@@ -118,6 +118,12 @@ impl EnvironmentSpec {
     /// The inline metadata (PEP 723) of the script whose dependencies the environment has.
     pub const UV_SCRIPT: &str = "muster-uv-script";
 
+    /// An encoded [`EnvironmentSpec`] to build instead, if this one cannot be built.
+    pub const FALLBACK: &str = "muster-fallback";
+
+    /// A path from the root of the source tree, which the job gets as a link to the environment.
+    pub const LINK: &str = "muster-link";
+
     /// File with versions that packages must have, as pip reads constraints.
     pub const PINS: &str = "muster-pins.txt";
 

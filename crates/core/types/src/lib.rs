@@ -4,6 +4,7 @@
 //! Nothing here does I/O or reads a clock. Types that are stored or sent change only through
 //! [`codec::Since`] and [`codec::Requires`]; golden-byte tests in `tests/golden.rs` hold them still.
 
+mod arguments;
 mod author;
 mod backup;
 mod cause;

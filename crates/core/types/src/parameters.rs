@@ -80,7 +80,7 @@ pub fn check_parameters(parameters: &[(String, String)]) -> Result<(), Parameter
     Ok(())
 }
 
-fn is_name(text: &str) -> bool {
+pub(crate) fn is_name(text: &str) -> bool {
     text.len() <= MAX_NAME_BYTES && !text.is_empty() && name_at(text) == Some(text)
 }
 

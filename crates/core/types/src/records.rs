@@ -64,6 +64,27 @@ pub enum Source {
     Api,
     /// A tracking client.
     Client,
+    /// A line for people in the job's console.
+    Text,
+    /// A printed dict without a step.
+    Counted,
+    /// A table by epoch or step in the working tree.
+    Table,
+}
+
+impl Source {
+    /// Of the sources that have points of a metric, only those with the highest precedence count.
+    #[must_use]
+    pub const fn precedence(self) -> u8 {
+        match self {
+            Self::Text => 0,
+            Self::Counted => 1,
+            Self::Table => 2,
+            Self::File => 3,
+            Self::Printed | Self::Api => 4,
+            Self::Client => 5,
+        }
+    }
 }
 
 /// Where a record came from.

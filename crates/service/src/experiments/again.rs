@@ -84,7 +84,7 @@ impl Handle {
     }
 
     /// Makes sure that what it ran is still there and stored as that of a new one would be, or says what is gone.
-    async fn secure_code_of(
+    pub(super) async fn secure_code_of(
         &self,
         original: &Experiment,
         replaced: &[DataRequest],
@@ -183,7 +183,7 @@ impl Handle {
         })
     }
 
-    async fn clone_spec(
+    pub(super) async fn clone_spec(
         &self,
         original: &Experiment,
         changes: CloneRequest,
@@ -192,7 +192,11 @@ impl Handle {
         let goes_on = changes.from_checkpoint;
         let data = self.resolve_data(&changes.data)?;
         let after = self.resolve_prerequisites(&changes.after).await?;
+        let changed = changes.parameters.clone();
         let mut spec = cloned(&original.spec, original.id, changes)?;
+        for (name, value) in &changed {
+            spec.bind_argument(name, Some(value));
+        }
         check_filled_paths(&spec, std::iter::empty())?;
         if !after.is_empty() {
             *spec.after = after;
@@ -229,7 +233,7 @@ impl Handle {
     }
 
     /// Fetches the list of versions that it is to have; does without, and says so, if no machine that answers has it.
-    async fn without_lost_pins(&self, spec: &mut ExperimentSpec) -> Option<String> {
+    pub(super) async fn without_lost_pins(&self, spec: &mut ExperimentSpec) -> Option<String> {
         let Environment::Locked(lock) = &mut spec.environment else {
             return None;
         };

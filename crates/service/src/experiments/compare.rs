@@ -174,7 +174,7 @@ impl Handle {
             origin: spec.origin.map(origin_view),
             command: spec.command.clone(),
             working_directory: spec.working_directory.clone(),
-            parameters: spec.parameters.clone(),
+            parameters: spec.parameters_and_arguments(),
             variables: spec.variables.clone(),
             environment: match &spec.environment {
                 Environment::Host => "host".to_owned(),

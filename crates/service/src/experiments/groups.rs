@@ -1,11 +1,11 @@
 //! Groups of experiments: made by a sweep, shown as a table, ended as one.
 
-use api::{Answer, GroupReply, GroupRequest, GroupSummary, GroupView};
+use api::{Answer, GroupOriginal, GroupReply, GroupRequest, GroupSummary, GroupView};
 use state_machine::{Command, MAX_GROUP_MEMBERS, Outcome, StopGroup, SubmitGroup};
-use types::{Author, RequestId, Role};
+use types::{Author, ExperimentSpec, RequestId, Role};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
-use crate::experiments::places::surprises;
+use crate::experiments::places::{surprises, useless_parameters};
 use crate::experiments::spec_request::check_filled_paths;
 use crate::experiments::sweep::{Choice, choose, parse};
 use crate::experiments::sweeps::unknown_group;
@@ -34,6 +34,13 @@ impl Handle {
             self.secure_tree(tree, REPLICATION_PATIENCE).await?;
         }
         self.secure_packages(&mut request.experiment).await?;
+        if let Some(original) = &mut request.original {
+            let record = self
+                .record(caller, &original.experiment, ReadOptions::default())
+                .await?;
+            self.secure_code_of(&record, &original.changes.data).await?;
+            original.experiment = record.id.to_string();
+        }
         let ask = GroupAsk::Submit(Box::new(request));
         match self.ask_group(caller, ask, idempotency_key).await? {
             GroupAnswer::Submitted(reply) => Ok(reply),
@@ -114,10 +121,11 @@ impl Handle {
         ask: GroupAsk,
     ) -> Result<GroupAnswer, ServiceError> {
         match ask {
-            GroupAsk::Submit(request) => self
-                .execute_submit_group(author, request_id, *request)
-                .await
-                .map(GroupAnswer::Submitted),
+            GroupAsk::Submit(request) => {
+                Box::pin(self.execute_submit_group(author, request_id, *request))
+                    .await
+                    .map(GroupAnswer::Submitted)
+            }
             GroupAsk::Stop(id) => self
                 .execute_stop_group(author, request_id, &id)
                 .await
@@ -152,7 +160,8 @@ impl Handle {
         };
         let chosen = choose(&parsed, choice, MAX_GROUP_MEMBERS).map_err(wrong)?;
         let fail_if_impossible = request.experiment.fail_if_impossible;
-        let (mut spec, learned) = self.spec_for(request.experiment).await?;
+        let (mut spec, learned, lost_pins) =
+            Box::pin(self.common_spec(request, &chosen.names)).await?;
         for row in &chosen.rows {
             check_filled_paths(&spec, chosen.names.iter().cloned().zip(row.iter().cloned()))?;
         }
@@ -164,7 +173,11 @@ impl Handle {
         let varied = chosen.names.iter().cloned();
         spec.parameters
             .extend(varied.map(|name| (name, String::new())));
-        warnings.extend(surprises(&spec));
+        warnings.extend(surprises(&spec).into_iter().chain(lost_pins));
+        warnings.extend(useless_parameters(
+            |name| chosen.names.iter().all(|varied| varied != name),
+            &spec,
+        ));
         spec.parameters.truncate(common);
         let command = SubmitGroup {
             spec,
@@ -190,6 +203,39 @@ impl Handle {
             learned,
             warnings,
         })
+    }
+
+    /// What the members have in common, what was learned about its resources, and a warning.
+    async fn common_spec(
+        &self,
+        request: GroupRequest,
+        varied: &[String],
+    ) -> Result<(ExperimentSpec, Vec<String>, Option<String>), ServiceError> {
+        let (mut spec, learned, warning) = match request.original {
+            Some(GroupOriginal {
+                experiment,
+                changes,
+            }) => {
+                self.freshen(ReadOptions::default()).await?;
+                let given = changes.parameters.clone();
+                let mut spec = self
+                    .clone_spec(&self.find(&experiment).await?, changes)
+                    .await?;
+                // One that is both given and varied is rejected later.
+                spec.parameters
+                    .retain(|pair| !varied.contains(&pair.0) || given.contains(pair));
+                let warning = self.without_lost_pins(&mut spec).await;
+                (spec, Vec::new(), warning)
+            }
+            None => {
+                let (spec, learned) = self.spec_for(request.experiment).await?;
+                (spec, learned, None)
+            }
+        };
+        for name in varied {
+            spec.bind_argument(name, None);
+        }
+        Ok((spec, learned, warning))
     }
 
     async fn execute_stop_group(

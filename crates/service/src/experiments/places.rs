@@ -9,6 +9,14 @@ const MAX_WARNINGS: usize = 3;
 pub(crate) fn surprises(spec: &ExperimentSpec) -> Vec<String> {
     let gpus = usize::try_from(spec.resources.gpu_milli.div_ceil(1_000)).unwrap_or(usize::MAX);
     let mut warnings = unknown_places(spec);
+    for (name, value) in spec
+        .parameters
+        .iter()
+        .filter(|(name, _)| !spec.has_placeholder(name))
+    {
+        let other = spec.argument(name).filter(|other| other != value);
+        warnings.extend(other.map(|other| format!("the parameter {name} is {value}, but the command passes {other}: write {{{name}}} there")));
+    }
     warnings.extend(spec.names_other_gpus(gpus).then(|| {
         "CUDA_VISIBLE_DEVICES names a GPU that is not reserved for this job: it may belong to another job, and `show` does not \
         record it. Leave the variable out, and choose with --gpus and --gpu-model".to_owned()
@@ -45,16 +53,15 @@ fn unknown_places(spec: &ExperimentSpec) -> Vec<String> {
     unknown.iter().take(MAX_WARNINGS).map(warning).collect()
 }
 
-/// Parameters that a clone gives, of which neither the original nor the command knows.
+/// Parameters that a clone or sweep gives, of which neither the original nor the command knows.
 pub(crate) fn useless_parameters(
     known: impl Fn(&str) -> bool,
     clone: &ExperimentSpec,
 ) -> Vec<String> {
-    let texts = clone.command.iter();
-    let texts = texts.chain(clone.variables.iter().map(|(_, value)| value));
-    let used: Vec<&str> = texts.flat_map(|text| parameter_places(text)).collect();
     let names = clone.parameters.iter().map(|(name, _)| name);
-    let useless = names.filter(|name| !known(name) && !used.contains(&name.as_str()));
+    let useless = names.filter(|name| {
+        !known(name) && !clone.has_placeholder(name) && clone.argument(name).is_none()
+    });
     let warning = |name: &String| {
         let variable = parameter_variable(name);
         format!(

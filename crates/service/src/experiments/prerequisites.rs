@@ -3,7 +3,7 @@
 use state_machine::ExperimentPhase;
 use types::{ExperimentId, Prerequisite, validate_tree_path};
 
-use crate::error::{ServiceError, invalid};
+use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::handle::Handle;
 use crate::rpc::call::ReadOptions;
 
@@ -36,9 +36,10 @@ impl Handle {
 
     async fn experiments_named(&self, name: &str) -> Result<Vec<ExperimentId>, ServiceError> {
         let state = self.inner.consensus.state();
-        let sweep = match name.starts_with("g-") && self.resolve(name).is_err() {
-            true => Some(self.find_sweep(name).await?),
-            false => None,
+        let sweep = match Box::pin(self.find_sweep(name)).await {
+            _ if self.resolve(name).is_ok() => None,
+            Err(error) if error.kind == ErrorKind::NotFound && !name.starts_with("g-") => None,
+            found => Some(found?),
         };
         let names: Vec<String> = match sweep {
             Some(sweep) => self
@@ -53,8 +54,7 @@ impl Handle {
         for name in names {
             let found = self.find(&name).await?;
             // The state machine checks the rest, but cannot see archived experiments.
-            let has_failed =
-                matches!(&found.phase, ExperimentPhase::Ended { cause, .. } if !cause.is_success());
+            let has_failed = matches!(&found.phase, ExperimentPhase::Ended { cause, .. } if !state.lets_dependents_start(cause));
             if has_failed && state.experiment(found.id).is_none() {
                 return Err(invalid(&format!(
                     "--after {name}: that experiment did not succeed"

@@ -244,7 +244,7 @@ impl Handle {
             working_directory: spec.working_directory.clone(),
             variables: spec.variables.clone(),
             secrets: spec.sandbox.secrets.iter().map(secret_request).collect(),
-            parameters: spec.parameters.clone(),
+            parameters: spec.parameters_and_arguments(),
             source: spec.source.as_ref().map(source_view),
             environment: environment_view(&spec.environment),
             mounts: mount_texts(&spec.sandbox),

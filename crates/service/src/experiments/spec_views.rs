@@ -57,7 +57,7 @@ pub(crate) fn data_request(used: &DataUse) -> DataRequest {
     DataRequest {
         name: used.name.clone(),
         version: Some(used.version),
-        path: used.path.clone(),
+        path: used.written_path(),
     }
 }
 

@@ -28,15 +28,32 @@ const MAX_METRICS: usize = 64;
 type Metrics = (Vec<api::MetricView>, String);
 
 impl Handle {
-    /// A sweep by its id or a unique prefix.
+    /// A sweep by its id or a unique prefix, or the newest of a name that no experiment has.
     pub(super) async fn find_sweep(&self, text: &str) -> Result<Sweep, ServiceError> {
-        let prefix = text.to_owned();
+        let mut prefix = text.to_owned();
+        if !text.starts_with("g-") {
+            let is_free = Box::pin(self.find_subject(text, Vec::new()))
+                .await
+                .is_err_and(|error| error.kind == ErrorKind::NotFound);
+            let first = match is_free {
+                true => Box::pin(self.find(&format!("{text}.1")))
+                    .await
+                    .into_iter()
+                    .next(),
+                false => None,
+            };
+            prefix = first
+                .and_then(|first| first.group)
+                .ok_or_else(|| unknown_group(text))?
+                .group
+                .to_string();
+        }
         let mut found = self
             .with_index(move |index, _| index.sweeps(&prefix, 8))
             .await?;
         match found.len() {
             0 => Err(unknown_group(text)),
-            1 if text.len() > 2 => Ok(found.remove(0)),
+            1 if text != "g-" => Ok(found.remove(0)),
             _ => Err(ambiguous_group(
                 text,
                 found.into_iter().map(|sweep| sweep.id),

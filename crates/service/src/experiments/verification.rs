@@ -115,6 +115,7 @@ impl Handle {
     ) -> Result<(Vec<VerifiedMetric>, Vec<VerifiedOutput>), ServiceError> {
         let mut one = self.results(caller, original, &Results::default()).await?;
         let mut other = self.results(caller, repeat, &one).await?;
+        other.leave_out_recognized(&one);
         one.drop_uploads_if_edited(&other);
         other.drop_uploads_if_edited(&one);
         for (results, job) in [(&mut one, original), (&mut other, repeat)] {

@@ -156,8 +156,8 @@ impl Listing<'_> {
 
 const fn source_word(source: Source) -> &'static str {
     match source {
-        Source::Printed => "printed",
-        Source::File => "file",
+        Source::Printed | Source::Text | Source::Counted => "printed",
+        Source::File | Source::Table => "file",
         Source::Api => "api",
         Source::Client => "client",
     }

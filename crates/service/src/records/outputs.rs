@@ -344,7 +344,7 @@ impl Handle {
     }
 }
 
-pub(super) fn file_view((path, file): (String, File)) -> OutputView {
+pub(crate) fn file_view((path, file): (String, File)) -> OutputView {
     let kind = TreeEntryKind::File {
         hash: file.hash,
         bytes: file.bytes,

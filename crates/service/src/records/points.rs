@@ -57,6 +57,11 @@ impl Handle {
         }
     }
 
+    /// Tells the fingerprint of the certificate of that interface, so that the command line works inside jobs. Once, at the start.
+    pub fn set_api_pin(&self, pin: String) {
+        self.inner.records.api_pin.get_or_init(|| pin);
+    }
+
     /// Where this node's HTTP port is, for clients on this machine.
     pub(crate) fn api_url(&self) -> Option<String> {
         let url = self.inner.records.api_url.get()?;
@@ -131,6 +136,8 @@ impl Handle {
             ("MUSTER_API".to_owned(), format!("{url}/api/v1")),
             (JOB_TOKEN.to_owned(), token.clone()),
         ];
+        let pin = self.inner.records.api_pin.get();
+        variables.extend(pin.map(|pin| ("MUSTER_API_PIN".to_owned(), pin.clone())));
         // A job's token is checked against this variable.
         if wanted
             .spec

@@ -237,7 +237,7 @@ fn job_of(experiment: &Experiment, is_archived: bool) -> Job {
             ExperimentPhase::Queued { .. } | ExperimentPhase::Active => None,
         },
         attempts: experiment.attempts.len(),
-        parameters: experiment.spec.parameters.clone(),
+        parameters: experiment.spec.parameters_and_arguments(),
         archived_record: is_archived.then(|| codec::encode(experiment)),
     }
 }

@@ -220,6 +220,13 @@ impl Handle {
             let version = found.ok_or_else(|| unknown(&one.name, one.version))?;
             let path = one.path.trim_end_matches('/');
             let path = path.strip_prefix("./").unwrap_or(path);
+            let inside = if state.data_level() >= 9 {
+                path.trim_start_matches("../")
+            } else {
+                path
+            };
+            let path =
+                &(DataUse::PARENT.repeat((path.len() - inside.len()) / "../".len()) + inside);
             if !path.is_empty() {
                 validate_tree_path(path).map_err(|error| invalid(&error.to_string()))?;
             }
@@ -227,7 +234,7 @@ impl Handle {
                 name: one.name.clone(),
                 version: version.number,
                 tree: version.tree,
-                path: path.to_owned(),
+                path: path.clone(),
             };
             if used.iter().any(|known| known.variable() == new.variable()) {
                 return Err(invalid(&format!(

@@ -61,6 +61,10 @@ impl Tracker {
             .iter()
             .any(|edit| matches!(edit, Edit::Parent(Some(_))));
         let attempt = attempt.to_string();
+        let record = self
+            .handle
+            .record(&self.caller, &id.to_string(), ReadOptions::default())
+            .await?;
 
         let mut is_bound = false;
         let decide = |own: &Entity| {
@@ -73,8 +77,13 @@ impl Tracker {
                 Vec::from_iter(is_first.then(|| Edit::attribute(BOUND_ATTEMPT, &attempt)));
             if is_bound {
                 let name = Edit::attribute(BOUND_NAME, requested_name(edits).unwrap_or_default());
+                // The client logs its own parameters, in its own spelling, and may not change one.
+                let arguments = record.spec.arguments().into_iter().filter(|_| is_free);
+                all.extend(arguments.map(|(name, _)| Edit::unset(Section::Parameter, name)));
+                // A client that names no project leaves the job in that of its submission.
+                let edits = edits.iter().filter(|edit| **edit != Edit::Project(None));
                 all.extend(
-                    edits.iter().cloned().chain([name]).chain(
+                    edits.cloned().chain([name]).chain(
                         [BOUND_FINISHED, BOUND_FAILED]
                             .map(|name| Edit::unset(Section::Attribute, name)),
                     ),

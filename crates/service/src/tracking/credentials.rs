@@ -7,6 +7,7 @@ use types::{Author, DurationMs, Role, TokenId};
 use crate::auth::tokens::random_token_id;
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::handle::{Handle, lock, now};
+use crate::records::points::Job;
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::{Caller, CallerProof};
 use crate::rpc::tracking::TrackingRequest;
@@ -38,6 +39,18 @@ impl Handle {
         if !Self::is_of_job(token) {
             return Ok(self.tracker(&self.authenticate(token, source).await?));
         }
+        let (caller, job) = self.owner_of_job(token).await?;
+        Ok(Tracker {
+            job: Some(job),
+            ..self.tracker(&caller)
+        })
+    }
+
+    /// The job that has this token, and its owner with the role of a member.
+    ///
+    /// # Errors
+    /// As for [`Self::job_of`].
+    pub async fn owner_of_job(&self, token: &str) -> Result<(Caller, Job), ServiceError> {
         let job = self.job_of(token).await?;
         let id = job.token().experiment;
         let cached = lock(&self.inner.tracking.owners).get(&id).cloned();
@@ -62,10 +75,7 @@ impl Handle {
             user,
             ..Caller::node(Role::Member)
         };
-        Ok(Tracker {
-            job: Some(job),
-            ..self.tracker(&caller)
-        })
+        Ok((caller, job))
     }
 
     /// The variables with which a user of this node's socket reaches its HTTP port. Repeated calls return the same token.

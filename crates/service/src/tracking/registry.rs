@@ -10,7 +10,7 @@ use types::Author;
 
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::handle::Handle;
-use crate::records::outputs::OutputOptions;
+use crate::records::outputs::{OutputOptions, file_view};
 use crate::tracking::client::Tracker;
 use crate::tracking::leader::unknown_entity;
 
@@ -237,6 +237,60 @@ impl Tracker {
         }
     }
 
+    /// The files of `NAME@ALIAS`, `NAME@NUMBER` or `NAME@latest`, relative to what was registered.
+    pub async fn version_files(
+        &self,
+        name: &str,
+        which: &str,
+    ) -> Result<OutputsView, ServiceError> {
+        let model = self.model(name).await?;
+        let is_meant = |version: &Entity| {
+            [version.attribute(VERSION), "latest"].contains(&which)
+                || aliases_of(&model, version)
+                    .iter()
+                    .any(|alias| alias == which)
+        };
+        let version = self.versions(&model).await?.into_iter().find(is_meant);
+        let version = version
+            .ok_or_else(|| unknown_entity(Kind::ModelVersion, &format!("{name}@{which}")))?;
+        let uri = version
+            .attributes
+            .get(STORAGE)
+            .map_or(version.attribute(SOURCE), String::as_str);
+        let mut files = self.files(version.id, "").await?;
+        let mut root = uri.splitn(3, '/').nth(2).unwrap_or_default().to_owned();
+        if let Some((id, path)) = uploaded_place(uri).filter(|_| files.is_empty()) {
+            (files, root) = (self.files(id, &path).await?, path);
+        }
+        let experiment = format!("{name}@{}", version.attribute(VERSION));
+        if files.is_empty() {
+            let error = ServiceError::new(
+                ErrorKind::NotFound,
+                "no-outputs",
+                format!("muster does not store the files of {experiment}"),
+            );
+            return Err(error.hint(format!("its source is {uri}")));
+        }
+        let relative = |(path, file): (String, File)| {
+            let inside = path
+                .strip_prefix(root.trim_end_matches('/'))
+                .and_then(|rest| rest.strip_prefix('/'));
+            file_view((
+                inside
+                    .or(path.rsplit('/').next().filter(|_| path == root))
+                    .unwrap_or(&path)
+                    .to_owned(),
+                file,
+            ))
+        };
+        Ok(OutputsView {
+            experiment,
+            attempt: 0,
+            entries: files.into_iter().map(relative).collect(),
+            left_out: Vec::new(),
+        })
+    }
+
     /// All registered models, by name.
     pub async fn models(&self) -> Result<Vec<ModelView>, ServiceError> {
         let mut query = Query::all(Kind::RegisteredModel, Vec::new()).with(Part::metadata());
@@ -257,6 +311,30 @@ impl Tracker {
         }
         Ok(views)
     }
+}
+
+/// The run or logged model that an MLflow URI names, and the path among its files.
+fn uploaded_place(uri: &str) -> Option<(Id, String)> {
+    let uri = percent_encoding::percent_decode_str(uri).decode_utf8_lossy();
+    let (owner, path) = match uri.strip_prefix("runs:/") {
+        Some(rest) => rest.split_at(rest.find('/').unwrap_or(rest.len())),
+        None => uri
+            .split_once("/artifacts/")
+            .map_or_else(|| Some((uri.strip_suffix("/artifacts")?, "")), Some)?,
+    };
+    let id = owner
+        .rsplit('/')
+        .next()?
+        .trim_start_matches("m-")
+        .parse()
+        .into_iter()
+        .next()?;
+    Some((
+        id,
+        format!("artifacts/{}", path.trim_matches('/'))
+            .trim_end_matches('/')
+            .to_owned(),
+    ))
 }
 
 /// [`files_at`] without the files of earlier attempts, so that a version never mixes two trainings.

@@ -39,6 +39,8 @@ pub(crate) struct CaptureOptions {
     pub(crate) cache_directory: Option<PathBuf>,
     /// The command. A script that it names is captured even if git ignores it.
     pub(crate) command: Vec<String>,
+    /// Files to capture even if they are ignored, as absolute paths.
+    pub(crate) included: Vec<PathBuf>,
 }
 
 /// A snapshot of code.
@@ -66,6 +68,11 @@ pub(crate) struct Capture {
 }
 
 impl Capture {
+    /// The captured files, links and empty directories, relative to the root.
+    pub(crate) fn captured_paths(&self) -> impl Iterator<Item = &str> {
+        self.paths.iter().map(String::as_str)
+    }
+
     /// Whether a file or directory is captured. The path is relative to the root.
     pub(crate) fn contains(&self, path: &str) -> bool {
         let below = format!("{path}/");
@@ -125,7 +132,7 @@ fn capture_of(
     is_data: bool,
 ) -> Result<Capture, Error> {
     let root = checkout.as_ref().map_or(directory, Checkout::root);
-    let rules = ignore_rules(root)?;
+    let rules = ignore_rules(root, &options.included)?;
     let mut listing = match &checkout {
         Some(checkout) => checkout.list(&rules)?,
         None => walk::list(root, &rules, is_data)?,
@@ -337,17 +344,26 @@ fn untracked(listing: &Listing, entries: &[TreeEntry]) -> Vec<String> {
         .collect()
 }
 
-fn ignore_rules(root: &Path) -> Result<IgnoreRules, Error> {
+fn ignore_rules(root: &Path, included: &[PathBuf]) -> Result<IgnoreRules, Error> {
     let path = root.join(IGNORE_FILE);
-    match formats::text::read(&path) {
-        Ok(text) => IgnoreRules::parse(&text),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(IgnoreRules::default()),
-        Err(source) => Err(Error::Source {
+    let mut text = match formats::text::read(&path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
+        read => read.map_err(|source| Error::Source {
             step: "read",
             path,
             source,
-        }),
+        })?,
+    };
+    for file in included {
+        let inside = file
+            .strip_prefix(root)
+            .map_err(|_outside| Error::Environment {
+                problem: format!("{} is outside the checkout", file.display()),
+                hint: "give --include its directory".to_owned(),
+            })?;
+        text.push_str(&format!("\n!/{}", inside.display()));
     }
+    IgnoreRules::parse(&text)
 }
 
 fn canonical(path: &Path) -> Result<PathBuf, Error> {

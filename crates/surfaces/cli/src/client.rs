@@ -7,6 +7,7 @@ mod payload;
 mod stream;
 mod tls;
 
+use std::os::unix::fs::MetadataExt as _;
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -106,10 +107,19 @@ impl Client {
     /// # Errors
     /// There is none, or several.
     pub(crate) fn locate(globals: &Globals, surroundings: &Surroundings) -> Result<Self, Error> {
-        let address = locate::locate(globals.node.as_deref(), surroundings)?;
+        let found = locate::locate(globals.node.as_deref(), surroundings);
+        let is_own = |address: &Address| matches!(address, Address::Socket(path) if path.metadata().is_ok_and(|socket| socket.uid() == surroundings.uid));
+        let of_job = surroundings
+            .job_node
+            .as_ref()
+            .filter(|_| globals.node.is_none() && !found.as_ref().is_ok_and(is_own));
+        let (address, pin) = match of_job {
+            Some((url, pin)) => (locate::locate(Some(url), surroundings)?, pin.as_deref()),
+            None => (found?, globals.pin.as_deref()),
+        };
         Ok(Self {
             address,
-            trust: Trust::read(globals.pin.as_deref(), globals.ca.as_deref())?,
+            trust: Trust::read(pin, globals.ca.as_deref())?,
             stale: globals.stale,
         })
     }

@@ -42,6 +42,7 @@ mod ui;
 mod usage;
 mod user;
 mod verify;
+mod wait;
 mod why;
 
 use std::process::ExitCode;
@@ -93,7 +94,9 @@ pub enum Command {
     Media(media::Arguments),
     /// Print the console output of an experiment
     Logs(logs::Arguments),
-    /// Download the outputs of an experiment or a sweep
+    /// Wait until experiments or sweeps have ended
+    Wait(wait::Arguments),
+    /// Download the outputs of an experiment or a sweep, or a model as NAME@ALIAS
     Get(get::Arguments),
     /// Add a plot, table or other file to a running experiment
     Artifact(artifact::Arguments),
@@ -253,6 +256,7 @@ async fn dispatch(command: Command, session: &Session) -> Result<ExitCode, Error
         Command::Doctor(arguments) => return doctor::run(&arguments, session).await,
         Command::Verify(arguments) => return verify::run(&arguments, session).await,
         Command::Logs(arguments) => return logs::run(arguments, session).await,
+        Command::Wait(arguments) => return wait::run(&arguments, session).await,
         Command::Exec(arguments) => return exec::run(&arguments, session).await,
         Command::Attach(arguments) => return attach::run(&arguments, session).await,
         Command::Forward(arguments) => return forward::run(&arguments, session).await,

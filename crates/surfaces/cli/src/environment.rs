@@ -1,5 +1,6 @@
 //! Which packages go with an experiment: a lock or requirements file beside its code, or those of the active Python.
 
+mod active;
 mod conda;
 mod describe;
 mod detect;
@@ -26,6 +27,7 @@ use types::{
 use crate::capture::{Blob, Content};
 use crate::error::Error;
 
+pub(crate) use active::Active;
 pub(crate) use describe::python_for;
 pub(crate) use imports::Code;
 pub(crate) use live::active_python;
@@ -33,7 +35,7 @@ pub(crate) use live::active_python;
 /// What `--env-mode` says.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Mode {
-    /// A lock or requirements file if there is one, else what the code imports, as the active Python has it
+    /// What the project's files declare, with the versions and further packages of the active environment
     #[default]
     Auto,
     /// The machine's own
@@ -65,7 +67,7 @@ pub(crate) struct EnvironmentOptions {
 }
 
 /// The packages that were found.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Found {
     /// What they are made from; none: the machine's own are used.
     pub(crate) spec: Option<EnvironmentSpecV1>,
@@ -90,6 +92,51 @@ impl Found {
             spec: None,
             summary: summary.into(),
             warnings: Vec::new(),
+        }
+    }
+
+    /// Has the node build `other` if it cannot build these packages, nor their earlier fallbacks.
+    fn or_else(mut self, other: Self) -> Self {
+        fn append(spec: &mut EnvironmentSpecV1, last: EnvironmentSpecV1) {
+            let known = spec
+                .files
+                .extract_if(.., |file| file.path == EnvironmentSpec::FALLBACK)
+                .next();
+            let next =
+                match known.map(|file| codec::decode(&file.content, codec::MAX_MESSAGE_BYTES)) {
+                    Some(Ok(EnvironmentSpec::V1(mut next))) => {
+                        append(&mut next, last);
+                        next
+                    }
+                    Some(Err(_)) | None => last,
+                };
+            let content = Bytes::from(codec::encode(&EnvironmentSpec::V1(next)));
+            let own: usize = spec
+                .files
+                .iter()
+                .map(|file| file.content.len() + file.path.len())
+                .sum();
+            if ((own + content.len()) as u64) < EnvironmentSpec::MAX_BYTES / 10 * 9 {
+                spec.files.push(EnvironmentFile {
+                    path: EnvironmentSpec::FALLBACK.to_owned(),
+                    content,
+                });
+            }
+        }
+        if let (Some(spec), Some(other)) = (&mut self.spec, other.spec) {
+            append(spec, other);
+        }
+        self
+    }
+
+    /// Gives the job the environment at this path from the root of the code too.
+    pub(crate) fn link_at(&mut self, path: &str) {
+        if let Some(spec) = &mut self.spec {
+            let content = Bytes::from(path.to_owned());
+            spec.files.push(EnvironmentFile {
+                path: EnvironmentSpec::LINK.to_owned(),
+                content,
+            });
         }
     }
 
@@ -208,7 +255,7 @@ pub(crate) fn find(options: &EnvironmentOptions) -> Result<Found, Error> {
     match (options.mode, &options.root) {
         (Mode::None, _) => Ok(Found::machine("the node's own, as requested")),
         (Mode::Live, root) => {
-            let mut found = live::capture(root.as_deref())?;
+            let mut found = live::capture(root.as_deref(), &options.code)?;
             uv_run::warn_of_replaced_project(&mut found, options);
             Ok(found)
         }

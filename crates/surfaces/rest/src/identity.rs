@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
-use axum::http::{HeaderValue, header};
+use axum::http::{HeaderValue, Method, header};
 use service::{Caller, CallerProof, Job};
 use types::Role;
 
@@ -118,7 +118,11 @@ impl FromRequestParts<Arc<Api>> for Authenticated {
     async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, Refusal> {
         if let Some(value) = parts.headers.get(header::AUTHORIZATION) {
             let source = name_of(parts.extensions.get());
-            let caller = api.service.authenticate(bearer(value)?, &source).await?;
+            let token = bearer(value)?;
+            let caller = match service::Handle::is_of_job(token) && is_open_to_jobs(parts) {
+                true => api.service.owner_of_job(token).await?.0,
+                false => api.service.authenticate(token, &source).await?,
+            };
             return Ok(Self(Arc::new(caller)));
         }
         let door = parts.extensions.get();
@@ -132,6 +136,28 @@ impl FromRequestParts<Arc<Api>> for Authenticated {
         );
         let themselves = is_person && api.service.executor().people_run_as_themselves();
         Ok(Self(submits(&caller, themselves)))
+    }
+}
+
+/// A job acts as its owner to submit, follow and fetch work. It gets no tokens or secrets, and no way into other jobs.
+fn is_open_to_jobs(parts: &Parts) -> bool {
+    let path = parts.uri.path().trim_start_matches("/api/v1");
+    let (subject, action) = (
+        path.split('/').nth(1).unwrap_or_default(),
+        path.split('/').nth(3),
+    );
+    let is_read = [Method::GET, Method::HEAD].contains(&parts.method)
+        && !parts.headers.contains_key(header::UPGRADE);
+    match subject {
+        "experiments" => {
+            is_read
+                || action.is_none_or(|action| ["clone", "rerun", "stop", "edit"].contains(&action))
+                    && parts.method == Method::POST
+        }
+        "groups" | "blobs" | "models" => true,
+        "data" => is_read || path == "/data",
+        "projects" | "nodes" | "queues" => is_read,
+        _ => false,
     }
 }
 

@@ -36,6 +36,9 @@ use crate::secrets::hidden::{Hidden, HiddenStream};
 /// Lines that wait for the journal: it only copies them.
 const LINES_WAITING: usize = 256;
 
+/// Installers print nothing while they resolve, which can take minutes.
+const PROGRESS_INTERVAL: std::time::Duration = std::time::Duration::from_secs(15);
+
 /// A line without an end is cut here.
 const MAX_LINE_BYTES: u64 = 64 << 10;
 
@@ -66,7 +69,19 @@ pub(super) async fn build(
     let started = Instant::now();
     let limit = environments.config.time_limit;
     let work = built(environments, job, journal, cancel, started);
-    let outcome = work.await;
+    let progress = async {
+        for number in 1_u32.. {
+            tokio::time::sleep(PROGRESS_INTERVAL * number.min(4)).await;
+            journal.say(format!(
+                "environment: still resolving, downloading or installing after {} s",
+                started.elapsed().as_secs()
+            ));
+        }
+    };
+    let outcome = tokio::select! {
+        outcome = work => outcome,
+        () = progress => Err(Failure::Cancelled),
+    };
     if let Err(failure) = &outcome {
         tracing::info!(
             ?failure,

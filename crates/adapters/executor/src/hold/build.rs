@@ -119,6 +119,7 @@ fn stepped(directory: &Path) -> io::Result<u8> {
     }
     let writes: Vec<PathBuf> = order.writes.iter().map(PathBuf::from).collect();
     let own = Own {
+        data: None,
         kept: &writes,
         temporary: None,
         workspace: order.workspace.as_deref().map(Path::new),

@@ -1,6 +1,7 @@
 //! Console output: from the pipes into records.
 
 mod flood;
+mod sources;
 mod tail;
 
 use std::collections::BTreeSet;
@@ -10,10 +11,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use diagnosis::{LossWatch, Said};
+use formats::curves::lines::Form;
 use types::codec::Requires;
 use types::{ConsoleStream, Media, MetricPoint, RecordBody, Source, StopRule};
 
 use self::flood::{Allowance, Verdict};
+use self::sources::Sources;
 use self::tail::{Tail, place};
 use super::keeper::Keeper;
 use super::metric::files::{Logged, MetricFiles};
@@ -36,8 +39,7 @@ pub(super) struct Console {
     buffer: Vec<u8>,
     lines: RecordLines,
     files: MetricFiles,
-    /// Metrics that the job printed or sent. The same names in its files would double their curves.
-    reported: BTreeSet<String>,
+    sources: Sources,
     /// Metrics that a tracking client logs.
     of_clients: BTreeSet<String>,
     artifacts: Keeper,
@@ -75,7 +77,7 @@ impl Console {
             buffer: vec![0; MAX_CONSOLE_BYTES],
             lines,
             files,
-            reported: BTreeSet::new(),
+            sources: Sources::new(*order.records_sources),
             of_clients: BTreeSet::new(),
             awaits_rule_metric: order.stop_rule.is_some(),
             artifacts,
@@ -161,9 +163,22 @@ impl Console {
     }
 
     fn take_lines(&mut self, stream: ConsoleStream, bytes: &[u8], recorder: &mut Recorder) {
-        for told in self.lines.take(stream, bytes) {
+        let all = self.lines.take(stream, bytes);
+        self.take_told(all, recorder);
+    }
+
+    fn take_told(&mut self, all: Vec<Told>, recorder: &mut Recorder) {
+        for told in all {
             match told {
-                Told::Scalar(scalar) => self.take_reported(Source::Printed, scalar, recorder),
+                Told::Scalar(scalar, Form::Stated) => {
+                    self.take_scalar(Source::Printed, scalar, recorder)
+                }
+                Told::Scalar(scalar, Form::Counted) => {
+                    self.take_scalar(Source::Counted, scalar, recorder)
+                }
+                Told::Scalar(scalar, Form::Text) => {
+                    self.take_scalar(Source::Text, scalar, recorder)
+                }
                 Told::Unread(line) if !self.has_said_unread => {
                     self.has_said_unread = true;
                     let line: String = line.chars().take(100).collect();
@@ -173,12 +188,7 @@ impl Console {
                         &format!("skipped what is not name=number in {line:?}: {hint}"),
                     );
                 }
-                Told::TooLong => {
-                    say(
-                        recorder,
-                        "warning: lines of more than 1 MiB give no metrics (shown once)",
-                    );
-                }
+                Told::Warning(line) => say(recorder, line),
                 Told::Unread(_) => {}
                 Told::Artifact(printed) => {
                     if let Err(line) = self.artifacts.take(printed) {
@@ -191,6 +201,8 @@ impl Console {
 
     /// Records what was read from metric files, while the disk keeps up.
     pub(super) fn read_files(&mut self, recorder: &mut Recorder) {
+        let waiting = self.lines.waiting(boottime_ms());
+        self.take_told(waiting, recorder);
         while !recorder.is_full()
             && let Ok(batch) = self.files.batches.try_recv()
         {
@@ -205,11 +217,13 @@ impl Console {
         if let Some(line) = batch.warning {
             say(recorder, &line);
         }
-        for point in batch.points {
-            if !self.reported.contains(&point.name)
-                && let Some(scalar) = self.scalar_of(point)
-            {
-                self.take_scalar(Source::File, scalar, recorder);
+        let mut points = batch.points;
+        if batch.is_history {
+            self.sources.keep_covering(&mut points);
+        }
+        for point in points {
+            if let Some(scalar) = self.scalar_of(point) {
+                self.take_scalar(batch.source, scalar, recorder);
             }
         }
     }
@@ -262,7 +276,7 @@ impl Console {
     pub(super) fn take_points(&mut self, points: Vec<MetricPoint>, recorder: &mut Recorder) {
         for point in points {
             if let Some(scalar) = self.scalar_of(point) {
-                self.take_reported(Source::Api, scalar, recorder);
+                self.take_scalar(Source::Api, scalar, recorder);
             }
         }
     }
@@ -289,26 +303,24 @@ impl Console {
         })
     }
 
-    fn take_reported(&mut self, source: Source, scalar: RecordBody, recorder: &mut Recorder) {
-        if let RecordBody::Scalar { name, .. } = &scalar
-            && self.reported.len() < points::MAX_NAMES
-            && !self.reported.contains(name)
-        {
-            self.reported.insert(name.clone());
-        }
-        self.take_scalar(source, scalar, recorder);
-    }
-
     /// Takes a point of a metric, wherever it came from.
     fn take_scalar(&mut self, source: Source, scalar: RecordBody, recorder: &mut Recorder) {
+        // Without a source in its record, such a point would mix with better ones.
+        if !self.records_sources && matches!(source, Source::Text | Source::Table) {
+            return;
+        }
         if let RecordBody::Scalar {
             name,
             step,
             value_bits,
         } = &scalar
-            && !self.of_clients.contains(name)
         {
-            self.judge(name, *step, *value_bits);
+            if !self.sources.admits(name, source, *value_bits) {
+                return;
+            }
+            if !self.of_clients.contains(name) {
+                self.judge(name, *step, *value_bits);
+            }
         }
         let (keeps, said) = match self.points.judge(&scalar, boottime_ms()) {
             points::Verdict::Keep(said) => (true, said),
@@ -341,6 +353,14 @@ impl Console {
         self.met_rule = Some(format!("{rule} ({name} = {value} at step {step})"));
     }
 
+    /// The text without the job's secrets.
+    pub(super) fn hide(&self, text: &str) -> String {
+        self.hidden.as_ref().map_or_else(
+            || text.to_owned(),
+            |(_, hidden)| hidden.hide(text).into_owned(),
+        )
+    }
+
     /// The rule by which it must end, once.
     pub(super) fn take_met_rule(&mut self) -> Option<String> {
         self.met_rule.take()
@@ -355,6 +375,8 @@ impl Console {
             }
             self.take_lines(stream, b"\n", recorder);
         }
+        let waiting = self.lines.waiting(u64::MAX);
+        self.take_told(waiting, recorder);
         self.files.finish();
         while let Ok(batch) = self.files.batches.recv() {
             self.take_batch(batch, recorder);

@@ -10,7 +10,7 @@
 use std::fs::{DirEntry, File};
 use std::io;
 use std::os::fd::{AsFd as _, AsRawFd as _};
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
 use rustix::thread::{
@@ -42,6 +42,8 @@ pub(super) struct Own<'a> {
     pub(super) temporary: Option<&'a Path>,
     /// The one that is mounted at [`WORKSPACE_PATH`].
     pub(super) workspace: Option<&'a Path>,
+    /// The one with its data sets.
+    pub(super) data: Option<&'a Path>,
     /// The value of [`gpu_devices::VARIABLE`], if other GPUs are hidden.
     pub(super) gpu_devices: Option<&'a str>,
 }
@@ -99,6 +101,9 @@ fn hide(hidden: &Path, confinement: &Confinement, own: &Own<'_>) -> io::Result<(
     let kept_files: Vec<File> = kept.iter().map(open).collect::<io::Result<_>>()?;
     let visible: Vec<&Path> = visible.collect();
     let visible_files: Vec<File> = visible.iter().map(open).collect::<io::Result<_>>()?;
+    let data = own.data.filter(|data| visible.contains(data));
+    // Without overlayfs the data sets are read-only as a whole.
+    let layers = data.and_then(|data| overlay_layers(data).ok());
     if let Some(temporary) = own.temporary.filter(|_| confinement.is_apart) {
         own_temporary(temporary, &confinement.shown, hidden)?;
     }
@@ -107,6 +112,12 @@ fn hide(hidden: &Path, confinement: &Confinement, own: &Own<'_>) -> io::Result<(
         show(file, path)?;
     }
     for (file, path) in visible_files.iter().zip(&visible) {
+        if layers
+            .as_ref()
+            .is_some_and(|layers| data == Some(path) && overlay(file, layers, path).is_ok())
+        {
+            continue;
+        }
         show(file, path)?;
         let flags = MountFlags::REMOUNT | MountFlags::BIND | MountFlags::RDONLY;
         mount(flags | MountFlags::NOSUID | MountFlags::NODEV, "none", path)?;
@@ -121,6 +132,35 @@ fn hide(hidden: &Path, confinement: &Confinement, own: &Own<'_>) -> io::Result<(
         proc.mount("proc", "/proc")?;
     }
     Ok(())
+}
+
+/// The upper and the work directory of an overlay, beside `lower`.
+fn overlay_layers(lower: &Path) -> io::Result<[File; 2]> {
+    let open = |name: &str| {
+        let path = lower.with_extension(name);
+        std::fs::create_dir_all(&path)?;
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755))?;
+        File::open(path)
+    };
+    Ok([open("added")?, open("work")?])
+}
+
+/// Shows `lower` so that what the job writes goes elsewhere: its files are links to the node's own.
+fn overlay(lower: &File, [upper, work]: &[File; 2], path: &Path) -> io::Result<()> {
+    std::fs::create_dir_all(path)?;
+    let [lower, upper, work] =
+        [lower, upper, work].map(|file| format!("/proc/self/fd/{}", file.as_raw_fd()));
+    let in_namespace = if rustix::process::geteuid().is_root() {
+        ""
+    } else {
+        ",userxattr"
+    };
+    let options = format!("lowerdir={lower},upperdir={upper},workdir={work}{in_namespace}");
+    let mount = Mount::builder()
+        .fstype("overlay")
+        .data(&options)
+        .flags(MountFlags::NOSUID | MountFlags::NODEV);
+    mount.mount("overlay", path).map(drop)
 }
 
 /// Replaces `/dev` by a copy without the other GPUs. The copy is assembled in a file system mounted over `staging`.

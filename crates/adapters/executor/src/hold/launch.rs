@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, Write as _};
 use std::os::fd::AsFd as _;
 use std::os::unix::process::CommandExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
 use rustix::process::{Gid, Signal, Uid};
@@ -135,14 +135,12 @@ fn become_job(
     let plan = WorkspacePlan::read(directory).map_err(|error| failed(&error))?;
     let plan = plan.unwrap_or_default();
     let kept = plan.writable(directory);
-    // The first entry is the node's; a later one would be the experiment's.
-    let mut variables = order.variables.iter();
-    let devices = variables.find(|(name, _)| name == gpu_devices::VARIABLE);
     let own = Own {
+        data: Some(&crate::workspace::data::root(directory)),
         kept: &kept,
         temporary: Some(&kept[1]),
         workspace: plan.is_mounted.then_some(&kept[0]),
-        gpu_devices: devices.map(|(_, files)| files.as_str()),
+        gpu_devices: allowed_devices(order),
     };
     if confinement.container.is_none() {
         give_up_rights(confinement, &own).map_err(|error| failed(&error))?;
@@ -201,6 +199,13 @@ fn become_job(
     })
 }
 
+/// The first entry is the node's; a later one would be the experiment's.
+fn allowed_devices(order: &OrderV1) -> Option<&str> {
+    let mut variables = order.variables.iter();
+    let devices = variables.find(|(name, _)| name == gpu_devices::VARIABLE);
+    devices.map(|(_, files)| files.as_str())
+}
+
 /// What the command reads: its terminal, which is its standard output as well, or nothing. What this process has there is
 /// not for it: secrets came that way, or its end is told there.
 pub(super) fn input(order: &OrderV1) -> io::Result<Stdio> {
@@ -228,7 +233,13 @@ pub(super) fn give_up_rights(confinement: &Confinement, own: &Own<'_>) -> io::Re
         become_user(account)
             .map_err(|error| io::Error::other(format!("becoming {}: {error}", account.name)))?;
     }
-    stay_without_rights(confinement, own.kept)
+    let data = own
+        .data
+        .filter(|data| confinement.hidden.is_some() && data.is_dir());
+    stay_without_rights(
+        confinement,
+        &[own.kept, &Vec::from_iter(data.map(Path::to_owned))].concat(),
+    )
 }
 
 /// No program with a set-user-id bit gives back what was given up, and none writes elsewhere than it may.

@@ -1,145 +1,137 @@
-//! Console lines that carry metrics or artifacts: `metric: loss=0.25 step=120`, a JSON object with a step, a printed Python
-//! dict, or a match of the experiment's own patterns.
+//! Console lines that carry metrics or artifacts.
 
-mod fields;
 pub(super) mod files;
-mod json;
 
 use std::collections::BTreeMap;
 
-use formats::metric_pattern::MetricPattern;
+use formats::curves::json;
+use formats::curves::lines::{Form, Line, LineBuffer, LineMetrics, PREFIX};
+use serde_json::value::RawValue;
 use types::{ConsoleStream, MetricPoint, RecordBody};
 
-use self::fields::Fields;
 use super::printed::{self, Printed};
+use crate::os::clock::boottime_ms;
 
-/// Longest line that is looked at. JSON may have whole texts beside its numbers.
-const MAX_LINE_BYTES: usize = 1 << 20;
 const MAX_ARTIFACT_LINE_BYTES: usize = 64 << 10;
-/// Most metrics whose steps are counted: more names are a mistake.
-const MAX_COUNTED: usize = 1_000;
+/// An unfinished line that is longer is no progress bar.
+const MAX_BAR_BYTES: usize = 2_000;
 
 /// What a line says that is a record.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Told {
     /// A point of a metric.
-    Scalar(RecordBody),
+    Scalar(RecordBody, Form),
     /// An artifact.
     Artifact(Printed),
     /// A `metric:` line with a field that is not `name=number`.
     Unread(String),
-    /// The first line that starts like one with metrics, and is too long to be read.
-    TooLong,
+    /// A limit was reached for the first time.
+    Warning(&'static str),
 }
 
 /// Assembles lines from whatever pieces the pipes give.
 #[derive(Debug, Default)]
 pub(super) struct RecordLines {
-    /// The unfinished line of standard output and of standard error.
-    partial: [Vec<u8>; 2],
-    patterns: Vec<MetricPattern>,
+    /// Of standard output and of standard error.
+    buffers: [LineBuffer; 2],
+    metrics: LineMetrics,
     has_had_long_line: bool,
-    /// The next step of metrics whose lines have none.
-    steps: BTreeMap<String, i64>,
+    was_full: bool,
 }
 
 impl RecordLines {
-    pub(super) fn new(patterns: &[String]) -> Self {
+    pub(super) fn new(patterns: &[String], is_resumed: bool) -> Self {
+        // They were validated at submission.
+        let patterns = patterns.iter().flat_map(|text| text.parse()).collect();
         Self {
-            // They were validated at submission.
-            patterns: patterns.iter().flat_map(|text| text.parse()).collect(),
+            metrics: LineMetrics::new(patterns, is_resumed),
             ..Self::default()
         }
     }
 
     /// Takes console bytes and returns what the lines that they complete say. A carriage return ends a line too.
     pub(super) fn take(&mut self, stream: ConsoleStream, bytes: &[u8]) -> Vec<Told> {
-        let is_stdout = stream == ConsoleStream::Stdout;
-        let is_end = |byte: &u8| matches!(byte, b'\n' | b'\r');
-        let mut line = std::mem::take(&mut self.partial[usize::from(!is_stdout)]);
+        let (is_stdout, at_ms) = (stream == ConsoleStream::Stdout, boottime_ms());
+        let Self {
+            buffers,
+            metrics,
+            has_had_long_line,
+            ..
+        } = self;
+        let buffer = &mut buffers[usize::from(!is_stdout)];
         let mut told = Vec::new();
-        for piece in bytes.split_inclusive(is_end) {
-            if line.len() <= MAX_LINE_BYTES {
-                line.extend(piece.iter().take(MAX_LINE_BYTES + 1 - line.len()));
-            }
-            if piece.last().is_some_and(is_end) {
-                // Every built-in form has a colon.
-                if line.len() <= MAX_LINE_BYTES
-                    && (line.contains(&b':') || !self.patterns.is_empty())
-                {
-                    told.extend(self.parse(String::from_utf8_lossy(&line).trim_end(), is_stdout));
+        buffer.add(bytes, |line, is_redrawn| {
+            if line.len() > LineBuffer::MAX_BYTES {
+                let has_metrics = line.starts_with(b"{") || line.starts_with(PREFIX.as_bytes());
+                if has_metrics && !std::mem::replace(has_had_long_line, true) {
+                    told.push(Told::Warning(
+                        "warning: lines of more than 1 MiB give no metrics (shown once)",
+                    ));
                 }
-                let has_metrics =
-                    line.starts_with(b"{") || line.starts_with(fields::PREFIX.as_bytes());
-                if line.len() > MAX_LINE_BYTES
-                    && has_metrics
-                    && !std::mem::replace(&mut self.has_had_long_line, true)
-                {
-                    told.push(Told::TooLong);
-                }
-                line.clear();
+                return;
             }
+            let text = &String::from_utf8_lossy(line);
+            if let Some(artifact) = is_stdout.then(|| artifact(text.trim_end())).flatten() {
+                told.push(Told::Artifact(artifact));
+            } else if !metrics.read(Line {
+                text,
+                is_stdout,
+                is_redrawn,
+                at_ms,
+            }) {
+                told.push(Told::Unread(text.trim_end().to_owned()));
+            }
+            told.extend(scalars(metrics, at_ms));
+        });
+        if buffer.rest().len() <= MAX_BAR_BYTES {
+            metrics.peek(&String::from_utf8_lossy(buffer.rest()), at_ms);
         }
-        self.partial[usize::from(!is_stdout)] = line;
+        told.extend(self.waiting(at_ms));
         told
     }
 
-    fn parse(&mut self, line: &str, is_stdout: bool) -> Vec<Told> {
-        if is_stdout && line.starts_with('{') {
-            let told = json::parse(line);
-            if !told.is_empty() {
-                return told;
-            }
-        }
-        if let Some(artifact) =
-            printed::parse(line).filter(|_| is_stdout && line.len() <= MAX_ARTIFACT_LINE_BYTES)
-        {
-            return vec![Told::Artifact(artifact)];
-        }
-        let line = fields::without_escapes(line);
-        let matched = self
-            .patterns
-            .iter()
-            .map(|pattern| Fields::of(pattern.fields(&line)));
-        let mut found: Vec<Fields> = matched.filter(|fields| !fields.values.is_empty()).collect();
-        if found.is_empty() {
-            found = fields::metric_lines(&line);
-        }
-        if found.is_empty() {
-            found.extend(fields::python_dict(&line));
-        }
-        let is_odd = |fields: &Fields| fields.has_odd || fields.values.is_empty();
-        let mut told = Vec::new();
-        if line.starts_with(fields::PREFIX) && found.iter().any(is_odd) {
-            told.push(Told::Unread(line.to_string()));
-        }
-        for Fields { step, values, .. } in found {
-            for (name, value) in values
-                .into_iter()
-                .filter(|(name, _)| MetricPoint::is_name(name))
-            {
-                let step = step.unwrap_or_else(|| self.next_step(&name));
-                let value_bits = value.to_bits();
-                told.push(Told::Scalar(RecordBody::Scalar {
-                    name,
-                    step,
-                    value_bits,
-                }));
-            }
+    /// The points that waited for their step, and wait no longer at this time.
+    pub(super) fn waiting(&mut self, now_ms: u64) -> Vec<Told> {
+        let mut told = Vec::from_iter(scalars(&mut self.metrics, now_ms));
+        if self.metrics.is_full() && !std::mem::replace(&mut self.was_full, true) {
+            told.push(Told::Warning("warning: too many different lines look like metrics, so further kinds give none; --metric-pattern selects them"));
         }
         told
     }
+}
 
-    /// Counts the lines of a metric: a curve needs steps.
-    fn next_step(&mut self, name: &str) -> i64 {
-        if !self.steps.contains_key(name) && self.steps.len() == MAX_COUNTED {
-            return 0;
-        }
-        let next = self.steps.entry(name.to_owned()).or_default();
-        let step = *next;
-        *next += 1;
-        step
+fn scalars(metrics: &mut LineMetrics, now_ms: u64) -> impl Iterator<Item = Told> + use<> {
+    let named = metrics
+        .take(now_ms)
+        .into_iter()
+        .filter(|(scalar, _)| MetricPoint::is_name(&scalar.tag));
+    named.map(|(scalar, form)| {
+        let (name, step, value_bits) = (scalar.tag, scalar.step, scalar.value.to_bits());
+        Told::Scalar(
+            RecordBody::Scalar {
+                name,
+                step,
+                value_bits,
+            },
+            form,
+        )
+    })
+}
+
+fn artifact(line: &str) -> Option<Printed> {
+    let object = line.starts_with('{').then(|| json::read(line)).flatten();
+    match object {
+        Some(object) => printed::of_object(&object, || printed_table(line)),
+        None => printed::parse(line).filter(|_| line.len() <= MAX_ARTIFACT_LINE_BYTES),
     }
+}
+
+/// The text of the member `table`. Parsing it would round large integers and reorder columns.
+fn printed_table(line: &str) -> Option<String> {
+    let quoted = json::with_quotes(line);
+    let members: BTreeMap<String, &RawValue> =
+        serde_json::from_str(quoted.as_deref().unwrap_or(line)).ok()?; // It was read before.
+    Some(json::without_quotes(members.get("table")?.get().to_owned()))
 }
 
 #[cfg(test)]
@@ -147,11 +139,14 @@ mod tests {
     use super::*;
 
     fn scalar(name: &str, step: i64, value: f64) -> Told {
-        Told::Scalar(RecordBody::Scalar {
-            name: name.to_owned(),
-            step,
-            value_bits: value.to_bits(),
-        })
+        Told::Scalar(
+            RecordBody::Scalar {
+                name: name.to_owned(),
+                step,
+                value_bits: value.to_bits(),
+            },
+            Form::Stated,
+        )
     }
 
     #[test]
@@ -250,12 +245,39 @@ not {"step": 7, "loss": 3}
     fn a_line_without_end_keeps_memory_small() {
         let mut lines = RecordLines::default();
         let mut long = b"metric: ".to_vec();
-        long.resize(8 * MAX_LINE_BYTES, b'x');
+        long.resize(8 * LineBuffer::MAX_BYTES, b'x');
         assert!(lines.take(ConsoleStream::Stdout, &long).is_empty());
-        assert!(lines.partial[0].capacity() <= 2 * MAX_LINE_BYTES);
-        assert_eq!(
-            lines.take(ConsoleStream::Stdout, b"\nmetric: a=1\n"),
-            [Told::TooLong, scalar("a", 0, 1.0)]
+        assert!(lines.buffers[0].rest().len() <= LineBuffer::MAX_BYTES + 1);
+        let found = lines.take(ConsoleStream::Stdout, b"\nmetric: a=1\n");
+        assert!(matches!(&found[..], [Told::Warning(_), point] if *point == scalar("a", 0, 1.0)));
+    }
+
+    #[test]
+    fn the_trainers_lines_get_the_step_of_the_bar_that_is_drawn_after_them() {
+        let bar = |step: u32| format!("\r 33%|###   | {step}/12 [00:01<00:02, 3it/s]");
+        let erased = format!("\r{}\r", " ".repeat(40));
+        let nested = "\n\r 50%|##  | 1/2 [00:01<00:01]\u{1b}[A";
+        let errors = format!(
+            "{}{erased}{}{}{nested}{erased}{nested}{}",
+            bar(3),
+            bar(4),
+            bar(7),
+            bar(8)
         );
+        let output = "{'loss': 2.0, 'epoch': 0.5}\n{'eval_loss': 1.0, 'epoch': 1.0}\n".to_owned();
+        let streams = [
+            (ConsoleStream::Stdout, output),
+            (ConsoleStream::Stderr, errors),
+        ];
+        for order in [[0, 1], [1, 0]] {
+            let mut lines = RecordLines::default();
+            let found = order
+                .map(|at| lines.take(streams[at].0, streams[at].1.as_bytes()))
+                .concat();
+            assert_eq!(
+                [&found[0], &found[2]],
+                [&scalar("loss", 4, 2.0), &scalar("eval_loss", 8, 1.0)]
+            );
+        }
     }
 }

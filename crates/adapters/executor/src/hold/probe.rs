@@ -53,6 +53,7 @@ fn hidden(directory: &Path, is_apart: bool) -> io::Result<()> {
         ..Confinement::default()
     };
     let own = Own {
+        data: None,
         kept: &[],
         temporary: None,
         workspace: None,

@@ -1,6 +1,8 @@
 //! Artifacts of a running attempt: given by requests, and looked at, as its outputs are.
 
 use std::fs::File;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
 use std::path::PathBuf;
 
 use types::AttemptToken;
@@ -116,7 +118,25 @@ pub(super) fn selected_outputs(
     if plan.is_some() {
         wanted.paths = wanted.selection();
     }
-    let mut left = outputs::find_with((&work, below), &wanted, &plan.unwrap_or_default());
+    let (temporary, plan) = (directory.temporary(), plan.unwrap_or_default());
+    let home = order
+        .variables
+        .iter()
+        .rfind(|(name, _)| name == "HOME")
+        .map(|(_, home)| Path::new(home));
+    let start = directory
+        .order()
+        .metadata()
+        .map_or(i64::MAX, |order| order.mtime());
+    let node_directory = directory.root.ancestors().nth(2).unwrap_or(&directory.root);
+    let home = home
+        .filter(|_| plan.cache.is_none() && !plan.baseline.is_empty())
+        .map(|home| (home, start, node_directory));
+    let elsewhere = has_ended.then_some(outputs::Elsewhere {
+        temporary: &temporary,
+        home,
+    });
+    let mut left = outputs::find_with((&work, below), &wanted, &plan, elsewhere);
     if !has_ended {
         left.left_out.retain(|line| !outputs::is_absence(line));
     }

@@ -169,7 +169,9 @@ pub(super) async fn workspace_and_packages(
         let (provided, pin) = unless_stopped(shared, attempt, requests, provide).await?;
         attempt.known().pin = Some(pin);
         let workspace = materialize().await?;
-        let EnvironmentSpec::V1(spec) = spec;
+        link_environment(spec, &provided.path, &attempt.directory.work())
+            .map_err(PrepareError::Directory)?;
+        let spec = provided.spec();
         let mut packages = packages_in(attempt, spec, &provided, &workspace);
         if packages.is_conda {
             let path = provided.path.clone();
@@ -198,6 +200,27 @@ pub(super) async fn workspace_and_packages(
         tracing::error!(%error, token = %attempt.token, "cannot record the build log");
     }
     outcome
+}
+
+/// Makes `.venv/bin/python` work, or wherever the submitter has the environment in the checkout.
+fn link_environment(
+    EnvironmentSpec::V1(spec): &EnvironmentSpec,
+    environment: &std::path::Path,
+    work: &std::path::Path,
+) -> std::io::Result<()> {
+    let Some(file) = spec
+        .files
+        .iter()
+        .find(|file| file.path == EnvironmentSpec::LINK)
+    else {
+        return Ok(());
+    };
+    let path = String::from_utf8_lossy(&file.content);
+    types::validate_tree_path(&path).map_err(std::io::Error::other)?;
+    match work.join(&*path).symlink_metadata() {
+        Ok(_) => Ok(()), // It was submitted with the code.
+        Err(_absent) => crate::workspace::data::lead_there(environment, work, &path),
+    }
 }
 
 async fn unless_stopped<T>(

@@ -411,6 +411,12 @@ impl Handle {
             if let Some(artifact) = artifacts::open(&attempt.directory, &path) {
                 return Ok(artifact);
             }
+            let temporary = path
+                .strip_prefix(outputs::TEMPORARY)
+                .map(|path| outputs::open((&attempt.directory.temporary(), ""), path));
+            if let Some(Ok(file)) = temporary {
+                return Ok(file);
+            }
             outputs::open((&work, &below), &path).map_err(|source| Error::Read {
                 path: work.join(&below).join(&path),
                 source,

@@ -207,6 +207,8 @@ pub(super) fn prepare(
         .variables
         .extend(checkpoints::variables(start, directory, &root));
     order.variables.extend(data::variables(start, directory));
+    let below = root.join(&order.working_directory);
+    super::slurm::add_to(&mut order.variables, start, &directory.temporary(), &below);
     if !plan.is_mounted {
         // The command line rewrites paths into the checkout to the usual mount.
         let values = order.variables.iter_mut().map(|(_, value)| value);

@@ -20,7 +20,7 @@ use crate::sandbox::protection::Confinement;
 use crate::workspace::layout::{LayoutError, lay_out};
 use crate::workspace::outputs::OUTSIDE;
 use crate::workspace::outputs::walk::{Seen, Walk};
-use crate::workspace::start::{StartAttempt, is_metric_file};
+use crate::workspace::start::{StartAttempt, is_metric_file, may_hold_metrics};
 use crate::workspace::submitted_log::content_key;
 use crate::workspace::{carry_over, checkpoints, data, mount_point, tool_state};
 
@@ -92,7 +92,7 @@ fn lay_out_all(
     checkpoints::prepare(start, directory)?;
     let may_link = data::may_link(confinement, &start.data)
         && data::may_link(confinement, &start.prerequisites);
-    data::prepare(start, directory, may_link)?;
+    data::prepare(start, directory, (may_link, confinement.account.as_ref()))?;
     if let Some(outputs) = &start.earlier_outputs {
         let below = &start.wanted.spec.working_directory;
         carry_over::restore(outputs, (&work, below), checkpoint)?;
@@ -122,6 +122,7 @@ fn hand_over(
     confinement: &Confinement,
 ) -> io::Result<Option<PathBuf>> {
     python::lay_out(&directory.temporary())?;
+    super::slurm::lay_out(start, &directory.temporary())?;
     if start.environment.is_some() {
         std::fs::create_dir(project_prefix(directory))?;
         login_shell::lay_out(&directory.temporary())?;
@@ -217,15 +218,20 @@ impl Workspace {
 
     /// Takes the baseline and stores the plan. From here on, every change in the tree is a result.
     pub(super) fn seal(&mut self, directory: &AttemptDirectory) -> io::Result<()> {
+        /// Code with more tables holds data, which would take long to hash.
+        const MAX_TABLES: usize = 64;
         let Self { plan, restored, .. } = self;
+        let mut tables_left = MAX_TABLES;
         let visit = |path: &str, seen| match seen {
             Seen::Entry(found) if !restored.contains(path) => {
                 plan.baseline.insert(found.fingerprint(path));
-                if is_metric_file(path) && !is_event_file(path) {
+                let is_table = may_hold_metrics(path) && tables_left > 0;
+                if (is_table || is_metric_file(path)) && !is_event_file(path) {
+                    tables_left = tables_left.saturating_sub(1);
                     plan.baseline.insert(content_key(&directory.work(), path));
                 }
             }
-            Seen::Entry(_) if is_metric_file(path) => {
+            Seen::Entry(_) if may_hold_metrics(path) => {
                 plan.restored_logs.insert(path.to_owned());
             }
             Seen::Entry(_) | Seen::Special | Seen::Unreadable(_) => {}

@@ -10,6 +10,7 @@ use rustix::process::geteuid;
 use types::{BlobHash, DataUse, SourceTree, TreeEntryKind};
 
 use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::os::accounts::Account;
 use crate::sandbox::protection::Confinement;
 use crate::workspace::layout::{LayoutError, copy_file, lay_out_by};
 use crate::workspace::start::StartAttempt;
@@ -31,7 +32,7 @@ impl Data {
 }
 
 /// Where an attempt has its data sets: not below its work, which is the job's to change.
-fn root(directory: &AttemptDirectory) -> PathBuf {
+pub(crate) fn root(directory: &AttemptDirectory) -> PathBuf {
     directory.root.join("data")
 }
 
@@ -49,7 +50,7 @@ pub(crate) fn may_link(confinement: &Confinement, data: &[Data]) -> bool {
 pub(crate) fn prepare(
     start: &StartAttempt,
     directory: &AttemptDirectory,
-    may_link: bool,
+    (may_link, account): (bool, Option<&Account>),
 ) -> Result<(), LayoutError> {
     for data in start.data.iter().chain(&start.prerequisites) {
         let place = root(directory).join(&data.used.name);
@@ -60,16 +61,48 @@ pub(crate) fn prepare(
         std::fs::create_dir_all(&place).map_err(failed)?;
         let how = if may_link { link_file } else { copy_read_only };
         lay_out_by(&data.tree, &data.files, &place, how)?;
-        close_directories(&data.tree, &place).map_err(failed)?;
+        let is_data_set = !data.used.name.starts_with(Data::PREREQUISITES);
+        set_directory_modes(&data.tree, &place, is_data_set, account).map_err(failed)?;
         if !data.used.path.is_empty() {
-            let work = directory.work().join(&start.wanted.spec.working_directory);
-            lead_there(&place, &work, &data.used.path).map_err(|source| LayoutError::Make {
-                path: data.used.path.clone(),
-                source,
-            })?;
+            let linked = place_of(
+                &data.used.path,
+                &start.wanted.spec.working_directory,
+                directory,
+            );
+            linked
+                .and_then(|(base, path)| lead_there(&place, &base, &path))
+                .map_err(|source| LayoutError::Make {
+                    path: data.used.written_path(),
+                    source,
+                })?;
         }
     }
     Ok(())
+}
+
+/// The directory below which a data set is linked, and its path from there. The parent of the mounted working tree is the job's
+/// temporary directory.
+fn place_of(
+    path: &str,
+    below: &str,
+    directory: &AttemptDirectory,
+) -> io::Result<(PathBuf, String)> {
+    let (mut above, mut path) = (Path::new(below).ancestors().skip(1), path);
+    let mut base = Some(directory.work().join(below));
+    let mut is_outside = false;
+    while let Some(rest) = path.strip_prefix(DataUse::PARENT) {
+        path = rest;
+        base = match above.next() {
+            Some(parent) => Some(directory.work().join(parent)),
+            None => (!std::mem::replace(&mut is_outside, true)).then(|| directory.temporary()),
+        };
+    }
+    let too_far = || {
+        io::Error::other(
+            "it is more than one level above the checkout; --source submits a directory that has both",
+        )
+    };
+    Ok((base.ok_or_else(too_far)?, path.to_owned()))
 }
 
 /// The blob itself under another name; a program cannot be one, since blobs are not executable.
@@ -91,8 +124,13 @@ fn copy_read_only(from: &Path, to: &Path, executable: bool) -> io::Result<u64> {
     Ok(copied)
 }
 
-/// Nothing is added to them by mistake.
-fn close_directories(tree: &SourceTree, place: &Path) -> io::Result<()> {
+/// A job may add files, such as a cache, to its own view of a data set. Under another account it can remove none of those that are there.
+fn set_directory_modes(
+    tree: &SourceTree,
+    place: &Path,
+    is_open: bool,
+    account: Option<&Account>,
+) -> io::Result<()> {
     let SourceTree::V1 { entries, .. } = tree;
     let mut directories = std::collections::BTreeSet::from([place.to_owned()]);
     for entry in entries {
@@ -104,13 +142,23 @@ fn close_directories(tree: &SourceTree, place: &Path) -> io::Result<()> {
         }
     }
     for directory in directories {
-        std::fs::set_permissions(directory, Permissions::from_mode(0o555))?;
+        if let Some(account) = account.filter(|_| is_open) {
+            std::os::unix::fs::lchown(&directory, None, Some(account.gid))?;
+        }
+        let mode = if !is_open {
+            0o555
+        } else if account.is_some() {
+            0o1775
+        } else {
+            0o755
+        };
+        std::fs::set_permissions(directory, Permissions::from_mode(mode))?;
     }
     Ok(())
 }
 
 /// Links `path`, relative to the directory in which the command starts, to a data set.
-fn lead_there(place: &Path, work: &Path, path: &str) -> io::Result<()> {
+pub(crate) fn lead_there(place: &Path, work: &Path, path: &str) -> io::Result<()> {
     if path == "." {
         for entry in std::fs::read_dir(place)? {
             let entry = entry?;
@@ -138,12 +186,13 @@ fn lead_there(place: &Path, work: &Path, path: &str) -> io::Result<()> {
     link_over(place, &link)
 }
 
-/// Replaces a placeholder with a link. A directory that holds real files gets links to the entries of the data set instead.
+/// Replaces a placeholder, or a file of the code that the data set has too, with a link. A directory that holds real files gets links to the entries of the data set instead.
 fn link_over(target: &Path, link: &Path) -> io::Result<()> {
     let Ok(found) = link.symlink_metadata() else {
         return symlink(target, link);
     };
-    if is_placeholder(link)? {
+    let is_same_kind = found.is_file() && target.is_file();
+    if is_same_kind || is_placeholder(link)? {
         match found.is_dir() {
             true => std::fs::remove_dir_all(link)?,
             false => std::fs::remove_file(link)?,
@@ -265,7 +314,7 @@ mod tests {
             let place = at.path().join(name);
             std::fs::create_dir(&place).unwrap();
             lay_out_by(&tree, &files, &place, how).unwrap();
-            close_directories(&tree, &place).unwrap();
+            set_directory_modes(&tree, &place, false, None).unwrap();
             let is_same = inode(place.join("deep/a.bin")) == inode(blob.clone());
             assert_eq!(is_same, name == "linked");
             assert_ne!(inode(place.join("run.sh")), inode(blob.clone()));

@@ -1,12 +1,13 @@
-//! Explains a missing file that git ignores, and that was therefore not submitted.
+//! Explains a failure by the working tree: a missing file that git ignores, or a traceback that went to a file.
 
-use std::io::Read as _;
+use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::{Component, Path, PathBuf};
 
 use ignore::gitignore::GitignoreBuilder;
 use types::WORKSPACE_PATH;
 
 use crate::os::beneath;
+use crate::workspace::outputs::walk::{Seen, Walk};
 
 const MISSING: [&str; 7] = [
     "no such file",
@@ -32,10 +33,49 @@ pub(crate) fn explain((work, below): (&Path, &str), console: &[&str]) -> Option<
     paths.find_map(|path| {
         let rule = ignoring_rule(work, &path).filter(|_| !work.join(&path).exists())?;
         Some(format!(
-            "{0} is git-ignored (by `{rule}`), so it was not submitted. If it is an input, pass it with --data, or add `!{0}` to .musterignore",
+            "{0} is git-ignored (by `{rule}`), so it was not submitted. If it is an input, add `--include {0}`, or `!{0}` to .musterignore",
             path.display()
         ))
     })
+}
+
+/// The last line of a traceback that the job wrote to a file, as after `> log.txt 2>&1`.
+pub(crate) fn redirected_error(work: &Path, start_ns: i128) -> Option<String> {
+    const TAIL_BYTES: i64 = 16 << 10;
+    let is_log = |name: &str| {
+        [".log", ".txt", ".out", ".err"]
+            .iter()
+            .any(|extension| name.ends_with(extension))
+    };
+    let mut newest = (start_ns, String::new());
+    let visit = |path: &str, seen| {
+        if let Seen::Entry(found) = seen
+            && is_log(path)
+            && found.modified_ns >= newest.0
+        {
+            newest = (found.modified_ns, path.to_owned());
+        }
+    };
+    // It only adds evidence.
+    Walk::without_caches(visit)
+        .only_files(is_log)
+        .tree(&beneath::open_start(work, "").ok()?)
+        .ok()?;
+    let (mut file, mut bytes) = (beneath::open((work, ""), &newest.1).ok()?, Vec::new());
+    drop(file.seek(SeekFrom::End(-TAIL_BYTES))); // A shorter file is read whole.
+    file.take(TAIL_BYTES.unsigned_abs())
+        .read_to_end(&mut bytes)
+        .ok()?;
+    let text = String::from_utf8_lossy(&bytes);
+    let (_, traceback) = text.rsplit_once("Traceback (most recent call last):")?;
+    let error = traceback
+        .lines()
+        .find(|line| !line.is_empty() && !line.starts_with(' '))?;
+    Some(format!(
+        "{} ends in a traceback: {}",
+        newest.1,
+        &error[..error.floor_char_boundary(300)]
+    ))
 }
 
 fn named_paths(line: &str) -> Vec<String> {

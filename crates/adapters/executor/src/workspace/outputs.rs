@@ -1,6 +1,7 @@
 //! Selects the outputs of an attempt in its working tree, within the limits.
 
 pub(crate) mod checkout;
+mod outside;
 mod priority;
 pub(crate) mod walk;
 
@@ -16,6 +17,7 @@ use self::walk::{Found, Seen, Walk};
 use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath::{open_start, parent_of};
 
+pub(crate) use outside::TEMPORARY;
 pub(crate) use priority::is_model;
 
 /// Prefix of outputs outside the directory in which the command started. The rest is the path from the root of the tree.
@@ -98,14 +100,22 @@ pub(crate) fn open((work, below): (&Path, &str), path: &str) -> io::Result<std::
 
 /// Finds the paths that `outputs` names. The command started in `below`, relative to `work`.
 pub(crate) fn find(at: (&Path, &str), outputs: &Outputs) -> Left {
-    find_with(at, outputs, &WorkspacePlan::default())
+    find_with(at, outputs, &WorkspacePlan::default(), None)
 }
 
-/// The same, where [`Outputs::CHANGED`] selects what differs from the baseline of `plan`.
+/// Where else a job that has ended may have left results.
+pub(crate) struct Elsewhere<'a> {
+    pub(crate) temporary: &'a Path,
+    /// Its home if that outlasts it, with the second at which the job started and the node's own directory.
+    pub(crate) home: Option<(&'a Path, i64, &'a Path)>,
+}
+
+/// The same, where [`Outputs::CHANGED`] selects what differs from the baseline of `plan`, and the models `elsewhere`.
 pub(crate) fn find_with(
     (work, below): (&Path, &str),
     outputs: &Outputs,
     plan: &WorkspacePlan,
+    elsewhere: Option<Elsewhere<'_>>,
 ) -> Left {
     let start = work.join(below);
     let mounted = Path::new(WORKSPACE_PATH).join(below);
@@ -124,6 +134,14 @@ pub(crate) fn find_with(
         };
         if let Err(error) = added {
             selection.leave_out_file(&format!("{path} ({})", why(&error)));
+        }
+    }
+    if let Some(elsewhere) =
+        elsewhere.filter(|_| outputs.paths.iter().any(|path| path == Outputs::CHANGED))
+    {
+        selection.add_temporary(elsewhere.temporary);
+        if let Some((home, start, node_directory)) = elsewhere.home {
+            selection.name_models_at_home(home, start, node_directory);
         }
     }
     selection.finish(outputs.limit_bytes())
@@ -276,6 +294,8 @@ impl Selection {
         let links: BTreeSet<&str> = links.map(|entry| entry.path.as_str()).collect();
         for entry in &all {
             match link_of(entry) {
+                // W&B links its own debug logs from its cache.
+                Some(target) if target.contains("/wandb/logs/") => {}
                 Some(target) if !link_stays_inside(&entry.path, &target, &links) => {
                     let path = &entry.path;
                     self.left_out

@@ -49,7 +49,12 @@ pub struct StartAttempt {
     pub data_level: u32,
 }
 
-/// Whether the supervisor reads metrics from a file of this name or path.
+/// Whether the supervisor looks for metrics in a file of this name or path.
+pub(crate) fn may_hold_metrics(path: &str) -> bool {
+    is_metric_file(path) || formats::curves::tables::may_hold_curves(path)
+}
+
+/// Whether a file of this name or path is the log of a training library.
 pub(crate) fn is_metric_file(path: &str) -> bool {
     formats::events::is_event_file(path) || path.rsplit('/').next() == Some("metrics.csv")
 }

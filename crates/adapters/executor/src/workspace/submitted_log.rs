@@ -1,4 +1,4 @@
-//! Recognizes the rows that a `metrics.csv` already had when it was submitted with the code.
+//! Recognizes the rows that a table of metrics already had when it was submitted with the code.
 
 use std::collections::BTreeSet;
 use std::io::Read as _;

@@ -236,7 +236,7 @@ impl ClusterState {
 
     /// Ends the experiment and, unless it succeeded, those that wait for it.
     pub(crate) fn end(&mut self, context: &mut Context<'_>, experiment: Experiment, cause: Cause) {
-        let failed = (!cause.is_success()).then_some(experiment.id);
+        let failed = (!self.lets_dependents_start(&cause)).then_some(experiment.id);
         self.end_alone(context, experiment, cause);
         if let Some(failed) = failed {
             self.stop_dependents(context, failed);

@@ -71,7 +71,7 @@ pub(crate) fn parse(text: &str) -> Result<Parsed, SweepError> {
             why,
         };
         let Some((name, values)) = part.split_once('=') else {
-            let why = "it has no `=`: write NAME=VALUES, with no space inside";
+            let why = "it has no `=`: write NAME=VALUES, with no space inside unless a value is in quotes";
             return Err(error(why.to_owned()));
         };
         if name.is_empty() {
@@ -93,11 +93,34 @@ pub(crate) fn parse(text: &str) -> Result<Parsed, SweepError> {
     }
 }
 
-/// Keeps `[64, 32]`, `(1,2)` and `{a: 1}` whole. Brackets that are never closed are ordinary characters.
+/// The length of the quoted value that `text` starts with, quotes included.
+fn quoted_length(text: &str) -> Option<usize> {
+    let quote = text
+        .chars()
+        .next()
+        .filter(|first| ['"', '\''].contains(first))?;
+    let ends = |at: &usize| {
+        text[at + 1..]
+            .chars()
+            .next()
+            .is_none_or(|next| next == ',' || next.is_whitespace())
+    };
+    text.match_indices(quote)
+        .map(|(at, _)| at)
+        .skip(1)
+        .find(ends)
+        .map(|at| at + 1)
+}
+
+/// Keeps `[64, 32]`, `(1,2)`, `{a: 1}` and quoted values whole. Brackets and quotes that are never closed are ordinary characters.
 fn split_outside_brackets(text: &str, is_separator: fn(char) -> bool) -> Vec<&str> {
-    let (mut parts, mut start, mut depth) = (Vec::new(), 0, 0_usize);
+    let (mut parts, mut start, mut depth, mut quoted_until) = (Vec::new(), 0, 0_usize, 0);
     for (at, c) in text.char_indices() {
+        if at >= quoted_until && depth == 0 && (at == 0 || text[..at].ends_with(['=', ','])) {
+            quoted_until = at + quoted_length(&text[at..]).unwrap_or(0);
+        }
         match c {
+            _ if at < quoted_until => {}
             '[' | '(' | '{' => depth += 1,
             ']' | ')' | '}' => depth = depth.saturating_sub(1),
             c if depth == 0 && is_separator(c) => {
@@ -118,11 +141,13 @@ fn values_of(text: &str) -> Result<Values, String> {
     if let Some((scale, word, rest)) = range {
         return range_of(scale, word, rest);
     }
-    let values: Vec<String> = split_outside_brackets(text, |c| c == ',')
-        .into_iter()
-        .map(str::to_owned)
-        .collect();
-    if values.iter().any(String::is_empty) {
+    let written = split_outside_brackets(text, |c| c == ',');
+    let unquoted = |value: &&str| match quoted_length(value) == Some(value.len()) {
+        true => value[1..value.len() - 1].to_owned(),
+        false => (*value).to_owned(),
+    };
+    let values: Vec<String> = written.iter().map(unquoted).collect();
+    if written.contains(&"") {
         return Err(
             "a value is empty: write values with single commas between, as in 32,64".to_owned(),
         );

@@ -38,6 +38,8 @@ pub(super) struct Results {
     pub(super) points: BTreeMap<Key, Points>,
     /// The metrics that were read from log files.
     pub(super) from_files: BTreeSet<Key>,
+    /// The metrics that were recognized in text or tables, which release 0.2 did not read.
+    recognized: BTreeSet<Key>,
     /// Points that another source of the same name hides, under names such as `loss (printed)`.
     pub(super) hidden: BTreeMap<Key, Points>,
     /// The parameters of the job's own run, and then of its further runs.
@@ -350,6 +352,7 @@ impl Handle {
             let key = (rank, format!("{prefix}{name}"));
             match run.source(&name) {
                 Some(Source::File) => drop(results.from_files.insert(key.clone())),
+                Some(Source::Text | Source::Table) => drop(results.recognized.insert(key.clone())),
                 Some(Source::Client) => drop(of_clients.insert(name)),
                 _ => {}
             }
@@ -430,6 +433,18 @@ fn is_edited(run: &Entity) -> bool {
 }
 
 impl Results {
+    /// Leaves out the recognized metrics of a repeat if the original has none, as one from release 0.2 does.
+    pub(super) fn leave_out_recognized(&mut self, original: &Self) {
+        if original.recognized.is_empty() {
+            let new = self.points.extract_if(.., |key, _| {
+                self.recognized.contains(key) && !original.points.contains_key(key)
+            });
+            self.left_out.extend(
+                new.map(|((_, name), _)| format!("{name} (not recorded for the original)")),
+            );
+        }
+    }
+
     async fn add_hidden(
         &mut self,
         run: &mut Run<'_>,

@@ -63,6 +63,7 @@ impl Place {
 
     fn options(&self) -> CaptureOptions {
         CaptureOptions {
+            included: Vec::new(),
             command: Vec::new(),
             directory: self.path().to_owned(),
             max_file_bytes: 256 << 20,

@@ -2,9 +2,10 @@
 
 use std::process::ExitCode;
 
-use api::{CloneRequest, RerunRequest};
+use api::{CloneRequest, GroupOriginal, GroupRequest, RerunRequest, SubmitReply};
 use serde::Serialize;
 
+use super::edit::Labels;
 use super::options::Options;
 use super::{IDEMPOTENCY_KEY, Session, WRITE_WINDOW, run};
 use crate::client::{Request, encode, header_value, parse};
@@ -40,8 +41,12 @@ pub struct Clone {
     submission: Submission,
     #[command(flatten)]
     options: Options,
+    #[command(flatten)]
+    labels: Labels,
+    #[command(flatten)]
+    sweep: run::Sweep,
     /// A different command, with its arguments
-    #[arg(trailing_var_arg = true, value_name = "COMMAND")]
+    #[arg(trailing_var_arg = true, value_name = "COMMAND", help_heading = None)]
     command: Vec<String>,
 }
 
@@ -64,8 +69,31 @@ pub(super) async fn make_clone(arguments: &Clone, session: &Session) -> Result<E
         fail_if_impossible: arguments.submission.fail_if_impossible,
         ..arguments.options.changes()?
     };
+    let submission = &arguments.submission;
+    if arguments.sweep.sweep.is_some() {
+        let key = header_value(&run::key_of(submission.key.as_deref()), "--key")?;
+        let mut group = GroupRequest::default();
+        group.experiment.fail_if_impossible = submission.fail_if_impossible;
+        group.original = Some(GroupOriginal {
+            experiment: arguments.experiment.clone(),
+            changes: request,
+        });
+        return run::sweep::submit(
+            group,
+            (&arguments.sweep, &arguments.labels, submission.follow),
+            &key,
+            session,
+        )
+        .await;
+    }
     let verb = (arguments.experiment.as_str(), "clone");
-    submit(verb, &request, &arguments.submission, session).await
+    submit(
+        verb,
+        &request,
+        (submission, Some(&arguments.labels)),
+        session,
+    )
+    .await
 }
 
 pub(super) async fn rerun(arguments: &Rerun, session: &Session) -> Result<ExitCode, Error> {
@@ -76,13 +104,13 @@ pub(super) async fn rerun(arguments: &Rerun, session: &Session) -> Result<ExitCo
         fail_if_impossible: submission.fail_if_impossible,
     };
     let verb = (arguments.experiment.as_str(), "rerun");
-    submit(verb, &request, submission, session).await
+    submit(verb, &request, (submission, None), session).await
 }
 
 async fn submit<T: Serialize>(
     (experiment, verb): (&str, &str),
     request: &T,
-    submission: &Submission,
+    (submission, labels): (&Submission, Option<&Labels>),
     session: &Session,
 ) -> Result<ExitCode, Error> {
     let key = header_value(&run::key_of(submission.key.as_deref()), "--key")?;
@@ -94,7 +122,10 @@ async fn submit<T: Serialize>(
         session.client.ask(request).await
     };
     let bytes = while_unavailable(WRITE_WINDOW, &session.terminal, ask).await?;
-    let reply = parse(&bytes, "a submission's answer")?;
+    let reply: SubmitReply = parse(&bytes, "a submission's answer")?;
+    if let Some(labels) = labels {
+        labels.apply(std::slice::from_ref(&reply.id), session).await;
+    }
     run::announce(submission.follow, &reply, &bytes, session)?;
     match submission.follow {
         true => run::follow(&reply, session).await,

@@ -240,13 +240,15 @@ async fn change(
     session.print(&bytes, "a list of data sets", output::data)
 }
 
-async fn put(
+/// Adds a version, unless the newest has the same content. Returns the node's answer.
+pub(super) async fn store(
     directory: &std::path::Path,
     (name, copies, kept_versions): (&str, Option<u32>, Option<u32>),
     session: &Session,
-) -> Result<(), Error> {
+) -> Result<(Capture, ::bytes::Bytes), Error> {
     let limit = |text| parse_bytes(text).unwrap_or(u64::MAX);
     let options = CaptureOptions {
+        included: Vec::new(),
         command: Vec::new(),
         directory: directory.to_owned(),
         max_file_bytes: limit(MAX_FILE),
@@ -271,6 +273,15 @@ async fn put(
     let answer = session
         .change(|| Request::json("/data", &request).making_copies())
         .await?;
+    Ok((captured, answer))
+}
+
+async fn put(
+    directory: &std::path::Path,
+    (name, copies, kept_versions): (&str, Option<u32>, Option<u32>),
+    session: &Session,
+) -> Result<(), Error> {
+    let (captured, answer) = store(directory, (name, copies, kept_versions), session).await?;
     let view: DataView = parse(&answer, "a list of data sets")?;
     if let Some(copies) = copies.filter(|copies| *copies > view.storage_nodes) {
         session.terminal.warn(&format!(

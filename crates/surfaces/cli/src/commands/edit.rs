@@ -37,6 +37,46 @@ pub struct Arguments {
     removed_parameters: Vec<String>,
 }
 
+/// The project and tags of a new experiment.
+#[derive(Debug, clap::Args)]
+pub(super) struct Labels {
+    /// Put it into this project, which is created if necessary
+    #[arg(long, help_heading = None)]
+    project: Option<String>,
+    /// Add a tag (repeatable)
+    #[arg(long = "tag", value_name = "NAME[=VALUE]", help_heading = None)]
+    tags: Vec<String>,
+}
+
+impl Labels {
+    /// The experiments run anyway, so a failure is only a warning.
+    pub(super) async fn apply(&self, ids: &[String], session: &Session) {
+        let request = EditRequest {
+            project: self.project.clone(),
+            tags: self
+                .tags
+                .iter()
+                .map(|text| tag(text))
+                .map(|(name, value)| (name, Some(value)))
+                .collect(),
+            ..EditRequest::default()
+        };
+        for id in ids.iter().filter(|_| request != EditRequest::default()) {
+            let path = format!("/experiments/{}/edit", encode(id));
+            if let Err(error) = session.change(|| Request::json(&path, &request)).await {
+                return session.terminal.warn(&format!(
+                    "{id} lacks its project and tags, which `muster edit` can add: {error}"
+                ));
+            }
+        }
+    }
+}
+
+/// A plain label has an empty value.
+fn tag(text: &str) -> (String, String) {
+    assignment(text).unwrap_or_else(|_label| (text.to_owned(), String::new()))
+}
+
 fn assignment(text: &str) -> Result<(String, String), &'static str> {
     let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
@@ -49,15 +89,14 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
             .chain(set.into_iter().map(|(name, value)| (name, Some(value))))
             .collect()
     };
-    let tags = arguments
-        .tags
-        .iter()
-        .map(|tag| assignment(tag).unwrap_or_else(|_label| (tag.clone(), String::new())));
     let request = EditRequest {
         name: arguments.name.clone(),
         project: arguments.project.clone(),
         notes: arguments.notes.clone(),
-        tags: changes(tags.collect(), &arguments.removed_tags),
+        tags: changes(
+            arguments.tags.iter().map(|text| tag(text)).collect(),
+            &arguments.removed_tags,
+        ),
         parameters: changes(arguments.parameters.clone(), &arguments.removed_parameters),
     };
     for text in &arguments.experiments {

@@ -118,9 +118,12 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
     if arguments.to.as_deref() == Some(Path::new("-")) {
         return print_one(&wanted, session).await;
     }
-    let default = || PathBuf::from(&view.experiment);
+    let default = || PathBuf::from(view.experiment.replace('/', "_"));
     let to = arguments.to.clone().unwrap_or_else(default);
-    let label = format!("attempt {} of {}", view.attempt, view.experiment);
+    let label = match view.attempt {
+        0 => view.experiment.clone(), // A model version.
+        attempt => format!("attempt {attempt} of {}", view.experiment),
+    };
     fetch(&view, &wanted, (&to, &label), session).await
 }
 

@@ -2,18 +2,19 @@
 
 use std::process::ExitCode;
 
-use api::LogItem;
+use api::{CauseView, LogItem};
 
-use super::{INTERRUPTED, READ_WINDOW, Session, exit_code};
+use super::{INTERRUPTED, READ_WINDOW, Session, exit_code, sweep_members, wait};
 use crate::error::Error;
 use crate::logs::progress_bars::ProgressBars;
 use crate::logs::{Follower, LogPrinter, LogQuery, LogReader};
+use crate::output::amounts::plain;
 use crate::retry::while_unavailable;
 
 /// Options of `muster logs`.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// An experiment: its id, an id prefix or its name
+    /// An experiment: its id, an id prefix or its name. With --follow, also a sweep
     experiment: String,
     /// Follow the output until the experiment ends
     #[arg(short, long)]
@@ -36,6 +37,21 @@ pub struct Arguments {
 }
 
 pub(super) async fn run(arguments: Arguments, session: &Session) -> Result<ExitCode, Error> {
+    let is_whole =
+        arguments.attempt.is_none() && arguments.rank.is_none() && arguments.tail.is_none();
+    if arguments.follow
+        && is_whole
+        && sweep_members::sweep(&arguments.experiment, session)
+            .await?
+            .is_some()
+    {
+        let code = follow_sweep(&arguments.experiment, arguments.timestamps, session).await?;
+        return Ok(if code == ExitCode::from(INTERRUPTED) {
+            code
+        } else {
+            ExitCode::SUCCESS
+        });
+    }
     let query = LogQuery {
         experiment: arguments.experiment,
         attempt: arguments.attempt,
@@ -70,20 +86,72 @@ pub(super) async fn run(arguments: Arguments, session: &Session) -> Result<ExitC
     Ok(ExitCode::SUCCESS)
 }
 
+/// Follows the members of a sweep one after another, and gives the exit code of the first that failed.
+pub(super) async fn follow_sweep(
+    text: &str,
+    timestamps: bool,
+    session: &Session,
+) -> Result<ExitCode, Error> {
+    let mut failure = None;
+    for member in sweep_members::sweep(text, session)
+        .await?
+        .into_iter()
+        .flat_map(|sweep| sweep.experiments)
+    {
+        let parameters = member
+            .parameters
+            .iter()
+            .map(|(name, value)| format!(" {name}={value}"));
+        session.terminal.note(&plain(&format!(
+            "experiment {} ({}):{}",
+            member.number,
+            member.id,
+            String::from_iter(parameters)
+        )));
+        let mut follower = Follower::new(
+            &session.client,
+            LogQuery::all_of(&member.id),
+            &session.terminal,
+        );
+        let Some(cause) = until_end(
+            &mut follower,
+            &mut LogPrinter::new(&session.terminal, timestamps, true),
+        )
+        .await?
+        else {
+            session.terminal.note(&format!(
+                "detached; the sweep keeps running: `muster stop {text}` stops it"
+            ));
+            return Ok(ExitCode::from(INTERRUPTED));
+        };
+        failure = failure.or(cause.as_ref().map_or(Some(1), wait::failure_code));
+    }
+    Ok(failure.map_or(ExitCode::SUCCESS, exit_code))
+}
+
 /// Prints an experiment's output until its end, and gives its exit code; none after Ctrl-C.
 pub(super) async fn followed(
     follower: &mut Follower,
     printer: &mut LogPrinter,
 ) -> Result<Option<ExitCode>, Error> {
+    let end = until_end(follower, printer).await?;
+    Ok(end.map(|cause| cause.map_or(ExitCode::FAILURE, |cause| exit_code(cause.exit_code))))
+}
+
+/// The same with the cause of its end, if the log has one.
+async fn until_end(
+    follower: &mut Follower,
+    printer: &mut LogPrinter,
+) -> Result<Option<Option<CauseView>>, Error> {
     let follow = async {
-        let mut code = ExitCode::FAILURE;
+        let mut end = None;
         while let Some(item) = follower.next().await? {
             printer.print(&item).await?;
             if let LogItem::End { cause } = item.item {
-                code = exit_code(cause.exit_code);
+                end = Some(cause);
             }
         }
-        Ok(code)
+        Ok(end)
     };
     tokio::select! {
         code = follow => code.map(Some),

@@ -1,5 +1,7 @@
 //! `muster metrics`.
 
+mod from_log;
+
 use api::{GroupMemberView, GroupView, MetricsView, PointPage, PointView, PointsView, SeriesView};
 use bytes::Bytes;
 
@@ -48,6 +50,9 @@ pub struct Arguments {
     /// Rank of a multi-node experiment (default: the first that has metrics)
     #[arg(long, value_name = "NUMBER")]
     rank: Option<u32>,
+    /// Read the metrics from the stored log with this pattern, as `run --metric-pattern` would have (repeatable)
+    #[arg(long = "metric-pattern", value_name = "REGEX", value_parser = super::options::metric_pattern)]
+    patterns: Vec<String>,
     /// Print CSV
     #[arg(long)]
     csv: bool,
@@ -94,6 +99,9 @@ async fn read(experiment: &str, arguments: &Arguments, session: &Session) -> Res
     }
 
     let is_for_people = !session.terminal.json && !arguments.csv;
+    if !arguments.patterns.is_empty() {
+        return from_log::read(experiment, arguments, is_for_people, session).await;
+    }
     let path = path(experiment, arguments, is_for_people);
     let bytes = session.read(&path).await?;
     for warning in parse::<Warned>(&bytes, "metrics")?.warnings {
@@ -234,6 +242,7 @@ mod tests {
             attempt: None,
             rank: None,
             csv: false,
+            patterns: Vec::new(),
             plot: false,
         };
         assert_eq!(path("a b", &list, true), "/experiments/a%20b/metrics");

@@ -47,7 +47,7 @@ pub(super) struct Options {
     /// Pass a secret to the job and its package build, as a variable (repeatable)
     #[arg(long = "secret", value_name = "[VARIABLE=]NAME", value_parser = secret_request, help_heading = "Inputs")]
     pub(super) secrets: Vec<SecretRequest>,
-    /// Set a parameter. It replaces {NAME} in the command, --env, --output and --checkpoint, and is passed as
+    /// Set a parameter. It replaces {NAME} in the command, --env, --output and --checkpoint, or in a clone the argument of that name, and is passed as
     /// `MUSTER_PARAM_NAME` (repeatable)
     #[arg(long = "param", value_name = "NAME=VALUE", value_parser = pair, help_heading = "Inputs")]
     pub(super) parameters: Vec<(String, String)>,
@@ -202,7 +202,7 @@ pub(super) struct Machine {
     pub(super) container: Option<String>,
 }
 
-fn metric_pattern(text: &str) -> Result<String, MetricPatternError> {
+pub(super) fn metric_pattern(text: &str) -> Result<String, MetricPatternError> {
     text.parse::<MetricPattern>().map(|_valid| text.to_owned())
 }
 

@@ -3,16 +3,18 @@
 mod arguments;
 mod checkout_paths;
 mod follow;
+mod included;
+mod inputs;
 mod notebook;
 mod parameters;
 mod request;
 mod sbatch;
-mod sweep;
+pub(super) mod sweep;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use api::{SubmitReply, SubmitRequest};
+use api::{GroupRequest, SubmitReply, SubmitRequest};
 use bytes::Bytes;
 use hyper::header::HeaderValue;
 
@@ -20,7 +22,7 @@ use super::{IDEMPOTENCY_KEY, Session, WRITE_WINDOW, attach};
 use crate::capture::{Capture, CaptureOptions, Content, capture};
 use crate::client::{Client, Request, header_value, parse};
 use crate::environment::{
-    CapturedEnvironment, Code, EnvironmentOptions, Mode, active_python, find,
+    Active, CapturedEnvironment, Code, EnvironmentOptions, Mode, active_python, find,
 };
 use crate::error::Error;
 use crate::inside::need_terminal;
@@ -29,7 +31,7 @@ use crate::retry::while_unavailable;
 use crate::terminal::Terminal;
 use crate::upload::upload;
 
-pub(super) use arguments::Arguments;
+pub(super) use arguments::{Arguments, Sweep};
 pub(super) use follow::follow;
 pub(super) use parameters::parameters;
 
@@ -46,7 +48,9 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
     for note in sbatch::apply(&mut arguments) {
         session.terminal.note(&plain(&note));
     }
-    let options = arguments.options.changes()?;
+    let mut options = arguments.options.changes()?;
+    let (files, data) = included::store(&arguments, session).await?;
+    options.data.extend(data);
     let source = match arguments.source.without_code() {
         true => None,
         false => {
@@ -54,23 +58,43 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
                 // Through a pyenv shim, asking takes as long as the capture.
                 std::thread::spawn(active_python);
             }
-            Some(store_code(&arguments, session).await?)
+            Some(store_code(&arguments, files, session).await?)
         }
     };
-    let environment = store_environment(&arguments, source.as_ref(), session).await?;
+    let is_in_image = arguments.options.machine.container.is_some();
+    let active = source
+        .as_ref()
+        .filter(|_| arguments.packages.mode != Mode::None && !is_in_image);
+    let active = active
+        .and_then(|code| Active::find(&code.root, &code.working_directory, &arguments.command));
+    let link = active.as_ref().and_then(|active| active.link.clone());
+    let environment = store_environment(&arguments, (source.as_ref(), active), session).await?;
     let mut request = request::request(&arguments, options, source.as_ref(), environment.as_ref());
     for warning in source
         .iter()
-        .flat_map(|code| checkout_paths::redirect(&mut request, code))
+        .flat_map(|code| checkout_paths::redirect(&mut request, code, link.as_deref()))
     {
         session.terminal.warn(&plain(&warning));
     }
-    if let Some(text) = &arguments.sweep.sweep {
-        sweep::submit(request, (text, &arguments.sweep), &key, session).await?;
-        return Ok(ExitCode::SUCCESS);
+    if arguments.sweep.sweep.is_some() {
+        let request = GroupRequest {
+            experiment: request,
+            ..GroupRequest::default()
+        };
+        return sweep::submit(
+            request,
+            (&arguments.sweep, &arguments.labels, arguments.follow),
+            &key,
+            session,
+        )
+        .await;
     }
     let bytes = submit(&request, &key, &session.client, &session.terminal).await?;
     let reply: SubmitReply = parse(&bytes, "a submission's answer")?;
+    arguments
+        .labels
+        .apply(std::slice::from_ref(&reply.id), session)
+        .await;
     announce(arguments.follow || arguments.tty, &reply, &bytes, session)?;
     match (arguments.tty, arguments.follow) {
         (true, _) => attach::sit(&reply.id, true, session).await,
@@ -86,13 +110,18 @@ pub(super) fn key_of(given: Option<&str>) -> String {
 }
 
 /// Captures the code and brings it to the node. A file that changes meanwhile begins it again.
-async fn store_code(arguments: &Arguments, session: &Session) -> Result<Capture, Error> {
+async fn store_code(
+    arguments: &Arguments,
+    included: Vec<PathBuf>,
+    session: &Session,
+) -> Result<Capture, Error> {
     let options = CaptureOptions {
         directory: directory(arguments.source.directory())?,
         max_file_bytes: arguments.source.max_file_size,
         max_tree_bytes: arguments.source.max_tree_size,
         cache_directory: session.surroundings.cache_directory.clone(),
         command: arguments.command.clone(),
+        included,
     };
     let mut attempt = 1;
     loop {
@@ -112,7 +141,7 @@ async fn store_code(arguments: &Arguments, session: &Session) -> Result<Capture,
 /// Finds the packages, says in a line which, and brings their description to the node.
 async fn store_environment(
     arguments: &Arguments,
-    source: Option<&Capture>,
+    (source, active): (Option<&Capture>, Option<Active>),
     session: &Session,
 ) -> Result<Option<CapturedEnvironment>, Error> {
     let packages = &arguments.packages;
@@ -125,6 +154,7 @@ async fn store_environment(
             .note("packages: those of the image; --env-file adds others");
         return Ok(None);
     }
+    let link = active.as_ref().and_then(|active| active.link.clone());
     let options = EnvironmentOptions {
         mode: arguments.packages.mode,
         file: arguments.packages.file.clone(),
@@ -137,6 +167,7 @@ async fn store_environment(
             scripts: source.map(scripts).unwrap_or_default(),
             command: arguments.command.clone(),
             interpreter: None,
+            active,
         },
         job_variables: (arguments.options.variables.iter())
             .map(|(name, _)| name.clone())
@@ -159,6 +190,9 @@ async fn store_environment(
     }
     found.check_local_paths(|path| source.is_some_and(|code| code.contains(path)))?;
     found.check_uv_commands(packages.file.is_some() || packages.mode == Mode::Live);
+    if let Some(path) = link {
+        found.link_at(&path);
+    }
     let captured = found.captured()?;
     if let Some(captured) = &captured {
         let blobs = std::slice::from_ref(&captured.blob);

@@ -39,7 +39,12 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
         return session.show(&path, "a list of packages", packages).await;
     }
     if !arguments.experiment.starts_with(GROUP_PREFIX) {
-        return show_experiment(arguments, session).await;
+        return match show_experiment(arguments, session).await {
+            Err(error) if error.is_unknown() => show_group(arguments, session)
+                .await
+                .map_err(|other| if other.is_unknown() { error } else { other }),
+            shown => shown,
+        };
     }
     match show_group(arguments, session).await {
         // A person may have named an experiment so.

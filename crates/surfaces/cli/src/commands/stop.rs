@@ -14,7 +14,7 @@ use crate::output::amounts::plain;
 /// Options of `muster stop`.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Experiments (ids, id prefixes or names), or ids of sweeps
+    /// Experiments or sweeps: ids, id prefixes or names
     #[arg(required = true)]
     experiments: Vec<String>,
 }
@@ -37,7 +37,12 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<Exit
 
 async fn stop(text: &str, session: &Session) -> Result<(), Error> {
     if !text.starts_with(GROUP_PREFIX) {
-        return stop_experiment(text, session).await;
+        return match stop_experiment(text, session).await {
+            Err(error) if error.is_unknown() => stop_group(text, session)
+                .await
+                .map_err(|other| if other.is_unknown() { error } else { other }),
+            stopped => stopped,
+        };
     }
     match stop_group(text, session).await {
         // A person may have named an experiment so.

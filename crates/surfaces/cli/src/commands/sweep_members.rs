@@ -8,7 +8,10 @@ use crate::error::Error;
 
 /// The sweep that `text` names; `None` if it names none, and may name an experiment.
 pub(super) async fn sweep(text: &str, session: &Session) -> Result<Option<GroupView>, Error> {
-    if !text.starts_with(super::GROUP_PREFIX) {
+    // The id of an experiment needs no request.
+    if text.parse::<types::ExperimentId>().is_ok()
+        && text.contains(|letter: char| letter.is_ascii_digit())
+    {
         return Ok(None);
     }
     match session.read(&format!("/groups/{}", encode(text))).await {

@@ -7,7 +7,7 @@ use types::{EnvironmentKind, narrowed_python};
 use super::describe::describe;
 use super::requirements::parent;
 use super::workspace::{LOCK, PROJECT, lock_of, venv_python};
-use super::{EnvironmentOptions, Found, Mode, live, poetry, problem};
+use super::{EnvironmentOptions, Found, Mode, active, live, poetry, problem};
 use crate::error::Error;
 
 /// Locks in the order in which they are taken, then requirements.
@@ -56,7 +56,11 @@ pub(super) fn detect(options: &EnvironmentOptions, root: &Path) -> Result<Found,
             }));
             let directory = lock_of(root, parent(&path));
             let of_uv = directory.and_then(|directory| venv_python(&root.join(directory)));
-            Ok(with_python(found, || of_uv.or_else(options.active_python)))
+            let found = with_python(found, || of_uv.or_else(|| active::minor_version(options)));
+            match is_asked || !options.extras.is_empty() {
+                true => Ok(found),
+                false => Ok(active::complete(found, root, &options.code)),
+            }
         }
         _ if !options.extras.is_empty() => Err(problem(
             "extras and groups need a project, and the code has none",
@@ -71,7 +75,8 @@ pub(super) fn detect(options: &EnvironmentOptions, root: &Path) -> Result<Found,
             if is_asked {
                 return Err(problem(text, hint));
             }
-            Ok(unused(format!("{text}: {hint}")))
+            let live = options.code.active.is_some().then(|| live_packages(options, root));
+            Ok(live.filter(|found| found.spec.is_some()).unwrap_or_else(|| unused(format!("{text}: {hint}"))))
         }
         None => live.ok_or_else(|| problem(
             "the code has no lock or requirements file",

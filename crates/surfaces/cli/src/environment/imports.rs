@@ -19,6 +19,8 @@ pub(crate) struct Code {
     pub(crate) command: Vec<String>,
     /// The Python that runs it here, if that is not the one on `PATH`.
     pub(crate) interpreter: Option<PathBuf>,
+    /// The environment that runs it here.
+    pub(crate) active: Option<super::Active>,
 }
 
 /// What it needs from outside.
@@ -166,6 +168,7 @@ mod tests {
         let notebook = r#"{"cells":[{"source":["import pandas as pd\n","x = 1"]}]}"#;
         let code = Code {
             interpreter: None,
+            active: None,
             scripts: vec![
                 write("train.py", train),
                 write("helper.py", "import yaml"),

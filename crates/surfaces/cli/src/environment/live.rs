@@ -1,7 +1,7 @@
 //! What the active Python has: packages with exact versions, and the source of those that are installed in place.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
@@ -9,7 +9,7 @@ use serde::Deserialize;
 use types::{EnvironmentKind, EnvironmentSpecV1, SourceTree, TreeEntryKind, codec};
 
 use super::describe::import_path;
-use super::imports::Code;
+use super::imports::{Code, Needs};
 use super::local::Local;
 use super::locks::extra_index;
 use super::requirements::{Files, without_credentials};
@@ -18,97 +18,53 @@ use crate::capture::{Blob, Capture, CaptureOptions, Content, capture as capture_
 use crate::error::Error;
 use crate::terminal::Terminal;
 
-/// Asks Python what is installed: the first of each name on its path, which is the one that is imported. With names of modules
-/// (and of a program, after `!`) it also says which packages have these, with all that they need, and which modules it does not
-/// have. Extras of what is imported are not known: what is there of them is taken, as the part of JAX that finds GPUs.
-const QUESTION: &str = r"
-import sys
-sys.path = [place for place in sys.path if place]
-import importlib.util, json, os, re, site, sysconfig
-def is_here(name):
-    try:
-        return importlib.util.find_spec(name) is not None
-    except (ImportError, ValueError):
-        return False
-asked = sys.argv[1:]
-foreign = [name for name in asked if name[0] != '!' and name not in getattr(sys, 'stdlib_module_names', ()) and name != '__main__']
-missing = [name for name in foreign if not is_here(name)]
-programs = [name for name in asked if name[0] == '!' and not re.fullmatch(r'!python[\d.]*', name) and any(os.path.exists(os.path.join(place, name[1:])) for place in (sysconfig.get_path('scripts'), os.path.join(site.getuserbase(), 'bin')))]
-wanted = set(foreign).difference(missing).union(programs)
-facts = {'python': '%d.%d' % sys.version_info[:2], 'executable': sys.executable, 'apart': sys.prefix != sys.base_prefix, 'missing': missing}
-if asked and not wanted:
-    sys.exit(print(json.dumps(dict(facts, conda=False, packages=[]))))
-import importlib.metadata
-seen, found, needs, queue = set(), [], {}, []
-homes = {os.path.realpath(p) for p in site.getsitepackages() + [site.getusersitepackages(), sysconfig.get_path('purelib'), sysconfig.get_path('platlib')]}
-def key_of(name):
-    return re.sub(r'[-_.]+', '-', name or '').lower()
-def offered(d, key):
-    listed = (d.read_text('top_level.txt') or '').split()
-    listed = listed or [re.split(r'[/.,]', line)[0] for line in (d.read_text('RECORD') or '').splitlines()]
-    programs = re.findall(r'(?m)^\s*([\w.-]+)\s*=', d.read_text('entry_points.txt') or '')
-    return {key.replace('-', '_')}.union(listed, ('!' + name for name in programs))
-for d in importlib.metadata.distributions():
-    name = d.metadata['Name']
-    key = key_of(name)
-    if not key or key in seen:
-        continue
-    seen.add(key)
-    place = os.path.realpath(str(d.locate_file('')))
-    direct = d.read_text('direct_url.json')
-    found.append({'name': key, 'version': d.version, 'direct': json.loads(direct) if direct else None, 'place': None if place in homes or 'dist-packages' in place else place})
-    if wanted:
-        needs[key] = d.requires or []
-        if offered(d, key) & wanted:
-            queue.append((key, '*'))
-used = set()
-while queue:
-    one = queue.pop()
-    if one in used:
-        continue
-    used.add(one)
-    for line in needs.get(one[0], []):
-        name, extras, marker = re.match(r'\s*([\w.-]+)\s*(?:\[([^\]]*)\])?[^;]*;?(.*)', line).groups()
-        of_extra = [extra.strip() for extra in one[1].split(',') if extra]
-        if 'extra' not in marker or one[1] == '*' or any(re.search('[\x22\x27]%s[\x22\x27]' % re.escape(extra), marker) for extra in of_extra):
-            queue.append((key_of(name), extras or ''))
-used = {key for key, _ in used}
-packages = [dict(one, used=one['name'] in used) for one in found]
-print(json.dumps(dict(facts, conda=os.path.isdir(os.path.join(sys.prefix, 'conda-meta')), packages=packages)))
-";
+const QUESTION: &str = include_str!("installed.py");
 /// Tools that an environment has anyway.
 const TOOLS: [&str; 3] = ["pip", "uv", "wheel"];
 /// Where `PyTorch` has an index for each version of CUDA, of `ROCm`, and for processors alone.
 const PYTORCH: &str = "https://download.pytorch.org/whl";
 /// Largest file, and most in all, of a local package.
 const MAX_PACKAGE_BYTES: u64 = 16 << 20;
+/// Local packages that the code does not import are submitted only up to this size.
+const MAX_UNRELATED_BYTES: usize = 2 << 20;
+/// The list of packages.
+pub(super) const LIST: &str = "requirements.txt";
 
-#[derive(Debug, Deserialize)]
-struct Live {
-    python: String,
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct Live {
+    pub(super) python: String,
     executable: String,
     conda: bool,
     /// It is a virtual environment.
     apart: bool,
     /// Modules that were named and are not there.
     missing: Vec<String>,
-    packages: Vec<Installed>,
+    pub(super) packages: Vec<Installed>,
 }
 
-#[derive(Debug, Deserialize)]
-struct Installed {
-    name: String,
-    version: String,
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct Installed {
+    pub(super) name: String,
+    pub(super) version: String,
     direct: Option<Direct>,
     /// Where it is, if not where packages are.
     place: Option<String>,
     /// The modules that were named need it.
     #[serde(default)]
-    used: bool,
+    pub(super) used: bool,
+    /// Those among them that it has.
+    #[serde(default)]
+    pub(super) modules: Vec<String>,
+}
+
+impl Installed {
+    pub(super) const fn is_from_index(&self) -> bool {
+        self.direct.is_none() && self.place.is_none()
+    }
 }
 
 /// `direct_url.json` (PEP 610).
-#[derive(Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize)]
 struct Direct {
     url: String,
     #[serde(default)]
@@ -119,13 +75,13 @@ struct Direct {
     subdirectory: Option<String>,
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize)]
 struct DirInfo {
     #[serde(default)]
     editable: bool,
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize)]
 struct VcsInfo {
     vcs: String,
     commit_id: String,
@@ -139,37 +95,91 @@ enum Way {
 }
 
 /// All that the Python has that this shell would run.
-pub(super) fn capture(root: Option<&Path>) -> Result<Found, Error> {
-    describe(&ask(&BTreeSet::new(), None)?, root)
+pub(super) fn capture(root: Option<&Path>, code: &Code) -> Result<Found, Error> {
+    describe(
+        &ask(
+            &BTreeSet::new(),
+            code.active.as_ref().map(|active| active.python.as_path()),
+        )?,
+        root,
+    )
 }
 
-/// What the code needs of that: all of a virtual environment, which is made for it; of another Python the packages that it
-/// imports, with theirs. Else the machine's own, with the reason: nothing is imported, or the code does not run here either.
+/// What the code needs of that. Else the machine's own, with the reason.
 pub(super) fn capture_needed(root: &Path, code: &Code) -> Result<Found, Error> {
-    let needs = code.needs(root);
-    if needs.is_empty() {
-        return Ok(Found::machine(
-            "the node's own: the code has no list of packages, and imports none",
+    match needed(&code.needs(root), code) {
+        Ok(live) => describe_needed(&live, root),
+        Err(why) => Ok(Found::machine(format!("the node's own: {why}"))),
+    }
+}
+
+/// All of a virtual environment, which is made for the code; of another Python the packages that the code imports, with theirs.
+///
+/// # Errors
+/// Why this Python says nothing about the code: it imports nothing, or does not run here either.
+pub(super) fn needed(needs: &Needs, code: &Code) -> Result<Live, String> {
+    let is_named = code
+        .active
+        .as_ref()
+        .is_some_and(|active| active.link.is_some());
+    if needs.is_empty() && !is_named {
+        return Err("the code has no list of packages, and imports none".to_owned());
+    }
+    let python = code
+        .interpreter
+        .as_ref()
+        .or(code.active.as_ref().map(|active| &active.python));
+    let mut live = ask(&needs.all, python.map(PathBuf::as_path))
+        .map_err(|_none| "no Python is active here")?;
+    if let Some(name) = live
+        .missing
+        .iter()
+        .find(|name| needs.is_vital(name) && !is_named)
+    {
+        return Err(format!(
+            "the code imports {name}, which your Python does not have"
         ));
     }
-    let Ok(mut live) = ask(&needs.all, code.interpreter.as_deref()) else {
-        return Ok(Found::machine("the node's own: no Python is active here"));
-    };
-    let mut missing = live.missing.iter();
-    if let Some(name) = missing.find(|name| needs.is_vital(name)) {
-        return Ok(Found::machine(format!(
-            "the node's own: the code imports {name}, which your Python does not have"
-        )));
-    }
-    if !live.packages.iter().any(|package| package.used) {
-        return Ok(Found::machine(
-            "the node's own: the code imports only the standard library",
-        ));
+    if !live.packages.iter().any(|package| package.used) && !is_named {
+        return Err("the code imports only the standard library".to_owned());
     }
     if !live.apart {
         live.packages.retain(|package| package.used);
     }
-    describe(&live, Some(root))
+    Ok(live)
+}
+
+/// A local package that the code does not import may still be loaded by name, but must not keep the job from running.
+pub(super) fn describe_needed(live: &Live, root: &Path) -> Result<Found, Error> {
+    let is_unrelated = |package: &Installed| {
+        !package.used
+            && matches!(way(package), Ok(Way::Local(place)) if !Path::new(&place).starts_with(root))
+    };
+    let mut related = live.clone();
+    let unrelated = Vec::from_iter(
+        related
+            .packages
+            .extract_if(.., |package| is_unrelated(package))
+            .map(|package| package.name),
+    );
+    let mut without = describe(&related, Some(root))?;
+    if unrelated.is_empty() {
+        return Ok(without);
+    }
+    let is_small = |found: &Found| {
+        let files = found.spec.iter().flat_map(|spec| &spec.files);
+        files.map(|file| file.content.len()).sum::<usize>() <= MAX_UNRELATED_BYTES
+    };
+    match describe(live, Some(root)) {
+        Ok(whole) if is_small(&whole) => Ok(whole.or_else(without)),
+        Ok(_) | Err(_) => {
+            without.summary += &format!(
+                ", without {}, which the code does not import",
+                api::abridged(&unrelated)
+            );
+            Ok(without)
+        }
+    }
 }
 
 fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
@@ -178,7 +188,7 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
         kind: EnvironmentKind::Live,
         python: live.python.clone(),
         files: Vec::new(),
-        requirements: vec!["requirements.txt".to_owned()],
+        requirements: vec![LIST.to_owned()],
         packages: Vec::new(),
         import_paths: Vec::new(),
         extras: Vec::new(),
@@ -220,7 +230,7 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
     lines.sort();
     let count = lines.len();
     let listed = indexes.into_iter().collect::<String>() + &lines.join("\n") + "\n";
-    files.add_made("requirements.txt", listed);
+    files.add_made(LIST, listed);
     spec.files.extend(files.finish());
     spec.files.sort_by(|a, b| a.path.cmp(&b.path));
     let mut summary = format!("live Python {}, {count} packages", live.python);
@@ -248,7 +258,7 @@ pub(crate) fn active_python() -> Option<String> {
     VERSION.get_or_init(ask).clone()
 }
 
-fn version_of(program: &str) -> Option<String> {
+pub(super) fn version_of(program: &str) -> Option<String> {
     let run = Command::new(program)
         .args([
             "-I",
@@ -362,6 +372,7 @@ fn unescaped(path: &str) -> String {
 fn pack(directory: &str, at: &str, spec: &mut EnvironmentSpecV1) -> Result<(), Error> {
     let options = CaptureOptions {
         command: Vec::new(),
+        included: Vec::new(),
         directory: directory.into(),
         max_file_bytes: MAX_PACKAGE_BYTES,
         max_tree_bytes: MAX_PACKAGE_BYTES,

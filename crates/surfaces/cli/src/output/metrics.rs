@@ -7,7 +7,7 @@ use super::groups::number;
 use super::look::Look;
 use super::sheet::{Sheet, cell, word};
 
-const NO_METRICS: &str = "no metrics: muster reads TensorBoard files, metrics.csv, and lines such as `metric: loss=0.25 step=3`; for other output use --metric-pattern\n";
+const NO_METRICS: &str = "no metrics: muster reads TensorBoard files, tables by epoch or step, and lines such as `step 3: loss 0.25`; for other output add --metric-pattern\n";
 
 /// The table of all metrics of an attempt.
 pub(crate) fn metrics(view: &MetricsView, look: &Look) -> String {

@@ -10,7 +10,10 @@ const HASH_DIGITS: usize = 16;
 
 /// The list: a line per entry, then what was left out.
 pub(crate) fn outputs(view: &OutputsView, look: &Look) -> String {
-    let head = format!("{}  attempt {}", plain(&view.experiment), view.attempt);
+    let head = match view.attempt {
+        0 => plain(&view.experiment), // A model version.
+        attempt => format!("{}  attempt {attempt}", plain(&view.experiment)),
+    };
     list(&head, view, look)
 }
 

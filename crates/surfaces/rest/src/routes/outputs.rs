@@ -60,7 +60,7 @@ pub(super) struct FileQuery {
 
 /// What an attempt left of the outputs that it was asked for: paths, modes, sizes, hashes.
 #[utoipa::path(get, path = "/api/v1/experiments/{id}/outputs", tag = "experiments",
-    params(("id" = String, Path, description = "Id, unique prefix, or name"), OutputsQuery),
+    params(("id" = String, Path, description = "Id, unique prefix, or name; or a model version as NAME@ALIAS"), OutputsQuery),
     responses((status = 200, description = "The list; it is there once the attempt has ended", body = OutputsView)))]
 pub(super) async fn outputs(
     State(api): State<Arc<Api>>,
@@ -69,7 +69,20 @@ pub(super) async fn outputs(
     Parameters(query): Parameters<OutputsQuery>,
 ) -> Result<Response, Refusal> {
     let options = options(query.attempt, query.consistency);
-    let view = api.service.outputs(&caller.0, &id, options).await?;
+    let view = match (
+        api.service.outputs(&caller.0, &id, options).await,
+        id.rsplit_once('@'),
+    ) {
+        (Err(error), Some((name, which)))
+            if error.code == "unknown-experiment" && query.attempt.is_none() =>
+        {
+            api.service
+                .tracker(&caller.0)
+                .version_files(name, which)
+                .await?
+        }
+        (view, _) => view?,
+    };
     Ok(axum::Json(view).into_response())
 }
 

@@ -1,9 +1,10 @@
-//! Follows the metric files that a job writes in its working tree: `TensorBoard` events and Lightning's `metrics.csv`.
+//! Follows the metric files that a job writes in its working tree: `TensorBoard` events, Lightning's `metrics.csv` and other tables.
 //!
 //! The supervisor's own thread never touches a disk, so a second thread reads them.
 
 mod csv_log;
 mod names;
+mod tables;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,21 +13,24 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
 use formats::events::{Batch, EventReader, Item, ItemKind, MAX_RECORD_BYTES, is_event_file};
-use types::{BlobHash, Media, MediaContent, MediaKind, MetricPoint};
+use types::{BlobHash, Media, MediaContent, MediaKind, MetricPoint, Source};
 
 use self::csv_log::CsvLog;
 use self::names::Names;
+use self::tables::Tables;
 use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath;
 use crate::workspace::outputs::checkout;
 use crate::workspace::outputs::walk::{Seen, Walk};
 use crate::workspace::outputs::{LeftKind, output_path};
-use crate::workspace::start::is_metric_file;
+use crate::workspace::start::{is_metric_file, may_hold_metrics};
 use crate::workspace::submitted_log;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Scanning a large tree takes at most one part in so many of the time.
 const IDLE_FACTOR: u32 = 200;
+/// The same for reading tables, which are read whole.
+const TABLE_IDLE_FACTOR: u32 = 50;
 const BATCH_POINTS: usize = 10_000;
 const WAITING_BATCHES: usize = 8;
 const MAX_FILES: usize = 4_096;
@@ -37,6 +41,9 @@ pub(in crate::hold) struct Logged {
     pub(in crate::hold) points: Vec<MetricPoint>,
     pub(in crate::hold) media: Vec<Media>,
     pub(in crate::hold) warning: Option<String>,
+    pub(in crate::hold) source: Source,
+    /// The points are a whole history, saved at some moment of the job.
+    pub(in crate::hold) is_history: bool,
 }
 
 /// The supervisor's end of the thread.
@@ -58,6 +65,7 @@ impl MetricFiles {
         let follower = Follower {
             work,
             start,
+            tables: Tables::new(plan.earlier_metrics.clone()),
             names: Names::new(std::mem::take(&mut plan.earlier_metrics)),
             plan,
             sender,
@@ -94,6 +102,7 @@ struct Follower {
     /// By path, with the fingerprint at the last read.
     files: BTreeMap<String, (Reader, Option<u64>)>,
     names: Names,
+    tables: Tables,
     /// By directory, in this attempt.
     highest_steps: BTreeMap<String, i64>,
     has_too_many: bool,
@@ -102,7 +111,10 @@ struct Follower {
 impl Follower {
     fn run(mut self, ended: &Receiver<()>) {
         for path in std::mem::take(&mut self.plan.restored_logs) {
-            self.read(&path, None);
+            self.tables.skip_restored(&self.work, &path);
+            if is_metric_file(&path) {
+                self.read(&path, None);
+            }
         }
         let (mut pause, mut has_checkout) = (INTERVAL, false);
         loop {
@@ -121,12 +133,21 @@ impl Follower {
                 }
             }
             pause = INTERVAL.max(started.elapsed() * IDLE_FACTOR);
-            changed
-                .iter()
+            let logs = changed.iter().filter(|(_, path, _)| is_metric_file(path));
+            logs.clone()
                 .for_each(|(_, path, _)| self.names.note_file(path));
-            for (_, path, fingerprint) in changed {
-                self.read(&path, Some(fingerprint));
+            for (_, path, fingerprint) in logs {
+                self.read(path, Some(*fingerprint));
             }
+            let started = Instant::now();
+            for logged in self
+                .tables
+                .read((&self.work, &self.plan.baseline), changed, is_last)
+            {
+                // The receiver is gone only when the attempt has ended.
+                drop(self.sender.send(logged));
+            }
+            pause = pause.max(started.elapsed() * TABLE_IDLE_FACTOR);
             if is_last {
                 return self.finish_tables();
             }
@@ -155,13 +176,14 @@ impl Follower {
             let is_read = self
                 .files
                 .get(path)
-                .is_some_and(|(_, read)| *read == Some(fingerprint));
-            let is_log = matches!(found.kind, LeftKind::File { .. }) && is_metric_file(path);
+                .is_some_and(|(_, read)| *read == Some(fingerprint))
+                || !is_metric_file(path) && self.tables.has_read(path, fingerprint);
+            let is_log = matches!(found.kind, LeftKind::File { .. }) && may_hold_metrics(path);
             if is_log && !is_read && !self.plan.baseline.contains(&fingerprint) {
                 changed.push((found.modified_ns, path.to_owned(), fingerprint));
             }
         };
-        let mut walk = Walk::without_caches(visit).only_files(is_metric_file);
+        let mut walk = Walk::without_caches(visit).only_files(may_hold_metrics);
         // A tree that cannot be read now is tried again at the next pass.
         drop(beneath::open_start(&self.work, "").and_then(|root| walk.tree(&root)));
         changed.sort();
@@ -179,9 +201,8 @@ impl Follower {
                 );
                 // The receiver is gone only when the attempt has ended.
                 drop(self.sender.send(Logged {
-                    points: Vec::new(),
-                    media: Vec::new(),
                     warning: Some(warning),
+                    ..Logged::default()
                 }));
             }
             return;
@@ -227,6 +248,8 @@ impl Follower {
                     .map(|item| self.media(path, item))
                     .collect(),
                 warning: self.warning(path, &batch),
+                source: Source::File,
+                is_history: false,
             };
             if self.sender.send(logged).is_err() {
                 break;

@@ -68,6 +68,16 @@ impl Supervisor {
             (&self.directory.work(), &self.order.working_directory),
             &lines,
         )
+        .or_else(|| {
+            let ran_ms = boottime_ms().saturating_sub(self.job.started_boottime_ms);
+            // File times lag behind the clock by a tick.
+            let start_ns = i128::from(wall_clock().0.saturating_sub(ran_ms + 10)) * 1_000_000;
+            let is_silent = !text.contains("Traceback");
+            is_silent
+                .then(|| ignored::redirected_error(&self.directory.work(), start_ns))
+                .flatten()
+                .map(|line| self.console.hide(&line))
+        })
     }
 
     fn ended(&self, console: &[Said], ran: DurationMs) -> Ended {

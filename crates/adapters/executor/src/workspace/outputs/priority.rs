@@ -68,5 +68,7 @@ pub(super) fn sorted(candidates: BTreeMap<String, Found>) -> Vec<(String, Found)
             Reverse(found.modified_ns),
         )
     });
+    // What is outside the working tree may be a download.
+    sorted.sort_by_key(|(path, _)| path.starts_with(super::TEMPORARY));
     sorted
 }

@@ -195,6 +195,7 @@ async fn upload_scripts(session: &Session) -> Result<SourceView, Error> {
         source,
     })?;
     let options = CaptureOptions {
+        included: Vec::new(),
         directory: directory.path().to_owned(),
         max_file_bytes: u64::MAX,
         max_tree_bytes: u64::MAX,

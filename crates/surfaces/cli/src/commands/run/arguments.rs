@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use types::parse_bytes;
 
+use crate::commands::edit::Labels;
 use crate::commands::options::Options;
 use crate::environment::Mode;
 
@@ -34,6 +35,8 @@ pub struct Arguments {
     #[command(flatten)]
     pub(super) options: Options,
     #[command(flatten)]
+    pub(super) labels: Labels,
+    #[command(flatten)]
     pub(super) sweep: Sweep,
     #[command(flatten)]
     pub(super) source: Source,
@@ -47,11 +50,11 @@ pub struct Arguments {
 /// Many experiments at once.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Sweep")]
-pub(super) struct Sweep {
+pub(in crate::commands) struct Sweep {
     /// Run one experiment per combination, such as 'lr=log:1e-4..1e-1:8 bs=32,64'. Values are lists, or lin:, log: and
     /// int: ranges
-    #[arg(long, value_name = "SWEEP", conflicts_with = "follow")]
-    pub(super) sweep: Option<String>,
+    #[arg(long, value_name = "SWEEP")]
+    pub(in crate::commands) sweep: Option<String>,
     /// Draw this many random combinations instead of the full grid; ranges then take no number of points
     #[arg(long, value_name = "NUMBER", requires = "sweep")]
     pub(super) samples: Option<u64>,
@@ -70,6 +73,9 @@ pub(super) struct Source {
     /// Start in this directory, and submit its git checkout or the directory itself
     #[arg(long = "source", value_name = "DIR", id = "directory")]
     directory: Option<PathBuf>,
+    /// Also submit this ignored file or directory, or one beside the checkout. A directory becomes a data set (repeatable)
+    #[arg(long = "include", value_name = "PATH", conflicts_with = "no_source")]
+    pub(super) included: Vec<PathBuf>,
     /// Maximum size of one file of the code
     #[arg(long, value_name = "SIZE", default_value = "256MiB", value_parser = parse_bytes)]
     pub(super) max_file_size: u64,

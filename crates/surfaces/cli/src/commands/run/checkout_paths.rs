@@ -6,13 +6,19 @@ use std::path::{Path, PathBuf};
 use api::SubmitRequest;
 use types::WORKSPACE_PATH;
 
+use super::inputs;
 use crate::capture::Capture;
 
 const MAX_WARNINGS: usize = 5;
 
 /// Rewrites absolute paths into the checkout so that they lead to the submitted code. Returns warnings about paths that
-/// exist here but were not submitted.
-pub(super) fn redirect(request: &mut SubmitRequest, code: &Capture) -> Vec<String> {
+/// exist here but were not submitted. The job finds its environment at `link`.
+pub(super) fn redirect(
+    request: &mut SubmitRequest,
+    code: &Capture,
+    link: Option<&str>,
+) -> Vec<String> {
+    let named = inputs::named_by(request, code);
     let start = code.root.join(&code.working_directory);
     let mounts = request
         .mounts
@@ -37,15 +43,30 @@ pub(super) fn redirect(request: &mut SubmitRequest, code: &Capture) -> Vec<Strin
         code,
         names: names_of(&code.root, &code.working_directory),
         shared,
-        provided: provided.iter().map(|path| start.join(path)).collect(),
+        provided: (provided.iter().map(|path| start.join(path)))
+            .chain(link.map(|path| code.root.join(path)))
+            .collect(),
         warnings: BTreeSet::new(),
+        warned: Vec::new(),
     };
     let values = request.variables.iter_mut().chain(&mut request.parameters);
     for text in values.map(|(_, value)| value).chain(&mut request.command) {
         checkout.check_relative(text, &start);
         *text = checkout.rewritten(text);
     }
-    checkout.warnings.into_iter().take(MAX_WARNINGS).collect()
+    let is_new = |path: &&PathBuf| {
+        let is_warned = checkout
+            .warned
+            .iter()
+            .any(|known| path.starts_with(known) || known.starts_with(path));
+        checkout.is_left_out(path) && !is_warned
+    };
+    let of_code = inputs::warning_of(&start, named.paths.iter().filter(is_new));
+    let of_command = checkout.warnings.into_iter().take(MAX_WARNINGS);
+    of_command
+        .chain(of_code)
+        .chain(named.variable_warnings)
+        .collect()
 }
 
 /// The canonical root, and the shell's name for it if that goes through a link.
@@ -73,6 +94,8 @@ struct Checkout<'a> {
     /// Written by the job, or put there for it.
     provided: Vec<PathBuf>,
     warnings: BTreeSet<String>,
+    /// The relative paths among them.
+    warned: Vec<PathBuf>,
 }
 
 fn is_boundary(c: char) -> bool {
@@ -125,17 +148,20 @@ impl Checkout<'_> {
         let path = word.rsplit('=').next().unwrap_or(word);
         if !path.is_empty() && !path.starts_with('/') && self.is_left_out(&start.join(path)) {
             self.warnings.insert(format!(
-                "{path} is not submitted, because it is ignored or outside the checkout; if the job reads it, pass it with --data or add `!{path}` to .musterignore"
+                "{path} is not submitted, because it is ignored or outside the checkout; if the job reads it, add `--include {path}`"
             ));
+            self.warned.extend(start.join(path).canonicalize());
         }
     }
 
     /// Whether it exists here and will not exist in the job's working tree.
     fn is_left_out(&self, path: &Path) -> bool {
-        let is_provided = self
-            .provided
-            .iter()
-            .any(|provided| path.starts_with(provided));
+        let is_provided = self.provided.iter().any(|provided| {
+            path.starts_with(provided)
+                || provided
+                    .canonicalize()
+                    .is_ok_and(|real| path.starts_with(real))
+        });
         let is_submitted = |real: PathBuf| {
             let inside = real.strip_prefix(&self.code.root);
             inside.is_ok_and(|inside| self.code.contains(&inside.to_string_lossy()))

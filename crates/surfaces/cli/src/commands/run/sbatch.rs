@@ -11,6 +11,9 @@ const DIRECTIVE: &str = "#SBATCH";
 const MAX_SCRIPT_BYTES: u64 = 1 << 20;
 /// The script is the program, or follows an interpreter and its flags.
 const LEADING_WORDS: usize = 3;
+const TASKS: [&str; 3] = ["--ntasks", "-n", "--ntasks-per-node"];
+/// The parameter that holds the index in a job array.
+const ARRAY_TASK: &str = "array_task";
 
 /// Applies the directives that muster has options for. Returns lines that say which were applied and which ignored.
 pub(super) fn apply(arguments: &mut Arguments) -> Vec<String> {
@@ -27,11 +30,45 @@ pub(super) fn apply(arguments: &mut Arguments) -> Vec<String> {
         return Vec::new();
     };
     let (mut applied, mut ignored) = (Vec::new(), Vec::new());
-    for (name, value) in directives(&script) {
+    let mut directives = directives(&script);
+    // These multiply what others set.
+    directives.sort_by_key(|(name, _)| {
+        ["--cpus-per-gpu", "--mem-per-cpu", "--mem-per-gpu"]
+            .iter()
+            .position(|late| late == name)
+    });
+    for (name, value) in &directives {
         let written = format!("{name} {value}").trim_end().to_owned();
-        match set(&mut arguments.options, &name, &value) {
+        let result = match name.as_str() {
+            "--array" | "-a" => set_array(arguments, value),
+            _ => set(&mut arguments.options, name, value),
+        };
+        match result {
             Some(()) => applied.push(written),
             None => ignored.push(written),
+        }
+        ignored.extend(
+            value
+                .split_once('%')
+                .filter(|_| result.is_some() && name.contains("-a"))
+                .map(|(_, limit)| format!("the limit %{limit}")),
+        );
+    }
+    if !directives.is_empty() {
+        let tasks = directives
+            .iter()
+            .find(|(name, _)| TASKS.contains(&name.as_str()));
+        // Given a count, Lightning expects that many processes from `srun`, and starts none for further GPUs.
+        let has_one_task = tasks.map_or(
+            arguments.options.needs.gpus.unwrap_or(0) <= 1_000,
+            |(_, count)| count == "1",
+        );
+        add_variable(&mut arguments.options, "MUSTER_SLURM", "1");
+        for name in ["SLURM_NTASKS", "SLURM_NPROCS", "SLURM_NTASKS_PER_NODE"]
+            .into_iter()
+            .filter(|_| has_one_task)
+        {
+            add_variable(&mut arguments.options, name, "1");
         }
     }
     let lists = [("applied", applied), ("ignored", ignored)].into_iter();
@@ -73,7 +110,6 @@ fn set(options: &mut Options, name: &str, value: &str) -> Option<()> {
         Some(())
     }
     let needs = &mut options.needs;
-    let gpu_count = |text: &str| parse_gpus(text.rsplit(':').next()?).ok();
     match name {
         "--job-name" | "-J" => fill(
             &mut options.name,
@@ -81,25 +117,44 @@ fn set(options: &mut Options, name: &str, value: &str) -> Option<()> {
         ),
         "--time" | "-t" => fill(&mut options.time, time_limit(value)),
         "--cpus-per-task" | "-c" => fill(&mut needs.cpus, parse_cpus(value).ok()),
-        "--mem" => {
-            let unit = if value.ends_with(|c: char| c.is_ascii_digit()) {
-                "M"
-            } else {
-                ""
-            };
-            let bytes = parse_bytes(&format!("{}{unit}", value.trim_end_matches(['B', 'b'])));
-            fill(&mut needs.memory, bytes.ok().filter(|bytes| *bytes > 0))
-        }
-        "--gres" if value == "gpu" => fill(&mut needs.gpus, gpu_count("1")),
-        "--gres" => fill(
-            &mut needs.gpus,
-            gpu_count(
-                value
-                    .strip_prefix("gpu:")
-                    .filter(|rest| !rest.contains(','))?,
-            ),
+        "--cpus-per-gpu" => fill(
+            &mut needs.cpus,
+            parse_cpus(value)
+                .ok()?
+                .checked_mul(needs.gpus?.div_ceil(1_000)),
         ),
-        "--gpus" | "-G" | "--gpus-per-node" => fill(&mut needs.gpus, gpu_count(value)),
+        "--mem" => fill(&mut needs.memory, memory(value)),
+        "--mem-per-cpu" => fill(
+            &mut needs.memory,
+            memory(value)?.checked_mul(needs.cpus.unwrap_or(1_000).div_ceil(1_000)),
+        ),
+        "--mem-per-gpu" => fill(
+            &mut needs.memory,
+            memory(value)?.checked_mul(needs.gpus?.div_ceil(1_000)),
+        ),
+        "--gres" | "--gpus" | "-G" | "--gpus-per-node" | "--gpus-per-task" => {
+            let request = if name == "--gres" {
+                value.strip_prefix("gpu")?
+            } else {
+                value
+            };
+            let mut parts: Vec<_> = request.split(':').filter(|part| !part.is_empty()).collect();
+            let count = parts
+                .pop_if(|last| {
+                    last.bytes().all(|byte| byte.is_ascii_digit()) || last.starts_with("0.")
+                })
+                .unwrap_or("1");
+            fill(
+                &mut needs.gpus,
+                parse_gpus(count).ok().filter(|_| !request.contains(',')),
+            )?;
+            if needs.gpu_models.is_empty() {
+                needs
+                    .gpu_models
+                    .extend(parts.first().map(|name| gpu_model(name)));
+            }
+            Some(())
+        }
         "--exclusive" => {
             needs.exclusive = true;
             Some(())
@@ -108,6 +163,79 @@ fn set(options: &mut Options, name: &str, value: &str) -> Option<()> {
         "--nodes" | "-N" | "--ntasks" | "-n" | "--ntasks-per-node" => (value == "1").then_some(()),
         _ => None,
     }
+}
+
+fn add_variable(options: &mut Options, name: &str, value: &str) {
+    if options.variables.iter().all(|(known, _)| known != name) {
+        options.variables.push((name.to_owned(), value.to_owned()));
+    }
+}
+
+/// Turns `0-15`, `1,3,5-7` or `0-15:4` into a sweep, unless the user chose one task or a sweep of their own.
+fn set_array(arguments: &mut Arguments, value: &str) -> Option<()> {
+    let mut indexes = Vec::new();
+    for part in value.split('%').next()?.split(',') {
+        let (range, step) = part.split_once(':').unwrap_or((part, "1"));
+        let (first, last) = range.split_once('-').unwrap_or((range, range));
+        let [first, last, step] = [first, last, step].map(|number| number.parse::<usize>().ok());
+        indexes.extend(
+            (first?..=last?)
+                .step_by(step.filter(|step| *step > 0)?)
+                .take(1 << 16),
+        );
+    }
+    let (min, max) = (indexes.iter().min()?, indexes.iter().max()?);
+    let has_task = arguments
+        .options
+        .variables
+        .iter()
+        .any(|(name, _)| name == "SLURM_ARRAY_TASK_ID");
+    if has_task || arguments.tty || arguments.sweep.sweep.is_some() {
+        return None;
+    }
+    let values = match max - min + 1 == indexes.len() && indexes.len() > 1 {
+        true => format!("int:{min}..{max}"),
+        false => Vec::from_iter(indexes.iter().map(usize::to_string)).join(","),
+    };
+    arguments.sweep.sweep = Some(format!("{ARRAY_TASK}={values}"));
+    let (id, ..) = uuid::Uuid::new_v4().as_fields();
+    for (name, value) in [
+        ("TASK_ID", format!("{{{ARRAY_TASK}}}")),
+        ("TASK_COUNT", indexes.len().to_string()),
+        ("TASK_MIN", min.to_string()),
+        ("TASK_MAX", max.to_string()),
+        ("JOB_ID", (id >> 1).to_string()),
+    ] {
+        add_variable(
+            &mut arguments.options,
+            &format!("SLURM_ARRAY_{name}"),
+            &value,
+        );
+    }
+    Some(())
+}
+
+/// In MiB unless it has a unit.
+fn memory(text: &str) -> Option<u64> {
+    let unit = if text.ends_with(|c: char| c.is_ascii_digit()) {
+        "M"
+    } else {
+        ""
+    };
+    parse_bytes(&format!("{}{unit}", text.trim_end_matches(['B', 'b'])))
+        .ok()
+        .filter(|bytes| *bytes > 0)
+}
+
+/// The word of NVIDIA's name in a site's own, such as `a100` in `nvidia_a100_80gb` and `3090` in `rtx3090`.
+fn gpu_model(name: &str) -> String {
+    let mut words = name.split(['_', '-']);
+    let word = words
+        .find(|word| word.contains(|letter: char| letter.is_ascii_digit()))
+        .unwrap_or(name)
+        .to_ascii_lowercase();
+    let word = word.trim_start_matches("rtx").trim_start_matches("gtx");
+    word.strip_suffix("ti").unwrap_or(word).to_owned()
 }
 
 /// `M`, `M:S`, `H:M:S`, `D-H`, `D-H:M` or `D-H:M:S`.
@@ -125,6 +253,22 @@ fn time_limit(text: &str) -> Option<DurationMs> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_sites_name_for_a_gpu_becomes_a_word_of_nvidias() {
+        let names = [
+            "a100",
+            "nvidia_a100_80gb",
+            "rtx3090",
+            "tesla_v100",
+            "gtx1080ti",
+            "titan",
+        ];
+        assert_eq!(
+            names.map(gpu_model),
+            ["a100", "a100", "3090", "v100", "1080", "titan"]
+        );
+    }
 
     #[test]
     fn time_limits_are_read_as_slurm_reads_them() {

@@ -1,27 +1,32 @@
 //! `muster run --sweep`.
 
-use api::{GroupReply, GroupRequest, SubmitRequest};
+use std::process::ExitCode;
+
+use api::{GroupReply, GroupRequest};
 use hyper::header::HeaderValue;
 
+use super::super::edit::Labels;
+use super::super::logs::follow_sweep;
 use super::super::{IDEMPOTENCY_KEY, Session, WRITE_WINDOW};
 use super::arguments::Sweep;
 use crate::client::{Request, parse};
 use crate::error::Error;
 use crate::output::amounts::plain;
 use crate::retry::while_unavailable;
+use crate::terminal::Terminal;
 
-/// Submits one experiment for each combination, and prints the id of the group.
-pub(super) async fn submit(
-    experiment: SubmitRequest,
-    (text, sweep): (&str, &Sweep),
+/// Submits one experiment for each combination, and prints the id of the group. `request` lacks the sweep itself.
+pub(in crate::commands) async fn submit(
+    request: GroupRequest,
+    (sweep, labels, follows): (&Sweep, &Labels, bool),
     key: &HeaderValue,
     session: &Session,
-) -> Result<(), Error> {
+) -> Result<ExitCode, Error> {
     let request = GroupRequest {
-        experiment,
-        sweep: text.to_owned(),
+        sweep: sweep.sweep.clone().unwrap_or_default(),
         samples: sweep.samples,
         seed: sweep.seed,
+        ..request
     };
     let ask = async || {
         let request = Request::json("/groups", &request)
@@ -32,6 +37,20 @@ pub(super) async fn submit(
     let terminal = &session.terminal;
     let bytes = while_unavailable(WRITE_WINDOW, terminal, ask).await?;
     let reply: GroupReply = parse(&bytes, "a sweep's answer")?;
+    labels.apply(&reply.experiments, session).await;
+    announce(&reply, &bytes, follows, terminal)?;
+    match follows {
+        true => follow_sweep(&reply.id, false, session).await,
+        false => Ok(ExitCode::SUCCESS),
+    }
+}
+
+fn announce(
+    reply: &GroupReply,
+    bytes: &[u8],
+    follows: bool,
+    terminal: &Terminal,
+) -> Result<(), Error> {
     for warning in &reply.warnings {
         terminal.warn(&plain(warning));
     }
@@ -39,7 +58,7 @@ pub(super) async fn submit(
         terminal.note(&format!("each {}", plain(learned)));
     }
     if terminal.json {
-        return terminal.print(&String::from_utf8_lossy(&bytes));
+        return terminal.print(&String::from_utf8_lossy(bytes));
     }
     let (id, name, count) = (
         plain(&reply.id),
@@ -47,6 +66,10 @@ pub(super) async fn submit(
         reply.experiments.len(),
     );
     terminal.note(&format!("{count} experiments: {}", plain(&reply.sweep)));
+    if follows {
+        terminal.note(&format!("submitted {name} as {id}"));
+        return Ok(());
+    }
     if terminal.out.is_terminal {
         return terminal.print(&format!("{id}  {name}  (muster show {id})"));
     }

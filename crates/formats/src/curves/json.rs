@@ -1,19 +1,9 @@
-//! Metrics in a line of JSON. Python writes NaN and infinities as bare words, which JSON does not have; a loss that is none
-//! any more is what people look for, so they are read too.
+//! Objects of JSON as Python writes them, with NaN and the infinities as bare words.
 
-use std::collections::BTreeMap;
-
-use serde_json::value::RawValue;
 use serde_json::{Map, Value};
-use types::{MetricPoint, RecordBody};
-
-use super::Told;
-use crate::hold::printed;
 
 /// Objects within objects that are looked into; their names are joined by `/`.
 const MAX_DEPTH: usize = 4;
-/// The key that makes an object a line of metrics.
-const STEP: &str = "step";
 /// Bare words of Python, and the numbers that stand for them until they are read. A string cannot be one of them: it is no
 /// number.
 const BARE_WORDS: [(&str, f64); 3] = [
@@ -24,30 +14,9 @@ const BARE_WORDS: [(&str, f64); 3] = [
 /// Marks a bare word where it was put into quotes.
 const MARK: char = '\u{1}';
 
-/// What an object says: the artifact that it names or holds, or else its numbers, if it has a whole `step`.
-pub(super) fn parse(line: &str) -> Vec<Told> {
-    let Some(object) = read(line) else {
-        return Vec::new();
-    };
-    if let Some(printed) = printed::of_object(&object, || printed_table(line)) {
-        return vec![Told::Artifact(printed)];
-    }
-    let Some(step) = object.get(STEP).and_then(whole) else {
-        return Vec::new();
-    };
-    let mut points = Vec::new();
-    collect(&object, "", 0, &mut points);
-    let scalar = |(name, value): (String, f64)| {
-        Told::Scalar(RecordBody::Scalar {
-            name,
-            step,
-            value_bits: value.to_bits(),
-        })
-    };
-    points.into_iter().map(scalar).collect()
-}
-
-fn read(line: &str) -> Option<Map<String, Value>> {
+/// The object in a text; `None` for any other text.
+#[must_use]
+pub fn read(line: &str) -> Option<Map<String, Value>> {
     let object = |text: &str| match serde_json::from_str(text) {
         Ok(Value::Object(object)) => Some(object),
         Ok(_) | Err(_) => None, // No line of metrics, whatever it is.
@@ -55,19 +24,17 @@ fn read(line: &str) -> Option<Map<String, Value>> {
     object(line).or_else(|| object(&with_quotes(line)?))
 }
 
-/// The text of the member `table`. Parsing it would round large integers and reorder columns.
-fn printed_table(line: &str) -> Option<String> {
-    let quoted = with_quotes(line);
-    let members: BTreeMap<String, &RawValue> =
-        serde_json::from_str(quoted.as_deref().unwrap_or(line)).ok()?; // It was read before.
-    let table = members.get("table")?.get().to_owned();
-    Some(BARE_WORDS.iter().fold(table, |text, (word, _)| {
+/// Turns the marks of [`with_quotes`] into bare words again.
+#[must_use]
+pub fn without_quotes(text: String) -> String {
+    BARE_WORDS.iter().fold(text, |text, (word, _)| {
         text.replace(&format!("\"\\u0001{word}\""), word)
-    }))
+    })
 }
 
 /// The line with bare words in quotes, if it has any outside of strings.
-fn with_quotes(line: &str) -> Option<String> {
+#[must_use]
+pub fn with_quotes(line: &str) -> Option<String> {
     let (mut quoted, mut rest) = (String::with_capacity(line.len() + 16), line);
     let (mut is_string, mut is_escaped, mut found) = (false, false, false);
     while let Some(letter) = rest.chars().next() {
@@ -89,7 +56,7 @@ fn with_quotes(line: &str) -> Option<String> {
     found.then_some(quoted)
 }
 
-fn whole(value: &Value) -> Option<i64> {
+pub(super) fn whole(value: &Value) -> Option<i64> {
     let exact = value.as_f64().filter(|number| number.fract() == 0.0);
     // 2^53: beyond, a float cannot tell one step from the next.
     let exact = exact.filter(|number| number.abs() <= 9_007_199_254_740_992.0);
@@ -110,6 +77,13 @@ fn number(value: &Value) -> Option<f64> {
     }
 }
 
+/// The numbers of an object, by name.
+pub(super) fn numbers(object: &Map<String, Value>) -> Vec<(String, f64)> {
+    let mut numbers = Vec::new();
+    collect(object, "", 0, &mut numbers);
+    numbers
+}
+
 fn collect(
     object: &Map<String, Value>,
     above: &str,
@@ -118,7 +92,6 @@ fn collect(
 ) {
     for (key, value) in object {
         let name = match above {
-            "" if key == STEP => continue,
             "" => key.clone(),
             above => format!("{above}/{key}"),
         };
@@ -126,9 +99,7 @@ fn collect(
             && depth + 1 < MAX_DEPTH
         {
             collect(inner, &name, depth + 1, points);
-        } else if let Some(number) = number(value)
-            && MetricPoint::is_name(&name)
-        {
+        } else if let Some(number) = number(value) {
             points.push((name, number));
         }
     }

@@ -2,7 +2,8 @@
 
 use std::borrow::Cow;
 
-pub(super) const PREFIX: &str = "metric:";
+use super::lines::PREFIX;
+
 const STEP: &str = "step";
 
 /// The numeric fields of one line.

@@ -1,0 +1,91 @@
+//! Builds the first description that works, of one and its fallbacks.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::mpsc;
+use types::{EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, GivenSecret, codec};
+
+use super::{Environments, Failure, Line, Pin, Provided, Source, lock};
+use crate::sandbox::protection::Confinement;
+
+/// For this long a failed build is not repeated, so that the trials of a sweep do not each wait for it.
+const RETRY_AFTER: Duration = Duration::from_hours(1);
+const MAX_FALLBACKS: usize = 8;
+
+impl Environments {
+    /// The environment of a description, built if necessary, and kept from eviction until the pin is dropped.
+    ///
+    /// # Errors
+    /// That of the last fallback.
+    pub(crate) async fn provide(
+        self: &Arc<Self>,
+        (EnvironmentSpec::V1(spec), source): (&EnvironmentSpec, impl Fn() -> Option<Source>),
+        confinement: &Confinement,
+        variables: &[(String, String)],
+        (secrets, say): (&Arc<[GivenSecret]>, &mpsc::Sender<Vec<Line>>),
+    ) -> Result<(Provided, Pin), Failure> {
+        let mut spec = spec.clone();
+        for _ in 0..MAX_FALLBACKS {
+            let Some(next) = take_fallback(&mut spec) else {
+                break;
+            };
+            let key = *blake3::hash(&codec::encode(&(
+                &spec,
+                confinement.account.as_ref().map(|account| account.uid),
+            )))
+            .as_bytes();
+            lock(&self.failures).retain(|_, (at, _)| at.elapsed() < RETRY_AFTER);
+            let known = lock(&self.failures).get(&key).map(|(_, why)| why.clone());
+            let why = match known {
+                Some(why) => why,
+                None => match self
+                    .provide_exactly((&spec, &source), confinement, variables, (secrets, say))
+                    .await
+                {
+                    Err(Failure::Build(lines) | Failure::Lacking(lines)) => {
+                        let why: String = lines.join(" ").chars().take(400).collect();
+                        lock(&self.failures).insert(key, (Instant::now(), why.clone()));
+                        why
+                    }
+                    result => return result,
+                },
+            };
+            let instead = match next.kind {
+                EnvironmentKind::Live => {
+                    "the submitter's environment, whatever the project's files ask for"
+                }
+                _ => {
+                    "what the project's files ask for, in versions that may differ from the submitter's"
+                }
+            };
+            let line = format!(
+                "warning: the packages cannot be installed as submitted ({why}); trying {instead}"
+            );
+            // Nobody listens once the attempt is stopped.
+            drop(say.send(vec![Line::muster(line)]).await);
+            spec = next;
+        }
+        take_fallback(&mut spec);
+        self.provide_exactly((&spec, &source), confinement, variables, (secrets, say))
+            .await
+    }
+}
+
+/// Removes what is no part of the build, so that it does not change its key. The fallback inherits what was added to the whole.
+fn take_fallback(spec: &mut EnvironmentSpecV1) -> Option<EnvironmentSpecV1> {
+    spec.files.retain(|file| file.path != EnvironmentSpec::LINK);
+    let file = spec
+        .files
+        .extract_if(.., |file| file.path == EnvironmentSpec::FALLBACK)
+        .next()?;
+    let mut next: EnvironmentSpec = codec::decode(&file.content, codec::MAX_MESSAGE_BYTES).ok()?; // A damaged one is no fallback.
+    next.validate().ok()?; // The same.
+    let own = |path: &str| spec.files.iter().find(|file| file.path == path).cloned();
+    if let Some(pins) = own(EnvironmentSpec::PINS) {
+        next = next.with_pins(pins.content);
+    }
+    let EnvironmentSpec::V1(mut next) = next;
+    next.files.extend(own(EnvironmentSpec::UV_CHECK));
+    Some(next)
+}

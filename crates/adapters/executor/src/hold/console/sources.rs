@@ -1,0 +1,76 @@
+//! The best source of each metric so far. Readers would hide the points of a lesser one, so they are not recorded.
+
+use std::collections::BTreeMap;
+
+use types::{MetricPoint, Source};
+
+#[derive(Debug)]
+struct Best {
+    source: Source,
+    count: usize,
+    last: f64,
+}
+
+#[derive(Debug)]
+pub(super) struct Sources {
+    by_name: BTreeMap<String, Best>,
+    /// Whether records say where they came from. Otherwise every printed point wins over files.
+    are_recorded: bool,
+}
+
+impl Sources {
+    pub(super) const fn new(are_recorded: bool) -> Self {
+        Self {
+            by_name: BTreeMap::new(),
+            are_recorded,
+        }
+    }
+
+    /// Notes a point, and says whether it counts.
+    pub(super) fn admits(&mut self, name: &str, source: Source, value_bits: u64) -> bool {
+        let source = if source == Source::Counted && !self.are_recorded {
+            Source::Printed
+        } else {
+            source
+        };
+        let new = Best {
+            source,
+            count: 1,
+            last: f64::from_bits(value_bits),
+        };
+        let has_room = self.by_name.len() < MetricPoint::MAX_NAMES;
+        match self.by_name.get_mut(name) {
+            Some(best) if best.source.precedence() > source.precedence() => return false,
+            Some(best) if best.source == source => {
+                *best = Best {
+                    count: best.count + 1,
+                    ..new
+                }
+            }
+            Some(best) => *best = new,
+            None if has_room => drop(self.by_name.insert(name.to_owned(), new)),
+            None => {}
+        }
+        true
+    }
+
+    /// Drops the curves of a saved history that end before their printed ones, which they would hide.
+    pub(super) fn keep_covering(&self, points: &mut Vec<MetricPoint>) {
+        let mut saved: BTreeMap<String, (usize, f64)> = BTreeMap::new();
+        for point in points.iter() {
+            let (count, last) = saved.entry(point.name.clone()).or_default();
+            (*count, *last) = (*count + 1, f64::from_bits(point.value_bits));
+        }
+        saved.retain(|name, (count, last)| {
+            let printed = self
+                .by_name
+                .get(name)
+                .filter(|best| best.source == Source::Counted);
+            // Printed values are rounded.
+            printed.is_none_or(|best| {
+                *count >= best.count && (best.last - *last).abs() <= 1e-4 + last.abs() * 1e-2
+            })
+        });
+        points.retain(|point| saved.contains_key(&point.name));
+    }
+}

@@ -1,0 +1,102 @@
+//! What a Slurm batch script expects to find: its variables, and `srun` for one task.
+
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use crate::workspace::start::StartAttempt;
+
+/// The command line sets this variable for a script with `#SBATCH` lines.
+const SWITCH: &str = "MUSTER_SLURM";
+const DIRECTORY: &str = ".muster-slurm";
+const SRUN: &str = include_str!("srun.sh");
+const SCONTROL: &str = r#"#!/bin/sh
+case "$1 $2" in
+"show hostname"*) echo localhost ;;
+*) echo "scontrol: muster supports only 'show hostnames'" >&2; exit 1 ;;
+esac
+"#;
+
+fn is_batch_script(start: &StartAttempt) -> bool {
+    start
+        .wanted
+        .spec
+        .variables
+        .iter()
+        .any(|(name, value)| name == SWITCH && value == "1")
+}
+
+/// Writes the programs into the job's temporary directory.
+pub(super) fn lay_out(start: &StartAttempt, temporary: &Path) -> io::Result<()> {
+    if !is_batch_script(start) {
+        return Ok(());
+    }
+    let directory = temporary.join(DIRECTORY);
+    std::fs::create_dir(&directory)?;
+    for (name, script) in [("srun", SRUN), ("scontrol", SCONTROL)] {
+        std::fs::write(directory.join(name), script)?;
+        std::fs::set_permissions(directory.join(name), std::fs::Permissions::from_mode(0o755))?;
+    }
+    Ok(())
+}
+
+/// Adds Slurm's variables, except those that the job sets itself. It starts in `directory`.
+pub(super) fn add_to(
+    variables: &mut Vec<(String, String)>,
+    start: &StartAttempt,
+    temporary: &Path,
+    directory: &Path,
+) {
+    if !is_batch_script(start) {
+        return;
+    }
+    let (wanted, spec) = (&start.wanted, &start.wanted.spec);
+    let (id, cpus) = (
+        wanted.token.experiment.bits().to_string(),
+        wanted
+            .resources
+            .cpu_milli
+            .div_ceil(1_000)
+            .max(1)
+            .to_string(),
+    );
+    let (gpus, memory) = (
+        wanted.resources.gpus.len(),
+        (spec.resources.memory_bytes >> 20).to_string(),
+    );
+    let (queue, restarts, count) = (
+        spec.queue.to_string(),
+        (wanted.token.attempt - 1).to_string(),
+        gpus.to_string(),
+    );
+    let directory = directory.to_string_lossy();
+    let all: [(&str, &str); 12] = [
+        ("JOB_ID JOBID", &id),
+        ("JOB_NAME", &spec.name),
+        ("SUBMIT_DIR", directory.trim_end_matches('/')),
+        ("TMPDIR", &temporary.to_string_lossy()),
+        ("JOB_PARTITION", &queue),
+        ("CPUS_PER_TASK CPUS_ON_NODE JOB_CPUS_PER_NODE", &cpus),
+        ("MEM_PER_NODE", &memory),
+        (if gpus > 0 { "GPUS GPUS_ON_NODE" } else { "" }, &count),
+        ("JOB_NODELIST NODELIST SUBMIT_HOST", "localhost"),
+        ("JOB_NUM_NODES NNODES TASKS_PER_NODE", "1"),
+        ("PROCID LOCALID NODEID", "0"),
+        (
+            if wanted.token.attempt > 1 {
+                "RESTART_COUNT"
+            } else {
+                ""
+            },
+            &restarts,
+        ),
+    ];
+    for (names, value) in all {
+        let names = names.split_whitespace().map(|name| format!("SLURM_{name}"));
+        variables.splice(..0, names.map(|name| (name, value.to_owned())));
+    }
+    // They come first, so that a node's real `srun` starts nothing on its Slurm cluster.
+    if let Some((_, path)) = variables.iter_mut().rfind(|(name, _)| name == "PATH") {
+        *path = format!("{}:{path}", temporary.join(DIRECTORY).display());
+    }
+}

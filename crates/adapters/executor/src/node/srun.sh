@@ -1,0 +1,34 @@
+#!/bin/sh
+# Runs one task in the job's own allocation. Options that only choose resources change nothing there.
+refuse() {
+    echo "srun: $1" >&2
+    exit 1
+}
+while [ $# -gt 0 ]; do
+    name=$1 value=
+    case $1 in
+    --) shift; break ;;
+    --*=*) name=${1%%=*} value=${1#*=} ;;
+    -[nNcGJptoeDAqwxC] | --ntasks | --nodes | --ntasks-per-node | --cpus-per-task | --gpus | --gpus-per-task | --gpus-per-node | \
+        --gres | --mem | --mem-per-cpu | --job-name | --partition | --time | --output | --error | --chdir | --mpi | --export | \
+        --cpu-bind | --gpu-bind | --account | --nodelist)
+        [ $# -gt 1 ] || refuse "$1 needs a value"
+        shift; value=$1 ;;
+    -[nNoeD]?*) value=${1#-?} name=${1%"$value"} ;;
+    -*) ;;
+    *) break ;;
+    esac
+    shift
+    case $name in
+    -n | -N | --ntasks | --nodes | --ntasks-per-node)
+        [ "$value" = 1 ] || refuse "muster runs one task, not $name $value: start several with torchrun, or use muster run --nodes" ;;
+    -D | --chdir) cd "$value" || exit ;;
+    -o | -e | --output | --error) echo "srun: $name is ignored; the output goes to the job's log" >&2 ;;
+    --container-*) refuse "$name is not supported: use muster run --container" ;;
+    --export)
+        # shellcheck disable=SC2163
+        IFS=,; for one in $value; do case $one in *=*) export "$one" ;; esac; done; unset IFS ;;
+    esac
+done
+[ $# -gt 0 ] || refuse "no command"
+exec "$@"

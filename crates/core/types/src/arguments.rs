@@ -1,0 +1,201 @@
+//! The arguments of a command that have a name: `--lr 0.1`, `--lr=0.1` and `lr=0.1`.
+
+use std::ops::Range;
+
+use crate::parameters::is_name;
+use crate::{ExperimentSpec, parameter_places};
+
+struct Argument<'a> {
+    name: &'a str,
+    /// The words of its value.
+    words: Range<usize>,
+    /// Where the value starts in the first of them.
+    start: usize,
+}
+
+fn is_number(word: &str) -> bool {
+    word.parse::<f64>().is_ok()
+}
+
+/// What follows the script or module, because the options of an interpreter or launcher come before it.
+fn arguments(command: &[String]) -> Vec<Argument<'_>> {
+    let is_script = |at: &usize| {
+        let word = &command[*at];
+        let is_file = [".py", ".sh", ".ipynb"]
+            .iter()
+            .any(|extension| word.ends_with(extension));
+        is_file && !word.contains('=')
+            || *at > 1 && command[at - 1] == "-m" && !word.contains('=') && !word.starts_with('-')
+    };
+    let mut at = (0..command.len()).find(is_script).unwrap_or(0) + 1;
+    let mut found = Vec::new();
+    while let Some(word) = command.get(at) {
+        let option = word.strip_prefix("--");
+        let (name, words, start) = match word.split_once('=') {
+            // Hydra adds a setting with `+`.
+            Some((name, _)) => (
+                name.strip_prefix("--")
+                    .unwrap_or(name)
+                    .trim_start_matches('+'),
+                at..at + 1,
+                name.len() + 1,
+            ),
+            None => {
+                let rest = &command[at + 1..];
+                let numbers = rest.iter().take_while(|word| is_number(word)).count();
+                let is_value = |word: &String| {
+                    !word.starts_with('-')
+                        && !word.split_once('=').is_some_and(|(name, _)| is_name(name))
+                };
+                let count = numbers.max(usize::from(rest.first().is_some_and(is_value)));
+                (option.unwrap_or_default(), at + 1..at + 1 + count, 0)
+            }
+        };
+        at += 1;
+        let is_code = command[at - 2] == "-c";
+        if is_name(name) && !words.is_empty() && !is_code {
+            at = words.end;
+            // The last one counts.
+            found.retain(|other: &Argument<'_>| other.name != name);
+            found.push(Argument { name, words, start });
+        }
+    }
+    found
+}
+
+fn is_same_name(one: &str, other: &str) -> bool {
+    one.replace('-', "_") == other.replace('-', "_")
+}
+
+impl ExperimentSpec {
+    /// The named arguments of its command, except those that a parameter names or fills.
+    #[must_use]
+    pub fn arguments(&self) -> Vec<(String, String)> {
+        let is_declared = |name: &str| {
+            self.parameters
+                .iter()
+                .any(|(known, _)| is_same_name(known, name))
+        };
+        let pairs = arguments(&self.command).into_iter().map(|one| {
+            (
+                one.name,
+                self.command[one.words].join(" ").split_off(one.start),
+            )
+        });
+        let own = pairs.filter(|(name, value)| {
+            !is_declared(name) && !parameter_places(value).into_iter().any(is_declared)
+        });
+        own.map(|(name, value)| (name.to_owned(), value)).collect()
+    }
+
+    /// Its parameters, and then its [`Self::arguments`].
+    #[must_use]
+    pub fn parameters_and_arguments(&self) -> Vec<(String, String)> {
+        [self.parameters.clone(), self.arguments()].concat()
+    }
+
+    /// Whether its command, variables or paths have a placeholder for this parameter.
+    #[must_use]
+    pub fn has_placeholder(&self, name: &str) -> bool {
+        let texts = self
+            .command
+            .iter()
+            .chain(self.variables.iter().map(|(_, value)| value));
+        let mut texts = texts
+            .chain(&self.outputs.paths)
+            .chain([&self.policy.checkpoint_directory]);
+        texts.any(|text| parameter_places(text).contains(&name))
+    }
+
+    /// The value of the argument that has this name.
+    #[must_use]
+    pub fn argument(&self, name: &str) -> Option<String> {
+        let found = arguments(&self.command)
+            .into_iter()
+            .find(|one| is_same_name(one.name, name))?;
+        Some(self.command[found.words].join(" ").split_off(found.start))
+    }
+
+    /// Makes the argument of this name take the parameter's value, unless the command has a placeholder for it. A `value` of several
+    /// numbers becomes several words. Returns whether there is such an argument.
+    pub fn bind_argument(&mut self, name: &str, value: Option<&str>) -> bool {
+        let has_placeholder = self
+            .command
+            .iter()
+            .any(|word| parameter_places(word).contains(&name));
+        let found = arguments(&self.command)
+            .into_iter()
+            .find(|one| is_same_name(one.name, name) && !has_placeholder);
+        let Some(Argument { words, start, .. }) = found else {
+            return false;
+        };
+        let numbers = Vec::from_iter(
+            value
+                .unwrap_or_default()
+                .split_whitespace()
+                .map(str::to_owned),
+        );
+        let new =
+            match start == 0 && numbers.len() > 1 && numbers.iter().all(|word| is_number(word)) {
+                true => numbers,
+                false => vec![format!("{}{{{name}}}", &self.command[words.start][..start])],
+            };
+        self.command.splice(words, new);
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn spec(command: &str) -> ExperimentSpec {
+        ExperimentSpec {
+            command: command.split(' ').map(str::to_owned).collect(),
+            ..ExperimentSpec::default()
+        }
+    }
+
+    #[test]
+    fn the_scripts_own_named_arguments_are_found() {
+        for (command, expected) in [
+            (
+                "python train.py --lr 0.1 --amp --batch-size=8 --shift -1 --sizes 4 8 data",
+                "lr=0.1 batch-size=8 shift=-1 sizes=4 8",
+            ),
+            (
+                "torchrun --nproc_per_node 2 --standalone a.py -m +model.depth=3 --multirun lr=1 lr=2",
+                "model.depth=3 lr=2",
+            ),
+            ("python -m lab.train --seed 1", "seed=1"),
+            ("yolo train imgsz=64", "imgsz=64"),
+            ("sh -c a=1;b", ""),
+        ] {
+            let found = spec(command)
+                .arguments()
+                .into_iter()
+                .map(|(name, value)| format!("{name}={value}"));
+            assert_eq!(Vec::from_iter(found).join(" "), expected);
+        }
+    }
+
+    #[test]
+    fn a_parameter_takes_the_place_of_its_argument() {
+        let mut spec = spec("python a.py --lr 0.1 --batch-size=8 --sizes 4 8 wd=0");
+        for (name, value) in [
+            ("lr", "0.5"),
+            ("batch_size", "16"),
+            ("sizes", "1 2 3"),
+            ("wd", "1"),
+        ] {
+            assert!(spec.bind_argument(name, Some(value)));
+            spec.parameters.push((name.to_owned(), value.to_owned()));
+        }
+        assert_eq!(
+            spec.filled_command().join(" "),
+            "python a.py --lr 0.5 --batch-size=16 --sizes 1 2 3 wd=1"
+        );
+        assert_eq!(spec.arguments(), []);
+        assert!(!spec.bind_argument("other", None));
+    }
+}

@@ -1,0 +1,10 @@
+//! Finds training curves in what programs print, and in the tables that they write.
+
+mod fields;
+pub mod json;
+pub mod lines;
+mod names;
+mod steps;
+pub mod tables;
+mod text;
+mod trainer;

@@ -1,0 +1,222 @@
+//! Metrics in console output: `metric: loss=0.25 step=120`, JSON with a step, a Python dict, a match of the user's own patterns, or
+//! a line for people.
+
+use std::collections::BTreeMap;
+
+use super::fields::{self, Fields};
+use super::json;
+use super::text::TextCurves;
+use super::trainer::Trainer;
+use crate::events::Scalar;
+use crate::metric_pattern::MetricPattern;
+
+/// Starts a line that exists to report metrics.
+pub const PREFIX: &str = "metric:";
+/// Most metrics whose steps are counted: more names are a mistake.
+const MAX_COUNTED: usize = 1_000;
+
+/// How much of a point the program stated. Of points with one name, only those of the highest form count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Form {
+    /// It was recognized in a line for people.
+    Text,
+    /// It is from a dict that has no step.
+    Counted,
+    /// It is from a line that reports metrics.
+    Stated,
+}
+
+/// The text up to a line break or a carriage return.
+#[derive(Clone, Copy, Debug)]
+pub struct Line<'a> {
+    /// Without that character.
+    pub text: &'a str,
+    /// It is from standard output.
+    pub is_stdout: bool,
+    /// It ends in a carriage return, so the next line may overwrite it.
+    pub is_redrawn: bool,
+    /// When it arrived.
+    pub at_ms: u64,
+}
+
+/// Reads the lines of one program.
+#[derive(Debug, Default)]
+pub struct LineMetrics {
+    patterns: Vec<MetricPattern>,
+    has_only_patterns: bool,
+    /// The next step of metrics whose lines have none.
+    counts: BTreeMap<String, i64>,
+    text: TextCurves,
+    /// For each stream, the previous line if it ended in a carriage return.
+    redrawn: [String; 2],
+    trainer: Trainer,
+    found: Vec<(Scalar, Form)>,
+}
+
+impl LineMetrics {
+    /// With patterns, lines for people are read only through those. `is_resumed`: the program continues from a checkpoint.
+    #[must_use]
+    pub fn new(patterns: Vec<MetricPattern>, is_resumed: bool) -> Self {
+        Self {
+            patterns,
+            text: TextCurves::new(is_resumed),
+            ..Self::default()
+        }
+    }
+
+    /// Reads no line that the patterns do not match.
+    #[must_use]
+    pub fn only_patterns(patterns: Vec<MetricPattern>) -> Self {
+        Self {
+            patterns,
+            has_only_patterns: true,
+            ..Self::default()
+        }
+    }
+
+    /// Returns false for a line that starts with [`PREFIX`], and has a field that is not `name=number`.
+    pub fn read(&mut self, line: Line<'_>) -> bool {
+        self.trainer.watch(line.text, true, line.at_ms);
+        let redrawn = &mut self.redrawn[usize::from(line.is_stdout)];
+        let previous = std::mem::take(redrawn);
+        let text = fields::without_escapes(line.text.trim_end());
+        // Every form but that for people has a colon.
+        if (text.contains(':') || !self.patterns.is_empty())
+            && let Some(is_valid) = self.read_stated(&text, line)
+        {
+            return is_valid;
+        }
+        if line.is_redrawn {
+            self.redrawn[usize::from(line.is_stdout)] = if text.is_empty() {
+                previous
+            } else {
+                text.into_owned()
+            };
+        } else if self.patterns.is_empty() {
+            let shown = if line.text.is_empty() {
+                &previous
+            } else {
+                &*text
+            };
+            let scalars = self
+                .text
+                .read(shown.rsplit('\u{8}').next().unwrap_or_default());
+            self.found
+                .extend(scalars.into_iter().map(|scalar| (scalar, Form::Text)));
+        }
+        true
+    }
+
+    /// Looks at text that no line break has ended yet, which may be a progress bar.
+    pub fn peek(&mut self, text: &str, now_ms: u64) {
+        self.trainer.watch(text, false, now_ms);
+    }
+
+    /// The points so far. Some wait up to a second for their step; `u64::MAX` takes those too.
+    pub fn take(&mut self, now_ms: u64) -> Vec<(Scalar, Form)> {
+        for (values, step) in self.trainer.ready(now_ms) {
+            self.add(values, step, Form::Counted);
+        }
+        std::mem::take(&mut self.found)
+    }
+
+    /// Whether lines for people had more curves than are kept.
+    #[must_use]
+    pub const fn is_full(&self) -> bool {
+        self.text.is_full()
+    }
+
+    /// `None` if the line has no form that reports metrics.
+    fn read_stated(&mut self, text: &str, line: Line<'_>) -> Option<bool> {
+        if line.is_stdout
+            && !self.has_only_patterns
+            && text.starts_with('{')
+            && let Some(object) = json::read(text)
+            && let Some(step) = object.get("step").and_then(json::whole)
+        {
+            let mut values = json::numbers(&object);
+            values.retain(|(name, _)| name != "step");
+            self.add(values, Some(step), Form::Stated);
+            return Some(true);
+        }
+        let matched = self
+            .patterns
+            .iter()
+            .map(|pattern| Fields::of(pattern.fields(text)));
+        let mut found: Vec<Fields> = matched.filter(|fields| !fields.values.is_empty()).collect();
+        if found.is_empty() && self.has_only_patterns {
+            return None;
+        }
+        if found.is_empty() {
+            found = fields::metric_lines(text);
+        }
+        if found.is_empty() {
+            let Fields { step, values, .. } = fields::python_dict(text)?;
+            match step.is_none() && values.iter().any(|(name, _)| name == "epoch") {
+                true => self.trainer.add_line(values, line.at_ms),
+                false => self.add(values, step, Form::Counted),
+            }
+            return Some(true);
+        }
+        let is_odd = found
+            .iter()
+            .any(|fields| fields.has_odd || fields.values.is_empty());
+        for Fields { step, values, .. } in found {
+            self.add(values, step, Form::Stated);
+        }
+        Some(!is_odd || !text.starts_with(PREFIX))
+    }
+
+    /// Without a step, the values are counted and have the form `stepless`.
+    fn add(&mut self, values: Vec<(String, f64)>, step: Option<i64>, stepless: Form) {
+        let form = if step.is_some() {
+            Form::Stated
+        } else {
+            stepless
+        };
+        for (tag, value) in values {
+            let step = step.unwrap_or_else(|| self.next_step(&tag));
+            self.found.push((Scalar { tag, step, value }, form));
+        }
+    }
+
+    fn next_step(&mut self, name: &str) -> i64 {
+        if !self.counts.contains_key(name) && self.counts.len() == MAX_COUNTED {
+            return 0;
+        }
+        let next = self.counts.entry(name.to_owned()).or_default();
+        *next += 1;
+        *next - 1
+    }
+}
+
+/// Cuts console output into lines, whatever pieces it arrives in.
+#[derive(Debug, Default)]
+pub struct LineBuffer(Vec<u8>);
+
+impl LineBuffer {
+    /// Longest line that is read. JSON may have whole texts beside its numbers.
+    pub const MAX_BYTES: usize = 1 << 20;
+
+    /// Passes each line that `bytes` complete, and whether it ends in a carriage return. One that is too long is cut after one byte
+    /// more than [`Self::MAX_BYTES`].
+    pub fn add(&mut self, bytes: &[u8], mut take: impl FnMut(&[u8], bool)) {
+        let is_end = |byte: &u8| matches!(byte, b'\n' | b'\r');
+        for piece in bytes.split_inclusive(is_end) {
+            let end = piece.last().filter(|byte| is_end(byte));
+            let text = &piece[..piece.len() - usize::from(end.is_some())];
+            self.0
+                .extend(text.iter().take(Self::MAX_BYTES + 1 - self.0.len()));
+            if let Some(end) = end {
+                take(&self.0, *end == b'\r');
+                self.0.clear();
+            }
+        }
+    }
+
+    /// The unfinished line.
+    #[must_use]
+    pub fn rest(&self) -> &[u8] {
+        &self.0
+    }
+}

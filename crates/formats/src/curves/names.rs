@@ -1,0 +1,43 @@
+//! Tells the names of results from those of settings and other numbers.
+
+const RESULTS: &str = "loss losses acc accuracy err error mse rmse mae mape nll ppl perplexity auc auroc auprc ap map f iou \
+    miou dice dsc precision prec recall psnr ssim fid bleu rouge wer cer reward return score r kl kld elbo top cost entropy \
+    mrr ndcg bpc sensitivity specificity kappa";
+/// These are results only with a number, as in `f1`, `r2` and `top5`.
+const NUMBERED: [&str; 3] = ["f", "r", "top"];
+/// Beside the name of a result, these make it a setting or a duration.
+const SETTINGS: &str = "weight weights scale scaler coef coeff coefficient lambda factor threshold thresh thr type fn func ratio \
+    alpha beta gamma target patience delta smooth smoothing time step steps freq interval every size grad margin eps code \
+    tolerance tol num n k";
+
+/// Whether a list with spaces between its words has this one.
+pub(super) fn is_among(word: &str, list: &str) -> bool {
+    list.split_ascii_whitespace().any(|listed| listed == word)
+}
+
+/// The parts of a name such as `val/box_loss` or `acc@1`.
+pub(super) fn parts(name: &str) -> impl Iterator<Item = &str> {
+    let parts = name.split(|letter: char| !letter.is_ascii_alphanumeric());
+    parts.filter(|part| !part.is_empty())
+}
+
+/// Whether a lower-case name is that of a loss or a measure of quality.
+pub(super) fn is_result(name: &str) -> bool {
+    let names_one = |part: &str| {
+        let stem = part.trim_end_matches(|letter: char| letter.is_ascii_digit());
+        let is_listed = is_among(stem, RESULTS) && (stem != part || !NUMBERED.contains(&stem));
+        is_listed
+            || stem.ends_with("loss")
+            || stem.ends_with("accuracy")
+            || ["errd", "errg"].contains(&stem)
+    };
+    parts(name).any(names_one) && !parts(name).any(|part| is_among(part, SETTINGS))
+}
+
+/// Whether a lower-case word names a part of the data.
+pub(super) fn is_split(word: &str) -> bool {
+    is_among(
+        word,
+        "train training val valid validation validate test testing eval evaluation dev",
+    )
+}

@@ -1,0 +1,178 @@
+//! Turns the counters that a program prints into steps, and keeps apart the curves that share a name.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::events::Scalar;
+
+/// Curves of one name, such as those of folds or trials.
+const MAX_CURVES_OF_NAME: usize = 64;
+const MAX_CURVES: usize = 1_000;
+
+/// The counters of a line or row.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Position {
+    pub(super) epoch: Option<i64>,
+    /// It may start over in each epoch.
+    pub(super) step: Option<i64>,
+    /// The 600 of `100/600`.
+    pub(super) total: Option<i64>,
+}
+
+/// A counter that appears together with the epoch.
+#[derive(Debug)]
+struct InnerCounter {
+    epoch: i64,
+    first: i64,
+    highest: i64,
+    /// The steps of earlier epochs.
+    offset: i64,
+}
+
+/// Steps that go on across epochs.
+#[derive(Debug, Default)]
+pub(super) struct Steps {
+    /// By total.
+    counters: BTreeMap<Option<i64>, InnerCounter>,
+    /// The number of the first epoch, 0 or 1.
+    base: Option<i64>,
+}
+
+impl Steps {
+    /// The first epoch that a resumed job prints does not show whether it counts from 0 or 1. Taking 0 may leave a gap of one
+    /// epoch in the steps, but never repeats those of the earlier attempt.
+    pub(super) fn resumed() -> Self {
+        Self {
+            base: Some(0),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn of(&mut self, Position { epoch, step, total }: Position) -> Option<i64> {
+        if let Some(epoch) = epoch {
+            self.base.get_or_insert(i64::from(epoch == 1));
+        }
+        let (Some(epoch), Some(step)) = (epoch, step) else {
+            return step.or(epoch);
+        };
+        // A finished progress bar summarizes its epoch.
+        if total == Some(step) && !self.counters.contains_key(&total) {
+            return Some(epoch);
+        }
+        let epochs_before = (epoch - self.base.unwrap_or(0)).max(0);
+        let start = || InnerCounter {
+            epoch,
+            first: step,
+            highest: step,
+            offset: epochs_before.saturating_mul(total.unwrap_or(0)),
+        };
+        if self.counters.len() >= MAX_CURVES {
+            self.counters.clear();
+        }
+        let counter = self.counters.entry(total).or_insert_with(start);
+        if epoch < counter.epoch {
+            *counter = start();
+        } else if epoch > counter.epoch {
+            let has_started_over = step < counter.highest || step == counter.first;
+            let per_epoch = if has_started_over {
+                total.unwrap_or(counter.highest)
+            } else {
+                0
+            };
+            let offset = counter
+                .offset
+                .saturating_add(per_epoch.saturating_mul(epoch - counter.epoch));
+            *counter = InnerCounter { offset, ..start() };
+        }
+        counter.highest = counter.highest.max(step);
+        Some(counter.offset.saturating_add(step))
+    }
+}
+
+#[derive(Debug)]
+struct Curve {
+    tag: String,
+    first_step: i64,
+    last_step: i64,
+}
+
+/// Gives each kind of line its own curve, and another whenever its steps start over.
+#[derive(Debug, Default)]
+pub(super) struct Curves {
+    /// By name and by the words that describe the kind of line.
+    curves: BTreeMap<(String, Vec<String>), Curve>,
+    /// For each name, the words of its first curve and the number of its curves.
+    names: BTreeMap<String, (Vec<String>, usize)>,
+    tags: BTreeSet<String>,
+    /// Some values were dropped, because there are too many curves.
+    pub(super) is_full: bool,
+}
+
+impl Curves {
+    /// Without a step, the values of a curve are counted.
+    pub(super) fn add(
+        &mut self,
+        name: &str,
+        words: &[String],
+        step: Option<i64>,
+        value: f64,
+    ) -> Option<Scalar> {
+        let key = (name.to_owned(), words.to_vec());
+        let known = self.curves.get(&key);
+        let step =
+            step.unwrap_or_else(|| known.map_or(0, |curve| curve.last_step.saturating_add(1)));
+        if known.is_none_or(|curve| step <= curve.first_step && step < curve.last_step) {
+            self.curves.remove(&key);
+            let tag = self.new_tag(name, words)?;
+            self.curves.insert(
+                key.clone(),
+                Curve {
+                    tag,
+                    first_step: step,
+                    last_step: step,
+                },
+            );
+        }
+        let curve = self.curves.get_mut(&key)?;
+        curve.last_step = step;
+        Some(Scalar {
+            tag: curve.tag.clone(),
+            step,
+            value,
+        })
+    }
+
+    /// The name itself, or else with the words that its first curve lacks, or else with a number.
+    fn new_tag(&mut self, name: &str, words: &[String]) -> Option<String> {
+        if self.tags.len() >= MAX_CURVES
+            || self
+                .names
+                .get(name)
+                .is_some_and(|(_, count)| *count >= MAX_CURVES_OF_NAME)
+        {
+            self.is_full = true;
+            return None;
+        }
+        let (first, count) = self
+            .names
+            .entry(name.to_owned())
+            .or_insert_with(|| (words.to_vec(), 0));
+        *count += 1;
+        let own: Vec<_> = words
+            .iter()
+            .filter(|word| !first.contains(word))
+            .take(3)
+            .map(String::as_str)
+            .collect();
+        let base = match own.is_empty() {
+            true => name.to_owned(),
+            false => format!("{}/{name}", own.join("_")),
+        };
+        let numbered = (2..).map(|number| format!("{base}/{number}"));
+        let tag = [base.clone()]
+            .into_iter()
+            .chain(numbered)
+            .find(|tag| !self.tags.contains(tag))?;
+        self.tags.insert(tag.clone());
+        Some(tag)
+    }
+}

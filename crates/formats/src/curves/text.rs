@@ -1,0 +1,297 @@
+//! Results in lines that were written for people, such as `iter 40: loss 2.31`.
+//!
+//! Only a number that directly follows the name of a result counts. The other words of a line tell its kind, so that the
+//! losses of a batch, an epoch and a test do not end up in one curve.
+
+use std::sync::LazyLock;
+
+use regex::{Captures, Regex};
+
+use super::names::{is_among, is_result, is_split, parts};
+use super::steps::{Curves, Position, Steps};
+use crate::events::Scalar;
+
+/// Longer lines are data or settings.
+const MAX_LINE_BYTES: usize = 1_000;
+/// Without a counter, a line with more numbers lists settings.
+const MAX_VALUES_WITHOUT_COUNTER: usize = 8;
+/// Words of log prefixes and units, which are no part of a name.
+const NOISE: &str = "info debug warning warn root am pm utc ms us sec secs seconds min it samples batches steps eta \
+    mon tue wed thu fri sat sun jan feb mar apr may jun jul aug sep oct nov dec";
+/// After one of these, a name is part of a sentence.
+const PROSE: &str = "with the to from of at and a an in for than by on is was if";
+const RATES: [&str; 2] = ["lr", "learning_rate"];
+
+fn compiled(pattern: &str) -> Regex {
+    Regex::new(pattern).expect("the tests compile every pattern")
+}
+
+static TIME: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)(\d{1,4}[-/]\d\d?([-/]\d{2,4})?[ T])?\d\d?:\d\d(:\d\d([.,]\d+)?)?")
+});
+static INDEX: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)\b(top|fold|trial|seed|class|rank|run|split|task|client)[ :=#]+(\d+)(/\d+)?([ :,|\])])",
+    )
+});
+static COUNTER: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)(?:^|[ \t|,;:(\[*>=-])(?<name>epoch|ep|global[_ ]step|step|iteration|iter|itr|batch|update|episode|round)(?:\((?<split>\w+)\))? *(?<sign>[:=#]?) *\[? *(?<value>\d{1,3}(?:,\d{3})+\b|\d+)(?<rest>\.\d+|[a-z]+)?(?: *(?:/|of) *(?<total>\d+))?",
+    )
+});
+/// `100/600`, and at the start of a line `[3]` and `[3, 2000]`.
+static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)^\[ *(\d+)(?:, +(\d+))?\]|(?:^|[\[(|]) *(\d+) */ *(\d+)(?:[\]) ]|$)")
+});
+static VALUE: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)\b(?<name>[a-z][\w@/.()'-]*(?: +[a-z][\w@/.()'-]*)*?)(?:[ \t]*[:=][ \t]*|[ \t]+)(?:tensor\(|np\.float\d+\(|\[)?(?:\d+/\d+ \()?(?<value>[-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan\b|inf\b))",
+    )
+});
+
+/// Reads the lines of one program.
+#[derive(Debug, Default)]
+pub(super) struct TextCurves {
+    steps: Steps,
+    curves: Curves,
+    /// The last epoch and step that were printed. They apply to lines that have none.
+    epoch: Option<i64>,
+    step: Option<i64>,
+    is_resumed: bool,
+    /// The previous line named a place in a traceback, so this one is source code.
+    is_source: bool,
+}
+
+impl TextCurves {
+    pub(super) fn new(is_resumed: bool) -> Self {
+        let steps = if is_resumed {
+            Steps::resumed()
+        } else {
+            Steps::default()
+        };
+        Self {
+            steps,
+            is_resumed,
+            ..Self::default()
+        }
+    }
+
+    pub(super) const fn is_full(&self) -> bool {
+        self.curves.is_full
+    }
+
+    pub(super) fn read(&mut self, line: &str) -> Vec<Scalar> {
+        let is_source = std::mem::replace(
+            &mut self.is_source,
+            line.trim_start().starts_with("File \"") || line.contains("Warning: "),
+        );
+        // The state of an unfinished progress bar depends on timing.
+        let is_unfinished = line.contains("%|") && !line.contains("100%|");
+        if is_source && line.starts_with(' ')
+            || is_unfinished
+            || line.len() > MAX_LINE_BYTES
+            || line.contains("Namespace(")
+        {
+            return Vec::new();
+        }
+        let line = line.to_ascii_lowercase();
+        if !line.contains("epoch") && !line.contains("loss") && !parts(&line).any(is_result) {
+            return Vec::new();
+        }
+        let line = TIME.replace_all(&line, "|");
+        let line = INDEX.replace_all(&line, |found: &Captures<'_>| {
+            let gap = if &found[1] == "top" { "" } else { " |" };
+            format!("{}{}{gap}{}", &found[1], &found[2], &found[4])
+        });
+        let (own, is_setting, line) = take_counters(&line);
+        let has_counter = own != Position::default();
+        let (values, mut words) = values_in(&line, has_counter);
+        let follows = |epoch: &i64| *epoch <= 1 || self.is_resumed || self.epoch == Some(epoch - 1);
+        if let Some(epoch) = own
+            .epoch
+            .filter(|epoch| !values.is_empty() || !is_setting || follows(epoch))
+        {
+            self.epoch = Some(epoch);
+        }
+        let is_indented = line.starts_with([' ', '\t']);
+        if values.is_empty() || is_indented && !has_counter && self.epoch.or(self.step).is_none() {
+            return Vec::new();
+        }
+
+        let step = self.step_of(own);
+        words.extend(match (own.step, own.epoch) {
+            (Some(_), _) => Some("step".to_owned()),
+            (None, epoch) => epoch.map(|_| "epoch".to_owned()),
+        });
+        let mut scalars = Vec::new();
+        for (at, (name, value)) in values.iter().enumerate() {
+            let repeats = values[..at]
+                .iter()
+                .filter(|(other, _)| other == name)
+                .count();
+            let words = [
+                words.clone(),
+                Vec::from_iter((repeats > 0).then(|| (repeats + 1).to_string())),
+            ]
+            .concat();
+            scalars.extend(self.curves.add(name, &words, step, *value));
+        }
+        scalars
+    }
+
+    fn step_of(&mut self, own: Position) -> Option<i64> {
+        let position = Position {
+            epoch: self.epoch,
+            ..own
+        };
+        // Finished progress bars without an epoch all show the same count.
+        if position.epoch.is_none()
+            && own.total.is_some()
+            && own.total == own.step
+            && self.step.is_none()
+        {
+            return None;
+        }
+        let step = self.steps.of(position);
+        self.step = step.filter(|_| own.step.is_some()).or(self.step);
+        step.or(self.step)
+    }
+}
+
+/// The counters of a line, whether its epoch is written like a setting, and the line without them.
+fn take_counters(line: &str) -> (Position, bool, String) {
+    let number =
+        |found: Option<regex::Match<'_>>| found?.as_str().replace(',', "").parse::<i64>().ok(); // It may be too long.
+    let (mut position, mut is_setting, mut is_global) = (Position::default(), false, false);
+    let rest = COUNTER.replace_all(line, |found: &Captures<'_>| {
+        let (name, value, total) = (
+            &found["name"],
+            number(found.name("value")),
+            number(found.name("total")),
+        );
+        let is_size = name == "batch" && &found["sign"] == "=" && total.is_none();
+        if found.name("rest").is_some() || is_size {
+            // It is a fraction, or has a unit.
+        } else if ["epoch", "ep"].contains(&name) {
+            position.epoch = position.epoch.or(value);
+            is_setting = total.is_none() && !found["sign"].is_empty();
+        } else if position.step.is_none() || name.starts_with("global") && !is_global {
+            is_global = name.starts_with("global");
+            (position.step, position.total) = (value, total.filter(|_| !is_global));
+        }
+        format!(
+            "|{}|",
+            found.name("split").map_or("", |split| split.as_str())
+        )
+    });
+    if position.step.is_none() {
+        let mut unnamed = Vec::new();
+        for found in PROGRESS.captures_iter(&rest.replace("][", "] [")) {
+            unnamed.extend(
+                [1, 2]
+                    .into_iter()
+                    .filter_map(|group| Some((number(found.get(group))?, None))),
+            );
+            let fraction = number(found.get(3)).zip(number(found.get(4)));
+            unnamed.extend(
+                fraction
+                    .filter(|(done, total)| done <= total)
+                    .map(|(done, total)| (done, Some(total))),
+            );
+        }
+        if position.epoch.is_none() && unnamed.len() > 1 {
+            position.epoch = Some(unnamed.remove(0).0);
+        }
+        if let Some((step, total)) = unnamed.first() {
+            (position.step, position.total) = (Some(*step), *total);
+        }
+    }
+    (position, is_setting, rest.into_owned())
+}
+
+/// The results of a line, and the words before the first of them.
+fn values_in(line: &str, has_counter: bool) -> (Vec<(String, f64)>, Vec<String>) {
+    let (mut values, mut words, mut split, mut end, mut count) =
+        (Vec::new(), Vec::new(), None, 0, 0);
+    for found in VALUE.captures_iter(line) {
+        let whole = found.get(0).expect("a match has group 0");
+        let (before, after) = (&line[end..whole.start()], &line[whole.end()..]);
+        (end, count) = (whole.end(), count + 1);
+        for word in parts(before).filter(|word| {
+            word.starts_with(char::is_alphabetic) && word.len() > 1 && !is_among(word, NOISE)
+        }) {
+            if is_split(word) {
+                // Training is what a plain name means.
+                split = Some(word).filter(|word| !word.starts_with("train"));
+            }
+            words.extend(values.is_empty().then(|| word.to_owned()));
+        }
+        let written = found.name("name").map_or("", |name| name.as_str());
+        split = written.split(' ').find(|word| is_split(word)).or(split);
+        let text = &found["value"];
+        let is_whole = text.bytes().all(|byte| byte.is_ascii_digit()) && !after.starts_with('%');
+        let is_option = before.ends_with("--") || before.ends_with(['\'', '"', '/', '.']);
+        let name = name_of(written, has_counter)
+            .filter(|_| !is_option && stands_alone(after) && (has_counter || !is_whole));
+        if let Some((name, value)) = name.zip(text.parse().ok()) {
+            let has_split = RATES.contains(&name.as_str()) || parts(&name).any(is_split);
+            values.push((
+                split
+                    .filter(|_| !has_split)
+                    .map_or(name.clone(), |split| format!("{split}_{name}")),
+                value,
+            ));
+        }
+    }
+    let has_result = values
+        .iter()
+        .any(|(name, _)| !RATES.contains(&name.as_str()));
+    if !has_result || !has_counter && count > MAX_VALUES_WITHOUT_COUNTER {
+        values.clear();
+    }
+    if !has_counter {
+        values.retain(|(name, _)| !RATES.contains(&name.as_str()));
+    }
+    (values, words)
+}
+
+/// Whether a number is complete, and neither has a unit nor is part of a fraction, a list or a change.
+fn stands_alone(after: &str) -> bool {
+    let mut letters = after.chars();
+    let goes_on = match (letters.next(), letters.next()) {
+        (Some(',' | '.' | '-'), Some(next)) => next.is_ascii_digit(),
+        (Some(first), _) => first.is_alphanumeric() || first == '_',
+        (None, _) => false,
+    };
+    !goes_on
+        && !["/", "* ", "->", "-->", "=>", "\u{2192}"]
+            .iter()
+            .any(|sign| after.trim_start().starts_with(sign))
+}
+
+/// The name of a result among the words before a number.
+fn name_of(written: &str, has_counter: bool) -> Option<String> {
+    let mut words: Vec<&str> = written
+        .split(' ')
+        .filter(|word| !word.is_empty() && !is_among(word, NOISE))
+        .collect();
+    words.pop_if(|word| ["is", "of", "was"].contains(word));
+    if let Some(at) = words.iter().rposition(|word| is_among(word, PROSE)) {
+        words.drain(..=at);
+        words.retain(|_| has_counter);
+    }
+    let name = words.join("_");
+    // One short word may follow, as in `loss d` or `accuracy val`.
+    let ends_in_result = match words[..] {
+        [.., last] if is_result(last) => true,
+        [.., result, last] => is_result(result) && (last.len() <= 3 || is_split(last)),
+        _ => false,
+    };
+    let is_code = !has_counter && ["return", "error", "err"].contains(&name.as_str());
+    (ends_in_result && words.len() <= 4 && is_result(&name) && !is_code
+        || RATES.contains(&name.as_str()))
+    .then_some(name)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,126 @@
+use super::*;
+
+fn read(lines: &str) -> String {
+    let mut curves = TextCurves::new(false);
+    let scalars = lines.lines().flat_map(|line| curves.read(line));
+    Vec::from_iter(scalars.map(|one| format!("{}@{}={}", one.tag, one.step, one.value))).join(" ")
+}
+
+#[test]
+fn results_get_the_counter_of_their_line() {
+    for (lines, expected) in [
+        ("iter 40: loss 2.31, took 12.5ms, mfu 3.2%", "loss@40=2.31"),
+        (
+            "step 1,000: train loss 4.5, val loss nan",
+            "train_loss@1000=4.5 val_loss@1000=NaN",
+        ),
+        (
+            "2026-03-01 10:00:01,123 INFO epoch 3 train_loss=2e-1 val/acc=91% lr=0.1",
+            "train_loss@3=0.2 val/acc@3=91 lr@3=0.1",
+        ),
+        ("Iteration 1, loss = 0.32", "loss@1=0.32"),
+        (
+            "global_step=500, episodic_return=[21.]",
+            "episodic_return@500=21",
+        ),
+        (
+            "[7]\tvalidation_0-logloss:0.65",
+            "validation_0-logloss@7=0.65",
+        ),
+        (
+            "| end of epoch   1 | time: 45.2s | valid loss  5.5 | ppl   254.6",
+            "valid_loss@1=5.5 valid_ppl@1=254.6",
+        ),
+        (
+            "epoch 2 top 1 accuracy: 0.7 F1 score: tensor(0.5, device='cpu')",
+            "top1_accuracy@2=0.7 f1_score@2=0.5",
+        ),
+        ("loss: 0.5\nloss: 0.4", "loss@0=0.5 loss@1=0.4"),
+        (
+            "Epoch 1/2\n10/10 - 1s - 8ms/step - loss: 0.5\nEpoch 2/2\n10/10 - 1s - 8ms/step - loss: 0.4",
+            "loss@1=0.5 loss@2=0.4",
+        ),
+    ] {
+        assert_eq!(read(lines), expected, "{lines}");
+    }
+}
+
+#[test]
+fn a_counter_within_epochs_goes_on_across_them() {
+    for (lines, expected) in [
+        (
+            "Epoch [1/5], Step [300/600], Loss: 3\nEpoch [1/5], Step [600/600], Loss: 2\nEpoch [2/5], Step [300/600], Loss: 1",
+            "loss@300=3 loss@600=2 loss@900=1",
+        ),
+        (
+            "Epoch: [0][40/50]\tLoss 3.0 (3.5)\nEpoch: [1][10/50]\tLoss 2.0 (2.5)\nEpoch: [1][20/50]\tLoss 1.0 (2.5)",
+            "loss@40=3 loss@60=2 loss@70=1",
+        ),
+        (
+            "[1,  20] loss: 3.0\n[1,  40] loss: 2.0\n[2,  20] loss: 1.0",
+            "loss@20=3 loss@40=2 loss@60=1",
+        ),
+        (
+            "[0/25][5/70] Loss_D: 1.5 D(x): 0.6\n[1/25][5/70] Loss_D: 1.25 D(x): 0.6",
+            "loss_d@5=1.5 loss_d@75=1.25",
+        ),
+        (
+            "epoch 1 iter 60/500 loss 2\nepoch 2 iter 120/500 loss 1",
+            "loss@60=2 loss@120=1",
+        ),
+    ] {
+        assert_eq!(read(lines), expected, "{lines}");
+    }
+}
+
+#[test]
+fn different_kinds_of_lines_never_share_a_curve() {
+    for (lines, expected) in [
+        (
+            "Train Epoch: 1 [64/600 (1%)]\tLoss: 2.5\nTest set: Average loss: 0.5, Accuracy: 98/100 (98%)",
+            "loss@64=2.5 test_average_loss@1=0.5 test_accuracy@1=98",
+        ),
+        (
+            "epoch 1 step 5 loss 2.0\nepoch 1 loss 1.5",
+            "loss@5=2 epoch/loss@1=1.5",
+        ),
+        (
+            "[step 1] generator: loss 2.0\n[step 1] critic: loss 1.5",
+            "loss@1=2 critic/loss@1=1.5",
+        ),
+        (
+            "epoch 1 train: loss 2.0 val: loss 3.0",
+            "loss@1=2 val_loss@1=3",
+        ),
+        (
+            "fold 0 epoch 1 dice 0.5\nfold 1 epoch 1 dice 0.75",
+            "dice@1=0.5 fold1/dice@1=0.75",
+        ),
+        (
+            "epoch 1 loss 2\nepoch 2 loss 1\nepoch 1 loss 3",
+            "loss@1=2 loss@2=1 loss/2@1=3",
+        ),
+    ] {
+        assert_eq!(read(lines), expected, "{lines}");
+    }
+}
+
+#[test]
+fn settings_sentences_and_source_code_give_nothing() {
+    for lines in [
+        "Namespace(dice=0.5, epoch=10)",
+        "model:\n  dice: 0.5\n  kl: 0.1",
+        "loss_weight: 0.5, grad_acc=4, precision: 16, lr: 0.1",
+        "+ python train.py --dice 0.5",
+        "Saving the model with loss 0.23",
+        "Epoch 3: val_loss improved from 0.5 to 0.4",
+        "epoch 3: loss 0.5 -> 0.4, acc 98/100, cost 12s",
+        "  File \"train.py\", line 3, in main\n    loss = 0.5",
+        "HTTP Error 404\nerror: 1.5",
+        "Epoch 1:  50%|##  | 1/2 [00:01<00:01, loss=0.5]",
+        "downloaded 12.5 MB in 3 files",
+    ] {
+        assert_eq!(read(lines), "", "{lines}");
+    }
+    assert_eq!(read("epoch: 100\nloss 0.5"), "loss@0=0.5");
+}

@@ -1,0 +1,98 @@
+//! The steps of the Hugging Face Trainer, which prints its results without them.
+//!
+//! It prints through tqdm, which erases the progress bar, writes the line, and draws the bar again with the current step. The bar
+//! and the line may arrive through different pipes, in either order.
+
+use std::collections::{BTreeSet, VecDeque};
+
+/// How long a line waits for its bar, and a bar for its line.
+const WAIT_MS: u64 = 1_000;
+const MAX_WAITING: usize = 10_000;
+/// Moves the cursor up, after a bar below the first.
+const CURSOR_UP: &str = "\u{1b}[A";
+
+type Values = Vec<(String, f64)>;
+
+#[derive(Debug, Default)]
+pub(super) struct Trainer {
+    /// With their times.
+    lines: VecDeque<(Values, u64)>,
+    steps: VecDeque<(i64, u64)>,
+    is_erased: bool,
+    /// The totals of evaluation bars.
+    nested: BTreeSet<i64>,
+    last_step: Option<i64>,
+    /// A line has waited in vain, and no bar has appeared since.
+    lacks_bar: bool,
+}
+
+impl Trainer {
+    pub(super) fn add_line(&mut self, values: Values, now_ms: u64) {
+        self.lines.push_back((values, now_ms));
+    }
+
+    /// Looks at the text after a line break or carriage return. It is not complete until the next one arrives.
+    pub(super) fn watch(&mut self, text: &str, is_complete: bool, now_ms: u64) {
+        if is_complete && text.len() > 10 && text.bytes().all(|byte| byte == b' ') {
+            self.is_erased = true;
+        }
+        let Some((label, step, total)) = bar(text) else {
+            return;
+        };
+        if text.contains(CURSOR_UP) && !text.starts_with(CURSOR_UP) {
+            self.nested
+                .extend((self.nested.len() < MAX_WAITING).then_some(total));
+        } else if is_complete || !self.nested.contains(&total) {
+            let is_training = label.trim().bytes().all(|byte| byte.is_ascii_digit());
+            self.lacks_bar &= !is_training;
+            if std::mem::take(&mut self.is_erased) && is_training && step > 0 {
+                self.steps.push_back((step, now_ms));
+            }
+        }
+    }
+
+    /// The lines whose steps are known, or will not become known.
+    pub(super) fn ready(&mut self, now_ms: u64) -> Vec<(Values, Option<i64>)> {
+        let mut ready = Vec::new();
+        while let Some((values, at)) = self.lines.front() {
+            self.steps
+                .retain(|(_, drawn)| drawn.saturating_add(WAIT_MS) >= *at);
+            let is_start = values
+                .iter()
+                .any(|(name, value)| name == "epoch" && *value == 0.0);
+            let step = match self.steps.front() {
+                // Its bar at step 0 cannot be told from a new one.
+                Some(_) if is_start && values.iter().all(|(name, _)| name != "loss") => Some(0),
+                Some(_) => self.steps.pop_front().map(|(step, _)| step),
+                None if self.lacks_bar
+                    || at.saturating_add(WAIT_MS) < now_ms
+                    || self.lines.len() > MAX_WAITING =>
+                {
+                    self.lacks_bar = true;
+                    // A script prints an evaluation itself when the training is over.
+                    self.last_step
+                        .or(is_start.then_some(0).filter(|_| !self.nested.is_empty()))
+                }
+                None => break,
+            };
+            self.last_step = step;
+            ready.extend(self.lines.pop_front().map(|(values, _)| (values, step)));
+        }
+        self.steps
+            .retain(|(_, drawn)| drawn.saturating_add(WAIT_MS) >= now_ms);
+        ready
+    }
+}
+
+/// The text before the percent sign, the step and the total of ` 33%|###   | 4/12 [00:01<00:02]`.
+fn bar(text: &str) -> Option<(&str, i64, i64)> {
+    let (label, rest) = text.split_once("%|")?;
+    let (counts, _) = rest.split_once("| ")?.1.split_once(" [")?;
+    let (step, total) = counts.split_once('/')?;
+    // Other bars count bytes, with units.
+    Some((
+        label.trim_start_matches(CURSOR_UP),
+        step.parse().ok()?,
+        total.parse().ok()?,
+    ))
+}

@@ -1,0 +1,377 @@
+//! Records each trial of a Hydra multirun as a child run of its job.
+
+use std::collections::BTreeMap;
+
+use ::tracking::events::Event;
+use ::tracking::query::{Field, Query};
+use ::tracking::{Edit, Id, Kind, Sample, Section, Status};
+use api::LogItem;
+use formats::curves::lines::{Form, Line, LineBuffer, LineMetrics};
+use formats::curves::tables;
+use formats::events::{EventReader, Scalar, is_event_file};
+use futures::StreamExt as _;
+use state_machine::{AttemptEnd, Experiment};
+use tokio::io::AsyncReadExt as _;
+use types::{AttemptToken, BlobHash, MetricPoint, Role, Source, SourceTree, Timestamp};
+
+use crate::error::ServiceError;
+use crate::handle::Handle;
+use crate::records::logs::LogOptions;
+use crate::records::outputs::file_of;
+use crate::rpc::call::ReadOptions;
+use crate::rpc::caller::Caller;
+
+/// Hydra writes this file into the directory that holds those of the trials.
+const MULTIRUN: &str = "multirun.yaml";
+const OVERRIDES: &str = "/.hydra/overrides.yaml";
+/// Attribute of a trial: its directory among the job's outputs.
+const DIRECTORY: &str = "hydra_directory";
+const MAX_TRIALS: usize = 1_000;
+/// Of one trial, and of what all trials printed.
+const MAX_POINTS: usize = 2_000_000;
+const MAX_FILE_BYTES: u64 = 16 << 20;
+const BATCH_POINTS: usize = 5_000;
+
+type Files = BTreeMap<String, (BlobHash, u64)>;
+
+/// The points of each metric from its best source, and the file that they are from.
+#[derive(Default)]
+struct Curves(BTreeMap<String, (Source, String, Vec<Sample>)>);
+
+impl Curves {
+    fn add(
+        &mut self,
+        (source, file): (Source, &str),
+        Scalar { tag, step, value }: Scalar,
+        at: Timestamp,
+    ) {
+        let is_other_file = self
+            .0
+            .get(&tag)
+            .is_some_and(|(known, other, _)| *known == source && other != file);
+        let name = if is_other_file {
+            format!("{}/{tag}", file.trim_start_matches('/'))
+        } else {
+            tag
+        };
+        let (known, place, points) = self
+            .0
+            .entry(name)
+            .or_insert_with(|| (source, file.to_owned(), Vec::new()));
+        if source.precedence() > known.precedence() {
+            (*known, *place, *points) = (source, file.to_owned(), Vec::new());
+        }
+        if *known == source {
+            // Within a step, the last value is that with the latest time.
+            let earlier = points.last().filter(|last| last.step == step);
+            let at = earlier.map_or(at, |earlier| at.max(Timestamp(earlier.at.0 + 1)));
+            points.push(Sample {
+                step,
+                at,
+                bits: value.to_bits(),
+            });
+        }
+    }
+}
+
+impl Handle {
+    /// Creates the runs for the trials among the outputs of an attempt that has ended here. Repeating it adds nothing.
+    ///
+    /// # Errors
+    /// Its outputs or its log cannot be read, or there is no quorum.
+    pub async fn record_hydra_trials(
+        &self,
+        token: &AttemptToken,
+        end: &AttemptEnd,
+    ) -> Result<(), ServiceError> {
+        let Some(kept) = end
+            .outputs
+            .as_ref()
+            .filter(|kept| kept.files > 1 && self.require_tracking().is_ok())
+        else {
+            return Ok(());
+        };
+        let SourceTree::V1 { entries, .. } = self.source_tree(kept.tree, &[]).await?;
+        let files: Files = entries
+            .iter()
+            .filter_map(|entry| Some((entry.path.clone(), file_of(entry)?)))
+            .collect();
+        let roots: Vec<_> = files
+            .keys()
+            .filter_map(|path| path.strip_suffix(MULTIRUN))
+            .collect();
+        let directories = files.keys().filter_map(|path| path.strip_suffix(OVERRIDES));
+        let trials: Vec<_> = directories
+            .filter(|trial| roots.iter().any(|root| trial.starts_with(root)))
+            .take(MAX_TRIALS)
+            .collect();
+        if trials.is_empty() {
+            return Ok(());
+        }
+
+        let job = self
+            .record(
+                &Caller::node(Role::Viewer),
+                &token.experiment.to_string(),
+                ReadOptions::default(),
+            )
+            .await?;
+        let mut printed = self.printed_by_trials(&job, token.attempt).await?;
+        for directory in trials {
+            let text = self
+                .text_of(files[&format!("{directory}{OVERRIDES}")])
+                .await?;
+            let overrides: Vec<_> = text
+                .lines()
+                .filter_map(|line| line.strip_prefix("- "))
+                .map(unquoted)
+                .collect();
+            let Some(id) = self.open_trial(&job, directory, &overrides).await? else {
+                continue;
+            };
+            let mut curves = printed.remove(&overrides.join(" ")).unwrap_or_default();
+            self.add_logged(&mut curves, (&files, directory), end.at)
+                .await?;
+            let named = curves
+                .0
+                .into_iter()
+                .filter(|(name, _)| MetricPoint::is_name(name));
+            let events = named.flat_map(|(name, (.., points))| {
+                points
+                    .into_iter()
+                    .map(move |point| Event::Point(name.clone(), point))
+            });
+            let tracker = self.tracker(&owner_of(&job));
+            for batch in Vec::from_iter(events).chunks(BATCH_POINTS) {
+                tracker.append(id, batch).await?;
+            }
+            // Hydra does not record which trials failed.
+            let status = match &end.cause {
+                cause if cause.is_success() => Status::Finished,
+                cause if cause.is_stop() => Status::Stopped,
+                _ => Status::Failed,
+            };
+            tracker
+                .edit(id, vec![Edit::Status(status), Edit::Ended(Some(end.at))])
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// The run of a trial, unless it is complete.
+    async fn open_trial(
+        &self,
+        job: &Experiment,
+        directory: &str,
+        overrides: &[String],
+    ) -> Result<Option<Id>, ServiceError> {
+        let tracker = self.tracker(&owner_of(job));
+        let same = vec![
+            Field::Parent.equals(job.id),
+            Field::Attribute(DIRECTORY.to_owned()).equals(directory),
+        ];
+        if let Some(known) = tracker
+            .page(Query::all(Kind::Run, same))
+            .await?
+            .entities
+            .pop()
+        {
+            return Ok((!known.status.is_final()).then_some(known.id));
+        }
+        let project = self
+            .entity(job.id, Vec::new())
+            .await?
+            .and_then(|run| run.project);
+        let mut edits = vec![
+            Edit::Name(format!(
+                "{}#{}",
+                job.spec.name,
+                directory.rsplit('/').next().unwrap_or_default()
+            )),
+            Edit::Parent(Some(job.id)),
+            Edit::Project(project),
+            Edit::Status(Status::Running),
+            Edit::Notes(format!(
+                "Its files are in {directory} among the outputs of {}.",
+                job.id
+            )),
+            Edit::attribute(DIRECTORY, directory),
+        ];
+        let pairs = overrides
+            .iter()
+            .filter_map(|one| one.trim_start_matches('+').split_once('='));
+        edits.extend(pairs.map(|(name, value)| {
+            Edit::Set(Section::Parameter, name.to_owned(), Some(value.to_owned()))
+        }));
+        edits.retain(|edit| edit.check().is_ok());
+        tracker.create(Kind::Run, edits).await.map(Some)
+    }
+
+    /// By the overrides that the basic launcher prints before each trial. Other launchers run several at once.
+    async fn printed_by_trials(
+        &self,
+        job: &Experiment,
+        attempt: u32,
+    ) -> Result<BTreeMap<String, Curves>, ServiceError> {
+        let options = LogOptions {
+            attempt: Some(attempt),
+            rank: Some(0),
+            ..LogOptions::default()
+        };
+        let mut items = self
+            .logs(&Caller::node(Role::Viewer), &job.id.to_string(), options)
+            .await?;
+        let reader = || {
+            LineMetrics::new(
+                job.spec
+                    .policy
+                    .metric_patterns
+                    .iter()
+                    .flat_map(|text| text.parse())
+                    .collect(),
+                false,
+            )
+        };
+        let (mut trials, mut buffers) = (
+            BTreeMap::<String, Curves>::new(),
+            <[LineBuffer; 2]>::default(),
+        );
+        let (mut current, mut is_sequential, mut count) = (None::<(String, LineMetrics)>, false, 0);
+        let mut keep = |current: &mut Option<(String, LineMetrics)>, now_ms: u64, at: u64| {
+            let Some((name, metrics)) = current else {
+                return;
+            };
+            for (scalar, form) in metrics
+                .take(now_ms)
+                .into_iter()
+                .take(MAX_POINTS.saturating_sub(count))
+            {
+                let source = match form {
+                    Form::Text => Source::Text,
+                    Form::Counted => Source::Counted,
+                    Form::Stated => Source::Printed,
+                };
+                trials
+                    .entry(name.clone())
+                    .or_default()
+                    .add((source, ""), scalar, Timestamp(at));
+                count += 1;
+            }
+        };
+        let mut last_at = 0;
+        while let Some(item) = items.next().await {
+            let LogItem::Console {
+                at, stream, text, ..
+            } = item?
+            else {
+                continue;
+            };
+            let is_stdout = stream == "stdout";
+            last_at = at;
+            buffers[usize::from(is_stdout)].add(text.as_bytes(), |line, is_redrawn| {
+                let text = &String::from_utf8_lossy(line);
+                let of_hydra = text.split_once("HYDRA").map_or("", |(_, rest)| rest);
+                is_sequential |= of_hydra.contains("jobs locally");
+                if let Some((_, overrides)) = of_hydra
+                    .split_once("\t#")
+                    .and_then(|(_, rest)| rest.split_once(" : "))
+                    .filter(|_| is_sequential)
+                {
+                    keep(&mut current, u64::MAX, at);
+                    current = Some((
+                        overrides.trim_end_matches("\u{1b}[0m").trim().to_owned(),
+                        reader(),
+                    ));
+                } else if let Some((_, metrics)) = &mut current {
+                    metrics.read(Line {
+                        text,
+                        is_stdout,
+                        is_redrawn,
+                        at_ms: at,
+                    });
+                    keep(&mut current, at, at);
+                }
+            });
+        }
+        keep(&mut current, u64::MAX, last_at);
+        Ok(trials)
+    }
+
+    /// Adds the points of the logs in a trial's directory.
+    async fn add_logged(
+        &self,
+        curves: &mut Curves,
+        (files, directory): (&Files, &str),
+        at: Timestamp,
+    ) -> Result<(), ServiceError> {
+        for (path, file) in files {
+            let Some(inside) = path
+                .strip_prefix(directory)
+                .filter(|inside| inside.starts_with('/'))
+            else {
+                continue;
+            };
+            let (source, place, scalars) = if is_event_file(path) {
+                let content = self.read_blob(file.0).await?.1.into_std().await;
+                let read = tokio::task::spawn_blocking(move || {
+                    EventReader::default().read_batch(content, MAX_POINTS)
+                });
+                let scalars = read
+                    .await
+                    .into_iter()
+                    .flatten()
+                    .flat_map(|batch| batch.scalars)
+                    .collect();
+                (
+                    Source::File,
+                    inside.rsplit_once('/').map_or("", |(parent, _)| parent),
+                    scalars,
+                )
+            } else if tables::may_hold_curves(path) {
+                (
+                    Source::Table,
+                    inside,
+                    tables::read(path, &self.text_of(*file).await?, 0).unwrap_or_default(),
+                )
+            } else {
+                continue;
+            };
+            for scalar in scalars {
+                curves.add((source, place), scalar, at);
+            }
+        }
+        Ok(())
+    }
+
+    /// Empty for a file that is too large, or is no text.
+    async fn text_of(&self, (hash, length): (BlobHash, u64)) -> Result<String, ServiceError> {
+        let mut bytes = Vec::new();
+        if length > MAX_FILE_BYTES
+            || self
+                .read_blob(hash)
+                .await?
+                .1
+                .read_to_end(&mut bytes)
+                .await
+                .is_err()
+        {
+            bytes.clear();
+        }
+        Ok(formats::text::decode(&bytes).unwrap_or_default())
+    }
+}
+
+fn owner_of(job: &Experiment) -> Caller {
+    Caller {
+        user: job.author.user.clone(),
+        ..Caller::node(Role::Member)
+    }
+}
+
+/// A YAML scalar on one line.
+fn unquoted(text: &str) -> String {
+    let inner = text
+        .strip_prefix('\'')
+        .and_then(|rest| rest.strip_suffix('\''));
+    inner.map_or_else(|| text.to_owned(), |inner| inner.replace("''", "'"))
+}

@@ -1,0 +1,176 @@
+//! `muster metrics --metric-pattern`: metrics from the stored log. The record itself stays as it is.
+
+use std::collections::BTreeMap;
+
+use api::{
+    ExperimentDetail, LogItem, MetricSummary, MetricsView, PointView, PointsView, SeriesView,
+};
+use bytes::Bytes;
+use formats::curves::lines::{Line, LineBuffer, LineMetrics};
+
+use super::{Arguments, PLOT_POINTS, ROWS, single};
+use crate::client::{encode, parse};
+use crate::commands::Session;
+use crate::error::Error;
+use crate::logs::{LogQuery, LogReader};
+
+/// The same JSON as the node gives for recorded metrics. It covers one attempt, by default the last.
+pub(super) async fn read(
+    experiment: &str,
+    arguments: &Arguments,
+    is_for_people: bool,
+    session: &Session,
+) -> Result<Bytes, Error> {
+    let path = format!("/experiments/{}", encode(experiment));
+    let detail: ExperimentDetail = parse(&session.read(&path).await?, "an experiment")?;
+    let last = u32::try_from(detail.attempts.len())
+        .ok()
+        .filter(|count| *count > 0); // A tracked run has none.
+    let (experiment, attempt, rank) = (
+        detail.summary.id,
+        arguments.attempt.or(last),
+        arguments.rank.unwrap_or(0),
+    );
+    let query = LogQuery {
+        attempt,
+        rank: last.map(|_| rank),
+        ..LogQuery::all_of(&experiment)
+    };
+    let mut curves = curves_of(&query, &arguments.patterns, session).await?;
+    for points in curves.values_mut() {
+        points.sort_by_key(|point| axis(arguments, point));
+    }
+
+    let (attempt, warnings) = (attempt.unwrap_or(1), Vec::new());
+    let Some(name) = &arguments.name else {
+        let metrics = curves
+            .into_iter()
+            .map(|(name, points)| MetricSummary {
+                name,
+                points: summary(&points),
+            })
+            .collect();
+        return Ok(serde_json::json!(MetricsView {
+            experiment,
+            attempt,
+            rank,
+            metrics,
+            warnings
+        })
+        .to_string()
+        .into());
+    };
+    let mut points = curves.remove(name).ok_or_else(|| Error::Environment {
+        problem: format!("the pattern finds no {name} in the log of {experiment}"),
+        hint: format!("it needs a group (?<{name}>…) that matches a number; `muster logs {experiment}` shows the lines"),
+    })?;
+    let range = arguments.from.unwrap_or(i64::MIN)..=arguments.to.unwrap_or(i64::MAX);
+    points.retain(|point| range.contains(&axis(arguments, point)));
+    let by = if arguments.by_time { "time" } else { "step" }.to_owned();
+    let (name, total) = (name.clone(), points.len() as u64);
+    let points = rows(&points, arguments, is_for_people);
+    Ok(serde_json::json!(SeriesView {
+        experiment,
+        attempt,
+        rank,
+        name,
+        by,
+        total,
+        points,
+        warnings
+    })
+    .to_string()
+    .into())
+}
+
+fn axis(arguments: &Arguments, point: &PointView) -> i64 {
+    match arguments.by_time {
+        true => point.at.cast_signed(),
+        false => point.step,
+    }
+}
+
+fn rows(points: &[PointView], arguments: &Arguments, is_for_people: bool) -> Vec<PointsView> {
+    let rows = arguments
+        .points
+        .or(is_for_people.then_some(if arguments.plot { PLOT_POINTS } else { ROWS }));
+    let per_row = rows.map_or(1, |rows| points.len().div_ceil(rows.max(1) as usize).max(1));
+    points.chunks(per_row).map(summary).collect()
+}
+
+async fn curves_of(
+    query: &LogQuery,
+    patterns: &[String],
+    session: &Session,
+) -> Result<BTreeMap<String, Vec<PointView>>, Error> {
+    let patterns: Vec<_> = patterns.iter().flat_map(|text| text.parse()).collect(); // The option checked them.
+    let (mut metrics, mut buffers) = (
+        LineMetrics::only_patterns(patterns),
+        <[LineBuffer; 2]>::default(),
+    );
+    let (mut curves, mut last_at) = (BTreeMap::<String, Vec<PointView>>::new(), 0);
+    let mut add = |is_stdout: bool, text: &str, at: u64| {
+        buffers[usize::from(is_stdout)].add(text.as_bytes(), |line, is_redrawn| {
+            metrics.read(Line {
+                text: &String::from_utf8_lossy(line),
+                is_stdout,
+                is_redrawn,
+                at_ms: at,
+            });
+        });
+        for (scalar, _) in metrics.take(at) {
+            curves.entry(scalar.tag).or_default().push(PointView {
+                step: scalar.step,
+                at,
+                value: scalar.value,
+            });
+        }
+    };
+    let mut reader = LogReader::open(&session.client, query).await?;
+    while let Some(read) = reader.next().await? {
+        match read.item {
+            LogItem::Console {
+                stream, text, at, ..
+            } if ["stdout", "stderr"].contains(&stream.as_str()) => {
+                add(stream == "stdout", &text, at);
+                last_at = at;
+            }
+            LogItem::Gap { .. } => session
+                .terminal
+                .warn("the log has a gap, so points may be missing"),
+            _ => {}
+        }
+    }
+    // The last lines may lack their line breaks.
+    add(true, "\n", last_at);
+    add(false, "\n", last_at);
+    Ok(curves)
+}
+
+/// Of at least one point.
+fn summary(points: &[PointView]) -> PointsView {
+    let numbers = || points.iter().filter(|point| !point.value.is_nan());
+    let (first, last) = (&points[0], &points[points.len() - 1]);
+    let min = numbers()
+        .min_by(|one, other| one.value.total_cmp(&other.value))
+        .unwrap_or(last);
+    let max = numbers()
+        .max_by(|one, other| one.value.total_cmp(&other.value))
+        .unwrap_or(last);
+    PointsView {
+        count: points.len() as u64,
+        nans: (points.len() - numbers().count()) as u64,
+        first_step: first.step,
+        first_at: first.at,
+        min: min.value,
+        min_step: min.step,
+        max: max.value,
+        max_step: max.step,
+        mean: numbers().map(|point| point.value).sum::<f64>() / numbers().count() as f64,
+        ..single(PointView {
+            step: last.step,
+            at: last.at,
+            value: last.value,
+        })
+    }
+}

@@ -1,0 +1,105 @@
+//! `muster run --include`.
+
+use std::path::{Component, Path, PathBuf};
+
+use api::{DataRequest, DataView};
+
+use super::{Arguments, directory};
+use crate::client::parse;
+use crate::commands::{Session, data};
+use crate::error::Error;
+
+/// Uploads each directory as a data set. Returns the files, which go with the code, and the data sets.
+pub(super) async fn store(
+    arguments: &Arguments,
+    session: &Session,
+) -> Result<(Vec<PathBuf>, Vec<DataRequest>), Error> {
+    let (mut files, mut sets) = (Vec::new(), Vec::new());
+    for written in &arguments.source.included {
+        let missing = |source| Error::Source {
+            step: "find",
+            path: written.clone(),
+            source,
+        };
+        let start = directory(arguments.source.directory())?
+            .canonicalize()
+            .map_err(missing)?;
+        let path = normalized(&start.join(written));
+        let real = path.canonicalize().map_err(missing)?;
+        if !real.is_dir() {
+            files.push(path);
+            continue;
+        }
+        let name = name_of(&real);
+        let (captured, answer) = data::store(&real, (&name, None, None), session).await?;
+        let versions = parse::<DataView>(&answer, "a list of data sets")?
+            .versions
+            .into_iter();
+        let version = versions
+            .filter(|one| one.name == name)
+            .map(|one| one.version)
+            .max();
+        session.terminal.note(&format!(
+            "{}: {} files, as the data set {name}@{}",
+            written.display(),
+            captured.files,
+            version.unwrap_or(0)
+        ));
+        sets.push(DataRequest {
+            name,
+            version,
+            path: relative(&start, &path),
+        });
+    }
+    Ok((files, sets))
+}
+
+/// The same directory of the same machine always has the same name, so that only its changes are uploaded.
+fn name_of(directory: &Path) -> String {
+    let own = directory
+        .file_name()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .to_ascii_lowercase();
+    let own: String = own
+        .chars()
+        .filter(char::is_ascii_alphanumeric)
+        .take(32)
+        .collect();
+    let place = format!(
+        "{:?} {}",
+        rustix::system::uname().nodename(),
+        directory.display()
+    );
+    format!("{own}-{}", &blake3::hash(place.as_bytes()).to_hex()[..8])
+        .trim_start_matches('-')
+        .to_owned()
+}
+
+/// Without `.` and `..`. Links stay, because the job must find the files under the name that the code uses.
+pub(super) fn normalized(path: &Path) -> PathBuf {
+    let mut parts = PathBuf::new();
+    for part in path.components() {
+        match part {
+            Component::ParentDir => _ = parts.pop(),
+            part => parts.push(part),
+        }
+    }
+    parts
+}
+
+/// The way from `start` to `path`.
+pub(super) fn relative(start: &Path, path: &Path) -> String {
+    let common = start
+        .components()
+        .zip(path.components())
+        .take_while(|(one, other)| one == other)
+        .count();
+    let up = start
+        .components()
+        .skip(common)
+        .map(|_| Component::ParentDir);
+    PathBuf::from_iter(up.chain(path.components().skip(common)))
+        .display()
+        .to_string()
+}

@@ -1,0 +1,447 @@
+//! Finds the files and variables that the code names, and that the job will not have.
+//!
+//! It reads only what the command starts: the scripts that it names, the modules that those import, and their settings.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use api::SubmitRequest;
+
+use super::included::{normalized, relative};
+use crate::capture::Capture;
+
+const MAX_FILES: usize = 200;
+const MAX_FILE_BYTES: u64 = 1 << 20;
+/// Directories in which a bare file name is looked for.
+const MAX_DIRECTORIES: usize = 200;
+const MAX_NAMED: usize = 5;
+const SETTINGS: [&str; 8] = ["json", "yaml", "yml", "toml", "ini", "cfg", "conf", "env"];
+/// In a line or a path, these mark a result of an earlier run.
+const OUTPUT_WORDS: &str = "save saved savefig write writer dump makedirs mkdir rmtree remove unlink export out output outputs outdir \
+    log logs logdir runs result results checkpoint checkpoints ckpt cache pycache wandb mlruns tmp temp summarywriter w wb";
+/// What precedes the name of a variable that Python or Hydra reads.
+const READERS: [&str; 4] = ["environ.get(", "environ[", "getenv(", "oc.env:"];
+/// Jobs get these from their node, or they describe the user's terminal.
+const PROVIDED: &str = "PATH HOME USER LOGNAME LANG PWD OLDPWD SHELL SHLVL TERM TMPDIR TMP TEMP HOSTNAME DISPLAY COLUMNS LINES EDITOR \
+    NO_COLOR VIRTUAL_ENV PYTHONUNBUFFERED OMP_NUM_THREADS CUDA_VISIBLE_DEVICES CUDA_HOME LD_LIBRARY_PATH HF_HOME TORCH_HOME RANK LOCAL_RANK \
+    WORLD_SIZE MASTER_ADDR MASTER_PORT";
+const PROVIDED_PREFIXES: [&str; 8] = [
+    "MUSTER_",
+    "MLFLOW_TRACKING_",
+    "CLEARML_API_",
+    "SLURM_",
+    "CONDA_",
+    "LC_",
+    "XDG_",
+    "BASH",
+];
+const CREDENTIAL_WORDS: [&str; 5] = ["TOKEN", "KEY", "SECRET", "PASSWORD", "CREDENTIAL"];
+
+/// What the code names.
+pub(super) struct Named {
+    /// Those that exist here, whether or not they are submitted.
+    pub(super) paths: BTreeSet<PathBuf>,
+    pub(super) variable_warnings: Vec<String>,
+}
+
+struct Scan<'a> {
+    code: &'a Capture,
+    start: PathBuf,
+    /// Directories with submitted files, nearest to the root first.
+    directories: Vec<PathBuf>,
+    /// The files to read, in order.
+    files: Vec<PathBuf>,
+    read: BTreeSet<PathBuf>,
+    written: BTreeSet<PathBuf>,
+    variables: BTreeSet<String>,
+    assigned: BTreeSet<String>,
+}
+
+pub(super) fn named_by(request: &SubmitRequest, code: &Capture) -> Named {
+    let parents = code
+        .captured_paths()
+        .filter(|path| !path.starts_with(".git/"))
+        .filter_map(|path| Path::new(path).parent());
+    let nearest: BTreeSet<_> = parents
+        .map(|path| (path.components().count(), path))
+        .collect();
+    let mut scan = Scan {
+        code,
+        start: code.root.join(&code.working_directory),
+        directories: nearest
+            .into_iter()
+            .take(MAX_DIRECTORIES)
+            .map(|(_, path)| code.root.join(path))
+            .collect(),
+        files: Vec::new(),
+        read: BTreeSet::new(),
+        written: BTreeSet::new(),
+        variables: BTreeSet::new(),
+        assigned: BTreeSet::new(),
+    };
+    let start = scan.start.clone();
+    for (at, word) in request.command.iter().enumerate() {
+        scan.follow_words(word);
+        if at > 0 && request.command[at - 1] == "-m" {
+            scan.follow_module(&start, word);
+        }
+        if at > 0 && request.command[at - 1] == "-c" {
+            scan.shell_line(word);
+        }
+    }
+    let mut next = 0;
+    while let Some(file) = scan.files.get(next).cloned() {
+        scan.file(&file);
+        next += 1;
+    }
+
+    let given = request
+        .variables
+        .iter()
+        .map(|(name, _)| name)
+        .chain(request.secrets.iter().map(|secret| &secret.variable));
+    scan.assigned.extend(
+        given
+            .cloned()
+            .chain(request.secrets.iter().map(|secret| secret.name.clone())),
+    );
+    let search_path = std::env::var_os("PYTHONPATH").unwrap_or_default();
+    let leads_to_code = |path: PathBuf| {
+        !path.as_os_str().is_empty() && normalized(&start.join(path)).starts_with(&code.root)
+    };
+    scan.variables.remove("PYTHONPATH");
+    scan.variables.extend(
+        std::env::split_paths(&search_path)
+            .any(leads_to_code)
+            .then(|| "PYTHONPATH".to_owned()),
+    );
+    Named {
+        paths: &scan.read - &scan.written,
+        variable_warnings: variable_warnings(&(&scan.variables - &scan.assigned)),
+    }
+}
+
+/// One line for all paths, with the options that submit them.
+pub(super) fn warning_of<'a>(
+    start: &Path,
+    paths: impl Iterator<Item = &'a PathBuf>,
+) -> Option<String> {
+    let mut outermost: Vec<&PathBuf> = Vec::new();
+    for path in paths {
+        if outermost.iter().all(|known| !path.starts_with(known)) {
+            outermost.push(path);
+        }
+    }
+    let names: Vec<_> = outermost
+        .iter()
+        .take(MAX_NAMED)
+        .map(|path| relative(start, path))
+        .collect();
+    let options = names
+        .iter()
+        .map(|name| format!("--include {}", shlex::try_quote(name).unwrap_or_default()));
+    let options = Vec::from_iter(options).join(" ");
+    (!names.is_empty()).then(|| {
+        format!(
+            "the code names {}, which the job will not have; if it is an input, add `{options}`",
+            names.join(", ")
+        )
+    })
+}
+
+fn variable_warnings(names: &BTreeSet<String>) -> Vec<String> {
+    let is_provided = |name: &str| {
+        let is_listed = PROVIDED.split_ascii_whitespace().any(|known| known == name);
+        is_listed
+            || name.to_ascii_lowercase().ends_with("_proxy")
+            || PROVIDED_PREFIXES
+                .iter()
+                .any(|prefix| name.starts_with(prefix))
+    };
+    let exported = names.iter().filter(|name| {
+        !is_provided(name) && std::env::var_os(name).is_some_and(|value| !value.is_empty())
+    });
+    let (credentials, settings): (Vec<_>, Vec<_>) =
+        exported.partition(|name| CREDENTIAL_WORDS.iter().any(|word| name.contains(word)));
+    let warning = |(names, option, first): (Vec<&String>, &str, &str)| {
+        let options = Vec::from_iter(names.iter().map(|name| format!("{option} {name}"))).join(" ");
+        let names = Vec::from_iter(names.into_iter().cloned()).join(", ");
+        (!names.is_empty()).then(|| {
+            format!("the code reads {names}, which only your shell has: {first}add `{options}`")
+        })
+    };
+    [
+        (settings, "--env", ""),
+        (credentials, "--secret", "after `muster secret set`, "),
+    ]
+    .into_iter()
+    .filter_map(warning)
+    .collect()
+}
+
+fn identifier(text: &str) -> &str {
+    let end = text.find(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+    &text[..end.unwrap_or(text.len())]
+}
+
+fn has_output_word(text: &str) -> bool {
+    let mut words = text.split(|letter: char| !letter.is_ascii_alphabetic());
+    text.contains(".to_")
+        || words.any(|word| {
+            OUTPUT_WORDS
+                .split_ascii_whitespace()
+                .any(|known| known.eq_ignore_ascii_case(word))
+        })
+}
+
+fn extension(path: &Path) -> &str {
+    path.extension()
+        .and_then(|extension| extension.to_str())
+        .unwrap_or_default()
+}
+
+impl Scan<'_> {
+    fn is_submitted(&self, path: &Path) -> bool {
+        let inside = path.strip_prefix(&self.code.root);
+        inside.is_ok_and(|inside| self.code.contains(&inside.to_string_lossy()))
+    }
+
+    fn follow(&mut self, path: &Path) {
+        let path = normalized(path);
+        let is_text =
+            ["py", "sh", "bash", "sbatch", "slurm", "yaml", "yml"].contains(&extension(&path));
+        if is_text
+            && self.files.len() < MAX_FILES
+            && self.is_submitted(&path)
+            && !self.files.contains(&path)
+        {
+            self.files.push(path);
+        }
+    }
+
+    fn follow_words(&mut self, text: &str) {
+        for word in text
+            .split([' ', '\t', '=', '"', '\'', ';'])
+            .filter(|word| word.contains('.'))
+        {
+            self.follow(&self.start.join(word));
+        }
+    }
+
+    /// An ignored module, such as `local_settings.py`, is an input too.
+    fn follow_module(&mut self, directory: &Path, module: &str) {
+        let path = module.trim_start_matches('.').replace('.', "/");
+        for base in [
+            directory,
+            &self.start.clone(),
+            &self.code.root.clone(),
+            &self.code.root.join("src"),
+        ] {
+            let file = base.join(format!("{path}.py"));
+            if !path.is_empty() && !self.is_submitted(&file) && file.is_file() {
+                self.read.insert(file.clone());
+            }
+            for file in [
+                file,
+                base.join(&path).join("__init__.py"),
+                base.join(&path).join("__main__.py"),
+            ] {
+                self.follow(&file);
+            }
+        }
+    }
+
+    fn file(&mut self, path: &Path) {
+        if path
+            .metadata()
+            .is_ok_and(|file| file.len() > MAX_FILE_BYTES)
+        {
+            return;
+        }
+        let directory = path.parent().unwrap_or(path);
+        let text = formats::text::read(path).unwrap_or_default(); // It was captured, so it is only not text.
+        for line in text
+            .lines()
+            .map(str::trim)
+            .filter(|line| !line.starts_with('#'))
+        {
+            for reader in READERS {
+                for (at, _) in line.match_indices(reader) {
+                    let rest = line[at + reader.len()..].trim_start_matches(['"', '\'']);
+                    let name = identifier(rest);
+                    let is_assigned = rest[name.len()..]
+                        .trim_start_matches(['"', '\'', ']', ' '])
+                        .starts_with("= ");
+                    if is_assigned {
+                        &mut self.assigned
+                    } else {
+                        &mut self.variables
+                    }
+                    .insert(name.to_owned());
+                }
+            }
+            match extension(path) {
+                "py" => self.python_line(directory, line),
+                "yaml" | "yml" => self.yaml_line(directory, line),
+                _ => self.shell_line(line),
+            }
+        }
+    }
+
+    fn python_line(&mut self, directory: &Path, line: &str) {
+        let words: Vec<_> = line
+            .split([' ', ',', '(', ')'])
+            .filter(|word| !word.is_empty())
+            .collect();
+        match words[..] {
+            ["import", ref modules @ ..] => modules
+                .iter()
+                .for_each(|module| self.follow_module(directory, module)),
+            ["from", package, "import", ref names @ ..] => {
+                self.follow_module(directory, package);
+                names
+                    .iter()
+                    .for_each(|name| self.follow_module(directory, &format!("{package}.{name}")));
+            }
+            _ => {}
+        }
+        if line.contains("load_dotenv(") {
+            self.path(directory, ".env", "");
+        }
+        let parts: Vec<_> = line.split(['"', '\'']).collect();
+        for (before, literal) in parts.iter().zip(&parts[1..]).step_by(2) {
+            // A key of a dict is no path.
+            let is_key = !literal.contains(['/', '.'])
+                && (before.ends_with('[')
+                    || line.contains(&format!("{literal}\":"))
+                    || line.contains(&format!("{literal}':")));
+            match before.ends_with("config_name=") && !literal.contains('.') {
+                true => self.path(directory, &format!("{literal}.yaml"), ""),
+                false if !is_key => self.path(directory, literal, line),
+                false => {}
+            }
+        }
+    }
+
+    fn yaml_line(&mut self, directory: &Path, line: &str) {
+        let Some((key, value)) = line
+            .split(" #")
+            .next()
+            .and_then(|line| line.split_once(": "))
+        else {
+            return;
+        };
+        let value = value.trim().trim_matches(['"', '\'']);
+        match key.strip_prefix("- ") {
+            // Hydra's list of defaults.
+            Some(group) => self.path(
+                directory,
+                &format!(
+                    "{}/{}.yaml",
+                    group.trim_start_matches("optional "),
+                    value.trim_end_matches(".yaml")
+                ),
+                "",
+            ),
+            None => self.path(directory, value, line),
+        }
+    }
+
+    fn shell_line(&mut self, line: &str) {
+        for (at, _) in line.match_indices('$') {
+            let rest = line[at + 1..].trim_start_matches('{');
+            let name = identifier(rest);
+            let is_own = line
+                .trim_start_matches("export ")
+                .strip_prefix(name)
+                .is_some_and(|rest| rest.starts_with('='));
+            if !self.assigned.contains(name) || is_own {
+                self.variables.insert(name.to_owned());
+            }
+        }
+        // `RATE=${RATE:-1}` still reads the variable.
+        let assignment = line.trim_start_matches("export ").split_once('=');
+        let assigned =
+            assignment.filter(|(name, value)| identifier(name) == *name && !value.contains(name));
+        self.assigned
+            .extend(assigned.map(|(name, _)| name.to_owned()));
+        self.follow_words(line);
+        let words: Vec<_> = line.split([' ', '=', '"', '\'', ';']).collect();
+        for (before, word) in words
+            .iter()
+            .zip(&words[1..])
+            .filter(|(before, word)| word.contains(['/', '.']) && !before.contains('>'))
+        {
+            self.path(&self.start.clone(), word, before);
+        }
+    }
+
+    /// Notes a text that may be a relative path. `context` shows whether the code writes to it.
+    fn path(&mut self, directory: &Path, text: &str, context: &str) {
+        // The part before a placeholder or wildcard may name a directory.
+        let text = match text.find(['{', '*', '%', '$']) {
+            Some(at) => text[..at].rsplit_once('/').map_or("", |(fixed, _)| fixed),
+            None => text,
+        };
+        if !text.contains(char::is_alphanumeric)
+            || text.starts_with(['/', '~', '-'])
+            || text.len() > 200
+            || text.contains("://")
+        {
+            return;
+        }
+        let is_setting = SETTINGS.contains(&extension(Path::new(text))) || text == ".env";
+        let elsewhere = self
+            .directories
+            .iter()
+            .filter(|_| is_setting && !text.contains('/'))
+            .map(PathBuf::as_path);
+        let candidates = [&self.start, directory]
+            .into_iter()
+            .chain(elsewhere)
+            .map(|base| normalized(&base.join(text)));
+        let Some(path) = candidates
+            .into_iter()
+            .find(|path| path.exists() && !self.code.root.starts_with(path))
+        else {
+            return;
+        };
+        let is_environment = path
+            .ancestors()
+            .any(|above| above.join("pyvenv.cfg").exists() || above.ends_with(".git"));
+        let is_loaded = ["load", "read"].iter().any(|verb| context.contains(verb));
+        if is_environment
+            || !is_loaded && has_output_word(text)
+            || has_output_word(&context.replace(text, "")) && !is_loaded
+        {
+            self.written.insert(path);
+        } else if self.is_submitted(&path) {
+            self.follow(&path);
+            // Only a placeholder keeps such a directory in git.
+            let inside = std::fs::read_dir(&path)
+                .into_iter()
+                .flatten()
+                .flatten()
+                .map(|entry| entry.path())
+                .take(MAX_FILES);
+            let (submitted, ignored): (Vec<_>, Vec<_>) =
+                inside.partition(|entry| self.is_submitted(entry));
+            let is_ignored_data = submitted.len() <= 2
+                && ignored
+                    .iter()
+                    .any(|entry| !has_output_word(&relative(&path, entry)));
+            self.read.extend(
+                ignored
+                    .into_iter()
+                    .filter(|entry| is_ignored_data && !has_output_word(&relative(&path, entry)))
+                    .take(MAX_NAMED),
+            );
+        } else if path.is_file()
+            || path
+                .read_dir()
+                .is_ok_and(|mut entries| entries.next().is_some())
+        {
+            self.read.insert(path);
+        }
+    }
+}

@@ -1,0 +1,380 @@
+//! The environment in which the user runs the code, and what it adds to the project's own list of packages.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use types::{EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, python_fits};
+
+use super::imports::{Code, Needs};
+use super::live::{self, Installed, Live};
+use super::requirements::joined;
+use super::{EnvironmentOptions, Found};
+
+/// The list of the active environment's packages, beside the project's own.
+const ACTIVE_LIST: &str = "muster-active.txt";
+const MAX_SCRIPT_BYTES: u64 = 1 << 20;
+
+/// A virtual or conda environment.
+#[derive(Clone, Debug)]
+pub(crate) struct Active {
+    pub(super) python: PathBuf,
+    /// It is inside the checkout, so it was made for this code.
+    is_own: bool,
+    /// Its path from the root of the code, if the command or its script names it.
+    pub(crate) link: Option<String>,
+}
+
+impl Active {
+    /// The one that the command names, or else the shell's. A command that uses uv chooses its own.
+    pub(crate) fn find(root: &Path, working_directory: &str, command: &[String]) -> Option<Self> {
+        let code = shell_code(&root.join(working_directory), command);
+        if ["uv run", "uv sync", "uv venv", "-m venv", "virtualenv "]
+            .iter()
+            .any(|words| code.contains(words))
+        {
+            return None;
+        }
+
+        let words =
+            code.split(|letter: char| letter.is_whitespace() || "\"';&|=()".contains(letter));
+        let named = words
+            .filter_map(|word| word.rsplit_once("/bin/"))
+            .find_map(|(written, _)| {
+                let inside = Path::new(written)
+                    .strip_prefix(root)
+                    .ok()
+                    .and_then(Path::to_str); // It is usually relative.
+                // A script may put a variable for its own directory first.
+                let relative = written
+                    .rsplit_once(['$', '}'])
+                    .map_or(written, |(_, rest)| {
+                        rest.split_once('/').map_or(rest, |(_, rest)| rest)
+                    });
+                let path = inside
+                    .map(str::to_owned)
+                    .or_else(|| joined(working_directory, relative.trim_start_matches('/')).ok())?; // It is outside the code.
+                root.join(&path)
+                    .join("pyvenv.cfg")
+                    .is_file()
+                    .then_some(path)
+            });
+        if let Some(path) = named.filter(|path| !path.is_empty()) {
+            return Some(Self {
+                python: root.join(&path).join("bin/python"),
+                is_own: true,
+                link: Some(path),
+            });
+        }
+        let directories = std::env::split_paths(&std::env::var_os("PATH")?).collect::<Vec<_>>();
+        let python = directories
+            .iter()
+            .flat_map(|place| ["python3", "python"].map(|name| place.join(name)))
+            .find(|path| path.is_file())?;
+        let prefix = python.parent()?.parent()?;
+        let is_environment = ["pyvenv.cfg", "conda-meta"]
+            .iter()
+            .any(|name| prefix.join(name).exists());
+        let is_own = prefix
+            .canonicalize()
+            .is_ok_and(|prefix| prefix.starts_with(root));
+        is_environment.then_some(Self {
+            python,
+            is_own,
+            link: None,
+        })
+    }
+}
+
+/// The command, and the scripts or the Makefile that it names, without comments.
+fn shell_code(start: &Path, command: &[String]) -> String {
+    let makefile = command
+        .first()
+        .filter(|program| *program == "make")
+        .map(|_| "Makefile");
+    let words = command.iter().flat_map(|word| word.split_whitespace());
+    let scripts = words
+        .take(8)
+        .filter(|word| !word.ends_with(".py") && !word.contains("bin/"))
+        .chain(makefile)
+        .map(|word| start.join(word));
+    let scripts = scripts.filter(|path| {
+        path.metadata()
+            .is_ok_and(|file| file.is_file() && file.len() <= MAX_SCRIPT_BYTES)
+    });
+    let texts = scripts.flat_map(|path| formats::text::read(&path)); // Others are no scripts.
+    let text = Vec::from_iter([command.join(" ")].into_iter().chain(texts)).join("\n");
+    Vec::from_iter(
+        text.lines()
+            .filter(|line| !line.trim_start().starts_with('#')),
+    )
+    .join("\n")
+}
+
+/// The version of Python that runs the code here, such as `3.11`.
+pub(super) fn minor_version(options: &EnvironmentOptions) -> Option<String> {
+    let named = options
+        .code
+        .active
+        .as_ref()
+        .filter(|active| active.link.is_some());
+    let named = named.and_then(|active| live::version_of(active.python.to_str()?));
+    named.or_else(options.active_python)
+}
+
+/// Adds the versions and further packages of the active environment to the declared ones, if it has what the code imports.
+///
+/// A version that the project's files rule out is taken only from an environment inside the checkout. If the node cannot build the
+/// combination, it tries the files alone, and then the environment alone.
+pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
+    let (Some(active), Some(spec)) = (&code.active, &declared.spec) else {
+        return declared;
+    };
+    let needs = code.needs(root);
+    let live = (spec.kind != EnvironmentKind::Conda).then(|| live::needed(&needs, code));
+    let Some(Ok(live)) = live else {
+        return declared;
+    };
+    let Ok(mut own) = live::describe_needed(&live, root) else {
+        return declared; // A local package is too large, and the files may name it.
+    };
+    let requirements = requirements_of(spec);
+    let conflicts = live.packages.iter().filter(|package| {
+        requirements
+            .get(&package.name)
+            .is_some_and(|wanted| !fits(wanted, &package.version))
+    });
+    let conflicts: Vec<_> = conflicts.collect();
+    let imported = left_out(&live, &needs, &requirements);
+    let is_open = [EnvironmentKind::Requirements, EnvironmentKind::Project].contains(&spec.kind)
+        && !declared.summary.contains("with hashes");
+    let has_its_python = (0..=40)
+        .any(|patch| python_fits(&spec.python, &format!("{}.{patch}", live.python)) != Some(false));
+    let files = declared
+        .summary
+        .split(',')
+        .next()
+        .unwrap_or_default()
+        .to_owned();
+
+    if !is_open && !imported.is_empty() {
+        own.summary += &format!(", because {files} lacks {}", api::abridged(&imported));
+        return own.or_else(declared);
+    }
+    if active.is_own && is_open && (!conflicts.is_empty() || !has_its_python) {
+        own.summary += &format!(", because they differ from {files}");
+        let lacking = requirements
+            .keys()
+            .filter(|name| live.packages.iter().all(|package| package.name != **name));
+        return with_names(own.clone(), lacking)
+            .or_else(own)
+            .or_else(declared);
+    }
+    let python = (!has_its_python).then_some(live.python.as_str());
+    declared
+        .warnings
+        .extend(difference_warning(&conflicts, python, &files));
+    if !is_open || !has_its_python {
+        return with_names(declared, imported.iter().filter(|_| is_open)).or_else(own);
+    }
+    let has_all = requirements
+        .keys()
+        .all(|name| live.packages.iter().any(|package| package.name == *name));
+    let summary = format!(
+        "{}, with the versions and further packages of your environment",
+        declared.summary
+    );
+    let combined = match has_all && conflicts.is_empty() && is_plain_list(spec) {
+        // Projects that share an environment then share its build too.
+        true => own.spec.clone(),
+        false => own.spec.as_ref().map(|own| combined(spec, own, &conflicts)),
+    };
+    let warnings = [declared.warnings.clone(), own.warnings.clone()].concat();
+    Found {
+        spec: combined,
+        summary,
+        warnings,
+    }
+    .or_else(with_names(declared, imported.iter()))
+    .or_else(own)
+}
+
+fn difference_warning(
+    conflicts: &[&Installed],
+    python: Option<&str>,
+    files: &str,
+) -> Option<String> {
+    let used = conflicts
+        .iter()
+        .filter(|package| package.used)
+        .map(|package| format!("{} {}", package.name, package.version));
+    let differences = Vec::from_iter(used.chain(python.map(|version| format!("Python {version}"))));
+    let names = api::abridged(&differences);
+    (!names.is_empty()).then(|| format!("your environment has {names}, but the job gets what {files} asks for, if that can be installed; --env-mode live uses yours"))
+}
+
+fn normalized(name: &str) -> String {
+    name.to_ascii_lowercase().replace(['_', '.'], "-")
+}
+
+/// The name of a requirement, and what follows it and its extras.
+fn split_requirement(line: &str) -> Option<(String, &str)> {
+    let line = line.split(" #").next()?.split(" --").next()?.trim();
+    let end = line
+        .find(|letter: char| !letter.is_ascii_alphanumeric() && !"-_.".contains(letter))
+        .unwrap_or(line.len());
+    let rest = line[end..].trim_start();
+    let rest = rest
+        .strip_prefix('[')
+        .and_then(|rest| rest.split_once(']'))
+        .map_or(rest, |(_, rest)| rest);
+    let is_name = line.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && !rest.starts_with(['+', ':', '/']);
+    is_name.then(|| (normalized(&line[..end]), rest.trim()))
+}
+
+/// The declared packages, with the versions that they ask for.
+fn requirements_of(spec: &EnvironmentSpecV1) -> BTreeMap<String, String> {
+    let mut lines = Vec::new();
+    for file in spec
+        .files
+        .iter()
+        .filter(|file| !file.path.starts_with("muster-"))
+    {
+        let text = String::from_utf8_lossy(&file.content);
+        if !file.path.ends_with(".toml") && !file.path.ends_with(".lock") {
+            lines.extend(text.lines().map(str::to_owned));
+            continue;
+        }
+        let table = text.parse::<toml::Table>().unwrap_or_default(); // The installer reports the error.
+        let listed = table
+            .get("project")
+            .and_then(|project| project.get("dependencies")?.as_array());
+        lines.extend(
+            listed
+                .into_iter()
+                .flatten()
+                .filter_map(toml::Value::as_str)
+                .map(str::to_owned),
+        );
+        let locked = table
+            .get("package")
+            .and_then(toml::Value::as_array)
+            .into_iter()
+            .flatten();
+        lines.extend(locked.filter_map(|one| {
+            Some(format!(
+                "{}=={}",
+                one.get("name")?.as_str()?,
+                one.get("version")?.as_str()?
+            ))
+        }));
+    }
+    let mut requirements = BTreeMap::<String, String>::new();
+    for (name, wanted) in lines.iter().filter_map(|line| split_requirement(line)) {
+        let is_repeated = requirements
+            .get(&name)
+            .is_some_and(|known| known.starts_with("==") && known != wanted);
+        // Markers, or the several versions of a lock, may be for other machines.
+        let wanted = if wanted.contains(';') || is_repeated {
+            ""
+        } else {
+            wanted
+        };
+        requirements.insert(name, wanted.to_owned());
+    }
+    requirements
+}
+
+fn fits(wanted: &str, version: &str) -> bool {
+    let release = |text: &str| {
+        text.split('+')
+            .next()
+            .unwrap_or_default()
+            .trim_matches(['(', ')', ' '])
+            .to_owned()
+    };
+    let is_same = || wanted.trim_start_matches('=').trim() == version;
+    !wanted.starts_with('@')
+        && python_fits(&release(wanted), &release(version))
+            .unwrap_or_else(|| !wanted.starts_with("==") || is_same())
+}
+
+/// The packages from an index that the script cannot start without, and that the files do not name.
+fn left_out(live: &Live, needs: &Needs, requirements: &BTreeMap<String, String>) -> Vec<String> {
+    let is_imported =
+        |package: &&Installed| package.modules.iter().any(|module| needs.is_vital(module));
+    let imported = live
+        .packages
+        .iter()
+        .filter(is_imported)
+        .filter(|package| package.is_from_index());
+    imported
+        .map(|package| package.name.clone())
+        .filter(|name| !requirements.contains_key(name))
+        .collect()
+}
+
+/// Whether it names only packages of the usual index, without extras.
+fn is_plain_list(spec: &EnvironmentSpecV1) -> bool {
+    let is_plain = |line: &str| {
+        line.trim().is_empty()
+            || line.starts_with('#')
+            || split_requirement(line).is_some() && !line.contains('[')
+    };
+    spec.kind == EnvironmentKind::Requirements
+        && spec.files.iter().all(|file| {
+            !file.path.contains("muster-")
+                && String::from_utf8_lossy(&file.content).lines().all(is_plain)
+        })
+}
+
+fn add_list(spec: &mut EnvironmentSpecV1, lines: String) {
+    spec.files.push(EnvironmentFile {
+        path: ACTIVE_LIST.to_owned(),
+        content: lines.into(),
+    });
+    spec.requirements.push(ACTIVE_LIST.to_owned());
+}
+
+/// Adds packages in whatever version fits.
+fn with_names<'a>(mut found: Found, names: impl Iterator<Item = &'a String>) -> Found {
+    let lines: String = names.flat_map(|name| [name, "\n"]).collect();
+    if let Some(spec) = found.spec.as_mut().filter(|_| !lines.is_empty()) {
+        add_list(spec, lines);
+    }
+    found
+}
+
+fn combined(
+    declared: &EnvironmentSpecV1,
+    own: &EnvironmentSpecV1,
+    conflicts: &[&Installed],
+) -> EnvironmentSpecV1 {
+    let mut spec = declared.clone();
+    let has_project = [EnvironmentSpec::LOCAL, EnvironmentSpec::EDITABLE]
+        .iter()
+        .any(|name| declared.files.iter().any(|file| file.path == *name));
+    for file in &own.files {
+        if file.path == live::LIST {
+            let is_ruled_out = |line: &&str| {
+                split_requirement(line)
+                    .is_some_and(|(name, _)| conflicts.iter().any(|package| package.name == name))
+            };
+            let text = String::from_utf8_lossy(&file.content);
+            add_list(
+                &mut spec,
+                text.lines()
+                    .filter(|line| !is_ruled_out(line))
+                    .flat_map(|line| [line, "\n"])
+                    .collect(),
+            );
+        } else if file.path == EnvironmentSpec::EDITABLE && !has_project {
+            spec.files.push(file.clone());
+            spec.import_paths.clone_from(&own.import_paths);
+        } else if file.path.starts_with("packages/") {
+            spec.files.push(file.clone());
+        }
+    }
+    spec.packages.clone_from(&own.packages);
+    spec
+}

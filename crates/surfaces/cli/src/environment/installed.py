@@ -1,0 +1,110 @@
+"""Prints what this Python has installed, as JSON.
+
+The arguments name modules, and a program after `!`. The answer says which are missing, and which packages they need.
+"""
+
+from __future__ import annotations
+
+import sys
+
+# The current directory must not stand in for the modules below.
+sys.path = [place for place in sys.path if place]
+
+import importlib.util  # noqa: E402
+import json  # noqa: E402
+import os  # noqa: E402
+import re  # noqa: E402
+import site  # noqa: E402
+import sysconfig  # noqa: E402
+from typing import Any  # noqa: E402
+from urllib.parse import unquote  # noqa: E402
+
+
+def origin_of(module: str) -> str | None:
+    try:
+        spec = importlib.util.find_spec(module)
+    except (ImportError, ValueError):
+        return None
+    return (spec.origin or next(iter(spec.submodule_search_locations or []), "")) if spec else None
+
+
+def has_program(name: str) -> bool:
+    places = (sysconfig.get_path("scripts"), os.path.join(site.getuserbase(), "bin"))
+    return not re.fullmatch(r"python[\d.]*", name) and any(os.path.exists(os.path.join(place, name)) for place in places)
+
+
+def normalized(name: str) -> str:
+    return re.sub(r"[-_.]+", "-", name).lower()
+
+
+def offered_by(package: Any, name: str) -> set[str]:
+    modules = (package.read_text("top_level.txt") or "").split()
+    modules = modules or [re.split(r"[/.,]", line)[0] for line in (package.read_text("RECORD") or "").splitlines()]
+    programs = re.findall(r"(?m)^\s*([\w.-]+)\s*=", package.read_text("entry_points.txt") or "")
+    return {name.replace("-", "_"), *modules, *("!" + program for program in programs)}
+
+
+def needed_by(imported: list[str], requires: dict[str, list[str]]) -> set[str]:
+    """The extras of an imported package are unknown, so all that are installed count, such as the part of JAX for GPUs."""
+    waiting = [(name, "*") for name in imported]
+    seen: set[tuple[str, str]] = set()
+    while waiting:
+        name, extras = one = waiting.pop()
+        if one in seen:
+            continue
+        seen.add(one)
+        for line in requires.get(name, []):
+            parts = re.match(r"\s*([\w.-]+)\s*(?:\[([^\]]*)\])?[^;]*;?(.*)", line)
+            if not parts:
+                continue
+            chosen = {extra.strip() for extra in extras.split(",")} & set(re.findall(r"[\"'](.*?)[\"']", parts[3]))
+            if "extra" not in parts[3] or extras == "*" or chosen:
+                waiting.append((normalized(parts[1]), parts[2] or ""))
+    return {name for name, _ in seen}
+
+
+def installed(wanted: dict[str, str]) -> list[dict[str, Any]]:
+    """The first package of each name on the path, which is the one that is imported."""
+    import importlib.metadata
+
+    homes = [*site.getsitepackages(), site.getusersitepackages(), sysconfig.get_path("purelib"), sysconfig.get_path("platlib")]
+    homes = [os.path.realpath(home) for home in homes]
+    found: dict[str, dict[str, Any]] = {}
+    requires = {}
+    for package in importlib.metadata.distributions():
+        name = normalized(package.metadata["Name"] or "")
+        if not name or name in found:
+            continue
+        place = os.path.realpath(str(package.locate_file("")))
+        direct = json.loads(package.read_text("direct_url.json") or "null")
+        modules = offered_by(package, name) & set(wanted) if wanted else set()
+        if direct and direct.get("dir_info", {}).get("editable"):
+            # Its metadata may not name its modules.
+            source = unquote(direct["url"])[len("file://") :].rstrip("/") + "/"
+            modules |= {module for module, origin in wanted.items() if origin.startswith(source) and "-packages/" not in origin}
+        is_usual = place in homes or "dist-packages" in place
+        found[name] = {"name": name, "version": package.version, "direct": direct, "place": None if is_usual else place}
+        found[name]["modules"] = sorted(modules)
+        requires[name] = (package.requires or []) if wanted else []
+    used = needed_by([name for name, package in found.items() if package["modules"]], requires)
+    return [dict(package, used=name in used) for name, package in found.items()]
+
+
+def main() -> None:
+    asked = sys.argv[1:]
+    standard = {"__main__", *getattr(sys, "stdlib_module_names", ())}
+    origins = {name: origin_of(name) for name in asked if name[0] != "!" and name not in standard}
+    wanted = {name: origin for name, origin in origins.items() if origin is not None}
+    wanted.update((name, "") for name in asked if name[0] == "!" and has_program(name[1:]))
+    facts = {
+        "python": f"{sys.version_info[0]}.{sys.version_info[1]}",
+        "executable": sys.executable,
+        "apart": sys.prefix != sys.base_prefix,
+        "conda": os.path.isdir(os.path.join(sys.prefix, "conda-meta")),
+        "missing": [name for name, origin in origins.items() if origin is None],
+        "packages": installed(wanted) if wanted or not asked else [],
+    }
+    print(json.dumps(facts))
+
+
+main()

@@ -1,0 +1,92 @@
+//! Curves without options.
+
+use service::view::ExperimentList;
+
+use super::{checkout, points, ran};
+use crate::harness::Lab;
+
+#[test]
+fn a_table_wins_over_printed_lines_and_a_pattern_reads_the_stored_log() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "echo 'epoch,loss' > results.csv
+for i in 1 2; do echo \"epoch $i: loss 0.$i, acc 9$i.5%, speed ${i}0, took 3s\"; printf '%s,0.%s25\\n' $i $i >> results.csv; done
+printf 'epoch,case,dice\\n1,a,0.5\\n1,b,0.6\\n' > cases.csv; printf '3,0.5' >> results.csv";
+    let job = ran(
+        &node,
+        &checkout(&lab, &[("train.sh", script)]),
+        "sh train.sh",
+        &[],
+    );
+    assert_eq!(points(&node, &[&job.id, "loss"]), "1=0.125 2=0.225 3=0.5");
+    assert_eq!(points(&node, &[&job.id, "acc"]), "1=91.5 2=92.5");
+    let all = node.muster(&["metrics", &job.id]).success();
+    assert!(
+        ["speed", "took", "dice"]
+            .iter()
+            .all(|name| !all.contains(name)),
+        "{all}"
+    );
+    let pattern = r"epoch (?<step>\d+).*speed (?<speed>\d+)";
+    assert_eq!(
+        points(&node, &[&job.id, "speed", "--metric-pattern", pattern]),
+        "1=10 2=20"
+    );
+}
+
+#[test]
+fn a_trainer_without_a_progress_bar_gets_the_steps_of_its_saved_history_if_that_is_complete() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = r#"echo "{'loss': 2.0, 'epoch': 0.5}"; echo "{'loss': 1.0, 'epoch': 1.0}"; mkdir checkpoint-8
+echo '{"log_history": [{"loss": 2.001, "step": 4}, {"loss": 1.001, "step": 8}]}' > checkpoint-8/trainer_state.json
+[ -z "$1" ] || echo "{'loss': 0.5, 'epoch': 1.5}""#;
+    let root = checkout(&lab, &[("train.sh", script)]);
+    for (line, expected) in [
+        ("sh train.sh", "4=2.001 8=1.001"),
+        ("sh train.sh on", "0=2 1=1 2=0.5"),
+    ] {
+        assert_eq!(
+            points(&node, &[&ran(&node, &root, line, &[]).id, "loss"]),
+            expected
+        );
+    }
+}
+
+#[test]
+fn each_trial_of_a_multirun_is_a_child_with_its_own_parameters_and_curves() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = r#"echo '[HYDRA] Launching 2 jobs locally'
+for n in 0 1; do
+  printf '[HYDRA] \t#%s : lr=%s +depth=3\n' $n 0.$n; mkdir -p multirun/$n/.hydra; touch multirun/multirun.yaml
+  printf -- '- lr=%s\n- +depth=3\n' 0.$n > multirun/$n/.hydra/overrides.yaml
+  echo "epoch 1 acc $n.5"; printf 'step,val/loss\n7,%s\n' $((9 - n)) > multirun/$n/metrics.csv
+done"#;
+    let job = ran(
+        &node,
+        &checkout(&lab, &[("train.sh", script)]),
+        "sh train.sh",
+        &[],
+    );
+    let filter = format!("parent = '{}' and params.depth = 3", job.id);
+    let columns = "params.lr,metrics.acc,metrics.val/loss";
+    let list: ExperimentList = node.ask(&[
+        "ls",
+        "--all",
+        "--where",
+        &filter,
+        "--sort",
+        "metrics.val/loss",
+        "--columns",
+        columns,
+    ]);
+    let rows = list
+        .experiments
+        .iter()
+        .map(|run| serde_json::json!(Vec::from_iter(run.columns.values())).to_string());
+    assert_eq!(
+        Vec::from_iter(rows),
+        [r#"[1.5,8.0,"0.1"]"#, r#"[0.5,9.0,"0.0"]"#]
+    );
+}

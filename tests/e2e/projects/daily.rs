@@ -1,0 +1,125 @@
+//! Parameters, sweeps and waiting.
+
+use service::view::{ExperimentList, GroupReply, GroupView, SubmitReply};
+
+use super::{checkout, ran};
+use crate::harness::Lab;
+
+#[test]
+fn arguments_are_parameters_that_clones_and_sweeps_change() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("train.sh", "printf '<%s>' \"$@\"")]);
+    let job = ran(
+        &node,
+        &root,
+        "--project seg --tag base sh train.sh --lr 0.1 betas=0.9",
+        &[],
+    );
+    let found: ExperimentList = node.ask(&[
+        "ls",
+        "--all",
+        "--where",
+        "params.lr = 0.1 and project = seg and tags.base = ''",
+    ]);
+    assert_eq!(
+        Vec::from_iter(found.experiments.iter().map(|one| &one.id)),
+        [&job.id]
+    );
+
+    let clone: SubmitReply = node.ask(&["clone", &job.id, "--param", "lr=0.5"]);
+    assert_eq!(clone.warnings, Vec::<String>::new());
+    node.muster(&["wait", &clone.id]).success();
+    assert!(node.logs(&clone.id).contains("<--lr><0.5><betas=0.9>"));
+
+    let sweep = [
+        "clone",
+        &clone.id,
+        "-f",
+        "--name",
+        "hp",
+        "--sweep",
+        "betas='0.9, 0.99',\"0.8,0.9\" lr=2",
+    ];
+    let followed = node.muster(&sweep).success();
+    assert!(
+        followed.contains("<2><betas=0.9, 0.99>") && followed.contains("<2><betas=0.8,0.9>"),
+        "{followed}"
+    );
+    assert_eq!(node.ask::<GroupView>(&["show", "hp"]).experiments.len(), 2);
+    let unused: GroupReply = node.ask(&["clone", &job.id, "--sweep", "depth=1,2"]);
+    assert!(
+        unused.warnings[0].contains("MUSTER_PARAM_DEPTH"),
+        "{unused:?}"
+    );
+}
+
+#[test]
+fn a_trial_that_its_rule_stopped_is_no_failure() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "touch model; echo \"step 1: loss {rate}\"; [ {rate} = 1 ] || sleep 60";
+    let sweep = [
+        "run",
+        "--no-source",
+        "--name",
+        "hp",
+        "--sweep",
+        "rate=1,90",
+        "--stop-when",
+        "loss > 5",
+        "--",
+        "sh",
+        "-c",
+        script,
+    ];
+    node.muster(&sweep).success();
+    let next = node.submit(&[
+        "--after",
+        "hp:trials",
+        "--",
+        "sh",
+        "-c",
+        "ls trials/*/model | wc -l; exit 3",
+    ]);
+    node.muster(&["wait", "hp"]).success();
+    node.muster(&["wait", "hp", &next]).failure(3);
+    assert!(node.logs(&next).contains("2\n"));
+    let slow = node.submit(&["--", "sleep", "60"]);
+    node.muster(&["wait", &slow, "--timeout", "1s"])
+        .failure(124);
+}
+
+#[test]
+fn muster_inside_a_job_submits_as_its_owner_but_gets_no_token() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(
+        &lab,
+        &[(
+            "outer.sh",
+            "./m run -f --no-source --name inner -- echo nested && ! ./m env && ! ./m secret ls",
+        )],
+    );
+    let binary = std::path::Path::new(env!("CARGO_BIN_EXE_muster"));
+    // A socket of the machine must not answer in place of the job's node.
+    let wrapper = format!(
+        "#!/bin/sh\nXDG_RUNTIME_DIR=$PWD exec {} \"$@\"",
+        binary.display()
+    );
+    std::fs::write(root.join("m"), wrapper).unwrap();
+    std::fs::set_permissions(
+        root.join("m"),
+        std::os::unix::fs::PermissionsExt::from_mode(0o755),
+    )
+    .unwrap();
+    let job = ran(&node, &root, "sh outer.sh", &[]);
+    let (outer, inner) = (node.show(&job.id).summary, node.show("inner").summary);
+    assert_eq!(
+        (outer.state.as_str(), &inner.user),
+        ("finished", &outer.user),
+        "{}",
+        job.log
+    );
+    assert!(job.log.contains("nested"), "{}", job.log);
+}

@@ -1,0 +1,138 @@
+//! The active environment, beside the project's own list of packages.
+
+use std::path::Path;
+use std::process::Command;
+
+use service::view::SubmitReply;
+
+use super::{checkout, ran};
+use crate::environments::Index;
+use crate::harness::{Lab, run};
+
+const SHOW: &str =
+    "import sys, tiny, extra\nprint('got', tiny.version, extra.version, sys.prefix)\n";
+
+/// A virtual environment with `tiny` 1.0 and `extra` 1.0, of which the index has newer versions. Returns a `PATH` that activates it.
+fn environment(index: &Index, place: &Path) -> String {
+    for (name, version) in [
+        ("tiny", "1.0"),
+        ("tiny", "2.0"),
+        ("extra", "1.0"),
+        ("extra", "2.0"),
+        ("other", "1.0"),
+    ] {
+        index.offer(name, version);
+    }
+    run(
+        Command::new("python3")
+            .args(["-m", "venv", "--without-pip"])
+            .arg(place),
+        "venv",
+    )
+    .success();
+    let mut pip = Command::new("python3");
+    pip.args([
+        "-m",
+        "pip",
+        "--isolated",
+        "--disable-pip-version-check",
+        "--python",
+    ])
+    .arg(place.join("bin/python"));
+    run(
+        pip.args([
+            "install",
+            "--index-url",
+            &index.url,
+            "tiny==1.0",
+            "extra==1.0",
+        ]),
+        "pip",
+    )
+    .success();
+    format!(
+        "{}:{}",
+        place.join("bin").display(),
+        std::env::var("PATH").unwrap()
+    )
+}
+
+#[test]
+fn the_job_gets_the_active_versions_unless_the_files_rule_them_out() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = index.told(lab.machine("a"));
+    node.up(&[]);
+    let path = environment(&index, &lab.path().join("venv"));
+    for (requirements, expected, note) in [
+        (
+            "tiny>=1\nother\n",
+            "got 1.0 1.0",
+            "versions and further packages of your environment",
+        ),
+        (
+            "tiny==2.0\n",
+            "got 2.0 1.0",
+            "your environment has tiny 1.0",
+        ),
+        (
+            "tiny==0.1\n",
+            "got 1.0 1.0",
+            "cannot be installed as submitted",
+        ),
+    ] {
+        let root = checkout(
+            &lab,
+            &[("requirements.txt", requirements), ("show.py", SHOW)],
+        );
+        let job = ran(&node, &root, "python show.py", &[("PATH", &path)]);
+        let all = job.said + &job.log + &node.muster(&["logs", &job.id]).err;
+        assert!(all.contains(expected) && all.contains(note), "{all}");
+        let packages = node.muster(&["show", &job.id, "--packages"]).success();
+        assert_eq!(
+            packages.contains("other"),
+            requirements.contains("other"),
+            "{packages}"
+        );
+
+        let clone: SubmitReply = node.ask(&["clone", &job.id]);
+        node.wait_end(&clone.id);
+        let line = job
+            .log
+            .lines()
+            .find(|line| line.contains(expected))
+            .unwrap();
+        assert!(
+            node.logs(&clone.id).contains(line),
+            "the clone has another environment than {line}"
+        );
+    }
+}
+
+#[test]
+fn a_command_or_script_may_name_the_checkouts_own_environment() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = index.told(lab.machine("a"));
+    node.up(&[]);
+    let files = [
+        (".gitignore", ".venv\n"),
+        ("show.py", SHOW),
+        (
+            "launch.sh",
+            "set -e\n. .venv/bin/activate\npython show.py\n",
+        ),
+    ];
+    let root = checkout(&lab, &files);
+    environment(&index, &root.join(".venv"));
+    for line in [".venv/bin/python show.py", "bash launch.sh"] {
+        let job = ran(&node, &root, line, &[]);
+        assert!(
+            job.log.contains("got 1.0 1.0") && !job.said.contains("warning"),
+            "{}{}",
+            job.said,
+            job.log
+        );
+        assert_eq!(node.show(&job.id).attempts[0].outputs, []);
+    }
+}

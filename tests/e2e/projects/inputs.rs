@@ -1,0 +1,110 @@
+//! Inputs and results that are not part of the code.
+
+use super::{checkout, ran};
+use crate::harness::Lab;
+
+const TRAIN: &str = r#"import os, settings
+for path in (os.path.join("conf", "local.json"), "../scans/a.txt", "data/b.txt"):
+    print(open(path).read() if os.path.exists(path) else "missing")
+print(os.environ.get("STUDY_FOLD"), os.getenv("HUB_TOKEN"), os.environ.get("HOME") is None)
+open("model.pt", "w").write("weights")
+"#;
+
+#[test]
+fn what_the_code_reads_and_the_job_lacks_is_named_with_the_option_that_adds_it() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let files = [
+        (".gitignore", "local.json\ndata\n*.pt\nnotes.txt\n"),
+        ("train.py", TRAIN),
+        ("settings.py", "import os\nos.getenv('STUDY_RATE')\n"),
+        ("conf/base.json", "{}"),
+        ("conf/local.json", "local"),
+        ("../scans/a.txt", "beside"),
+        ("data/b.txt", "ignored"),
+        ("model.pt", "of the last direct run"),
+        ("notes.txt", "unrelated"),
+    ];
+    let root = checkout(&lab, &files);
+    let shell = [
+        ("STUDY_FOLD", "3"),
+        ("STUDY_RATE", "1"),
+        ("HUB_TOKEN", "hush"),
+        ("UNRELATED", "1"),
+    ];
+    let first = ran(&node, &root, "python3 train.py", &shell);
+    let included = "--include conf/local.json --include data/b.txt --include ../scans";
+    for options in [
+        included,
+        "--env STUDY_FOLD --env STUDY_RATE`",
+        "--secret HUB_TOKEN`",
+    ] {
+        assert!(first.said.contains(options), "{}", first.said);
+    }
+    assert!(
+        ["model.pt", "notes", "UNRELATED"]
+            .iter()
+            .all(|name| !first.said.contains(name)),
+        "{}",
+        first.said
+    );
+    assert!(!first.log.contains("hush"));
+
+    let second = ran(
+        &node,
+        &root,
+        &format!("--include conf/local.json --include data --include ../scans --env STUDY_FOLD --env STUDY_RATE python3 train.py"),
+        &shell[..2],
+    );
+    assert!(!second.said.contains("warning"), "{}", second.said);
+    assert!(
+        second.log.contains("local\nbeside\nignored\n3 "),
+        "{}",
+        second.log
+    );
+}
+
+#[test]
+fn models_outside_the_working_tree_are_kept_and_other_results_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "mkdir -p $TMPDIR/results $TMPDIR/plots; cd $TMPDIR; echo w > results/model.pt; echo c > results/config.json
+echo hush > token.json; echo p > plots/roc.png; mkdir -p ~/study; echo h > ~/study/home.pt";
+    let job = ran(
+        &node,
+        &checkout(&lab, &[("train.sh", script)]),
+        "sh train.sh",
+        &[],
+    );
+    assert_eq!(
+        node.muster(&["get", &job.id, "@tmp/results/model.pt", "--to", "-"])
+            .success(),
+        "w\n"
+    );
+    let listed = node.muster(&["get", &job.id, "--list"]).success();
+    for name in [
+        "@tmp/results/config.json",
+        "not kept: plots/roc.png",
+        "study/home.pt",
+    ] {
+        assert!(listed.contains(name), "{listed}");
+    }
+    assert!(!listed.contains("token"), "{listed}");
+}
+
+#[test]
+fn why_quotes_a_traceback_that_went_to_a_file() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(
+        &lab,
+        &[("train.sh", "python3 -c 'raise KeyError(7)' > log.txt 2>&1")],
+    );
+    let why = node
+        .muster(&["why", &ran(&node, &root, "sh train.sh", &[]).id])
+        .success();
+    assert!(
+        why.contains("log.txt ends in a traceback: KeyError: 7"),
+        "{why}"
+    );
+}

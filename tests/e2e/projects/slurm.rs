@@ -1,0 +1,34 @@
+//! Batch scripts.
+
+use service::view::GroupReply;
+
+use super::checkout;
+use crate::harness::Lab;
+
+const SCRIPT: &str = "#!/bin/bash
+#SBATCH --mem-per-cpu=100M
+#SBATCH -J folds --cpus-per-task=2 --array=1-5:4
+set -eu
+cd $SLURM_SUBMIT_DIR
+srun --unbuffered -n 1 --cpus-per-task=$SLURM_CPUS_PER_TASK cat name.txt
+echo $SLURM_ARRAY_TASK_ID of $SLURM_ARRAY_TASK_COUNT: $SLURM_CPUS_PER_TASK $SLURM_MEM_PER_NODE $((SLURM_JOB_ID > 0))
+! srun -n4 true
+";
+
+#[test]
+fn a_job_array_is_a_sweep_whose_jobs_have_slurms_variables_and_srun() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("job.sh", SCRIPT), ("name.txt", "fold ")]);
+    let sweep: GroupReply =
+        node.ask(&["run", "--source", root.to_str().unwrap(), "bash", "job.sh"]);
+    node.muster(&["wait", "folds"]).success();
+    assert_eq!(sweep.experiments.len(), 2);
+    for (id, index) in sweep.experiments.iter().zip([1, 5]) {
+        let log = node.logs(id);
+        assert!(
+            log.contains(&format!("fold {index} of 2: 2 200 1")),
+            "{log}"
+        );
+    }
+}
