@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 pub(crate) const GROUPS: [(&str, &[&str]); 7] = [
     (
         "Run experiments",
-        &["run", "clone", "rerun", "stop", "migrate"],
+        &["run", "clone", "rerun", "wait", "stop", "migrate"],
     ),
     (
         "Inspect experiments",

@@ -73,9 +73,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     let inbox = (network.events, network.raft);
     let handle = started.spawn(&mut loops, inbox, &facts, &directory, &cancel);
     handle.set_api_url(bound.url());
-    if let Some(pin) = bound.fingerprint() {
-        handle.set_api_pin(pin.to_owned());
-    }
+    handle.set_api_pin(bound.fingerprint());
     let fresh = founding.is_some();
     if let Some(key) = founding {
         found(&handle, &config, &directory, key, &facts).await?;

@@ -185,7 +185,14 @@ fn versions_are_pinned_removed_and_refused_with_their_reasons() {
             "there is no data set other",
         ),
         (
-            vec!["run", "--no-source", "--data", "cells:../x", "--", "true"],
+            vec![
+                "run",
+                "--no-source",
+                "--data",
+                "cells:in/../x",
+                "--",
+                "true",
+            ],
             "cannot be a path",
         ),
         (

@@ -656,6 +656,10 @@ fn a_repetition_has_the_packages_of_conda_that_the_original_had() {
     let second = submit("second");
     says(&second, "solver 2.0 a\n");
     offer(&["2.0-b", "3.0-a"]);
+    says(&again(&second), "solver 2.0 a\n");
+    let mut evict = Command::new("sh");
+    evict.args(["-c", "chmod -R u+w . && rm -r ./*"]);
+    run(evict.current_dir(node.data().join("environments")), "rm").success();
     let said = says(&again(&second), "solver 2.0 b\n");
     assert!(said.contains("others of the same versions"), "{said}");
 }

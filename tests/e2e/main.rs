@@ -84,6 +84,7 @@ mod packages;
 mod planning;
 #[cfg(test)]
 mod projects;
+#[cfg(test)]
 mod recovery;
 #[cfg(test)]
 mod released_data;

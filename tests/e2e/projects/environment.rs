@@ -7,7 +7,7 @@ use service::view::SubmitReply;
 
 use super::{checkout, ran};
 use crate::environments::Index;
-use crate::harness::{Lab, run};
+use crate::harness::{Lab, Node, run};
 
 const SHOW: &str =
     "import sys, tiny, extra\nprint('got', tiny.version, extra.version, sys.prefix)\n";
@@ -57,12 +57,22 @@ fn environment(index: &Index, place: &Path) -> String {
     )
 }
 
+/// It builds with uv if that is here, which is much faster than pip.
+fn builder(lab: &Lab, index: &Index) -> Node {
+    let mut node = index.told(lab.machine("a"));
+    if let Ok(uv) = std::env::var("E2E_UV") {
+        let path = format!("{uv}:{}", std::env::var("PATH").unwrap());
+        node.variables.push(("PATH".to_owned(), path));
+    }
+    node.up(&[]);
+    node
+}
+
 #[test]
 fn the_job_gets_the_active_versions_unless_the_files_rule_them_out() {
     let lab = Lab::new();
     let index = Index::new(&lab);
-    let node = index.told(lab.machine("a"));
-    node.up(&[]);
+    let node = builder(&lab, &index);
     let path = environment(&index, &lab.path().join("venv"));
     for (requirements, expected, note) in [
         (
@@ -113,8 +123,7 @@ fn the_job_gets_the_active_versions_unless_the_files_rule_them_out() {
 fn a_command_or_script_may_name_the_checkouts_own_environment() {
     let lab = Lab::new();
     let index = Index::new(&lab);
-    let node = index.told(lab.machine("a"));
-    node.up(&[]);
+    let node = builder(&lab, &index);
     let files = [
         (".gitignore", ".venv\n"),
         ("show.py", SHOW),

@@ -53,7 +53,7 @@ fn what_the_code_reads_and_the_job_lacks_is_named_with_the_option_that_adds_it()
     let second = ran(
         &node,
         &root,
-        &format!("--include conf/local.json --include data --include ../scans --env STUDY_FOLD --env STUDY_RATE python3 train.py"),
+        "--include conf/local.json --include data --include ../scans --env STUDY_FOLD --env STUDY_RATE python3 train.py",
         &shell[..2],
     );
     assert!(!second.said.contains("warning"), "{}", second.said);

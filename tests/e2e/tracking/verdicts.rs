@@ -297,3 +297,34 @@ fn verify_pairs_the_last_attempt_and_sees_the_plots_of_models_and_the_steps_of_i
         );
     }
 }
+
+#[test]
+fn verify_compares_the_texts_that_a_child_uploaded_and_refuses_once_they_are_purged() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let job = |label: &str| {
+        let attempts = json!([[
+            ["start", "cv"],
+            ["start", "fold"],
+            ["upload", "labels.txt", label],
+            ["finish"]
+        ]]);
+        finished_job(&node, &[], &attempts)
+    };
+    let (first, second) = (job("cut"), job("clip"));
+    let report = lab.path().join("report");
+    let verify = || {
+        node.muster(&[
+            "verify",
+            &first,
+            "--against",
+            &second,
+            "--report",
+            report.to_str().unwrap(),
+        ])
+    };
+    verify().failure(3);
+    node.muster(&["purge", &first, &second, "--reason", "test"])
+        .success();
+    assert!(verify().failure(1).contains("are gone"));
+}

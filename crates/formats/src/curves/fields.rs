@@ -81,8 +81,29 @@ pub(super) fn metric_lines(line: &str) -> Vec<Fields> {
 pub(super) fn python_dict(line: &str) -> Option<Fields> {
     let (_, items) = line.strip_suffix('}')?.split_once("{'")?;
     let pairs = items.split(", '").filter_map(|item| item.split_once("': "));
-    let fields =
-        Fields::of(pairs.map(|(name, value)| (name, value.split(',').next().unwrap_or(value))));
+    // The names in a nested dict start with those of the dicts around them.
+    let (mut path, mut named) = (Vec::new(), Vec::new());
+    for (mut name, mut value) in pairs {
+        while let Some((inner, rest)) = value
+            .strip_prefix("{'")
+            .and_then(|rest| rest.split_once("': "))
+        {
+            path.push(name);
+            (name, value) = (inner, rest);
+        }
+        let number = value
+            .split(',')
+            .next()
+            .unwrap_or(value)
+            .trim_end_matches('}');
+        named.push(([&path[..], &[name]].concat().join("/"), number));
+        let closed = value
+            .matches('}')
+            .count()
+            .saturating_sub(value.matches('{').count());
+        path.truncate(path.len().saturating_sub(closed));
+    }
+    let fields = Fields::of(named.iter().map(|(name, number)| (name.as_str(), *number)));
     let has = |test: fn(&str) -> bool| fields.values.iter().any(|(name, _)| test(name));
     let is_result = has(|name| name.ends_with("loss"))
         || (has(|name| name == "epoch") && has(|name| name.starts_with("eval_")));

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use super::fields::{self, Fields};
-use super::json;
 use super::text::TextCurves;
 use super::trainer::Trainer;
+use super::{json, names};
 use crate::events::Scalar;
 use crate::metric_pattern::MetricPattern;
 
@@ -72,6 +72,18 @@ impl LineMetrics {
             has_only_patterns: true,
             ..Self::default()
         }
+    }
+
+    /// Whether [`Self::read`] would make nothing of a line that ends in a line break. This is much faster than that.
+    pub fn skips(&mut self, line: &[u8], is_stdout: bool) -> bool {
+        let has_marks =
+            line.is_empty() || line.iter().any(|byte| matches!(byte, b':' | b'|' | b'"'));
+        let is_plain = self.patterns.is_empty() && !has_marks && !names::may_have_result(line);
+        if is_plain {
+            self.redrawn[usize::from(is_stdout)].clear();
+            self.text.is_source = false;
+        }
+        is_plain
     }
 
     /// Returns false for a line that starts with [`PREFIX`], and has a field that is not `name=number`.

@@ -1,5 +1,9 @@
 //! Tells the names of results from those of settings and other numbers.
 
+use std::sync::LazyLock;
+
+use regex::bytes::Regex;
+
 const RESULTS: &str = "loss losses acc accuracy err error mse rmse mae mape nll ppl perplexity auc auroc auprc ap map f iou \
     miou dice dsc precision prec recall psnr ssim fid bleu rouge wer cer reward return score r kl kld elbo top cost entropy \
     mrr ndcg bpc sensitivity specificity kappa";
@@ -34,10 +38,25 @@ pub(super) fn is_result(name: &str) -> bool {
     parts(name).any(names_one) && !parts(name).any(|part| is_among(part, SETTINGS))
 }
 
+/// A quick test: false only if a line has neither the name of a result nor an epoch.
+pub(super) fn may_have_result(line: &[u8]) -> bool {
+    static WORDS: LazyLock<Regex> = LazyLock::new(|| {
+        let words = RESULTS
+            .split_ascii_whitespace()
+            .map(|word| match NUMBERED.contains(&word) {
+                true => format!("{word}[ :=#]*[0-9]"),
+                false => word.to_owned(),
+            });
+        Regex::new(&format!("(?i-u)epoch|{}", Vec::from_iter(words).join("|")))
+            .expect("they are plain words")
+    });
+    WORDS.is_match(line)
+}
+
 /// Whether a lower-case word names a part of the data.
 pub(super) fn is_split(word: &str) -> bool {
     is_among(
         word,
-        "train training val valid validation validate test testing eval evaluation dev",
+        "train training val vali valid validation validate test testing eval evaluation dev",
     )
 }

@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 
-use super::names::{is_among, is_result, is_split, parts};
+use super::names::{is_among, is_result, is_split, may_have_result, parts};
 use super::steps::{Curves, Position, Steps};
 use crate::events::Scalar;
 
@@ -39,9 +39,9 @@ static COUNTER: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)(?:^|[ \t|,;:(\[*>=-])(?<name>epoch|ep|global[_ ]step|step|iteration|iter|itr|batch|update|episode|round)(?:\((?<split>\w+)\))? *(?<sign>[:=#]?) *\[? *(?<value>\d{1,3}(?:,\d{3})+\b|\d+)(?<rest>\.\d+|[a-z]+)?(?: *(?:/|of) *(?<total>\d+))?",
     )
 });
-/// `100/600`, and at the start of a line `[3]` and `[3, 2000]`.
+/// `100/600`, and at the start of a line `[3]`, `[3, 2000]` and `3 |`.
 static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(r"(?-u)^\[ *(\d+)(?:, +(\d+))?\]|(?:^|[\[(|]) *(\d+) */ *(\d+)(?:[\]) ]|$)")
+    compiled(r"(?-u)^\[? *(\d+)(?:, +(\d+))?(?:\]| \|)|(?:^|[\[(|]) *(\d+) */ *(\d+)(?:[\]) ]|$)")
 });
 static VALUE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
@@ -59,7 +59,9 @@ pub(super) struct TextCurves {
     step: Option<i64>,
     is_resumed: bool,
     /// The previous line named a place in a traceback, so this one is source code.
-    is_source: bool,
+    pub(super) is_source: bool,
+    /// The epoch of the last finished progress bar with results, and how many it has had before that one.
+    summaries: (Option<i64>, usize),
 }
 
 impl TextCurves {
@@ -95,7 +97,7 @@ impl TextCurves {
             return Vec::new();
         }
         let line = line.to_ascii_lowercase();
-        if !line.contains("epoch") && !line.contains("loss") && !parts(&line).any(is_result) {
+        if !may_have_result(line.as_bytes()) {
             return Vec::new();
         }
         let line = TIME.replace_all(&line, "|");
@@ -123,6 +125,19 @@ impl TextCurves {
             (Some(_), _) => Some("step".to_owned()),
             (None, epoch) => epoch.map(|_| "epoch".to_owned()),
         });
+        // Keras prints an evaluation as it prints an epoch.
+        if own.total.is_some() && own.total == own.step && self.epoch.is_some() {
+            let earlier = if self.summaries.0 == self.epoch {
+                self.summaries.1 + 1
+            } else {
+                0
+            };
+            self.summaries = (self.epoch, earlier);
+            words.extend(
+                (earlier > 0 && words.len() == 1 && own.epoch.is_none())
+                    .then(|| "after_epoch".to_owned()),
+            );
+        }
         let mut scalars = Vec::new();
         for (at, (name, value)) in values.iter().enumerate() {
             let repeats = values[..at]
@@ -284,7 +299,9 @@ fn name_of(written: &str, has_counter: bool) -> Option<String> {
     // One short word may follow, as in `loss d` or `accuracy val`.
     let ends_in_result = match words[..] {
         [.., last] if is_result(last) => true,
-        [.., result, last] => is_result(result) && (last.len() <= 3 || is_split(last)),
+        [.., result, last] => {
+            is_result(result) && (last.len() <= 3 || is_split(last) || last == "estimate")
+        }
         _ => false,
     };
     let is_code = !has_counter && ["return", "error", "err"].contains(&name.as_str());

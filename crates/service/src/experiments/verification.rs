@@ -113,6 +113,19 @@ impl Handle {
         (original, repeat): (&Experiment, &Experiment),
         limits: &Limits,
     ) -> Result<(Vec<VerifiedMetric>, Vec<VerifiedOutput>), ServiceError> {
+        for job in [original, repeat] {
+            // At time zero nothing has expired, so this finds only a purge, which also deletes uploads.
+            if let Some(why) = self
+                .inner
+                .consensus
+                .state()
+                .outputs_gone(job, types::Timestamp(0))
+            {
+                let message = format!("the outputs of {} are gone: {why}", job.id);
+                let error = ServiceError::new(ErrorKind::NotFound, "outputs-gone", message);
+                return Err(error.hint("`muster compare` still compares their metrics"));
+            }
+        }
         let mut one = self.results(caller, original, &Results::default()).await?;
         let mut other = self.results(caller, repeat, &one).await?;
         other.leave_out_recognized(&one);

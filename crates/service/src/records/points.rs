@@ -58,8 +58,10 @@ impl Handle {
     }
 
     /// Tells the fingerprint of the certificate of that interface, so that the command line works inside jobs. Once, at the start.
-    pub fn set_api_pin(&self, pin: String) {
-        self.inner.records.api_pin.get_or_init(|| pin);
+    pub fn set_api_pin(&self, pin: Option<&str>) {
+        if let Some(pin) = pin {
+            self.inner.records.api_pin.get_or_init(|| pin.to_owned());
+        }
     }
 
     /// Where this node's HTTP port is, for clients on this machine.

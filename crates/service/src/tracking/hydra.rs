@@ -9,6 +9,7 @@ use api::LogItem;
 use formats::curves::lines::{Form, Line, LineBuffer, LineMetrics};
 use formats::curves::tables;
 use formats::events::{EventReader, Scalar, is_event_file};
+use formats::metric_pattern::MetricPattern;
 use futures::StreamExt as _;
 use state_machine::{AttemptEnd, Experiment};
 use tokio::io::AsyncReadExt as _;
@@ -74,6 +75,71 @@ impl Curves {
     }
 }
 
+/// What the trials have printed, by their overrides.
+#[derive(Default)]
+struct Printed {
+    patterns: Vec<MetricPattern>,
+    trials: BTreeMap<String, Curves>,
+    current: Option<(String, LineMetrics)>,
+    is_sequential: bool,
+    count: usize,
+    last_at: u64,
+}
+
+impl Printed {
+    fn read(&mut self, line: Line<'_>) {
+        self.last_at = line.at_ms;
+        let of_hydra = line.text.split_once("HYDRA").map_or("", |(_, rest)| rest);
+        self.is_sequential |= of_hydra.contains("jobs locally");
+        let start = of_hydra
+            .split_once("\t#")
+            .and_then(|(_, rest)| rest.split_once(" : "));
+        if let Some((_, overrides)) = start.filter(|_| self.is_sequential) {
+            self.keep(u64::MAX);
+            let overrides = overrides.trim_end_matches("\u{1b}[0m").trim().to_owned();
+            self.current = Some((overrides, LineMetrics::new(self.patterns.clone(), false)));
+        } else if let Some((_, metrics)) = &mut self.current {
+            metrics.read(line);
+            self.keep(line.at_ms);
+        }
+    }
+
+    fn keep(&mut self, now_ms: u64) {
+        let Some((name, metrics)) = &mut self.current else {
+            return;
+        };
+        for (scalar, form) in metrics
+            .take(now_ms)
+            .into_iter()
+            .take(MAX_POINTS.saturating_sub(self.count))
+        {
+            let source = match form {
+                Form::Text => Source::Text,
+                Form::Counted => Source::Counted,
+                Form::Stated => Source::Printed,
+            };
+            self.trials.entry(name.clone()).or_default().add(
+                (source, ""),
+                scalar,
+                Timestamp(self.last_at),
+            );
+            self.count += 1;
+        }
+    }
+}
+
+fn trial_directories(files: &Files) -> Vec<&str> {
+    let roots: Vec<_> = files
+        .keys()
+        .filter_map(|path| path.strip_suffix(MULTIRUN))
+        .collect();
+    let directories = files.keys().filter_map(|path| path.strip_suffix(OVERRIDES));
+    directories
+        .filter(|trial| roots.iter().any(|root| trial.starts_with(root)))
+        .take(MAX_TRIALS)
+        .collect()
+}
+
 impl Handle {
     /// Creates the runs for the trials among the outputs of an attempt that has ended here. Repeating it adds nothing.
     ///
@@ -96,15 +162,7 @@ impl Handle {
             .iter()
             .filter_map(|entry| Some((entry.path.clone(), file_of(entry)?)))
             .collect();
-        let roots: Vec<_> = files
-            .keys()
-            .filter_map(|path| path.strip_suffix(MULTIRUN))
-            .collect();
-        let directories = files.keys().filter_map(|path| path.strip_suffix(OVERRIDES));
-        let trials: Vec<_> = directories
-            .filter(|trial| roots.iter().any(|root| trial.starts_with(root)))
-            .take(MAX_TRIALS)
-            .collect();
+        let trials = trial_directories(&files);
         if trials.is_empty() {
             return Ok(());
         }
@@ -221,80 +279,35 @@ impl Handle {
         let mut items = self
             .logs(&Caller::node(Role::Viewer), &job.id.to_string(), options)
             .await?;
-        let reader = || {
-            LineMetrics::new(
-                job.spec
-                    .policy
-                    .metric_patterns
-                    .iter()
-                    .flat_map(|text| text.parse())
-                    .collect(),
-                false,
-            )
+        let mut printed = Printed {
+            patterns: job
+                .spec
+                .policy
+                .metric_patterns
+                .iter()
+                .flat_map(|text| text.parse())
+                .collect(),
+            ..Printed::default()
         };
-        let (mut trials, mut buffers) = (
-            BTreeMap::<String, Curves>::new(),
-            <[LineBuffer; 2]>::default(),
-        );
-        let (mut current, mut is_sequential, mut count) = (None::<(String, LineMetrics)>, false, 0);
-        let mut keep = |current: &mut Option<(String, LineMetrics)>, now_ms: u64, at: u64| {
-            let Some((name, metrics)) = current else {
-                return;
-            };
-            for (scalar, form) in metrics
-                .take(now_ms)
-                .into_iter()
-                .take(MAX_POINTS.saturating_sub(count))
-            {
-                let source = match form {
-                    Form::Text => Source::Text,
-                    Form::Counted => Source::Counted,
-                    Form::Stated => Source::Printed,
-                };
-                trials
-                    .entry(name.clone())
-                    .or_default()
-                    .add((source, ""), scalar, Timestamp(at));
-                count += 1;
-            }
-        };
-        let mut last_at = 0;
+        let mut buffers = <[LineBuffer; 2]>::default();
         while let Some(item) = items.next().await {
-            let LogItem::Console {
+            if let LogItem::Console {
                 at, stream, text, ..
             } = item?
-            else {
-                continue;
-            };
-            let is_stdout = stream == "stdout";
-            last_at = at;
-            buffers[usize::from(is_stdout)].add(text.as_bytes(), |line, is_redrawn| {
-                let text = &String::from_utf8_lossy(line);
-                let of_hydra = text.split_once("HYDRA").map_or("", |(_, rest)| rest);
-                is_sequential |= of_hydra.contains("jobs locally");
-                if let Some((_, overrides)) = of_hydra
-                    .split_once("\t#")
-                    .and_then(|(_, rest)| rest.split_once(" : "))
-                    .filter(|_| is_sequential)
-                {
-                    keep(&mut current, u64::MAX, at);
-                    current = Some((
-                        overrides.trim_end_matches("\u{1b}[0m").trim().to_owned(),
-                        reader(),
-                    ));
-                } else if let Some((_, metrics)) = &mut current {
-                    metrics.read(Line {
-                        text,
+            {
+                let is_stdout = stream == "stdout";
+                buffers[usize::from(is_stdout)].add(text.as_bytes(), |line, is_redrawn| {
+                    printed.read(Line {
+                        text: &String::from_utf8_lossy(line),
                         is_stdout,
                         is_redrawn,
                         at_ms: at,
                     });
-                    keep(&mut current, at, at);
-                }
-            });
+                });
+            }
         }
-        keep(&mut current, u64::MAX, last_at);
-        Ok(trials)
+        printed.keep(u64::MAX);
+        Ok(printed.trials)
     }
 
     /// Adds the points of the logs in a trial's directory.

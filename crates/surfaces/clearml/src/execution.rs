@@ -5,7 +5,7 @@ mod container;
 use api::{CloneRequest, SourceView, SubmitReply, SubmitRequest};
 use serde_json::{Value, json};
 use service::{ErrorKind, ServiceError, TaskCode, Tracker};
-use tracking::Entity;
+use tracking::{Entity, Kind};
 use types::{
     EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, validate_tree_path,
 };
@@ -38,7 +38,7 @@ const LOST_DIFF: &str = "Can't get diff information";
 pub async fn clone_run(
     tracker: &Tracker,
     id: &str,
-    changes: CloneRequest,
+    mut changes: CloneRequest,
     key: Option<&str>,
 ) -> Result<SubmitReply, ServiceError> {
     let run = tracker.find_run(id).await?;
@@ -79,6 +79,15 @@ pub async fn clone_run(
     let request = tracker
         .in_queue(request, changes.queue.as_deref().unwrap_or(queues::DEFAULT))
         .await?;
+    // A queue that only tasks know gives its resources, and its jobs wait in the default queue.
+    if let Some(queue) = changes.queue.as_deref().filter(|_| request.queue.is_none())
+        && tracker
+            .named(Kind::Queue, queue, Vec::new())
+            .await?
+            .is_some()
+    {
+        changes.queue = None;
+    }
     let mut reply = tracker
         .submit_clone(run.id, request.with_changes(changes), code, key)
         .await?;

@@ -2,7 +2,6 @@
 //! its password gets nothing: the machine's indexes may be private.
 
 use axum::Router;
-use axum::body::Body;
 use axum::extract::{Path, Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::{Next, from_fn_with_state};
@@ -10,8 +9,9 @@ use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use serde_json::json;
 use service::{PackageLine, ServiceError, normal_project};
-use tokio_util::io::ReaderStream;
 use tokio_util::sync::CancellationToken;
+
+use crate::routes::outputs::stream_range;
 
 /// What pip and uv ask for; the other form is for programs that know nothing newer.
 const JSON: &str = "application/vnd.pypi.simple.v1+json";
@@ -105,15 +105,11 @@ async fn page(
 async fn file(
     State(service): State<service::Handle>,
     Path((project, filename)): Path<(String, String)>,
+    headers: HeaderMap,
 ) -> Response {
     match service.package_file(&project, &filename).await {
-        Ok((length, file)) => {
-            let headers = [
-                (header::CONTENT_TYPE, "application/octet-stream".to_owned()),
-                (header::CONTENT_LENGTH, length.to_string()),
-            ];
-            (headers, Body::from_stream(ReaderStream::new(file))).into_response()
-        }
+        // With ranges, uv reads a wheel's metadata without downloading the wheel.
+        Ok(found) => stream_range(found, &headers).await.into_response(),
         Err(error) => refused(&error),
     }
 }

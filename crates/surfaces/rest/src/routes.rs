@@ -17,7 +17,7 @@ mod media;
 mod metrics;
 mod monitoring;
 mod nodes;
-mod outputs;
+pub(crate) mod outputs;
 mod plan;
 mod program;
 mod queues;

@@ -23,6 +23,7 @@ use types::WORKSPACE_PATH;
 
 use crate::sandbox::gpu_devices::{self, DEVICES};
 use crate::sandbox::protection::Confinement;
+use crate::workspace::data::PARENT_MARK;
 
 /// Room for the cover: some directory names.
 const COVER_OPTIONS: &str = "size=64k,mode=0755";
@@ -90,6 +91,12 @@ pub(super) fn cover(confinement: &Confinement, own: &Own<'_>) -> io::Result<()> 
     let workspace = own.workspace.map(File::open).transpose()?;
     if let Some(hidden) = &confinement.hidden {
         hide(Path::new(hidden), confinement, own)?;
+    }
+    let parent = own
+        .temporary
+        .filter(|temporary| !confinement.is_apart && temporary.join(PARENT_MARK).exists());
+    if let Some((temporary, place)) = parent.zip(Path::new(WORKSPACE_PATH).parent()) {
+        bind(&File::open(temporary)?, place)?;
     }
     workspace.map_or(Ok(()), |tree| show(&tree, Path::new(WORKSPACE_PATH)))
 }

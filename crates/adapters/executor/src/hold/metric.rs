@@ -70,6 +70,9 @@ impl RecordLines {
                 }
                 return;
             }
+            if !is_redrawn && metrics.skips(line, is_stdout) {
+                return;
+            }
             let text = &String::from_utf8_lossy(line);
             if let Some(artifact) = is_stdout.then(|| artifact(text.trim_end())).flatten() {
                 told.push(Told::Artifact(artifact));
@@ -250,6 +253,14 @@ not {"step": 7, "loss": 3}
         assert!(lines.buffers[0].rest().len() <= LineBuffer::MAX_BYTES + 1);
         let found = lines.take(ConsoleStream::Stdout, b"\nmetric: a=1\n");
         assert!(matches!(&found[..], [Told::Warning(_), point] if *point == scalar("a", 0, 1.0)));
+    }
+
+    #[test]
+    fn the_parts_of_a_nested_dict_are_different_metrics() {
+        let line = b"{'val': {'loss': 4.0, 'acc': 0.5}, 'train': {'loss': 3.0}, 'step': 10}\n";
+        let expected = [("val/loss", 4.0), ("val/acc", 0.5), ("train/loss", 3.0)];
+        let found = RecordLines::default().take(ConsoleStream::Stdout, line);
+        assert_eq!(found, expected.map(|(name, value)| scalar(name, 10, value)));
     }
 
     #[test]

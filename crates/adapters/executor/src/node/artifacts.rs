@@ -106,6 +106,29 @@ fn plan_of(directory: &AttemptDirectory) -> Option<WorkspacePlan> {
     })
 }
 
+/// Opens an artifact or an output by the path under which it was found.
+pub(super) fn open_output(
+    directory: &AttemptDirectory,
+    order: Option<OrderV1>,
+    path: &str,
+) -> Result<File, Error> {
+    let below = order.map(|order| order.working_directory);
+    let (work, below) = (directory.work(), below.unwrap_or_default());
+    if let Some(artifact) = artifacts::open(directory, path) {
+        return Ok(artifact);
+    }
+    let temporary = path
+        .strip_prefix(outputs::TEMPORARY)
+        .map(|path| outputs::open((&directory.temporary(), ""), path));
+    if let Some(Ok(file)) = temporary {
+        return Ok(file);
+    }
+    outputs::open((&work, &below), path).map_err(|source| Error::Read {
+        path: work.join(&below).join(path),
+        source,
+    })
+}
+
 /// `None` if there is nothing to keep or report. Missing paths are reported only at the end.
 pub(super) fn selected_outputs(
     directory: &AttemptDirectory,

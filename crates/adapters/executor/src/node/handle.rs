@@ -20,7 +20,7 @@ use crate::records::segment::{self, SealedSegment};
 use crate::records::tail::{MAX_READ_BYTES, TailRead};
 use crate::workspace::artifacts;
 use crate::workspace::checkpoints::{self, CheckpointLook};
-use crate::workspace::outputs::{self, Left};
+use crate::workspace::outputs::Left;
 use crate::workspace::start::StartAttempt;
 
 /// Asks the executor. Clones share it.
@@ -406,21 +406,7 @@ impl Handle {
         let attempt = self.shared.attempt(token)?;
         let opened = tokio::task::spawn_blocking(move || {
             let order = attempt.directory.read_order()?;
-            let below = order.map(|order| order.working_directory);
-            let (work, below) = (attempt.directory.work(), below.unwrap_or_default());
-            if let Some(artifact) = artifacts::open(&attempt.directory, &path) {
-                return Ok(artifact);
-            }
-            let temporary = path
-                .strip_prefix(outputs::TEMPORARY)
-                .map(|path| outputs::open((&attempt.directory.temporary(), ""), path));
-            if let Some(Ok(file)) = temporary {
-                return Ok(file);
-            }
-            outputs::open((&work, &below), &path).map_err(|source| Error::Read {
-                path: work.join(&below).join(&path),
-                source,
-            })
+            super::artifacts::open_output(&attempt.directory, order, &path)
         });
         opened.await.map_err(Error::Task)?
     }

@@ -57,9 +57,21 @@ pub(super) fn materialize(
     let cache =
         hand_over(shared, directory, start, &confinement).map_err(PrepareError::Directory)?;
     let has_mount_point = shared.protection.can_mount && mount_point::prepare().is_ok();
+    let is_mounted = has_mount_point || confinement.has_helper();
+    if (!is_mounted || confinement.container.is_some())
+        && directory.temporary().join(data::PARENT_MARK).exists()
+    {
+        let source = io::Error::other(
+            "a data set beside the checkout needs a node that mounts the working tree, and no container",
+        );
+        return Err(PrepareError::Layout(LayoutError::Make {
+            path: "..".to_owned(),
+            source,
+        }));
+    }
     Ok(Workspace {
         plan: WorkspacePlan {
-            is_mounted: has_mount_point || confinement.has_helper(),
+            is_mounted,
             cache: cache.map(|path| path.to_string_lossy().into_owned()),
             checkpoint: checkpoint.to_owned(),
             has_earlier_outputs: start.earlier_outputs.is_some(),

@@ -31,6 +31,9 @@ impl Data {
     pub const PREREQUISITES: &str = ".after";
 }
 
+/// In the temporary directory of a job that must see it as the parent of its working tree.
+pub(crate) const PARENT_MARK: &str = ".muster-parent";
+
 /// Where an attempt has its data sets: not below its work, which is the job's to change.
 pub(crate) fn root(directory: &AttemptDirectory) -> PathBuf {
     directory.root.join("data")
@@ -96,6 +99,9 @@ fn place_of(
             Some(parent) => Some(directory.work().join(parent)),
             None => (!std::mem::replace(&mut is_outside, true)).then(|| directory.temporary()),
         };
+    }
+    if is_outside {
+        std::fs::write(directory.temporary().join(PARENT_MARK), "")?;
     }
     let too_far = || {
         io::Error::other(

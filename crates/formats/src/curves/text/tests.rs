@@ -18,6 +18,15 @@ fn results_get_the_counter_of_their_line() {
             "2026-03-01 10:00:01,123 INFO epoch 3 train_loss=2e-1 val/acc=91% lr=0.1",
             "train_loss@3=0.2 val/acc@3=91 lr@3=0.1",
         ),
+        ("20 | loss 5.5 | 12.1ms", "loss@20=5.5"),
+        (
+            "Step 4\tTrain ELBO estimate: -4.5 Vali Loss: 2",
+            "train_elbo_estimate@4=-4.5 vali_loss@4=2",
+        ),
+        (
+            "Epoch 1/1\n9/9 - 1s - loss: 0.5\n2/2 - 0s - loss: 0.75",
+            "loss@1=0.5 after_epoch/loss@1=0.75",
+        ),
         ("Iteration 1, loss = 0.32", "loss@1=0.32"),
         (
             "global_step=500, episodic_return=[21.]",

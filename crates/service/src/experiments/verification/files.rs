@@ -386,7 +386,11 @@ pub(super) fn leave_out_incidental(spec: &ExperimentSpec, outputs: &mut [Verifie
             || path.ends_with(".pth.tar")
             || holds(path) == "file"
                 && extension.is_some_and(|extension| !WITH_TIMES.contains(&extension));
-        let is_named = is_in(path, "artifacts") || named.iter().any(|name| is_in(path, name));
+        let of_child = path
+            .strip_prefix("run ")
+            .and_then(|rest| rest.split_once('/'));
+        let is_named = is_in(of_child.map_or(path, |(_, own)| own), "artifacts")
+            || named.iter().any(|name| is_in(path, name));
         let is_selected = !named.is_empty();
         // scikit-learn's diagram and MLflow's description of a model have ids in them.
         let has_ids = path.ends_with("/estimator.html") || path.ends_with("/MLmodel");

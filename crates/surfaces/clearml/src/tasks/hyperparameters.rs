@@ -23,7 +23,11 @@ pub(super) fn view(task: &Entity) -> Value {
 pub(super) fn view_with(task: &Entity, changes: &[(String, String)]) -> Value {
     let details = read_map(task, DETAILS);
     let mut sections = json!({});
-    let changes = changes.iter().map(|(key, value)| (key, value));
+    let copies = copies_of_arguments(task, changes);
+    let changes = copies
+        .iter()
+        .chain(changes)
+        .map(|(key, value)| (key, value));
     for (key, value) in task.parameters.iter().chain(changes) {
         let is_new = !task.parameters.contains_key(key);
         let (section, name) = key
@@ -43,6 +47,34 @@ pub(super) fn view_with(task: &Entity, changes: &[(String, String)]) -> Value {
         sections[section][name] = item;
     }
     sections
+}
+
+/// The same changes for each section that repeats all arguments. After `task.connect(vars(args))`, its old values would replace the new ones.
+fn copies_of_arguments(task: &Entity, changes: &[(String, String)]) -> Vec<(String, String)> {
+    let details = read_map(task, DETAILS);
+    let mut sections = BTreeMap::<&str, BTreeMap<&str, &String>>::new();
+    for (key, item) in &details {
+        let place = item["section"].as_str().zip(item["name"].as_str());
+        if let Some((section, name)) = place.filter(|_| task.parameters.contains_key(key)) {
+            sections.entry(section).or_default().insert(name, key);
+        }
+    }
+    let arguments = sections.remove("Args").unwrap_or_default();
+    let mut copies = Vec::new();
+    for (section, keys) in sections {
+        // A script may change some values between parsing and connecting them.
+        let is_same = |(name, key): &(&&str, &&String)| {
+            keys.get(*name)
+                .is_some_and(|copy| task.parameters[*copy] == task.parameters[**key])
+        };
+        if section == GENERAL || arguments.keys().all(|name| keys.contains_key(name)) {
+            for (name, key) in arguments.iter().filter(is_same) {
+                let new = changes.iter().filter(|(changed, _)| changed == *key);
+                copies.extend(new.map(|(_, value)| (keys[name].clone(), value.clone())));
+            }
+        }
+    }
+    copies
 }
 
 /// Gives a changed parameter the name and form in which the task's script reads it.

@@ -142,6 +142,19 @@ async fn run_again(
             state: summary.state.clone(),
         });
     }
+    let mut kept = original
+        .attempts
+        .iter()
+        .flat_map(|attempt| &attempt.outputs);
+    if let Some(why) = kept.find_map(|kept| kept.gone.as_ref()) {
+        return Err(Error::Environment {
+            problem: format!("the outputs of {} are gone: {why}", summary.id),
+            hint: format!(
+                "`muster rerun {}` runs it again, and `muster compare` compares the metrics",
+                summary.id
+            ),
+        });
+    }
     if !original.models.is_empty() {
         let warning = "the repeat runs the same code, so it also registers models and moves aliases if the original did";
         session.terminal.warn(warning);

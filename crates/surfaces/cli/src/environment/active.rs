@@ -130,13 +130,17 @@ pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
         return declared;
     };
     let needs = code.needs(root);
-    let live = (spec.kind != EnvironmentKind::Conda).then(|| live::needed(&needs, code));
-    let Some(Ok(live)) = live else {
+    let Ok(live) = live::needed(&needs, code) else {
         return declared;
     };
     let Ok(mut own) = live::describe_needed(&live, root) else {
         return declared; // A local package is too large, and the files may name it.
     };
+    if spec.kind == EnvironmentKind::Conda {
+        declared.summary +=
+            "; --env-mode live uses the Python packages of your environment instead";
+        return declared.or_else(own);
+    }
     let requirements = requirements_of(spec);
     let conflicts = live.packages.iter().filter(|package| {
         requirements
@@ -149,12 +153,7 @@ pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
         && !declared.summary.contains("with hashes");
     let has_its_python = (0..=40)
         .any(|patch| python_fits(&spec.python, &format!("{}.{patch}", live.python)) != Some(false));
-    let files = declared
-        .summary
-        .split(',')
-        .next()
-        .unwrap_or_default()
-        .to_owned();
+    let files = String::from_iter(declared.summary.split(',').take(1));
 
     if !is_open && !imported.is_empty() {
         own.summary += &format!(", because {files} lacks {}", api::abridged(&imported));

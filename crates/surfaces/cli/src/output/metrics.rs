@@ -220,7 +220,7 @@ mod tests {
         let expected = "\"loss,\"\"raw\"\"\",1,3,1000,2000,3,1,NaN,0.25,2,1.5,1,0.875\n";
         assert_eq!(lines, format!("name,{COLUMNS}\n{expected}"));
         let none = MetricsView::default();
-        assert!(metrics(&none, &Look::plain_at(0)).contains("metric: loss"));
+        assert!(metrics(&none, &Look::plain_at(0)).contains("--metric-pattern"));
     }
 
     #[test]

@@ -145,14 +145,20 @@ fn options(attempt: Option<u32>, consistency: Consistency) -> OutputOptions {
 
 /// Streams a file, or the range of it that the request's headers ask for.
 pub(crate) async fn download(found: OutputFile, headers: &HeaderMap) -> Result<Response, Refusal> {
+    let mut response = stream_range((found.length, found.file), headers).await?;
+    let tag = HeaderValue::try_from(format!("\"{}\"", found.hash)).expect("a hash is ASCII");
+    response.headers_mut().insert(header::ETAG, tag);
+    Ok(response)
+}
+
+/// The same for a file of this length whose hash is not known.
+pub(crate) async fn stream_range(
+    (length, mut file): (u64, tokio::fs::File),
+    headers: &HeaderMap,
+) -> Result<Response, Refusal> {
     let asked = headers.get(header::RANGE);
     let asked = asked.and_then(|value| value.to_str().ok()); // Not text: no range that is known, so all of it.
-    let wanted = range::wanted(asked, found.length);
-    let OutputFile {
-        length,
-        mut file,
-        hash,
-    } = found;
+    let wanted = range::wanted(asked, length);
     let (status, first, count) = match wanted {
         Wanted::All => (StatusCode::OK, 0, length),
         Wanted::Part { first, last } => (StatusCode::PARTIAL_CONTENT, first, last - first + 1),
@@ -171,7 +177,6 @@ pub(crate) async fn download(found: OutputFile, headers: &HeaderMap) -> Result<R
         headers.insert(header::CONTENT_RANGE, range);
     }
     headers.insert(header::CONTENT_LENGTH, HeaderValue::from(count));
-    headers.insert(header::ETAG, text(format!("\"{hash}\"")));
     for (name, value) in [
         (header::ACCEPT_RANGES, "bytes"),
         (header::CONTENT_TYPE, "application/octet-stream"),

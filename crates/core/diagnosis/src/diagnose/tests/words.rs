@@ -73,7 +73,7 @@ fn messages_that_many_meet_come_with_what_helps() {
         ("OSError: [Errno 98] Address already in use", "port 0"),
         (
             "OSError: [Errno 30] Read-only file system: '/data/x'",
-            "`--output`",
+            "below the working directory",
         ),
     ] {
         let cause = of_stderr(1, &raised(message));

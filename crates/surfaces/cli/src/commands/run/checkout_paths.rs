@@ -61,7 +61,7 @@ pub(super) fn redirect(
             .any(|known| path.starts_with(known) || known.starts_with(path));
         checkout.is_left_out(path) && !is_warned
     };
-    let of_code = inputs::warning_of(&start, named.paths.iter().filter(is_new));
+    let of_code = inputs::warning_of((&code.root, &start), named.paths.iter().filter(is_new));
     let of_command = checkout.warnings.into_iter().take(MAX_WARNINGS);
     of_command
         .chain(of_code)

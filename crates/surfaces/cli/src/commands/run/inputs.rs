@@ -12,6 +12,8 @@ use crate::capture::Capture;
 
 const MAX_FILES: usize = 200;
 const MAX_FILE_BYTES: u64 = 1 << 20;
+/// A larger JSON file is data, not settings.
+const MAX_JSON_BYTES: u64 = 16 << 10;
 /// Directories in which a bare file name is looked for.
 const MAX_DIRECTORIES: usize = 200;
 const MAX_NAMED: usize = 5;
@@ -123,11 +125,16 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture) -> Named {
 
 /// One line for all paths, with the options that submit them.
 pub(super) fn warning_of<'a>(
-    start: &Path,
+    (root, start): (&Path, &Path),
     paths: impl Iterator<Item = &'a PathBuf>,
 ) -> Option<String> {
-    let mut outermost: Vec<&PathBuf> = Vec::new();
+    let mut outermost: Vec<&Path> = Vec::new();
     for path in paths {
+        // Outside the checkout, only a directory can be included.
+        let parent = path.parent().filter(|parent| {
+            path.is_file() && !path.starts_with(root) && !root.starts_with(parent)
+        });
+        let path = parent.unwrap_or(path);
         if outermost.iter().all(|known| !path.starts_with(known)) {
             outermost.push(path);
         }
@@ -210,7 +217,11 @@ impl Scan<'_> {
         let path = normalized(path);
         let is_text =
             ["py", "sh", "bash", "sbatch", "slurm", "yaml", "yml"].contains(&extension(&path));
-        if is_text
+        let is_small_json = extension(&path) == "json"
+            && path
+                .metadata()
+                .is_ok_and(|file| file.len() <= MAX_JSON_BYTES);
+        if (is_text || is_small_json)
             && self.files.len() < MAX_FILES
             && self.is_submitted(&path)
             && !self.files.contains(&path)
@@ -282,7 +293,7 @@ impl Scan<'_> {
             }
             match extension(path) {
                 "py" => self.python_line(directory, line),
-                "yaml" | "yml" => self.yaml_line(directory, line),
+                "yaml" | "yml" | "json" => self.yaml_line(directory, line.trim_end_matches(',')),
                 _ => self.shell_line(line),
             }
         }
@@ -409,7 +420,12 @@ impl Scan<'_> {
         let is_environment = path
             .ancestors()
             .any(|above| above.join("pyvenv.cfg").exists() || above.ends_with(".git"));
-        let is_loaded = ["load", "read"].iter().any(|verb| context.contains(verb));
+        // Programs create the directory of their data in case they must download it.
+        let is_loaded = ["load", "read"].iter().any(|verb| context.contains(verb))
+            || text.contains("data")
+                && ["makedirs", "mkdir"]
+                    .iter()
+                    .any(|verb| context.contains(verb));
         if is_environment
             || !is_loaded && has_output_word(text)
             || has_output_word(&context.replace(text, "")) && !is_loaded

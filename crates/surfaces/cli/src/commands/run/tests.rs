@@ -50,7 +50,7 @@ fn an_unknown_flag_is_a_usage_error_and_no_command() {
         &["--stop-when", "loss", "--", "x"],
         &["--samples", "3", "--", "x"],
         &["--sweep", "a=1,2", "--seed", "3", "--", "x"],
-        &["--sweep", "a=1,2", "--follow", "--", "x"],
+        &["--sweep", "a=1,2", "--tty", "--", "x"],
         &[],
     ] {
         assert_eq!(arguments(bad).unwrap_err().exit_code(), 2, "{bad:?}");
