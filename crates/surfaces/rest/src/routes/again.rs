@@ -48,7 +48,13 @@ pub(super) async fn make_clone(
         .await
     {
         Err(error) if error.code == "not-scheduled" => {
-            clearml::clone_run(&service.tracker(&caller.0), &id, request, key).await?
+            Box::pin(clearml::clone_run(
+                &service.tracker(&caller.0),
+                &id,
+                request,
+                key,
+            ))
+            .await?
         }
         reply => reply?,
     };
