@@ -84,7 +84,10 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     look_after_machine(&mut loops, &config, &handle, &cancel);
     let end = wait_for_end(&mut signals, &handle, &directory, &mut loops).await;
     if end.is_ok() {
-        handle.lengthen_own_leases(RESTART_PATIENCE).await;
+        tokio::join!(
+            handle.lengthen_own_leases(RESTART_PATIENCE),
+            Box::pin(handle.close_own_journals())
+        );
     }
     handle.lead_elsewhere().await;
     tracing::info!("shutting down");

@@ -5,6 +5,7 @@ mod clients;
 pub(crate) mod erasure;
 mod imports;
 mod integrity;
+mod leaving;
 mod malformed;
 mod media;
 mod model;

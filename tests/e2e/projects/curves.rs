@@ -35,6 +35,26 @@ printf 'epoch,case,dice\\n1,a,0.5\\n1,b,0.6\\n' > cases.csv; printf '3,0.5' >> r
 }
 
 #[test]
+fn a_stop_rule_sees_the_last_row_of_a_table() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(
+        &lab,
+        &[(
+            "train.sh",
+            r"printf 'step,loss\n1,0.5\n2,9\n' > metrics.csv",
+        )],
+    );
+    let id = node.submit_code(&root, &["--stop-when", "loss > 2", "--", "sh", "train.sh"]);
+    node.wait_end(&id);
+    let why = node.muster(&["why", &id]).success();
+    assert!(
+        why.contains("stopped by its rule loss > 2 (loss = 9 at step 2)"),
+        "{why}"
+    );
+}
+
+#[test]
 fn a_trainer_without_a_progress_bar_gets_the_steps_of_its_saved_history_if_that_is_complete() {
     let lab = Lab::new();
     let node = lab.one();

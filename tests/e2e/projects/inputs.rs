@@ -65,6 +65,45 @@ fn what_the_code_reads_and_the_job_lacks_is_named_with_the_option_that_adds_it()
 }
 
 #[test]
+fn a_search_path_into_the_code_is_passed_and_an_earlier_result_is_no_input() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let files = [
+        (".gitignore", "runs\n"),
+        (
+            "train.py",
+            "import lab, os\nprint(lab.NAME, os.environ['PYTHONPATH'])",
+        ),
+        ("lib/lab.py", "NAME = 'imported'"),
+        ("runs/model.pt", "of the last direct run"),
+        ("../other/tool.py", ""),
+    ];
+    let root = checkout(&lab, &files);
+    let shell = [("PYTHONPATH", "../other:lib")];
+    let job = ran(
+        &node,
+        &root,
+        "python3 train.py --output-dir runs log_dir=runs",
+        &shell,
+    );
+    assert!(
+        job.log.contains("imported ") && !job.log.contains("other"),
+        "{}",
+        job.log
+    );
+    assert!(!job.said.contains("warning"), "{}", job.said);
+
+    let job = ran(
+        &node,
+        &root,
+        "--env PYTHONPATH= python3 train.py --resume runs",
+        &shell,
+    );
+    assert!(!job.log.contains("imported"), "{}", job.log);
+    assert!(job.said.contains("--include runs"), "{}", job.said);
+}
+
+#[test]
 fn models_outside_the_working_tree_are_kept_and_other_results_are_named() {
     let lab = Lab::new();
     let node = lab.one();

@@ -383,3 +383,45 @@ fn metrics_have_their_statistics_and_unknown_options_are_refused() {
         assert_eq!(ask(endpoint, body).err(), Some(12), "{endpoint}");
     }
 }
+
+#[test]
+fn a_curve_has_only_the_last_value_of_a_repeated_step_on_every_axis() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let task = client.post("/v2.23/tasks.create", &json!({"name": "resumed"}))["data"]["id"].take();
+    for (at, (step, value)) in [(0, 1), (1, 1), (2, 900), (3, 900), (2, 1), (3, 1)]
+        .into_iter()
+        .enumerate()
+    {
+        let point = json!({"task": task, "type": "training_stats_scalar", "metric": "loss", "variant": "t", "iter": step, "value": value, "timestamp": 1_000 + at});
+        client.post("/v2.23/events.add", &point);
+    }
+    for (key, samples, count) in [("iter", 2, 2), ("timestamp", 100, 4)] {
+        let query = json!({"task": task, "key": key, "samples": samples});
+        let answer = client.post("/v2.23/events.scalar_metrics_iter_histogram", &query);
+        assert_eq!(answer["data"]["loss"]["t"]["y"], json!(vec![1.0; count]));
+    }
+}
+
+#[test]
+fn a_task_whose_changes_the_sdk_could_not_read_is_not_cloned() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let script = json!({"repository": "/srv/lab.git", "version_num": "ab12", "entry_point": "train.py", "diff": ""});
+    let task = client.post(
+        "/v2.23/tasks.create",
+        &json!({"name": "laptop", "script": script}),
+    )["data"]["id"]
+        .take();
+    let line = json!({"task": task, "type": "log", "msg": "WARNING - Can't get diff information for git repo", "timestamp": 1_000});
+    client.post("/v2.23/events.add", &line);
+    let refused = node.muster(&["clone", task.as_str().unwrap()]);
+    assert!(
+        refused
+            .err
+            .contains("could not record its uncommitted changes"),
+        "{refused:?}"
+    );
+}

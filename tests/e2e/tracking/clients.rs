@@ -91,6 +91,7 @@ impl Clients {
     /// Makes the working directory a clone of a repository, with an uncommitted change.
     fn use_git(&self) {
         let script = "git init -q -b main . && git add . && git commit -qm all && git clone -q --bare . ../origin.git
+            git -C ../origin.git symbolic-ref HEAD refs/heads/never-pushed
             git remote add origin \"$PWD/../origin.git\" && git fetch -q && git branch -qu origin/main
             sed -i 's/slope {slope/uncommitted {slope/' with_clearml.py";
         shell(&self.home, script);

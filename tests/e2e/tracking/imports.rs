@@ -107,3 +107,24 @@ fn a_source_that_cannot_be_read_is_an_error() {
         );
     }
 }
+
+#[test]
+fn parameters_that_are_asked_for_by_an_old_id_come_under_that_id() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let owner = json!({"section": "properties", "name": "owner", "value": "ada"});
+    let document = json!({"id": RUN, "name": "old", "user": "ada", "status": "completed", "hyperparams": {"properties": {"owner": owner}}});
+    for step in ["begin", "finish"] {
+        let request = json!({
+            "format": "clearml", "server": "http://source", "kind": "run", "step": step, "revision": "1", "events_revision": "1",
+            "source_events": 0, "document": document,
+        });
+        post(&node, "/api/v1/imports", &request);
+    }
+    let answer = Client::of(&node).post("/v2.23/tasks.get_hyper_params", &json!({"tasks": [RUN]}));
+    let entry = &answer["data"]["params"][0];
+    assert_eq!(
+        (&entry["task"], &entry["hyperparams"][0]["value"]),
+        (&json!(RUN), &json!("ada"))
+    );
+}

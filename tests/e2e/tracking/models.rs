@@ -397,3 +397,28 @@ fn later_metrics_of_a_clearml_model_are_audited_and_a_replaced_one_marks_its_tas
     let audit = node.muster(&["audit", "-e", task]).success();
     assert!(audit.contains("0.93"), "{audit}");
 }
+
+#[test]
+fn a_renamed_model_still_lists_its_newest_version_first() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    client.mlflow("registered-models/create", &json!({"name": "old"}));
+    for _ in 0..4 {
+        client.mlflow(
+            "model-versions/create",
+            &json!({"name": "old", "source": "s3://m"}),
+        );
+    }
+    client.mlflow(
+        "registered-models/rename",
+        &json!({"name": "old", "new_name": "new"}),
+    );
+    let (_, found) = client.send(
+        "GET",
+        "/api/2.0/mlflow/model-versions/search?max_results=1",
+        "",
+    );
+    let found: Value = serde_json::from_str(&found).unwrap();
+    assert_eq!(found["model_versions"][0]["version"], "4");
+}

@@ -91,3 +91,27 @@ fn a_backup_has_the_points_of_a_running_job_and_names_those_that_it_lacks() {
         .success();
     assert_eq!(exported.lines().count(), 2, "{exported}");
 }
+
+#[test]
+fn what_only_the_mirror_of_a_job_has_is_called_incomplete() {
+    let lab = Lab::new();
+    let nodes = lab.three();
+    let (leader, [_, absent]) = leader_and_others(&nodes);
+    let job = leader.submit_to(&absent.name, "echo metric: loss=1 step=1; sleep 600");
+    let metrics = || leader.muster(&["metrics", &job]);
+    wait_until(PATIENCE, "it has a point", || {
+        metrics().out.contains("loss").then_some(())
+    });
+    assert_eq!(metrics().err, "");
+    absent.kill_machine();
+
+    let shown = metrics();
+    assert!(shown.err.contains("may have further points"), "{shown:?}");
+    let backup = lab.path().join("backup");
+    let made = leader.muster(&["backup", backup.to_str().unwrap(), "--with-blobs"]);
+    assert!(
+        made.err
+            .contains(&format!("may lack the latest output of {job}")),
+        "{made:?}"
+    );
+}

@@ -13,6 +13,26 @@ struct Argument<'a> {
     start: usize,
 }
 
+/// Options that usually take no value, so a path after one is a positional argument.
+const SWITCHES: [&str; 12] = [
+    "amp",
+    "bf16",
+    "compile",
+    "cpu",
+    "cuda",
+    "debug",
+    "deterministic",
+    "force",
+    "fp16",
+    "overwrite",
+    "quiet",
+    "verbose",
+];
+
+fn is_switch(name: &str) -> bool {
+    SWITCHES.contains(&name) || name.starts_with("no-") || name.starts_with("no_")
+}
+
 fn is_number(word: &str) -> bool {
     word.parse::<f64>().is_ok()
 }
@@ -45,6 +65,7 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
                 let numbers = rest.iter().take_while(|word| is_number(word)).count();
                 let is_value = |word: &String| {
                     !word.starts_with('-')
+                        && !(option.is_some_and(is_switch) && word.contains(['.', '/']))
                         && !word.split_once('=').is_some_and(|(name, _)| is_name(name))
                 };
                 let count = numbers.max(usize::from(rest.first().is_some_and(is_value)));
@@ -168,6 +189,10 @@ mod tests {
                 "model.depth=3 lr=2",
             ),
             ("python -m lab.train --seed 1", "seed=1"),
+            (
+                "python a.py --verbose data.csv --cuda 0 --no-eval in/",
+                "cuda=0",
+            ),
             ("yolo train imgsz=64", "imgsz=64"),
             ("sh -c a=1;b", ""),
         ] {

@@ -75,13 +75,16 @@ impl LineMetrics {
     }
 
     /// Whether [`Self::read`] would make nothing of a line that ends in a line break. This is much faster than that.
-    pub fn skips(&mut self, line: &[u8], is_stdout: bool) -> bool {
+    pub fn skips(&mut self, line: &[u8], is_stdout: bool, at_ms: u64) -> bool {
         let has_marks =
             line.is_empty() || line.iter().any(|byte| matches!(byte, b':' | b'|' | b'"'));
         let is_plain = self.patterns.is_empty() && !has_marks && !names::may_have_result(line);
         if is_plain {
             self.redrawn[usize::from(is_stdout)].clear();
             self.text.is_source = false;
+            if is_stdout {
+                self.trainer.add_other_line(at_ms);
+            }
         }
         is_plain
     }
@@ -97,6 +100,9 @@ impl LineMetrics {
             && let Some(is_valid) = self.read_stated(&text, line)
         {
             return is_valid;
+        }
+        if line.is_stdout && !line.is_redrawn {
+            self.trainer.add_other_line(line.at_ms);
         }
         if line.is_redrawn {
             self.redrawn[usize::from(line.is_stdout)] = if text.is_empty() {

@@ -7,6 +7,8 @@ use std::collections::{BTreeSet, VecDeque};
 
 /// How long a line waits for its bar, and a bar for its line.
 const WAIT_MS: u64 = 1_000;
+/// A bar that was drawn this long before a line may belong to another line, which the script wrote through tqdm itself.
+const EARLY_MS: u64 = 20;
 const MAX_WAITING: usize = 10_000;
 /// Moves the cursor up, after a bar below the first.
 const CURSOR_UP: &str = "\u{1b}[A";
@@ -19,6 +21,8 @@ pub(super) struct Trainer {
     lines: VecDeque<(Values, u64)>,
     steps: VecDeque<(i64, u64)>,
     is_erased: bool,
+    /// When the latest other lines of standard output arrived.
+    others: VecDeque<u64>,
     /// The totals of evaluation bars.
     nested: BTreeSet<i64>,
     last_step: Option<i64>,
@@ -28,7 +32,27 @@ pub(super) struct Trainer {
 
 impl Trainer {
     pub(super) fn add_line(&mut self, values: Values, now_ms: u64) {
+        let is_of_other = |drawn: u64| {
+            drawn + EARLY_MS <= now_ms
+                && self
+                    .others
+                    .iter()
+                    .any(|other| other.abs_diff(drawn) < now_ms - drawn)
+        };
+        if self.lines.is_empty() {
+            self.steps.retain(|(_, drawn)| !is_of_other(*drawn));
+        }
+        self.others.clear();
         self.lines.push_back((values, now_ms));
+    }
+
+    pub(super) fn add_other_line(&mut self, now_ms: u64) {
+        if self.others.back() != Some(&now_ms) {
+            self.others.push_back(now_ms);
+        }
+        while self.others.front().is_some_and(|at| at + WAIT_MS < now_ms) {
+            self.others.pop_front();
+        }
     }
 
     /// Looks at the text after a line break or carriage return. It is not complete until the next one arrives.
@@ -95,4 +119,37 @@ fn bar(text: &str) -> Option<(&str, i64, i64)> {
         step.parse().ok()?,
         total.parse().ok()?,
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::curves::lines::{Line, LineMetrics};
+
+    #[test]
+    fn a_line_that_the_script_writes_through_tqdm_shifts_no_step() {
+        let mut metrics = LineMetrics::default();
+        for (at_ms, step, text) in [
+            (100, 3, "sampled a batch"),
+            (200, 4, "{'loss': 2.0, 'epoch': 0.5}"),
+            (500, 7, "note: 5 clips"),
+            (600, 8, "{'loss': 1.0, 'epoch': 1.0}"),
+        ] {
+            let bar = format!(" 33%|###   | {step}/12 [00:01<00:02, 3it/s]");
+            for (text, is_stdout) in [(&*" ".repeat(40), false), (text, true), (&bar, false)] {
+                if !metrics.skips(text.as_bytes(), is_stdout, at_ms) || !is_stdout {
+                    metrics.read(Line {
+                        text,
+                        is_stdout,
+                        is_redrawn: !is_stdout,
+                        at_ms,
+                    });
+                }
+            }
+        }
+        let losses = metrics
+            .take(u64::MAX)
+            .into_iter()
+            .filter(|(point, _)| point.tag == "loss");
+        assert_eq!(Vec::from_iter(losses.map(|(point, _)| point.step)), [4, 8]);
+    }
 }

@@ -57,7 +57,13 @@ impl Handle {
         })?;
         let name = record.facts.name.clone();
         self.check_removal(&state, &record, request.now, request.is_dead)?;
+        let is_forced = request.now || request.is_dead;
+        // First, because a refusal leaves the node as it was; and last, because it may have taken points meanwhile.
+        let mut loss = Box::pin(self.secure_journals(&record, is_forced)).await?;
         self.take_vote_back(author, node, &name).await?;
+        if loss.is_empty() {
+            loss = Box::pin(self.secure_journals(&record, is_forced)).await?;
+        }
         let state = self.inner.consensus.state();
         let running = state.booking(node).attempts.len();
         let command = if request.is_dead {
@@ -78,7 +84,31 @@ impl Handle {
                 format!("; its {running} attempts are placed again when their leases expire")
             }
         };
-        Ok(removed(index, (node, &name), &more))
+        Ok(removed(index, (node, &name), &(more + &loss)))
+    }
+
+    /// Replicates the points that only this node has. Returns what a forced removal loses, to be appended to its answer.
+    async fn secure_journals(
+        &self,
+        record: &NodeRecord,
+        is_forced: bool,
+    ) -> Result<String, ServiceError> {
+        let open = self.close_journals_of(&record.node).await?;
+        let runs = api::abridged(&Vec::from_iter(open.iter().map(ToString::to_string)));
+        if open.is_empty() {
+            return Ok(runs);
+        }
+        if is_forced {
+            return Ok(format!("; the latest points of {runs} may be lost with it"));
+        }
+        let message = format!(
+            "{} may have the only copy of the latest points of {runs}, and has not replicated them",
+            record.facts.name
+        );
+        Err(
+            ServiceError::new(ErrorKind::Conflict, "node-in-use", message)
+                .hint("try again while it runs; --now or --is-dead gives them up"),
+        )
     }
 
     /// Takes out a member that is proven to run nothing any more, and has what ran there placed again at once.

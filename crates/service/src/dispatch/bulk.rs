@@ -90,6 +90,10 @@ impl Handle {
                 self.answer_artifact(&token, &name, hash).await
             }
             BulkMessage::Points { token, points } => self.answer_points(&token, &points).await,
+            BulkMessage::Observe(_, token, points) => {
+                self.observe_here(&token, &points).await;
+                Ok(BulkReply::Done)
+            }
             BulkMessage::Journal(_, id, from) => self
                 .answer_journal(id, from)
                 .await

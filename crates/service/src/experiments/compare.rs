@@ -19,7 +19,7 @@ use crate::replica::index::index_error;
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
 use crate::views::experiment::{first_facts, reason, state_word};
-use crate::views::tracking::{placeholder, reason_of};
+use crate::views::tracking::{end_time, placeholder, reason_of};
 
 /// Most experiments in one comparison: as many columns as a wide screen has room for.
 const MAX_COMPARED: usize = 8;
@@ -115,7 +115,7 @@ impl Handle {
                 step: points.last.step,
                 value: points.last.value,
             });
-        Ok((views.collect(), run.gaps.join("; ")))
+        Ok((views.collect(), run.warnings().join("; ")))
     }
 
     async fn source_difference(&self, first: &Experiment, other: &Experiment) -> SourceDifference {
@@ -209,7 +209,7 @@ fn add_tracked(view: &mut ComparedView, entity: Entity) {
         (view.state, view.reason) = (entity.status.word().to_owned(), reason_of(&entity));
         view.ran_ms = entity
             .started
-            .map(|started| entity.ended.unwrap_or_else(now).since(started).0);
+            .map(|started| end_time(&entity).unwrap_or_else(now).since(started).0);
         view.environment.clear();
         view.resources.clear();
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ::tracking::query::{Field, Query};
-use ::tracking::{Id, Kind, Part};
+use ::tracking::{Entity, Id, Kind, Part};
 use api::{Answer, GroupMemberView, GroupSummary, GroupView, StateCount};
 use search_index::Sweep;
 use state_machine::{Attempt, ClusterState, Experiment, ExperimentPhase, Group};
@@ -24,8 +24,12 @@ const MAX_DESCRIPTION: usize = 300;
 /// Metrics of one member that are shown: a table has no room for more.
 const MAX_METRICS: usize = 64;
 
-/// The last values of a member's metrics, or why they are not known.
-type Metrics = (Vec<api::MetricView>, String);
+/// The last values of a member's metrics.
+struct Metrics {
+    values: Vec<api::MetricView>,
+    are_partial: bool,
+    is_edited: bool,
+}
 
 impl Handle {
     /// A sweep by its id or a unique prefix, or the newest of a name that no experiment has.
@@ -110,21 +114,18 @@ impl Handle {
         let missing = self.refresh_metrics(Some(ids.clone())).await?;
         let read = self.with_index(move |index, _| {
             let load = |id: &Id| {
-                if missing.contains(id) {
-                    return Ok((
-                        Vec::new(),
-                        "its records were not read in time: try again".to_owned(),
-                    ));
-                }
-                let entity = index.entity(*id, &[Part::Metrics])?;
-                Ok((
-                    entity
+                let parts = [Part::Metrics, Part::Attributes(Entity::EDITED.to_owned())];
+                let entity = index.entity(*id, &parts)?;
+                Ok(Metrics {
+                    values: entity
                         .iter()
                         .flat_map(last_values)
                         .take(MAX_METRICS)
                         .collect(),
-                    String::new(),
-                ))
+                    are_partial: missing.contains(id),
+                    is_edited: entity
+                        .is_some_and(|run| run.attributes.contains_key(Entity::EDITED)),
+                })
             };
             ids.iter().map(load).collect()
         });
@@ -246,7 +247,7 @@ fn member_view(
     state: &ClusterState,
     varied: &[String],
     experiment: &Experiment,
-    (metrics, metrics_unknown): Metrics,
+    metrics: Metrics,
 ) -> GroupMemberView {
     let last = experiment.attempts.last();
     let rank = last.and_then(|attempt| attempt.ranks.first());
@@ -255,7 +256,7 @@ fn member_view(
         number: experiment.group.map_or(0, |place| place.number.into()),
         id: experiment.id.to_string(),
         state: state_word(experiment).to_owned(),
-        reason: reason(state, experiment),
+        reason: reason(state, experiment) + if metrics.is_edited { " (edited)" } else { "" },
         node: rank.map(|rank| node_ref(state, &rank.placement.node)),
         parameters: parameters
             .filter(|(name, _)| varied.contains(name))
@@ -266,7 +267,11 @@ fn member_view(
             ExperimentPhase::Ended { at, .. } => Some(at.0),
             ExperimentPhase::Queued { .. } | ExperimentPhase::Active => None,
         },
-        metrics,
-        metrics_unknown,
+        metrics: metrics.values,
+        metrics_unknown: match metrics.are_partial {
+            true => "its metrics may be missing or outdated: its records could not all be read"
+                .to_owned(),
+            false => String::new(),
+        },
     }
 }

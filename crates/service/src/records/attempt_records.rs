@@ -20,6 +20,7 @@ pub(crate) struct RecordReader<'a> {
     segments: std::vec::IntoIter<&'a SegmentRef>,
     has_read_inline: bool,
     has_seen_all: bool,
+    owner_error: Option<ServiceError>,
 }
 
 /// A part of what is stored.
@@ -46,6 +47,7 @@ impl<'a> RecordReader<'a> {
             segments: segments.into_iter(),
             has_read_inline: false,
             has_seen_all: false,
+            owner_error: None,
         }
     }
 
@@ -100,9 +102,15 @@ impl<'a> RecordReader<'a> {
     /// What owner or mirror have of the rest now, and whether nothing will follow. Waits up to `wait_ms` for news.
     pub(crate) async fn tail(&mut self, wait_ms: u64) -> Result<(Vec<Record>, bool), ServiceError> {
         let of = (self.attempt, self.rank);
-        let (frames, _, ended) = self.handle.tail(of, self.next, wait_ms).await?;
-        self.has_seen_all = Handle::had_all(&frames);
-        Ok((self.take(&frames)?, ended))
+        let tail = self.handle.tail(of, self.next, wait_ms).await?;
+        self.has_seen_all = Handle::had_all(&tail.frames);
+        self.owner_error = tail.owner_error;
+        Ok((self.take(&tail.frames)?, tail.has_ended))
+    }
+
+    /// Why the job's own node did not answer the last read of the tail. The mirror, which did, may lag behind.
+    pub(crate) fn take_owner_error(&mut self) -> Option<ServiceError> {
+        self.owner_error.take()
     }
 
     fn take(&mut self, frames: &[u8]) -> Result<Vec<Record>, ServiceError> {

@@ -2,6 +2,7 @@
 //! later sealed into replicated blobs (decision 023).
 
 mod files;
+mod leaving;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -241,7 +241,7 @@ impl Handle {
             experiment: subject.id.to_string(),
             rank: run.rank,
             items,
-            warnings: run.gaps.clone(),
+            warnings: run.warnings(),
         })
     }
 

@@ -251,6 +251,35 @@ impl Handle {
             .map_err(|error| error.message)
     }
 
+    /// Shows points that a client has stored to the stop rule and the diagnosis of an attempt on this node.
+    pub(crate) async fn observe_here(&self, job: &AttemptToken, points: &[MetricPoint]) {
+        if let Err(error) = self.inner.executor.observe_points(job, points).await {
+            tracing::debug!(%job, %error, "points not shown to the supervisor");
+        }
+    }
+
+    /// The same for the running attempt of an experiment that has a stop rule, wherever that is.
+    pub(crate) async fn observe_for_rule(
+        &self,
+        experiment: &Experiment,
+        mut points: Vec<MetricPoint>,
+    ) -> Result<(), ServiceError> {
+        let rule = experiment.spec.policy.stop_rule.as_ref();
+        points.retain(|point| rule.is_some_and(|rule| rule.metric == point.name));
+        let attempt = experiment.current_attempt().filter(|_| !points.is_empty());
+        match attempt.and_then(|attempt| Some((attempt.token, node_of(attempt, 0)?))) {
+            Some((token, node)) if node == self.node_id() => {
+                self.observe_here(&token, &points).await
+            }
+            Some((token, node)) if self.data_level() >= 9 => {
+                let message = BulkMessage::Observe(types::codec::Requires, token, points);
+                self.ask_bulk(node, &message, PATIENCE).await?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
     async fn add_points_here(
         &self,
         token: &AttemptToken,

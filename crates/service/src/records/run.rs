@@ -43,6 +43,8 @@ pub(crate) struct Run<'a> {
     plan: Plan,
     /// The attempt that is read alone.
     only: Option<u32>,
+    /// A node left the cluster with an open journal of it.
+    has_lost_journal: bool,
     /// The selected or last attempt.
     pub(crate) attempt: u32,
     pub(crate) rank: u32,
@@ -141,6 +143,7 @@ impl Handle {
                 attempt: attempt.map_or(1, |attempt| attempt.token.attempt),
                 rank,
                 gaps: Vec::new(),
+                has_lost_journal: false,
             };
             run.load(entity.filter(|_| rank == 0), experiment).await?;
             Ok::<_, ServiceError>(run)
@@ -173,7 +176,10 @@ impl Run<'_> {
                 continue;
             }
             match pieces::of_attempt(self.handle, attempt, self.rank).await {
-                Ok(pieces) => self.pieces.extend(pieces),
+                Ok((pieces, gap)) => {
+                    self.pieces.extend(pieces);
+                    self.gaps.extend(gap);
+                }
                 Err(error) if needed.contains(&number) => return Err(error),
                 Err(error) => self
                     .gaps
@@ -183,6 +189,13 @@ impl Run<'_> {
         if let Some(entity) = entity {
             let found = self.handle.client_records(entity).await?;
             self.gaps.extend(found.gaps.iter().cloned());
+            if !entity.writers.is_empty() {
+                let members = self.handle.member_facts();
+                self.has_lost_journal = entity
+                    .writers
+                    .iter()
+                    .any(|writer| !members.contains_key(writer));
+            }
             self.pieces.extend(pieces::of_clients(found));
         }
         let (survey, bounds) = self.survey(None).await?;
@@ -256,6 +269,13 @@ impl Run<'_> {
 
     pub(crate) fn source(&self, name: &str) -> Option<Source> {
         self.plan.source(name)
+    }
+
+    /// Why points may be missing, for now or for good.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let lost = "points may be missing: a node that took them left the cluster before it had replicated all";
+        let lost = self.has_lost_journal.then(|| lost.to_owned());
+        self.gaps.iter().cloned().chain(lost).collect()
     }
 
     /// Names the metrics that have lost points to a later attempt, or to a client outside the job. Users may expect neither.

@@ -70,7 +70,7 @@ impl Handle {
             warnings: run
                 .replacement_notes()
                 .into_iter()
-                .chain(run.gaps)
+                .chain(run.warnings())
                 .collect(),
         })
     }
@@ -113,7 +113,7 @@ impl Handle {
             by: by.to_owned(),
             total: buckets.seen,
             points: buckets.buckets().map(points_view).collect(),
-            warnings: run.gaps,
+            warnings: run.warnings(),
         })
     }
 
@@ -148,7 +148,7 @@ impl Handle {
         Ok(PointPage {
             points: points.collect(),
             cursor,
-            warnings: run.gaps,
+            warnings: run.warnings(),
         })
     }
 

@@ -24,7 +24,7 @@ const BATCH: usize = 64;
 const CONCURRENT_READS: usize = 16;
 
 impl Handle {
-    /// Refreshes the metrics that `query` filters by, sorts by or returns. Returns the runs that could not be read in time.
+    /// Refreshes the metrics that `query` filters by, sorts by or returns. Returns the runs that could not be read whole in time.
     pub(crate) async fn refresh_metrics_for(&self, query: &Query) -> Result<Vec<Id>, ServiceError> {
         if query.depends_on_metrics() {
             return self.refresh_metrics(None).await;
@@ -38,7 +38,7 @@ impl Handle {
             .await
     }
 
-    /// Refreshes the metrics of these entities, or of all. Returns the runs that could not be read in time.
+    /// Refreshes the metrics of these entities, or of all. Returns the runs that could not be read whole in time.
     pub(crate) async fn refresh_metrics(
         &self,
         scope: Option<Vec<Id>>,
@@ -57,11 +57,23 @@ impl Handle {
             .map(async |(id, writer)| (id, self.journal_metrics(&writer, id).await));
         let (live, missing) =
             tokio::join!(join_all(journals), self.summarize_in_time(outdated, since));
+        let mut missing = missing?;
+        missing.extend(
+            live.iter()
+                .filter(|(_, metrics)| metrics.is_none())
+                .map(|(id, _)| *id),
+        );
+        missing.sort_unstable();
+        missing.dedup();
+        let live = Vec::from_iter(
+            live.into_iter()
+                .filter_map(|(id, metrics)| Some((id, metrics?))),
+        );
         if !live.is_empty() {
             self.with_index(move |index, _| index.merge_metrics(&live, false))
                 .await?;
         }
-        missing
+        Ok(missing)
     }
 
     async fn summarize_in_time(
@@ -83,7 +95,7 @@ impl Handle {
         let live = tokio::spawn(
             futures::stream::iter(reads)
                 .buffer_unordered(CONCURRENT_READS)
-                .collect::<()>(),
+                .concat(),
         );
         let ended = async {
             // One task at a time reads many, or each request would read them all again.
@@ -96,22 +108,33 @@ impl Handle {
                 false => None,
             };
             let reading = self.clone().summarize(ended, since);
-            tokio::spawn(reading.map(|()| drop(guard))).await
+            tokio::spawn(reading.inspect(|_| drop(guard))).await
         };
-        drop(tokio::time::timeout(WAIT, async { tokio::join!(live, ended) }).await); // What is missing is listed next.
-        self.with_index(move |index, _| index.unsummarized_since(Some(&ids), since))
-            .await
+        // What fails or is late stays unsummarized, and is listed next.
+        let (live, ended) = tokio::join!(
+            tokio::time::timeout(WAIT, live),
+            tokio::time::timeout(WAIT, ended)
+        );
+        let partial = live.into_iter().chain(ended).flatten().flatten();
+        let unread = self
+            .with_index(move |index, _| index.unsummarized_since(Some(&ids), since))
+            .await?;
+        Ok(unread.into_iter().chain(partial).collect())
     }
 
-    async fn summarize(self, ids: Vec<Id>, since: Ticket) {
+    /// Returns the runs of which a part could not be read.
+    async fn summarize(self, ids: Vec<Id>, since: Ticket) -> Vec<Id> {
+        let mut partial = Vec::new();
         for batch in ids.chunks(BATCH) {
-            if let Err(error) = self.summarize_batch(batch.to_vec(), since).await {
-                tracing::warn!(%error, "metrics of experiments not indexed");
+            match self.summarize_batch(batch.to_vec(), since).await {
+                Ok(ids) => partial.extend(ids),
+                Err(error) => tracing::warn!(%error, "metrics of experiments not indexed"),
             }
         }
+        partial
     }
 
-    async fn summarize_batch(&self, ids: Vec<Id>, since: Ticket) -> Result<(), ServiceError> {
+    async fn summarize_batch(&self, ids: Vec<Id>, since: Ticket) -> Result<Vec<Id>, ServiceError> {
         let found = self.with_index(move |index, state| {
             let mut runs = Vec::new();
             for id in index.unsummarized_since(Some(&ids), since)? {
@@ -126,20 +149,24 @@ impl Handle {
             Ok((index.ticket(), runs))
         });
         let (ticket, runs) = found.await?;
-        let mut summarized = Vec::new();
+        let (mut summarized, mut partial) = (Vec::new(), Vec::new());
         for (entity, experiment) in runs {
             match self
                 .summarize_run(&entity, experiment.as_deref(), ticket)
                 .await
             {
-                Ok(run) => summarized.push(run),
+                Ok((run, has_gaps)) => {
+                    partial.extend(has_gaps.then_some(run.id));
+                    summarized.push(run);
+                }
                 Err(error) => {
                     tracing::debug!(id = %entity.id, %error, "records not read for the search index")
                 }
             }
         }
         self.with_index(move |index, _| index.replace_metrics(&summarized))
-            .await
+            .await?;
+        Ok(partial)
     }
 
     async fn summarize_run(
@@ -147,19 +174,20 @@ impl Handle {
         entity: &Entity,
         experiment: Option<&Experiment>,
         ticket: Ticket,
-    ) -> Result<Summarized, ServiceError> {
+    ) -> Result<(Summarized, bool), ServiceError> {
         let run = self
             .open_run(entity.id, Some(entity), experiment, Selection::default())
             .await?;
         let metrics = run.summaries().await?.into_iter();
         let is_running = experiment.is_some_and(|one| one.current_attempt().is_some());
-        Ok(Summarized {
+        let summarized = Summarized {
             id: entity.id,
             ticket,
             is_final: !is_running && entity.writers.is_empty() && run.gaps.is_empty(),
             metrics: metrics
                 .map(|(name, points)| (name, points.summary()))
                 .collect(),
-        })
+        };
+        Ok((summarized, !run.gaps.is_empty()))
     }
 }

@@ -32,6 +32,15 @@ const SUSPECT_SEAL_PATIENCE: Duration = Duration::from_millis(500);
 /// Longest wait for news that a peer may ask for.
 const MAX_TAIL_WAIT_MS: u64 = 20_000;
 
+/// Part of the records of an active attempt.
+pub(crate) struct Tail {
+    pub(crate) frames: Bytes,
+    /// Nothing will follow.
+    pub(crate) has_ended: bool,
+    /// Why its own node did not answer, if the frames are from the mirror.
+    pub(crate) owner_error: Option<ServiceError>,
+}
+
 impl Handle {
     /// Frames of a rank that runs here or, if `is_copy`, is mirrored here: a node may run one and keep the copy of another.
     pub(crate) async fn local_tail(
@@ -105,7 +114,7 @@ impl Handle {
         (attempt, rank): (&Attempt, u32),
         from_sequence: u64,
         wait_ms: u64,
-    ) -> Result<(Bytes, u64, bool), ServiceError> {
+    ) -> Result<Tail, ServiceError> {
         let owner = attempt.rank(rank).map(|rank| &rank.placement.node);
         let mut last = ServiceError::new(
             ErrorKind::Unavailable,
@@ -137,11 +146,14 @@ impl Handle {
                 .await
             };
             match reply {
-                Ok(BulkReply::Tail {
-                    frames,
-                    next_sequence,
-                    ended,
-                }) => return Ok((frames, next_sequence, ended)),
+                Ok(BulkReply::Tail { frames, ended, .. }) => {
+                    let owner_error = (Some(node) != owner && !ended).then_some(last);
+                    return Ok(Tail {
+                        frames,
+                        has_ended: ended,
+                        owner_error,
+                    });
+                }
                 Ok(_) => {}
                 Err(error) => last = error,
             }

@@ -152,8 +152,12 @@ impl Handle {
         }
     }
 
-    /// The metric summaries in a writer's journal.
-    pub(super) async fn journal_metrics(&self, writer: &NodeId, id: Id) -> Vec<(String, Summary)> {
+    /// The metric summaries in a writer's journal. `None` if it is a member, and does not answer.
+    pub(super) async fn journal_metrics(
+        &self,
+        writer: &NodeId,
+        id: Id,
+    ) -> Option<Vec<(String, Summary)>> {
         let answer = match writer == self.node_id() {
             true => self.answer_journal_metrics(id).await,
             false => {
@@ -166,8 +170,8 @@ impl Handle {
             }
         };
         match answer {
-            Ok(BulkReply::JournalMetrics(_, summaries)) => summaries,
-            Ok(_) | Err(_) => Vec::new(),
+            Ok(BulkReply::JournalMetrics(_, summaries)) => Some(summaries),
+            Ok(_) | Err(_) => (!self.member_facts().contains_key(writer)).then(Vec::new),
         }
     }
 

@@ -263,6 +263,8 @@ pub enum BulkMessage {
     EventFile(Requires<9>, AttemptToken, String, u64, u64),
     /// These blobs were purged, and need no protection as recent uploads.
     Release(Requires<9>, Vec<BlobHash>),
+    /// Check these points, which a client has stored elsewhere, against the stop rule of an attempt that runs there.
+    Observe(Requires<9>, AttemptToken, Vec<MetricPoint>),
 }
 
 /// A bulk-plane answer.

@@ -45,8 +45,13 @@ impl Tracker {
             self.handle
                 .append_frames(&self.caller, (job, is_own), id, frames)
                 .await?;
-            if let Some(job) = job.filter(|_| is_own == Some(true)) {
-                self.show_to_supervisor(&job, events).await;
+            if is_own != Some(false)
+                && let Err(error) = Box::pin(
+                    self.show_to_supervisor((id, job.filter(|_| is_own.is_some())), events),
+                )
+                .await
+            {
+                tracing::warn!(%id, %error, "points not checked against the stop rule");
             }
         }
         self.alive(id);
@@ -135,8 +140,12 @@ impl Tracker {
         Ok(())
     }
 
-    /// The job's stop rule and diagnosis see what it logs.
-    async fn show_to_supervisor(&self, job: &AttemptToken, events: &[Event]) {
+    /// The stop rule and diagnosis of a job see what it logs itself, as `own`. The rule also sees what others log to its run.
+    async fn show_to_supervisor(
+        &self,
+        (id, own): (Id, Option<AttemptToken>),
+        events: &[Event],
+    ) -> Result<(), ServiceError> {
         let points = events.iter().filter_map(|event| match event {
             Event::Point(name, sample) if MetricPoint::is_name(name) => Some(MetricPoint {
                 name: name.clone(),
@@ -146,16 +155,24 @@ impl Tracker {
             _ => None,
         });
         let points: Vec<_> = points.collect();
-        if !points.is_empty()
-            && let Err(error) = self
-                .handle
-                .inner
-                .executor
-                .observe_points(job, &points)
-                .await
-        {
-            tracing::debug!(%job, %error, "points not shown to the supervisor");
+        if points.is_empty() {
+            return Ok(());
         }
+        if let Some(job) = own {
+            self.handle.observe_here(&job, &points).await;
+        } else if let Some(job) = self
+            .handle
+            .entity(id, Vec::new())
+            .await?
+            .and_then(|run| run.execution)
+        {
+            let job = self
+                .handle
+                .record(&self.caller, &job.to_string(), ReadOptions::default())
+                .await?;
+            self.handle.observe_for_rule(&job, points).await?;
+        }
+        Ok(())
     }
 
     pub(super) async fn open(

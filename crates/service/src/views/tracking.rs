@@ -83,6 +83,13 @@ pub(crate) fn end_of(entity: &Entity) -> Option<CauseView> {
     })
 }
 
+/// A client may end a run without giving a time. Its last change then counts.
+pub(crate) fn end_time(entity: &Entity) -> Option<types::Timestamp> {
+    entity
+        .ended
+        .or(entity.status.is_final().then_some(entity.updated))
+}
+
 /// Adds what is tracked to the summary of the run's execution or [`placeholder`].
 pub(crate) fn add_tracked(summary: &mut ExperimentSummary, entity: &Entity, project: String) {
     summary.id = entity.id.to_string();
@@ -98,7 +105,7 @@ pub(crate) fn add_tracked(summary: &mut ExperimentSummary, entity: &Entity, proj
             .clone_into(&mut summary.queue);
         summary.reason = reason_of(entity);
         summary.started_at = entity.started.map(|at| at.0);
-        summary.ended_at = entity.ended.map(|at| at.0);
+        summary.ended_at = end_time(entity).map(|at| at.0);
         summary.resources.clear();
     }
     summary.edited = entity.attributes.contains_key(Entity::EDITED);

@@ -14,7 +14,8 @@ use crate::documents::{Edits, FIELDS, field, items, texts};
 use crate::{events, models, projects, tasks};
 
 /// The fields of a call that may hold ids.
-const ID_FIELDS: [&str; 7] = ["id", "ids", "task", "tasks", "model", "project", "parent"];
+/// Not `tasks`: the answers to such calls repeat each id, and the SDK looks for the one that it sent.
+const ID_FIELDS: [&str; 6] = ["id", "ids", "task", "model", "project", "parent"];
 
 /// A project, task or model as muster stores it. The document's `user` is a name, and its URLs are those of this cluster.
 ///

@@ -53,11 +53,14 @@ def check_out(task: dict[str, str]) -> str:
     login = login_options(task["repository"])
     run("git", "init", "--quiet", f"--separate-git-dir={tempfile.mkdtemp()}")
     run("git", "remote", "add", "--", "origin", task["repository"])
-    branches = ["+HEAD:refs/remotes/origin/HEAD", "+refs/heads/*:refs/remotes/origin/*"]
-    remedy = "`git fetch` failed; `muster queue inputs` can give tasks CLEARML_AGENT_GIT_USER and CLEARML_AGENT_GIT_PASS"
-    run("git", *login, "fetch", "--quiet", "--tags", "origin", *branches, remedy=remedy)
     branch = task["branch"] or "HEAD"
     revision = task["version_num"] or task["tag"] or (branch if branch.startswith("origin/") else f"origin/{branch}")
+    branches = ["+refs/heads/*:refs/remotes/origin/*"]
+    # The HEAD of a bare repository may name a branch that was never pushed.
+    if revision == "origin/HEAD":
+        branches.append("+HEAD:refs/remotes/origin/HEAD")
+    remedy = "`git fetch` failed; `muster queue inputs` can give tasks CLEARML_AGENT_GIT_USER and CLEARML_AGENT_GIT_PASS"
+    run("git", *login, "fetch", "--quiet", "--tags", "origin", *branches, remedy=remedy)
     remedy = f"the repository has no {revision}: push it"
     commit = run("git", "rev-parse", "--quiet", "--verify", "--end-of-options", f"{revision}^{{commit}}", remedy=remedy)
     run("git", "checkout", "--quiet", "--force", "--detach", commit, "--")

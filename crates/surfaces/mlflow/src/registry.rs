@@ -201,7 +201,8 @@ async fn edit_with_versions(tracker: &Tracker, name: &str, edit: Edit) -> Result
             service::ServiceError::new(ErrorKind::Forbidden, "not-allowed", message).into(),
         );
     }
-    for entity in [&model].into_iter().chain(&versions) {
+    // Searches put the version that changed last first, so the newest comes last here.
+    for entity in [&model].into_iter().chain(versions.iter().rev()) {
         tracker.edit(entity.id, vec![edit.clone()]).await?;
     }
     Ok(())

@@ -70,7 +70,7 @@ impl RecordLines {
                 }
                 return;
             }
-            if !is_redrawn && metrics.skips(line, is_stdout) {
+            if !is_redrawn && metrics.skips(line, is_stdout, at_ms) {
                 return;
             }
             let text = &String::from_utf8_lossy(line);

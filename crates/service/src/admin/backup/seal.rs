@@ -71,8 +71,9 @@ impl Handle {
                 break;
             }
         }
+        let completeness = reader.take_owner_error().map_or(Ok(()), Err);
         let Some(summary) = summary else {
-            return Ok(());
+            return completeness;
         };
         let hash = self
             .inner
@@ -90,8 +91,7 @@ impl Handle {
                 copies,
             },
         };
-        self.propose_as_node(Command::SealSegment(seal))
-            .await
-            .map(drop)
+        self.propose_as_node(Command::SealSegment(seal)).await?;
+        completeness
     }
 }

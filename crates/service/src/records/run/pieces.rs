@@ -45,11 +45,12 @@ impl From<Content> for Piece {
     }
 }
 
+/// With a sentence if the latest points may be missing.
 pub(super) async fn of_attempt(
     handle: &Handle,
     attempt: &Attempt,
     rank: u32,
-) -> Result<Vec<Piece>, ServiceError> {
+) -> Result<(Vec<Piece>, Option<String>), ServiceError> {
     let (mut pieces, mut records) = (Vec::new(), Vec::new());
     let is_wanted = |record: &Record| {
         matches!(
@@ -93,7 +94,10 @@ pub(super) async fn of_attempt(
         }
         .into(),
     );
-    Ok(pieces)
+    let gap = reader.take_owner_error().map(|error| {
+        format!("the job's node may have further points, and does not answer: {error}")
+    });
+    Ok((pieces, gap))
 }
 
 pub(super) fn of_clients(found: ClientRecords) -> impl Iterator<Item = Piece> {

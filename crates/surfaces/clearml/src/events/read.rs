@@ -197,12 +197,17 @@ async fn log(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
     )
 }
 
-/// ClearML keeps one value for each step. Returns the one that was reported last, for the steps of each metric that may have several.
-async fn repeated_steps(
-    tracker: &Tracker,
-    task: &str,
-    input: &Value,
-) -> Result<BTreeMap<String, BTreeMap<i64, Sample>>, Error> {
+/// ClearML keeps one value for each step. This has the one that was reported last, for the steps of each metric that may have several.
+struct Repeated(BTreeMap<String, BTreeMap<i64, Sample>>);
+
+impl Repeated {
+    fn replaces(&self, name: &str, sample: &Sample) -> bool {
+        let last = self.0.get(name).and_then(|steps| steps.get(&sample.step));
+        last.is_some_and(|last| last != sample)
+    }
+}
+
+async fn repeated_steps(tracker: &Tracker, task: &str, input: &Value) -> Result<Repeated, Error> {
     let (mut highest, mut repeated) = (
         BTreeMap::<String, Sample>::new(),
         BTreeMap::<_, BTreeMap<_, _>>::new(),
@@ -234,7 +239,7 @@ async fn repeated_steps(
     ) {
         tracker.events(kind_of(input), task, note).await?;
     }
-    Ok(repeated)
+    Ok(Repeated(repeated))
 }
 
 async fn page(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
@@ -248,8 +253,8 @@ async fn page(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
     };
     let repeated = repeated_steps(tracker, task, input).await?;
     let is_wanted = |event: &Event| {
-        let is_replaced = matches!(event, Event::Point(name, sample)
-            if repeated.get(name).and_then(|steps| steps.get(&sample.step)).is_some_and(|last| last != sample));
+        let is_replaced =
+            matches!(event, Event::Point(name, sample) if repeated.replaces(name, sample));
         is_of_type(event) && !is_replaced && is_event_selected(items(&input["metrics"]), event)
     };
     let first = count(input, "scroll_id").unwrap_or(0);
@@ -292,8 +297,11 @@ async fn histogram(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
         .filter(|samples| *samples > 0)
         .unwrap_or(6_000);
     let asked = items(&input["metrics"]);
+    let repeated = repeated_steps(tracker, required(input, "task")?, input).await?;
     let is_wanted = |name: &str, sample: &Sample| {
-        sample.step != SINGLE_VALUE_STEP && is_metric_selected(asked, name)
+        sample.step != SINGLE_VALUE_STEP
+            && is_metric_selected(asked, name)
+            && !repeated.replaces(name, sample)
     };
     let place = |sample: &Sample| match input["key"].as_str() {
         _ if by_step => json!(sample.step),

@@ -70,6 +70,10 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
     let link = active.as_ref().and_then(|active| active.link.clone());
     let environment = store_environment(&arguments, (source.as_ref(), active), session).await?;
     let mut request = request::request(&arguments, options, source.as_ref(), environment.as_ref());
+    // An image may have a search path of its own.
+    if let Some(code) = source.as_ref().filter(|_| !is_in_image) {
+        checkout_paths::pass_search_path(&mut request, code);
+    }
     for warning in source
         .iter()
         .flat_map(|code| checkout_paths::redirect(&mut request, code, link.as_deref()))

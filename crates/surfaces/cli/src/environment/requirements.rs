@@ -115,10 +115,19 @@ impl Files {
         );
         let Some(local) = local else { return Ok(None) };
         let name = local.built_by_conda().map(str::to_owned);
-        self.warnings.push(match &name {
-            Some(name) => format!("{name} points to a conda build directory, so it is installed by name, without a version"),
-            None => format!("`{line}` is outside the code; the build fails on a node that lacks this path"),
-        });
+        let lead =
+            "packages that point to a conda build directory are installed without a version:";
+        let earlier = self
+            .warnings
+            .iter_mut()
+            .find(|known| known.starts_with(lead));
+        match (&name, earlier) {
+            (Some(name), Some(earlier)) => *earlier += &format!(", {name}"),
+            (Some(name), None) => self.warnings.push(format!("{lead} {name}")),
+            (None, _) => self.warnings.push(format!(
+                "`{line}` is outside the code; the build fails on a node that lacks this path"
+            )),
+        }
         Ok(name)
     }
 

@@ -333,7 +333,7 @@ fn local_packages_go_to_the_installer_and_side_files_hide_nothing() {
         ),
         (
             &[frozen],
-            "requirements.txt: six\nsix points to a conda build directory",
+            "requirements.txt: six\npackages that point to a conda build directory are installed without a version: six",
         ),
     ] {
         let text = described(files);

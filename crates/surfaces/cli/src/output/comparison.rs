@@ -91,7 +91,9 @@ fn lines(experiments: &[ComparedView]) -> Vec<Line> {
     line("CPU time", &|one| amount(one.cpu_ms, span));
     line("peak memory", &|one| amount(one.peak_memory_bytes, bytes));
     metric_lines(experiments, &mut line);
-    line("no metrics", &|one| or_none(one.metrics_unknown.clone()));
+    line("missing metrics", &|one| {
+        or_none(one.metrics_unknown.clone())
+    });
     lines
 }
 

@@ -130,6 +130,7 @@ fn row(
     cells.push(cell(ran.unwrap_or_else(|| "-".to_owned())));
     let why = match one.state.as_str() {
         "failed" | "stopped" | "archived" => &one.reason,
+        _ if one.reason.ends_with("(edited)") => &one.reason,
         _ => &one.metrics_unknown,
     };
     cells.push(cell(why));

@@ -28,6 +28,7 @@ impl Supervisor {
         let sample = self.sampler.finish(&self.cgroups, boottime_ms());
         self.recorder.append(sample);
         self.console.close(&mut self.recorder);
+        self.apply_rule_to_last_points();
         // Now: how long ago something was said counts, and a disk may take its time.
         let console = self.console.last_words();
         let ignored = self.explain_ignored_file(&console);

@@ -263,6 +263,21 @@ impl Supervisor {
         Ok(())
     }
 
+    /// Files are read to their end only after the job has exited. The outcome must not depend on when a point was read.
+    pub(super) fn apply_rule_to_last_points(&mut self) {
+        let Some(rule) = self
+            .console
+            .take_met_rule()
+            .filter(|_| self.stopping.reason.is_none())
+        else {
+            return;
+        };
+        let reason = StopReason::RuleMet { rule };
+        let line = format!("{}: it had already exited", self.why(&reason));
+        say(&mut self.recorder, &line);
+        self.stopping.reason = Some((reason, line));
+    }
+
     /// In words.
     fn why(&self, reason: &StopReason) -> String {
         match reason {

@@ -74,9 +74,12 @@ impl Checkout {
         let kinds = [
             "*.py", "*.sh", "*.yaml", "*.yml", "*.toml", "*.cfg", "*.gin",
         ];
+        // Hydra records where an earlier run took place, and never reads it.
+        let records = [":!*.hydra/*", ":!*multirun.yaml"];
         let search = [
             &["grep", "--untracked", "-IlF", "-e", &root, "--"][..],
             &kinds,
+            &records,
         ]
         .concat();
         let found = git(&self.root, &search, LISTING_LIMIT_BYTES).ok()?; // git fails if nothing matches.

@@ -10,6 +10,46 @@ use super::inputs;
 use crate::capture::Capture;
 
 const MAX_WARNINGS: usize = 5;
+const SEARCH_PATH: &str = "PYTHONPATH";
+/// In the name of an option, these mark a place for results, which an earlier run has left in the checkout.
+const OUTPUT_WORDS: [&str; 9] = [
+    "o", "out", "outdir", "output", "outputs", "save", "log", "logdir", "results",
+];
+
+/// Gives the job the entries of the shell's `PYTHONPATH` that lead to the submitted code, unless the variable is set by an option.
+pub(super) fn pass_search_path(request: &mut SubmitRequest, code: &Capture) {
+    let start = code.root.join(&code.working_directory);
+    let search_path = std::env::var(SEARCH_PATH).unwrap_or_default();
+    let is_code = |entry: &&str| {
+        let real = start.join(entry).canonicalize().unwrap_or_default();
+        real.strip_prefix(&code.root)
+            .is_ok_and(|inside| code.contains(&inside.to_string_lossy()))
+    };
+    // Python reads an empty entry as the current directory.
+    let entries = search_path
+        .split(':')
+        .map(|entry| if entry.is_empty() { "." } else { entry });
+    let entries = Vec::from_iter(entries.filter(is_code));
+    let is_given = request
+        .variables
+        .iter()
+        .any(|(name, _)| name == SEARCH_PATH);
+    if !search_path.is_empty() && !entries.is_empty() && !is_given {
+        request
+            .variables
+            .push((SEARCH_PATH.to_owned(), entries.join(":")));
+    }
+}
+
+/// Whether `word` is the value of an option such as `--output-dir` or `log_dir=`.
+fn is_output(before: &str, word: &str) -> bool {
+    let option = Some(before).filter(|before| before.starts_with('-') && !before.contains('='));
+    let name = word.split_once('=').map(|(name, _)| name).or(option);
+    name.is_some_and(|name| {
+        name.split(['-', '_', '.'])
+            .any(|part| OUTPUT_WORDS.contains(&part))
+    })
+}
 
 /// Rewrites absolute paths into the checkout so that they lead to the submitted code. Returns warnings about paths that
 /// exist here but were not submitted. The job finds its environment at `link`.
@@ -50,9 +90,13 @@ pub(super) fn redirect(
         warned: Vec::new(),
     };
     let values = request.variables.iter_mut().chain(&mut request.parameters);
+    let mut before = String::new();
     for text in values.map(|(_, value)| value).chain(&mut request.command) {
-        checkout.check_relative(text, &start);
+        if !is_output(&before, text) {
+            checkout.check_relative(text, &start);
+        }
         *text = checkout.rewritten(text);
+        before.clone_from(text);
     }
     let is_new = |path: &&PathBuf| {
         let is_warned = checkout
