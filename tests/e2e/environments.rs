@@ -14,7 +14,7 @@ use crate::secrets::{is_root, leave_out_job_user, node_of_nobody};
 
 /// Makes a wheel of a package `name` whose module says its version, and the page of the index that links to it.
 const MAKE_WHEEL: &str = r"
-import hashlib, os, sys, zipfile
+import base64, hashlib, os, sys, zipfile
 root, name, version, module_version, dependency = sys.argv[1:]
 directory = os.path.join(root, 'simple', name)
 os.makedirs(directory, exist_ok=True)
@@ -25,7 +25,8 @@ files = {
     f'{info}/METADATA': f'Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n' + (dependency and f'Requires-Dist: {dependency}\n'),
     f'{info}/WHEEL': 'Wheel-Version: 1.0\nGenerator: test\nRoot-Is-Purelib: true\nTag: py3-none-any\n',
 }
-record = ''.join(f'{path},,\n' for path in [*files, f'{info}/RECORD'])
+sums = {path: base64.urlsafe_b64encode(hashlib.sha256(text.encode()).digest()).decode().rstrip('=') for path, text in files.items()}
+record = ''.join(f'{path},sha256={sums[path]},{len(files[path])}\n' for path in files) + f'{info}/RECORD,,\n'
 with zipfile.ZipFile(os.path.join(directory, wheel), 'w') as out:
     for path, text in {**files, f'{info}/RECORD': record}.items():
         out.writestr(path, text)

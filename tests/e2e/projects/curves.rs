@@ -110,3 +110,31 @@ done"#;
         [r#"[1.5,8.0,"0.1"]"#, r#"[0.5,9.0,"0.0"]"#]
     );
 }
+
+#[test]
+fn trials_that_share_the_console_get_the_lines_of_their_own_logs() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "mkdir -p multirun/0/.hydra; touch multirun/multirun.yaml; echo '- lr=1' > multirun/0/.hydra/overrides.yaml
+echo '[2026-01-01 10:00:00,123][__main__][INFO] - epoch 4 val_acc 10' > multirun/0/train.log";
+    ran(
+        &node,
+        &checkout(&lab, &[("train.sh", script)]),
+        "--name study sh train.sh",
+        &[],
+    );
+    assert_eq!(points(&node, &["study#0", "val_acc"]), "4=10");
+}
+
+#[test]
+fn rows_that_came_with_the_code_are_no_points_also_beside_a_shorter_copy() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let files = [
+        ("log.csv", "epoch,loss\n1,9\n2,8\n"),
+        ("old/log.csv", "epoch,loss\n1,9\n"),
+        ("train.sh", "echo 1,0.5 >> log.csv"),
+    ];
+    let job = ran(&node, &checkout(&lab, &files), "sh train.sh", &[]);
+    assert_eq!(points(&node, &[&job.id, "loss"]), "1=0.5");
+}

@@ -123,3 +123,36 @@ fn muster_inside_a_job_submits_as_its_owner_but_gets_no_token() {
     );
     assert!(job.log.contains("nested"), "{}", job.log);
 }
+
+#[test]
+fn a_name_means_the_newest_sweep_or_experiment_and_beats_the_start_of_an_id() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let single = |name: &str| node.submit(&["--name", name, "--", "true"]);
+    let older = single("train");
+    node.wait_end(&older);
+    for name in ["train", &older[..3]] {
+        node.muster(&[
+            "run",
+            "--no-source",
+            "--name",
+            name,
+            "--sweep",
+            "s=600",
+            "--",
+            "sleep",
+            "{s}",
+        ])
+        .success();
+        let member = node.show(&format!("{name}.1")).summary.id;
+        let shown = node.muster(&["show", name]).success();
+        assert!(
+            shown.contains(&member) && !shown.contains(&older),
+            "{shown}"
+        );
+        node.muster(&["stop", name]).success();
+        assert_eq!(node.wait_end(&member).summary.state, "stopped");
+    }
+    let newer = single("train");
+    assert_eq!(node.show("train").summary.id, newer);
+}

@@ -145,3 +145,38 @@ fn a_command_or_script_may_name_the_checkouts_own_environment() {
         assert_eq!(node.show(&job.id).attempts[0].outputs, []);
     }
 }
+
+#[test]
+fn a_script_without_packages_gets_an_environment_and_an_edited_package_is_named() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let place = lab.path().join("env");
+    let path = environment(&index, &place);
+    let root = checkout(
+        &lab,
+        &[(
+            "train.py",
+            "import sys\nprint('apart', sys.prefix != sys.base_prefix)",
+        )],
+    );
+    let job = ran(&node, &root, "python train.py", &[("PATH", &path)]);
+    assert!(
+        job.said.contains("as in your environment") && job.log.contains("apart True"),
+        "{}",
+        job.said
+    );
+
+    let edit = "import tiny; open(tiny.__file__, 'a').write('# edited')";
+    run(
+        Command::new(place.join("bin/python")).args(["-c", edit]),
+        "python",
+    )
+    .success();
+    std::fs::write(root.join("train.py"), SHOW).unwrap();
+    let said = ran(&node, &root, "python train.py", &[("PATH", &path)]).said;
+    assert!(
+        said.contains("the job gets the published tiny") && !said.contains("published extra"),
+        "{said}"
+    );
+}

@@ -108,7 +108,7 @@ fn models_outside_the_working_tree_are_kept_and_other_results_are_named() {
     let lab = Lab::new();
     let node = lab.one();
     let script = "mkdir -p $TMPDIR/results $TMPDIR/plots; cd $TMPDIR; echo w > results/model.pt; echo c > results/config.json
-echo hush > token.json; echo p > plots/roc.png; mkdir -p ~/study; echo h > ~/study/home.pt";
+echo hush > token.json; echo p > plots/roc.png; echo b > best.pth.tar; echo z > plots/zoo; mkdir -p ~/study; echo h > ~/study/home.pt";
     let job = ran(
         &node,
         &checkout(&lab, &[("train.sh", script)]),
@@ -123,7 +123,8 @@ echo hush > token.json; echo p > plots/roc.png; mkdir -p ~/study; echo h > ~/stu
     let listed = node.muster(&["get", &job.id, "--list"]).success();
     for name in [
         "@tmp/results/config.json",
-        "not kept: plots/roc.png",
+        "@tmp/best.pth.tar",
+        "not kept: plots/roc.png and 1 more",
         "study/home.pt",
     ] {
         assert!(listed.contains(name), "{listed}");
@@ -145,5 +146,84 @@ fn why_quotes_a_traceback_that_went_to_a_file() {
     assert!(
         why.contains("log.txt ends in a traceback: KeyError: 7"),
         "{why}"
+    );
+}
+
+#[test]
+fn joined_paths_tested_variables_and_modules_from_outside_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = r#"import os, pathlib, tool
+os.path.exists(os.path.join("..", "first", "a.txt"))
+(pathlib.Path(__file__).resolve().parent.parent / "second" / "b.txt").exists()
+print("USE_EMA" in os.environ, os.environ.setdefault("FOLD", "0"), [c for c in ("a.cfg", "b.cfg", "c.cfg", "d.cfg")])
+"#;
+    let mut files = vec![(".gitignore", "*.cfg"), ("train.py", script)];
+    files.extend(
+        [
+            "../first/a.txt",
+            "../second/b.txt",
+            "../fork/tool.py",
+            "a.cfg",
+            "b.cfg",
+            "c.cfg",
+            "d.cfg",
+        ]
+        .map(|path| (path, "")),
+    );
+    let shell = [
+        ("USE_EMA", "1"),
+        ("FOLD", "3"),
+        ("PYTHONHASHSEED", "0"),
+        ("PYTHONPATH", "../fork"),
+    ];
+    let root = checkout(&lab, &files);
+    let said = ran(&node, &root, "python3 train.py", &shell).said;
+    for options in [
+        "--include d.cfg --include ../first --include ../second",
+        "--env FOLD --env PYTHONHASHSEED --env USE_EMA",
+        "--include ../fork --env PYTHONPATH=../fork",
+    ] {
+        assert!(said.contains(options), "{said}");
+    }
+    let job = ran(
+        &node,
+        &root,
+        "--include ../fork --env PYTHONPATH=../fork python3 train.py",
+        &shell,
+    );
+    assert!(
+        !job.said.contains("imports tool") && job.log.contains("False 0"),
+        "{}",
+        job.said
+    );
+}
+
+#[test]
+fn a_model_that_the_job_saves_beside_its_included_inputs_is_kept() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "cat models/base.pt > models/tuned.pt; echo c > models/labels.cache";
+    let root = checkout(
+        &lab,
+        &[
+            (".gitignore", "models"),
+            ("models/base.pt", "w"),
+            ("train.sh", script),
+        ],
+    );
+    let job = ran(&node, &root, "--include models sh train.sh", &[]);
+    let listed = node.muster(&["get", &job.id, "--list"]).success();
+    let kept = listed
+        .split_whitespace()
+        .find(|word| word.starts_with("@data/"))
+        .expect(&listed);
+    assert!(
+        kept.ends_with("/tuned.pt") && !listed.contains("labels"),
+        "{listed}"
+    );
+    assert_eq!(
+        node.muster(&["get", &job.id, kept, "--to", "-"]).success(),
+        "w"
     );
 }

@@ -51,6 +51,15 @@ fn points_on_a_dead_node_are_given_up_only_on_request_and_the_run_says_so() {
     assert!(forced.contains(&format!("{run} may be lost")), "{forced}");
     let shown = leader.muster(&["metrics", &run]);
     assert!(shown.err.contains("left the cluster"), "{shown:?}");
+    let listed = leader.muster(&["ls", "--columns", "metrics.loss"]);
+    assert!(
+        listed
+            .err
+            .contains(&format!("points of {run} may be missing")),
+        "{listed:?}"
+    );
+    let compared = leader.muster(&["compare", &run, &run]).success();
+    assert!(compared.contains("left the cluster"), "{compared}");
 }
 
 #[test]

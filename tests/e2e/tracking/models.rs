@@ -422,3 +422,24 @@ fn a_renamed_model_still_lists_its_newest_version_first() {
     let found: Value = serde_json::from_str(&found).unwrap();
     assert_eq!(found["model_versions"][0]["version"], "4");
 }
+
+#[test]
+fn a_member_cannot_give_a_model_to_the_run_of_another_user() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let others = Client::of(&node).start("others");
+    let added: Value = node.ask(&["user", "add", "member1", "--role", "member"]);
+    let member = Client {
+        node: &node,
+        token: added["token"].as_str().unwrap().to_owned(),
+    };
+    for (run, expected) in [(others, 403), (member.start("own"), 200)] {
+        let model = json!({"experiment_id": "0", "name": "model", "source_run_id": run});
+        assert_eq!(
+            member
+                .send("POST", "/api/2.0/mlflow/logged-models", &model.to_string())
+                .0,
+            expected
+        );
+    }
+}

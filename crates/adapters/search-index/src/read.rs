@@ -187,8 +187,15 @@ impl Index {
         let newest = "SELECT id, position FROM entities INDEXED BY by_name WHERE kind = 0 AND name = ?1 UNION ALL
                       SELECT id, position FROM entities INDEXED BY by_submitted_name WHERE submitted_name = ?1 AND submitted_name != name
                       ORDER BY position DESC, id DESC LIMIT 1";
-        let named: Vec<Id> = self.rows(newest, [text], id)?;
-        Ok(if named.is_empty() { by_prefix } else { named })
+        let named: Vec<(Id, i64)> = self.rows(newest, [text], |row| Ok((id(row)?, row.get(1)?)))?;
+        // A sweep that is newer has taken the name. Its first member is `NAME.1`.
+        let sweeps = "SELECT position FROM entities INDEXED BY by_name WHERE kind = 0 AND name = ? AND +sweep IS NOT NULL";
+        let sweeps: Vec<i64> = self.rows(sweeps, [format!("{text}.1")], |row| row.get(0))?;
+        Ok(match named.first() {
+            first if sweeps.iter().max() > first.map(|(_, position)| position) => Vec::new(),
+            Some((id, _)) => vec![*id],
+            None => by_prefix,
+        })
     }
 
     /// The entity that had this id on the server from which it was imported. Shorter ids than a UUID are not unique.

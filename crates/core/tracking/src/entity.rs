@@ -313,6 +313,8 @@ impl Entity {
     pub const QUEUE: &str = "queue";
     /// Attribute: present once an agent has taken it from a queue; counts how often it was requeued.
     pub const REQUEUES: &str = "requeues";
+    /// Attribute: the jobs that executed it before it was enqueued again, each followed by a space.
+    pub const EARLIER_JOBS: &str = "earlier_jobs";
     /// Prefix of the attributes in which ClearML records the code and packages, each as JSON.
     pub const SCRIPT: &str = "clearml/script/";
     /// Attribute: the packages that a ClearML task's job installed after its checkout, as lines of `name==version`.

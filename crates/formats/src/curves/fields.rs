@@ -76,8 +76,7 @@ pub(super) fn metric_lines(line: &str) -> Vec<Fields> {
     starts.iter().zip(ends).map(fields).collect()
 }
 
-/// A dict as the Hugging Face Trainer prints it: `{'loss': '2.31', 'epoch': 0.5}`. Printed settings have no loss, step or
-/// evaluation result.
+/// A dict as the Hugging Face Trainer prints it: `{'loss': '2.31', 'epoch': 0.5}`.
 pub(super) fn python_dict(line: &str) -> Option<Fields> {
     let (_, items) = line.strip_suffix('}')?.split_once("{'")?;
     let pairs = items.split(", '").filter_map(|item| item.split_once("': "));
@@ -104,10 +103,14 @@ pub(super) fn python_dict(line: &str) -> Option<Fields> {
         path.truncate(path.len().saturating_sub(closed));
     }
     let fields = Fields::of(named.iter().map(|(name, number)| (name.as_str(), *number)));
-    let has = |test: fn(&str) -> bool| fields.values.iter().any(|(name, _)| test(name));
-    let is_result = has(|name| name.ends_with("loss"))
-        || (has(|name| name == "epoch") && has(|name| name.starts_with("eval_")));
-    (fields.step.is_some() || is_result).then_some(fields)
+    Some(fields)
+}
+
+/// Whether these values are results. Printed settings have neither a loss nor an evaluation result.
+pub(super) fn are_results(values: &[(String, f64)]) -> bool {
+    let has = |test: fn(&str) -> bool| values.iter().any(|(name, _)| test(name));
+    has(|name| name.ends_with("loss"))
+        || has(|name| name == "epoch") && has(|name| name.starts_with("eval_"))
 }
 
 /// Removes the control sequences of colours and nested progress bars.

@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 
 use super::fields::{self, Fields};
-use super::text::TextCurves;
+use super::steps::{Position, Steps};
+use super::text::{TextCurves, position_in};
 use super::trainer::Trainer;
-use super::{json, names};
+use super::{json, names, tables};
 use crate::events::Scalar;
 use crate::metric_pattern::MetricPattern;
 
@@ -46,6 +47,8 @@ pub struct LineMetrics {
     has_only_patterns: bool,
     /// The next step of metrics whose lines have none.
     counts: BTreeMap<String, i64>,
+    /// For dicts that have other counters than `step`.
+    steps: Steps,
     text: TextCurves,
     /// For each stream, the previous line if it ended in a carriage return.
     redrawn: [String; 2],
@@ -59,6 +62,11 @@ impl LineMetrics {
     pub fn new(patterns: Vec<MetricPattern>, is_resumed: bool) -> Self {
         Self {
             patterns,
+            steps: if is_resumed {
+                Steps::resumed()
+            } else {
+                Steps::default()
+            },
             text: TextCurves::new(is_resumed),
             ..Self::default()
         }
@@ -150,12 +158,20 @@ impl LineMetrics {
             && !self.has_only_patterns
             && text.starts_with('{')
             && let Some(object) = json::read(text)
-            && let Some(step) = object.get("step").and_then(json::whole)
         {
             let mut values = json::numbers(&object);
-            values.retain(|(name, _)| name != "step");
-            self.add(values, Some(step), Form::Stated);
-            return Some(true);
+            if let Some(step) = object.get("step").and_then(json::whole) {
+                values.retain(|(name, _)| name != "step");
+                self.add(values, Some(step), Form::Stated);
+                return Some(true);
+            }
+            if self.patterns.is_empty()
+                && fields::are_results(&values)
+                && let Some(step) = self.steps.of(tables::position(&values).0)
+            {
+                self.add_at(values, step, Form::Text);
+                return Some(true);
+            }
         }
         let matched = self
             .patterns
@@ -169,12 +185,7 @@ impl LineMetrics {
             found = fields::metric_lines(text);
         }
         if found.is_empty() {
-            let Fields { step, values, .. } = fields::python_dict(text)?;
-            match step.is_none() && values.iter().any(|(name, _)| name == "epoch") {
-                true => self.trainer.add_line(values, line.at_ms),
-                false => self.add(values, step, Form::Counted),
-            }
-            return Some(true);
+            return self.read_dict(text, line.at_ms);
         }
         let is_odd = found
             .iter()
@@ -183,6 +194,46 @@ impl LineMetrics {
             self.add(values, step, Form::Stated);
         }
         Some(!is_odd || !text.starts_with(PREFIX))
+    }
+
+    fn read_dict(&mut self, text: &str, at_ms: u64) -> Option<bool> {
+        let Fields { step, values, .. } = fields::python_dict(text)?;
+        let (before, items) = text.split_once("{'")?;
+        let mut own = tables::position(&values).0;
+        // The Trainer's epoch is a float or a string, and its steps come from its progress bar.
+        let epoch = items
+            .split_once("epoch': ")
+            .and_then(|(_, rest)| rest.split([',', '}']).next());
+        let is_of_trainer =
+            epoch.is_some_and(|epoch| epoch.parse::<i64>().is_err()) && own.step.is_none();
+        let is_result = fields::are_results(&values);
+        if own == Position::default() || is_of_trainer {
+            own = position_in(before);
+        }
+        let is_labelled = !before.is_empty()
+            && values.iter().any(|(name, _)| names::is_result(name))
+            && position_in(before) != Position::default();
+
+        if step.is_some() {
+            self.add(values, step, Form::Stated);
+        } else if !is_result && !is_labelled {
+            return None;
+        } else if is_of_trainer && values.iter().any(|(name, _)| name == "epoch") {
+            self.trainer.add_line(values, at_ms);
+        } else if let Some(step) = self.steps.of(own) {
+            self.add_at(values, step, Form::Counted);
+        } else {
+            self.add(values, None, Form::Counted);
+        }
+        Some(true)
+    }
+
+    fn add_at(&mut self, values: Vec<(String, f64)>, step: i64, form: Form) {
+        self.found.extend(
+            values
+                .into_iter()
+                .map(|(tag, value)| (Scalar { tag, step, value }, form)),
+        );
     }
 
     /// Without a step, the values are counted and have the form `stepless`.
@@ -236,5 +287,35 @@ impl LineBuffer {
     #[must_use]
     pub fn rest(&self) -> &[u8] {
         &self.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_dict_without_a_step_gets_that_of_its_own_counter_or_of_its_line() {
+        for (text, name, expected) in [
+            ("{'iter': 100, 'loss': 0.5}", "loss", Some(100)),
+            ("{'epoch': 5, 'loss': 0.5}", "loss", Some(5)),
+            (r#"{"epoch": 5, "loss": 0.5}"#, "loss", Some(5)),
+            ("epoch 3: {'accuracy': 0.5, 'f1': 0.25}", "f1", Some(3)),
+            ("{'loss': 0.5, 'epoch': 2.0}", "loss", Some(0)),
+            ("{'epoch': 100, 'dice': 0.5}", "dice", None),
+        ] {
+            let mut metrics = LineMetrics::default();
+            metrics.read(Line {
+                text,
+                is_stdout: true,
+                is_redrawn: false,
+                at_ms: 0,
+            });
+            let found = metrics
+                .take(u64::MAX)
+                .into_iter()
+                .find(|(point, _)| point.tag == name);
+            assert_eq!(found.map(|(point, _)| point.step), expected, "{text}");
+        }
     }
 }

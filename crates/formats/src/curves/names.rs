@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use regex::bytes::Regex;
 
-const RESULTS: &str = "loss losses acc accuracy err error mse rmse mae mape nll ppl perplexity auc auroc auprc ap map f iou \
+const RESULTS: &str = "loss losses acc accuracy err error mse rmse mae mape nll ppl perplexity auc auroc auprc ap ar map f iou \
     miou dice dsc precision prec recall psnr ssim fid bleu rouge wer cer reward return score r kl kld elbo top cost entropy \
     mrr ndcg bpc sensitivity specificity kappa";
 /// These are results only with a number, as in `f1`, `r2` and `top5`.
@@ -45,6 +45,8 @@ pub(super) fn may_have_result(line: &[u8]) -> bool {
             .split_ascii_whitespace()
             .map(|word| match NUMBERED.contains(&word) {
                 true => format!("{word}[ :=#]*[0-9]"),
+                // It is part of too many words.
+                false if word == "ar" => r"\bar\b".to_owned(),
                 false => word.to_owned(),
             });
         Regex::new(&format!("(?i-u)epoch|{}", Vec::from_iter(words).join("|")))

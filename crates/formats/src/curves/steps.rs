@@ -24,6 +24,8 @@ struct InnerCounter {
     epoch: i64,
     first: i64,
     highest: i64,
+    /// Between its last two values.
+    stride: i64,
     /// The steps of earlier epochs.
     offset: i64,
 }
@@ -63,6 +65,7 @@ impl Steps {
             epoch,
             first: step,
             highest: step,
+            stride: 1,
             offset: epochs_before.saturating_mul(total.unwrap_or(0)),
         };
         if self.counters.len() >= MAX_CURVES {
@@ -74,7 +77,13 @@ impl Steps {
         } else if epoch > counter.epoch {
             let has_started_over = step < counter.highest || step == counter.first;
             let per_epoch = if has_started_over {
-                total.unwrap_or(counter.highest)
+                // An epoch that counts from 0 ends before the next value would have come.
+                let rest = if counter.first == 0 {
+                    counter.stride
+                } else {
+                    0
+                };
+                total.unwrap_or(counter.highest.saturating_add(rest))
             } else {
                 0
             };
@@ -83,7 +92,9 @@ impl Steps {
                 .saturating_add(per_epoch.saturating_mul(epoch - counter.epoch));
             *counter = InnerCounter { offset, ..start() };
         }
-        counter.highest = counter.highest.max(step);
+        if step > counter.highest {
+            (counter.stride, counter.highest) = (step.saturating_sub(counter.highest), step);
+        }
         Some(counter.offset.saturating_add(step))
     }
 }

@@ -77,7 +77,7 @@ pub fn read(path: &str, text: &str, old_bytes: usize) -> Result<Vec<Scalar>, Rep
     let mut all = rows(path, text);
     let old = rows(path, text.get(..old_bytes).unwrap_or_default()).len();
     if let (Some(last), Some(next)) = (all[..old.min(all.len())].last(), all.get(old)) {
-        let order = |row: &Row| Some(position(row).0).map(|at| (at.epoch, at.step));
+        let order = |row: &Row| Some(position(&row.numbers).0).map(|at| (at.epoch, at.step));
         if order(next) <= order(last) {
             all.drain(..old);
         }
@@ -85,9 +85,26 @@ pub fn read(path: &str, text: &str, old_bytes: usize) -> Result<Vec<Scalar>, Rep
 
     let (mut steps, mut curves, mut scalars) = (Steps::default(), Curves::default(), Vec::new());
     let (mut seen, mut repeated) = (BTreeSet::new(), 0);
-    for mut row in all {
-        let (at, column) = position(&row);
-        let Some(step) = steps.of(at) else { continue };
+    // Steps are whole, so rows by fractions of epochs are counted, and their epochs are a curve.
+    let has_epoch = |row: &Row| {
+        row.numbers
+            .iter()
+            .any(|(name, _)| name.eq_ignore_ascii_case("epoch"))
+    };
+    let is_counted = all
+        .iter()
+        .any(|row| has_epoch(row) && position(&row.numbers).0 == Position::default())
+        && all
+            .iter()
+            .all(|row| position(&row.numbers).0.step.is_none());
+    for (count, mut row) in (0..).zip(all) {
+        let (at, column) = position(&row.numbers);
+        let (step, column) = if is_counted {
+            (Some(count), "")
+        } else {
+            (steps.of(at), column)
+        };
+        let Some(step) = step else { continue };
         row.numbers
             .retain(|(name, _)| !name.eq_ignore_ascii_case(column));
         for (name, value) in named_values(row) {
@@ -189,10 +206,9 @@ fn row_of(object: &Map<String, Value>) -> Row {
 }
 
 /// The counters of a row, and the column that gives its step.
-fn position(row: &Row) -> (Position, &'static str) {
+pub(super) fn position(numbers: &[(String, f64)]) -> (Position, &'static str) {
     let whole = |column: &str| {
-        let (_, number) = row
-            .numbers
+        let (_, number) = numbers
             .iter()
             .find(|(name, _)| name.eq_ignore_ascii_case(column))?;
         json::whole(&Value::from(*number))
@@ -280,6 +296,11 @@ mod tests {
                 "a.jsonl",
                 "{\"epoch\":1,\"iter\":9,\"loss\":2}\n{\"epoch\":2,\"iter\":9,\"loss\":1}\n",
                 "epoch@9=1 loss@9=2 epoch@18=2 loss@18=1",
+            ),
+            (
+                "log.csv",
+                "epoch,loss\n0.5,2\n1.0,1\n",
+                "epoch@0=0.5 loss@0=2 epoch@1=1 loss@1=1",
             ),
             (
                 TRAINER_STATE,

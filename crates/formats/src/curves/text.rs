@@ -7,6 +7,7 @@ use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 
+use super::json;
 use super::names::{is_among, is_result, is_split, may_have_result, parts};
 use super::steps::{Curves, Position, Steps};
 use crate::events::Scalar;
@@ -29,6 +30,20 @@ fn compiled(pattern: &str) -> Regex {
 static TIME: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)(\d{1,4}[-/]\d\d?([-/]\d{2,4})?[ T])?\d\d?:\d\d(:\d\d([.,]\d+)?)?")
 });
+/// A line of the COCO evaluation, which has its settings between the name and the value.
+static COCO: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)^ *average \w+ +\((a[pr])\) @\[ iou=([\d.:]+) *\| area= *(\w+) \| maxdets= *(\d+) \]",
+    )
+});
+/// The range of thresholds in `mAP@0.5:0.95`.
+static THRESHOLDS: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)(\.50?):(0?\.95)\b"));
+/// It repeats the results of an earlier run or epoch.
+static RESTORED: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)\b(?:loaded|loading|resum\w+|restor\w+)(?: \w+){0,3}? (?:checkpoint|ckpt|model|weights|from)\b",
+    )
+});
 static INDEX: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
         r"(?-u)\b(top|fold|trial|seed|class|rank|run|split|task|client)[ :=#]+(\d+)(/\d+)?([ :,|\])])",
@@ -36,7 +51,7 @@ static INDEX: LazyLock<Regex> = LazyLock::new(|| {
 });
 static COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)(?:^|[ \t|,;:(\[*>=-])(?<name>epoch|ep|global[_ ]step|step|iteration|iter|itr|batch|update|episode|round)(?:\((?<split>\w+)\))? *(?<sign>[:=#]?) *\[? *(?<value>\d{1,3}(?:,\d{3})+\b|\d+)(?<rest>\.\d+|[a-z]+)?(?: *(?:/|of) *(?<total>\d+))?",
+        r"(?-u)(?:^|[ \t|,;:(\[*>=-])(?<name>epoch|ep|global[_ ]step|step|iteration|iter|itr|batch|update|episode|round)(?:\((?<split>\w+)\))? *(?<sign>[:=#]?) *\[? *(?<value>\d{1,3}(?:,\d{3})+\b|\d+(?:\.\d+)?(?:e\+?\d+|k)\b|\d+)(?<rest>\.\d+|[a-z]+)?(?: *(?:/|of) *(?<total>\d+))?",
     )
 });
 /// `100/600`, and at the start of a line `[3]`, `[3, 2000]` and `3 |`.
@@ -97,17 +112,22 @@ impl TextCurves {
             return Vec::new();
         }
         let line = line.to_ascii_lowercase();
-        if !may_have_result(line.as_bytes()) {
+        if !may_have_result(line.as_bytes()) || RESTORED.is_match(&line) {
             return Vec::new();
         }
-        let line = TIME.replace_all(&line, "|");
-        let line = INDEX.replace_all(&line, |found: &Captures<'_>| {
-            let gap = if &found[1] == "top" { "" } else { " |" };
-            format!("{}{}{gap}{}", &found[1], &found[2], &found[4])
-        });
-        let (own, is_setting, line) = take_counters(&line);
+        let (
+            Counters {
+                own,
+                is_setting,
+                fraction,
+            },
+            line,
+        ) = take_counters(&simplified(&line));
         let has_counter = own != Position::default();
-        let (values, mut words) = values_in(&line, has_counter);
+        let (mut values, mut words) = values_in(&line, has_counter);
+        // Steps are whole, so a curve of epochs shows where these points are.
+        let fraction = fraction.filter(|_| !has_counter && !values.is_empty());
+        values.extend(fraction.map(|epoch| ("epoch".to_owned(), epoch)));
         let follows = |epoch: &i64| *epoch <= 1 || self.is_resumed || self.epoch == Some(epoch - 1);
         if let Some(epoch) = own
             .epoch
@@ -120,7 +140,7 @@ impl TextCurves {
             return Vec::new();
         }
 
-        let step = self.step_of(own);
+        let step = self.step_of(own).filter(|_| fraction.is_none());
         words.extend(match (own.step, own.epoch) {
             (Some(_), _) => Some("step".to_owned()),
             (None, epoch) => epoch.map(|_| "epoch".to_owned()),
@@ -173,10 +193,40 @@ impl TextCurves {
     }
 }
 
-/// The counters of a line, whether its epoch is written like a setting, and the line without them.
-fn take_counters(line: &str) -> (Position, bool, String) {
-    let number =
-        |found: Option<regex::Match<'_>>| found?.as_str().replace(',', "").parse::<i64>().ok(); // It may be too long.
+/// Removes the time, and joins to their names the numbers that belong to those.
+fn simplified(line: &str) -> String {
+    let line = COCO.replace(line, "$1@$2/$3/$4");
+    let line = THRESHOLDS.replace_all(&line, "$1-$2");
+    let line = TIME.replace_all(&line, "|");
+    let line = INDEX.replace_all(&line, |found: &Captures<'_>| {
+        let gap = if &found[1] == "top" { "" } else { " |" };
+        format!("{}{}{gap}{}", &found[1], &found[2], &found[4])
+    });
+    line.into_owned()
+}
+
+struct Counters {
+    own: Position,
+    /// The epoch is written like a setting.
+    is_setting: bool,
+    /// An epoch such as 1.5.
+    fraction: Option<f64>,
+}
+
+/// The counters in the text before a dict.
+pub(super) fn position_in(text: &str) -> Position {
+    take_counters(&simplified(&text.to_ascii_lowercase())).0.own
+}
+
+/// `1,000`, `1e+06` or `1.5k`.
+fn number(found: Option<regex::Match<'_>>) -> Option<i64> {
+    let text = found?.as_str().replace(',', "").replace('k', "e3");
+    json::whole(&text.parse::<f64>().ok()?.into()) // The patterns match only numbers.
+}
+
+/// The counters of a line, and the line without them.
+fn take_counters(line: &str) -> (Counters, String) {
+    let mut fraction = None;
     let (mut position, mut is_setting, mut is_global) = (Position::default(), false, false);
     let rest = COUNTER.replace_all(line, |found: &Captures<'_>| {
         let (name, value, total) = (
@@ -187,6 +237,12 @@ fn take_counters(line: &str) -> (Position, bool, String) {
         let is_size = name == "batch" && &found["sign"] == "=" && total.is_none();
         if found.name("rest").is_some() || is_size {
             // It is a fraction, or has a unit.
+            let text = [
+                &found["value"],
+                found.name("rest").map_or("", |rest| rest.as_str()),
+            ]
+            .concat();
+            fraction = fraction.or(text.parse().into_iter().find(|_| name == "epoch"));
         } else if ["epoch", "ep"].contains(&name) {
             position.epoch = position.epoch.or(value);
             is_setting = total.is_none() && !found["sign"].is_empty();
@@ -221,7 +277,14 @@ fn take_counters(line: &str) -> (Position, bool, String) {
             (position.step, position.total) = (Some(*step), *total);
         }
     }
-    (position, is_setting, rest.into_owned())
+    (
+        Counters {
+            own: position,
+            is_setting,
+            fraction,
+        },
+        rest.into_owned(),
+    )
 }
 
 /// The results of a line, and the words before the first of them.
@@ -231,6 +294,15 @@ fn values_in(line: &str, has_counter: bool) -> (Vec<(String, f64)>, Vec<String>)
     for found in VALUE.captures_iter(line) {
         let whole = found.get(0).expect("a match has group 0");
         let (before, after) = (&line[end..whole.start()], &line[whole.end()..]);
+        // In `0.11 loss 91.5 accuracy`, each value stands before its name.
+        let previous = before
+            .strip_suffix(' ')
+            .and_then(|text| text.rsplit(' ').next());
+        let follows_number =
+            previous.is_some_and(|word| word.contains('.') && word.parse::<f64>().is_ok());
+        if count == 0 && follows_number && !whole.as_str().contains([':', '=']) {
+            return (Vec::new(), Vec::new());
+        }
         (end, count) = (whole.end(), count + 1);
         for word in parts(before).filter(|word| {
             word.starts_with(char::is_alphabetic) && word.len() > 1 && !is_among(word, NOISE)
@@ -274,7 +346,7 @@ fn values_in(line: &str, has_counter: bool) -> (Vec<(String, f64)>, Vec<String>)
 fn stands_alone(after: &str) -> bool {
     let mut letters = after.chars();
     let goes_on = match (letters.next(), letters.next()) {
-        (Some(',' | '.' | '-'), Some(next)) => next.is_ascii_digit(),
+        (Some(',' | '.' | '-' | ':'), Some(next)) => next.is_ascii_digit(),
         (Some(first), _) => first.is_alphanumeric() || first == '_',
         (None, _) => false,
     };

@@ -39,9 +39,10 @@ impl Trainer {
                     .iter()
                     .any(|other| other.abs_diff(drawn) < now_ms - drawn)
         };
-        if self.lines.is_empty() {
-            self.steps.retain(|(_, drawn)| !is_of_other(*drawn));
-        }
+        // The first steps are those of the lines that still wait.
+        let mut later = self.steps.split_off(self.lines.len().min(self.steps.len()));
+        later.retain(|(_, drawn)| !is_of_other(*drawn));
+        self.steps.append(&mut later);
         self.others.clear();
         self.lines.push_back((values, now_ms));
     }

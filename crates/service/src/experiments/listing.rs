@@ -118,18 +118,35 @@ impl Handle {
         let warning = format!(
             "the metrics of {missing} experiments may be missing or outdated: they are not indexed yet, or their records are on no reachable node"
         );
+        let lost = self.lost_points_warning(&rows).await?;
         let body = ExperimentList {
             experiments: rows.iter().map(summary).collect(),
             more,
             cursor,
             columns: columns.into_iter().map(|(name, _)| name).collect(),
-            warnings: Vec::from_iter((missing > 0).then_some(warning)),
+            warnings: Vec::from_iter((missing > 0).then_some(warning).into_iter().chain(lost)),
         };
         Ok(Answer {
             index: state.applied().0,
             age_ms,
             body,
         })
+    }
+
+    /// Names the listed runs that had an open journal on a node which has left the cluster.
+    async fn lost_points_warning(&self, rows: &[Row]) -> Result<Option<String>, ServiceError> {
+        let writers = self.with_index(|index, _| index.writers()).await?;
+        let members = self.member_facts();
+        let lost = writers.iter().filter(|(id, writer)| {
+            !members.contains_key(writer) && rows.iter().any(|row| row.entity.id == *id)
+        });
+        let ids = Vec::from_iter(lost.map(|(id, _)| id.to_string()));
+        Ok((!ids.is_empty()).then(|| {
+            format!(
+                "points of {} may be missing: a node that took them has left the cluster",
+                api::abridged(&ids)
+            )
+        }))
     }
 
     /// The experiments that have finished or failed since then, oldest first.

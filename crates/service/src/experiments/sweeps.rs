@@ -32,7 +32,7 @@ struct Metrics {
 }
 
 impl Handle {
-    /// A sweep by its id or a unique prefix, or the newest of a name that no experiment has.
+    /// A sweep by its id or a unique prefix, or by a name that no newer experiment has.
     pub(super) async fn find_sweep(&self, text: &str) -> Result<Sweep, ServiceError> {
         let mut prefix = text.to_owned();
         if !text.starts_with("g-") {

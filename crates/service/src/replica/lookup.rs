@@ -12,6 +12,9 @@ use crate::handle::Handle;
 use crate::replica::index::experiment_in;
 use crate::views::experiment::with_names;
 
+/// Before an id, it means that job, also if a later one now executes the run of that id.
+pub(crate) const JOB_PREFIX: &str = "job:";
+
 /// An experiment as users see it. It has at least one of its two sides.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Subject {
@@ -35,11 +38,22 @@ impl Subject {
 impl Handle {
     /// An experiment of the hot state.
     pub(crate) fn resolve(&self, text: &str) -> Result<ExperimentId, ServiceError> {
-        self.inner
-            .consensus
-            .state()
-            .resolve(text)
-            .map_err(|error| self.unresolved(text, &error))
+        let state = self.inner.consensus.state();
+        let newest = |name: &str, is_member: bool| {
+            let named = state
+                .named(name)
+                .filter(|one| one.group.is_some() || !is_member);
+            named.map(|one| one.submitted_index).max()
+        };
+        let is_id = text.parse().is_ok_and(|id| state.experiment(id).is_some());
+        let found = match !is_id && newest(&format!("{text}.1"), true) > newest(text, false) {
+            // A sweep that is newer has taken the name.
+            true => Err(ResolveError::Unknown {
+                text: text.to_owned(),
+            }),
+            false => state.resolve(text),
+        };
+        found.map_err(|error| self.unresolved(text, &error))
     }
 
     fn unresolved(&self, text: &str, error: &ResolveError) -> ServiceError {
@@ -92,6 +106,14 @@ impl Handle {
         let untracked = text.parse().into_iter().filter(|id| !state.is_tracked(*id));
         if let Some(hot) = untracked.filter_map(|id| state.experiment(id)).next() {
             return Ok(Subject::scheduled(hot.as_ref().clone()));
+        }
+        if let Some(Ok(id)) = text.strip_prefix(JOB_PREFIX).map(str::parse) {
+            let job = self
+                .with_index(move |index, state| experiment_in(index, state, id))
+                .await?;
+            if let Some(job) = job {
+                return Ok(Subject::scheduled(Arc::unwrap_or_clone(job)));
+            }
         }
         let text = text.to_owned();
         let wanted = text.clone();

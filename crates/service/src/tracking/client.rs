@@ -133,6 +133,7 @@ impl Tracker {
 
     /// Creates an entity.
     pub async fn create(&self, kind: Kind, mut edits: Vec<Edit>) -> Result<Id, ServiceError> {
+        self.check_source_run(kind, &edits, None).await?;
         let job = self
             .job()
             .filter(|_| matches!(kind, Kind::Run | Kind::Model));
@@ -140,6 +141,39 @@ impl Tracker {
         self.handle
             .change(&self.caller, Target::New(kind), edits, None)
             .await
+    }
+
+    /// A model is among the outputs of its run, so only those who may change that run can give it one.
+    async fn check_source_run(
+        &self,
+        kind: Kind,
+        edits: &[Edit],
+        current: Option<Id>,
+    ) -> Result<(), ServiceError> {
+        let new = edits.iter().find_map(|edit| match edit {
+            Edit::Parent(new) => new.filter(|_| ![current, self.job()].contains(new)),
+            _ => None,
+        });
+        let Some(id) = new.filter(|_| kind == Kind::Model && !self.is_admin()) else {
+            return Ok(());
+        };
+        let run = self.handle.entity(id, Vec::new()).await?;
+        match run.filter(|run| {
+            run.user != self.user() && run.execution.is_none_or(|job| self.job() != Some(job))
+        }) {
+            None => Ok(()),
+            Some(run) => {
+                let message = format!(
+                    "permission denied: only {} or an administrator can add a model to {id}",
+                    run.user
+                );
+                Err(ServiceError::new(
+                    ErrorKind::Forbidden,
+                    "not-allowed",
+                    message,
+                ))
+            }
+        }
     }
 
     /// Edits an entity, whatever has happened to it since it was read.
@@ -160,6 +194,7 @@ impl Tracker {
         loop {
             let entity = self.get(kind, text, parts.clone()).await?;
             let edits = decide(&entity)?;
+            self.check_source_run(kind, &edits, entity.parent).await?;
             match self
                 .commit(
                     entity.id,

@@ -20,6 +20,7 @@ use types::{
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::experiments::spec_request::spec_of;
 use crate::records::logs::LogOptions;
+use crate::replica::lookup::JOB_PREFIX;
 use crate::rpc::arguments::Again;
 use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
 use crate::storage::safe_trees::REPLICATION_PATIENCE;
@@ -303,20 +304,38 @@ impl Tracker {
         Ok(job.spec.parameters.clone())
     }
 
-    /// The last `lines` of the console of a run, each with its time.
+    /// The last `lines` of each job that has executed a run, with their times. It must be loaded with [`Entity::EARLIER_JOBS`].
     pub async fn console(
         &self,
-        id: Id,
+        run: &Entity,
+        lines: u64,
+    ) -> Result<Vec<(Timestamp, String)>, ServiceError> {
+        let mut all = Vec::new();
+        for job in run.attribute(Entity::EARLIER_JOBS).split_whitespace() {
+            match self.console_of(&format!("{JOB_PREFIX}{job}"), lines).await {
+                Ok(lines) => all.extend(lines),
+                Err(error) => all.push((
+                    run.created,
+                    format!("muster: the log of the job {job} cannot be read: {error}\n"),
+                )),
+            }
+        }
+        if run.execution.is_some() {
+            all.extend(self.console_of(&run.id.to_string(), lines).await?);
+        }
+        Ok(all)
+    }
+
+    async fn console_of(
+        &self,
+        text: &str,
         lines: u64,
     ) -> Result<Vec<(Timestamp, String)>, ServiceError> {
         let options = LogOptions {
             last_lines: Some(lines),
             ..LogOptions::default()
         };
-        let items = self
-            .handle
-            .logs(&self.caller, &id.to_string(), options)
-            .await?;
+        let items = self.handle.logs(&self.caller, text, options).await?;
         let console = items.try_filter_map(async |item| match item {
             LogItem::Console { at, text, .. } => Ok(Some((Timestamp(at), text))),
             _ => Ok(None),

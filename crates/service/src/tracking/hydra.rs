@@ -113,18 +113,21 @@ impl Printed {
             .into_iter()
             .take(MAX_POINTS.saturating_sub(self.count))
         {
-            let source = match form {
-                Form::Text => Source::Text,
-                Form::Counted => Source::Counted,
-                Form::Stated => Source::Printed,
-            };
             self.trials.entry(name.clone()).or_default().add(
-                (source, ""),
+                (source_of(form), ""),
                 scalar,
                 Timestamp(self.last_at),
             );
             self.count += 1;
         }
+    }
+}
+
+const fn source_of(form: Form) -> Source {
+    match form {
+        Form::Text => Source::Text,
+        Form::Counted => Source::Counted,
+        Form::Stated => Source::Printed,
     }
 }
 
@@ -187,7 +190,14 @@ impl Handle {
             let Some(id) = self.open_trial(&job, directory, &overrides).await? else {
                 continue;
             };
-            let mut curves = printed.remove(&overrides.join(" ")).unwrap_or_default();
+            let mut curves = printed
+                .trials
+                .remove(&overrides.join(" "))
+                .unwrap_or_default();
+            if curves.0.is_empty() {
+                self.add_lines(&mut curves, (&files, directory), &printed.patterns, end.at)
+                    .await?;
+            }
             self.add_logged(&mut curves, (&files, directory), end.at)
                 .await?;
             let named = curves
@@ -254,6 +264,7 @@ impl Handle {
                 job.id
             )),
             Edit::attribute(DIRECTORY, directory),
+            Edit::attribute(::tracking::Entity::CLIENT, "hydra"),
         ];
         let pairs = overrides
             .iter()
@@ -270,7 +281,7 @@ impl Handle {
         &self,
         job: &Experiment,
         attempt: u32,
-    ) -> Result<BTreeMap<String, Curves>, ServiceError> {
+    ) -> Result<Printed, ServiceError> {
         let options = LogOptions {
             attempt: Some(attempt),
             rank: Some(0),
@@ -307,7 +318,38 @@ impl Handle {
             }
         }
         printed.keep(u64::MAX);
-        Ok(printed.trials)
+        Ok(printed)
+    }
+
+    /// Adds the lines that a trial logged. Hydra writes them to a file in its directory, also where trials share the console.
+    async fn add_lines(
+        &self,
+        curves: &mut Curves,
+        (files, directory): (&Files, &str),
+        patterns: &[MetricPattern],
+        at: Timestamp,
+    ) -> Result<(), ServiceError> {
+        for (path, file) in files {
+            if path
+                .strip_suffix(".log")
+                .and_then(|stem| stem.rsplit_once('/'))
+                .is_some_and(|(parent, _)| parent == directory)
+            {
+                let mut metrics = LineMetrics::new(patterns.to_vec(), false);
+                for text in self.text_of(*file).await?.lines() {
+                    metrics.read(Line {
+                        text,
+                        is_stdout: true,
+                        is_redrawn: false,
+                        at_ms: at.0,
+                    });
+                }
+                for (scalar, form) in metrics.take(u64::MAX) {
+                    curves.add((source_of(form), &path[directory.len()..]), scalar, at);
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Adds the points of the logs in a trial's directory.

@@ -38,6 +38,7 @@ pub(crate) fn placeholder(entity: &Entity, node: &NodeId) -> Experiment {
 pub(crate) fn reason_of(entity: &Entity) -> String {
     let client = match entity.attribute(Entity::CLIENT) {
         "mlflow" => "MLflow",
+        "hydra" => "Hydra",
         _ => "ClearML",
     };
     let (server, id) = (

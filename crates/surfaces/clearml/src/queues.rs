@@ -168,6 +168,12 @@ pub(crate) async fn enqueue(tracker: &Tracker, input: &Value) -> Result<Value, E
         Edit::attribute(Entity::QUEUE, queue),
         Edit::attribute(ENQUEUED, service::now().0.to_string()),
     ]);
+    let earlier = task
+        .execution
+        .map(|job| format!("{}{job} ", task.attribute(Entity::EARLIER_JOBS)));
+    edits
+        .list
+        .extend(earlier.map(|jobs| Edit::attribute(Entity::EARLIER_JOBS, jobs)));
     if workers::is_served(tracker, queue, &task.user).await? {
         tracker.edit(task.id, edits.list).await?;
     } else {

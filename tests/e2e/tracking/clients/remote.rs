@@ -255,3 +255,38 @@ fn a_clone_of_a_module_gets_changed_parameters_and_keeps_its_subcommand() {
         assert_eq!(result(&node, &clone.id), expected);
     }
 }
+
+#[test]
+#[ignore = "installs packages; run by the clients stage"]
+fn a_task_that_is_enqueued_again_keeps_every_earlier_console() {
+    let lab = Lab::new();
+    let node = builder(&lab, "");
+    let client = crate::tracking::Client::of(&node);
+    let call =
+        |endpoint: &str, body| client.post(&format!("/v2.23/{endpoint}"), &body)["data"].take();
+    let script = serde_json::json!({"entry_point": "t.py", "diff": "print('MARK job'); raise SystemExit(1)", "requirements": {"pip": "clearml"}});
+    let task = call(
+        "tasks.create",
+        serde_json::json!({"name": "retried", "script": script}),
+    )["id"]
+        .take();
+    let id = task.as_str().unwrap();
+    call(
+        "events.add",
+        serde_json::json!({"task": task, "type": "log", "msg": "MARK laptop", "timestamp": 1_000}),
+    );
+    for _ in 0..2 {
+        call("tasks.enqueue", serde_json::json!({"task": task}));
+        wait_until(TIMEOUT, "it fails", || {
+            (node.show(id).summary.state == "failed").then_some(())
+        });
+    }
+    let log = call(
+        "events.get_task_log",
+        serde_json::json!({"task": task, "order": "asc"}),
+    )
+    .to_string();
+    let marks = Vec::from_iter(log.split("MARK ").skip(1).map(|rest| &rest[..3]));
+    assert_eq!(marks, ["lap", "job", "job"], "{log}");
+    assert!(node.logs(&format!("job:{id}")).contains("MARK job"));
+}

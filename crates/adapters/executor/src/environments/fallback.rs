@@ -44,7 +44,11 @@ impl Environments {
                     .await
                 {
                     Err(Failure::Build(lines) | Failure::Lacking(lines)) => {
-                        let why: String = lines.join(" ").chars().take(400).collect();
+                        let error_at = lines
+                            .iter()
+                            .position(|line| line.starts_with("error"))
+                            .unwrap_or(0);
+                        let why: String = lines[error_at..].join(" ").chars().take(400).collect();
                         lock(&self.failures).insert(key, (Instant::now(), why.clone()));
                         why
                     }

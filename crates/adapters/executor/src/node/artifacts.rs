@@ -14,6 +14,7 @@ use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::error::Error;
 use crate::workspace::artifacts;
 use crate::workspace::checkpoints::{self, CheckpointLook};
+use crate::workspace::data;
 use crate::workspace::outputs::{self, Left};
 
 impl Handle {
@@ -117,11 +118,16 @@ pub(super) fn open_output(
     if let Some(artifact) = artifacts::open(directory, path) {
         return Ok(artifact);
     }
-    let temporary = path
-        .strip_prefix(outputs::TEMPORARY)
-        .map(|path| outputs::open((&directory.temporary(), ""), path));
-    if let Some(Ok(file)) = temporary {
-        return Ok(file);
+    for (prefix, place) in [
+        (outputs::TEMPORARY, directory.temporary()),
+        (outputs::ADDED, data::added(directory)),
+    ] {
+        if let Some(Ok(file)) = path
+            .strip_prefix(prefix)
+            .map(|path| outputs::open((&place, ""), path))
+        {
+            return Ok(file);
+        }
     }
     outputs::open((&work, &below), path).map_err(|source| Error::Read {
         path: work.join(&below).join(path),
@@ -155,8 +161,10 @@ pub(super) fn selected_outputs(
     let home = home
         .filter(|_| plan.cache.is_none() && !plan.baseline.is_empty())
         .map(|home| (home, start, node_directory));
+    let added = data::added(directory);
     let elsewhere = has_ended.then_some(outputs::Elsewhere {
         temporary: &temporary,
+        added: &added,
         home,
     });
     let mut left = outputs::find_with((&work, below), &wanted, &plan, elsewhere);

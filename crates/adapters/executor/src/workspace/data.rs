@@ -39,6 +39,15 @@ pub(crate) fn root(directory: &AttemptDirectory) -> PathBuf {
     directory.root.join("data")
 }
 
+/// Where the files are that the job added: the upper layer of an overlay on [`root`], or else that itself.
+pub(crate) fn added(directory: &AttemptDirectory) -> PathBuf {
+    let upper = root(directory).with_extension("added");
+    let is_used = upper
+        .read_dir()
+        .is_ok_and(|mut entries| entries.next().is_some());
+    if is_used { upper } else { root(directory) }
+}
+
 /// Whether a job may have the blobs themselves: it is another user than their owner, who alone could change them, or it has
 /// them by a mount that is only read, and the directory where they are besides is hidden from it.
 pub(crate) fn may_link(confinement: &Confinement, data: &[Data]) -> bool {

@@ -17,7 +17,7 @@ use self::walk::{Found, Seen, Walk};
 use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath::{open_start, parent_of};
 
-pub(crate) use outside::TEMPORARY;
+pub(crate) use outside::{ADDED, TEMPORARY};
 pub(crate) use priority::is_model;
 
 /// Prefix of outputs outside the directory in which the command started. The rest is the path from the root of the tree.
@@ -106,6 +106,8 @@ pub(crate) fn find(at: (&Path, &str), outputs: &Outputs) -> Left {
 /// Where else a job that has ended may have left results.
 pub(crate) struct Elsewhere<'a> {
     pub(crate) temporary: &'a Path,
+    /// What it added to its data sets.
+    pub(crate) added: &'a Path,
     /// Its home if that outlasts it, with the second at which the job started and the node's own directory.
     pub(crate) home: Option<(&'a Path, i64, &'a Path)>,
 }
@@ -140,6 +142,7 @@ pub(crate) fn find_with(
         elsewhere.filter(|_| outputs.paths.iter().any(|path| path == Outputs::CHANGED))
     {
         selection.add_temporary(elsewhere.temporary);
+        selection.add_models_among_data(elsewhere.added);
         if let Some((home, start, node_directory)) = elsewhere.home {
             selection.name_models_at_home(home, start, node_directory);
         }

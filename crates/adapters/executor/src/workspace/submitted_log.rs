@@ -38,9 +38,14 @@ pub(crate) fn content_key(work: &Path, path: &str) -> u64 {
 pub(crate) fn find(work: &Path, path: &str, baseline: &BTreeSet<u64>) -> Option<(Vec<u8>, usize)> {
     let bytes = start_of(work, path);
     let (mut hasher, mut length) = (blake3::Hasher::new(), 0);
-    let was_submitted = bytes.split_inclusive(|byte| *byte == b'\n').any(|line| {
+    let mut longest = None;
+    for line in bytes.split_inclusive(|byte| *byte == b'\n') {
         length += line.len();
-        baseline.contains(&key_of(hasher.update(line)))
-    });
-    was_submitted.then_some((bytes, length))
+        // Another submitted log may be a shorter start of this one.
+        longest = baseline
+            .contains(&key_of(hasher.update(line)))
+            .then_some(length)
+            .or(longest);
+    }
+    Some((bytes, longest?))
 }

@@ -55,6 +55,47 @@ fn results_get_the_counter_of_their_line() {
 }
 
 #[test]
+fn a_number_in_a_name_or_of_an_earlier_run_is_no_value() {
+    for (lines, expected) in [
+        (
+            "Epoch 1\n Average Precision  (AP) @[ IoU=0.50:0.95 | area=   all | maxDets=100 ] = 0.311\n Average Recall     (AR) @[ IoU=0.50      | area= small | maxDets=  1 ] = 0.5",
+            "ap@0.50-0.95/all/100@1=0.311 ar@0.50/small/1@1=0.5",
+        ),
+        (
+            "epoch 1 mAP@0.5: 0.6 mAP@0.5:0.95: 0.4",
+            "map@0.5@1=0.6 map@0.5-0.95@1=0.4",
+        ),
+        ("Epoch 1: 0.11 loss 91.5 accuracy 12 seconds", ""),
+        (
+            "Loaded checkpoint (epoch 90, loss 0.11)\nepoch 1 loss 0.5",
+            "loss@1=0.5",
+        ),
+    ] {
+        assert_eq!(read(lines), expected, "{lines}");
+    }
+}
+
+#[test]
+fn counters_are_read_in_every_notation() {
+    for (lines, expected) in [
+        (
+            "step 500 loss 3\nstep 1.1k loss 2\nstep 1.5e+06 loss 1",
+            "loss@500=3 loss@1100=2 loss@1500000=1",
+        ),
+        (
+            "epoch 0.50 loss 0.5\nepoch 1.00 loss 0.4",
+            "loss@0=0.5 epoch@0=0.5 loss@1=0.4 epoch@1=1",
+        ),
+        (
+            "epoch 0 step 0 loss 3\nepoch 0 step 10 loss 2\nepoch 1 step 0 loss 1",
+            "loss@0=3 loss@10=2 loss@20=1",
+        ),
+    ] {
+        assert_eq!(read(lines), expected, "{lines}");
+    }
+}
+
+#[test]
 fn a_counter_within_epochs_goes_on_across_them() {
     for (lines, expected) in [
         (

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use service::{Axis, Tracker};
 use tracking::events::Event;
-use tracking::{Kind, Part, Sample};
+use tracking::{Entity, Kind, Part, Sample};
 
 use super::{SINGLE_VALUE_STEP, add, number, title_and_series};
 use crate::Error;
@@ -161,25 +161,34 @@ pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Resu
 }
 
 async fn log(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
-    let task = documents::get(tracker, Kind::Run, required(input, "task")?, Vec::new()).await?;
+    let parts = [Entity::EARLIER_JOBS, Entity::QUEUE]
+        .map(|name| Part::Attributes(name.to_owned()))
+        .into();
+    let task = documents::get(tracker, Kind::Run, required(input, "task")?, parts).await?;
     let (id, limit) = (
         task.id.to_string(),
         count(input, "batch_size").unwrap_or(500).max(1),
     );
-    let mut events = match task.execution {
-        Some(_) => tracker
-            .console(task.id, 100_000)
-            .await?
+    let of_jobs = tracker.console(&task, 100_000).await?;
+    let mut events = Vec::new();
+    if task.execution.is_none() || !task.attribute(Entity::QUEUE).is_empty() {
+        // A task may have run elsewhere before it was enqueued. What its SDK sends from a job is in that job's console too.
+        let start = of_jobs
+            .first()
+            .filter(|_| task.execution.is_some())
+            .map(|(at, _)| *at);
+        let is_own = |event: &Event| matches!(event, Event::Console(at, _) if start.is_none_or(|start| *at < start));
+        events = read(tracker, &id, input, is_own).await?;
+    }
+    let start = of_jobs.first().map(|(at, _)| *at);
+    let before =
+        events.partition_point(|event| matches!(event, Event::Console(at, _) if Some(*at) < start));
+    events.splice(
+        before..before,
+        of_jobs
             .into_iter()
-            .map(|(at, text)| Event::Console(at, text))
-            .collect(),
-        None => {
-            read(tracker, &id, input, |event| {
-                matches!(event, Event::Console(..))
-            })
-            .await?
-        }
-    };
+            .map(|(at, text)| Event::Console(at, text)),
+    );
     events.retain(|event| is_event_selected(items(&input["metrics"]), event));
     let (total, from_end) = (events.len(), input["navigate_earlier"] != false);
     if from_end {

@@ -183,6 +183,7 @@ fn reset(task: &Entity, edits: &mut Edits<'_>) {
         Edit::ClearEvents,
         Edit::Started(None),
         Edit::Execution(None),
+        Edit::unset(Section::Attribute, Entity::EARLIER_JOBS),
     ]);
     edits.retain(ARTIFACTS, |key| key.starts_with("input/"));
     edits.retain(RUNTIME, |_| false);

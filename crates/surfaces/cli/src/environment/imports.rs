@@ -31,6 +31,8 @@ pub(super) struct Needs {
     pub(super) all: BTreeSet<String>,
     /// Those without which what the command names does not begin, and that are not its own.
     vital: BTreeSet<String>,
+    /// Those that the code has itself.
+    pub(super) own: BTreeSet<String>,
 }
 
 impl Needs {
@@ -96,6 +98,7 @@ impl Code {
         }
         let own = self.own_modules(root);
         needs.vital.retain(|module| !own.contains(module.as_str()));
+        needs.own = own.into_iter().map(str::to_owned).collect();
         needs
     }
 

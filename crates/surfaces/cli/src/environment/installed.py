@@ -10,6 +10,8 @@ import sys
 # The current directory must not stand in for the modules below.
 sys.path = [place for place in sys.path if place]
 
+import base64  # noqa: E402
+import hashlib  # noqa: E402
 import importlib.util  # noqa: E402
 import json  # noqa: E402
 import os  # noqa: E402
@@ -42,6 +44,22 @@ def offered_by(package: Any, name: str) -> set[str]:
     modules = modules or [re.split(r"[/.,]", line)[0] for line in (package.read_text("RECORD") or "").splitlines()]
     programs = re.findall(r"(?m)^\s*([\w.-]+)\s*=", package.read_text("entry_points.txt") or "")
     return {name.replace("-", "_"), *modules, *("!" + program for program in programs)}
+
+
+def edited_file(package: Any) -> str | None:
+    """A source file that differs from what was installed. Only those that are newer than the installation are read."""
+    rows = [line.rsplit(",", 2) for line in (package.read_text("RECORD") or "").splitlines()]
+    root = str(package.locate_file(""))
+    try:
+        installed_at = next(os.stat(os.path.join(root, row[0])).st_mtime for row in rows if row[0].endswith(".dist-info/RECORD"))
+        for path, digest, _ in (row for row in rows if row[0].endswith(".py") and row[1].startswith("sha256=")):
+            if os.stat(os.path.join(root, path)).st_mtime > installed_at:
+                with open(os.path.join(root, path), "rb") as file:
+                    if base64.urlsafe_b64encode(hashlib.sha256(file.read()).digest()).decode().rstrip("=") != digest[7:]:
+                        return str(path)
+    except (OSError, StopIteration, IndexError, ValueError):
+        pass  # Its record is incomplete.
+    return None
 
 
 def needed_by(imported: list[str], requires: dict[str, list[str]]) -> set[str]:
@@ -85,6 +103,7 @@ def installed(wanted: dict[str, str]) -> list[dict[str, Any]]:
         is_usual = place in homes or "dist-packages" in place
         found[name] = {"name": name, "version": package.version, "direct": direct, "place": None if is_usual else place}
         found[name]["modules"] = sorted(modules)
+        found[name]["edited"] = edited_file(package) if modules and is_usual and not direct else None
         requires[name] = (package.requires or []) if wanted else []
     used = needed_by([name for name, package in found.items() if package["modules"]], requires)
     return [dict(package, used=name in used) for name, package in found.items()]

@@ -55,6 +55,9 @@ pub(super) struct Installed {
     /// Those among them that it has.
     #[serde(default)]
     pub(super) modules: Vec<String>,
+    /// One of its files that has changed since its installation.
+    #[serde(default)]
+    edited: Option<String>,
 }
 
 impl Installed {
@@ -107,10 +110,36 @@ pub(super) fn capture(root: Option<&Path>, code: &Code) -> Result<Found, Error> 
 
 /// What the code needs of that. Else the machine's own, with the reason.
 pub(super) fn capture_needed(root: &Path, code: &Code) -> Result<Found, Error> {
-    match needed(&code.needs(root), code) {
+    let needs = code.needs(root);
+    match needed(&needs, code) {
         Ok(live) => describe_needed(&live, root),
-        Err(why) => Ok(Found::machine(format!("the node's own: {why}"))),
+        Err(why) => Ok(python_alone(&needs, code)
+            .unwrap_or_else(|| Found::machine(format!("the node's own: {why}")))),
     }
+}
+
+/// The version of the active environment's Python, or else any, for a script that needs no package.
+fn python_alone(needs: &Needs, code: &Code) -> Option<Found> {
+    let is_python = |word: &String| word.starts_with("python") || word.ends_with(".py");
+    let active = code
+        .active
+        .as_ref()
+        .filter(|_| code.interpreter.is_none() && code.command.iter().any(is_python))?;
+    let mut live = ask(&needs.all, Some(&active.python)).ok()?; // It does not run here either.
+    if live
+        .missing
+        .iter()
+        .any(|module| !needs.own.contains(module))
+    {
+        return None;
+    }
+    live.packages.clear();
+    live.conda = false;
+    let mut found = describe(&live, None).ok()?; // Only packages can fail.
+    found.summary = format!("none, on Python {} as in your environment", live.python);
+    let mut any = found.clone();
+    any.spec.as_mut()?.python.clear();
+    Some(found.or_else(any))
 }
 
 /// All of a virtual environment, which is made for the code; of another Python the packages that the code imports, with theirs.
@@ -237,13 +266,17 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
     if local > 0 {
         summary.push_str(&format!(" and the source of {local} local"));
     }
-    let warnings = match live.conda {
+    let mut warnings = match live.conda {
         true => vec![format!(
             "{} is a conda environment: only its Python packages are used",
             live.executable
         )],
         false => Vec::new(),
     };
+    warnings.extend(live.packages.iter().filter_map(|package| {
+        let (name, file) = (&package.name, package.edited.as_ref()?);
+        Some(format!("{file} is edited in your environment, but the job gets the published {name}; a copy that you install with `pip install -e` is submitted"))
+    }));
     Ok(Found {
         spec: Some(spec),
         summary,

@@ -17,6 +17,9 @@ const NONE: &str = "-";
 /// What a line says of one experiment.
 type Value<'a> = dyn Fn(&ComparedView) -> String + 'a;
 
+/// This line is a warning, so it is shown also if it is the same for all.
+const MISSING: &str = "missing metrics";
+
 /// A line of the table.
 struct Line {
     name: String,
@@ -31,7 +34,8 @@ pub(crate) fn comparison(view: &CompareView, (all, diffs): (bool, bool), look: &
     let mut sheet = Sheet::new(&heads, look);
     let mut same = Vec::new();
     for line in lines(&view.experiments) {
-        if !all && line.values.iter().all(|value| *value == line.values[0]) {
+        if !all && line.name != MISSING && line.values.iter().all(|value| *value == line.values[0])
+        {
             same.push(line.name);
             continue;
         }
@@ -91,9 +95,7 @@ fn lines(experiments: &[ComparedView]) -> Vec<Line> {
     line("CPU time", &|one| amount(one.cpu_ms, span));
     line("peak memory", &|one| amount(one.peak_memory_bytes, bytes));
     metric_lines(experiments, &mut line);
-    line("missing metrics", &|one| {
-        or_none(one.metrics_unknown.clone())
-    });
+    line(MISSING, &|one| or_none(one.metrics_unknown.clone()));
     lines
 }
 

@@ -8,15 +8,31 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use super::priority::is_model;
-use super::walk::{Seen, Walk};
+use super::walk::{Found, Seen, Walk};
 use super::{LeftKind, Selection};
 use crate::os::beneath::open_start;
 
 /// Prefix of outputs from the job's temporary directory.
 pub(crate) const TEMPORARY: &str = "@tmp/";
-const RESULT_EXTENSIONS: [&str; 10] = [
-    "csv", "json", "jsonl", "npy", "png", "jpg", "pdf", "mp4", "parquet", "html",
+/// Prefix of outputs that the job added to its data sets.
+pub(crate) const ADDED: &str = "@data/";
+/// Beside those that [`is_model`] knows.
+const MODEL_ENDINGS: [&str; 12] = [
+    ".pth.tar",
+    ".pt.tar",
+    ".ckpt.tar",
+    ".sav",
+    ".cbm",
+    ".ubj",
+    ".model",
+    ".pb",
+    ".tflite",
+    ".hdf5",
+    ".pdparams",
+    ".weights",
 ];
+/// A smaller file directly in `/tmp` is scratch data.
+const NAMED_BYTES: u64 = 1 << 20;
 /// The names that `tempfile`, compilers and libraries give to their scratch directories start like this.
 const SCRATCH: [&str; 12] = [
     ".",
@@ -42,25 +58,36 @@ fn directory_of(path: &str) -> &str {
 /// `.bin`, `.npz` and pickles are as often data as they are weights.
 fn is_surely_model(path: &str) -> bool {
     is_model(path) && (!path.ends_with(".bin") || path.contains("model"))
+        || MODEL_ENDINGS.iter().any(|ending| path.ends_with(ending))
+}
+
+/// The files that are wanted, and neither empty nor hidden.
+fn files_in(directory: &Path, is_wanted: fn(&str) -> bool) -> Vec<(String, Found)> {
+    let mut files = Vec::new();
+    let visit = |path: &str, seen| {
+        if let Seen::Entry(found) = seen
+            && matches!(found.kind, LeftKind::File { bytes: 1.., .. })
+            && is_wanted(path)
+            && !path.starts_with('.')
+            && !path.contains("/.")
+            && files.len() < super::MAX_CANDIDATES
+        {
+            files.push((path.to_owned(), found));
+        }
+    };
+    // It may not exist, or the job may have made it unreadable.
+    drop(open_start(directory, "").and_then(|root| {
+        Walk::without_caches(visit)
+            .only_files(is_wanted)
+            .tree(&root)
+    }));
+    files
 }
 
 impl Selection {
     pub(super) fn add_temporary(&mut self, temporary: &Path) {
-        let mut files = Vec::new();
-        let visit = |path: &str, seen| {
-            let is_scratch =
-                SCRATCH.iter().any(|start| path.starts_with(start)) || path.contains("/.");
-            if let Seen::Entry(found) = seen
-                && matches!(found.kind, LeftKind::File { bytes: 1.., .. })
-                && !is_scratch
-                && files.len() < super::MAX_CANDIDATES
-            {
-                files.push((path.to_owned(), found));
-            }
-        };
-        // The job may have made it unreadable.
-        drop(open_start(temporary, "").and_then(|root| Walk::without_caches(visit).tree(&root)));
-
+        let mut files = files_in(temporary, |_| true);
+        files.retain(|(path, _)| !SCRATCH.iter().any(|start| path.starts_with(start)));
         let models = files.iter().filter(|(path, _)| is_surely_model(path));
         let beside: BTreeSet<_> = models
             .map(|(path, _)| directory_of(path).to_owned())
@@ -71,14 +98,29 @@ impl Selection {
             if is_surely_model(&path) || beside.contains(directory_of(&path)) {
                 self.add(&format!("{TEMPORARY}{path}"), Seen::Entry(found));
             } else if path.contains('/')
-                && path
-                    .rsplit_once('.')
-                    .is_some_and(|(_, extension)| RESULT_EXTENSIONS.contains(&extension))
+                || matches!(
+                    found.kind,
+                    LeftKind::File {
+                        bytes: NAMED_BYTES..,
+                        ..
+                    }
+                )
             {
                 others.push(path);
             }
         }
         self.name_outside(&others, "in /tmp, ~ or .., which are deleted");
+    }
+
+    /// Keeps the models that the job has added to its data sets. Other files there are caches.
+    pub(super) fn add_models_among_data(&mut self, added: &Path) {
+        for (path, found) in files_in(added, is_surely_model) {
+            // Those of a data set are read-only copies, or links to the node's own.
+            let file = added.join(&path).symlink_metadata();
+            if file.is_ok_and(|file| file.nlink() == 1 && !file.permissions().readonly()) {
+                self.add(&format!("{ADDED}{path}"), Seen::Entry(found));
+            }
+        }
     }
 
     /// Names the models that appeared in the directories of a real home since `start`, in seconds since 1970.

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use api::SubmitRequest;
 use types::WORKSPACE_PATH;
 
+use super::included::{normalized, relative};
 use super::inputs;
 use crate::capture::Capture;
 
@@ -106,11 +107,40 @@ pub(super) fn redirect(
         checkout.is_left_out(path) && !is_warned
     };
     let of_code = inputs::warning_of((&code.root, &start), named.paths.iter().filter(is_new));
-    let of_command = checkout.warnings.into_iter().take(MAX_WARNINGS);
-    of_command
-        .chain(of_code)
-        .chain(named.variable_warnings)
-        .collect()
+    let of_imports = search_path_warning(&checkout, &start, &named.imported);
+    let mut warnings = Vec::from_iter(checkout.warnings);
+    if warnings.len() > MAX_WARNINGS {
+        let more = warnings.split_off(MAX_WARNINGS).len();
+        warnings.push(format!(
+            "the same holds for {more} more paths in the command"
+        ));
+    }
+    warnings.extend(
+        of_code
+            .into_iter()
+            .chain(of_imports)
+            .chain(named.variable_warnings),
+    );
+    warnings
+}
+
+/// Names a module that the code finds through `PYTHONPATH`, in a directory that is not submitted.
+fn search_path_warning(
+    checkout: &Checkout<'_>,
+    start: &Path,
+    imported: &BTreeSet<String>,
+) -> Option<String> {
+    let search_path = std::env::var_os(SEARCH_PATH)?;
+    std::env::split_paths(&search_path).find_map(|entry| {
+        let directory = normalized(&start.join(entry));
+        let has = |module: &&String| [format!("{module}.py"), format!("{module}/__init__.py")].iter().any(|file| checkout.is_left_out(&directory.join(file)));
+        let module = imported.iter().filter(|module| !module.is_empty()).find(has)?;
+        // Installed packages are part of the environment.
+        let mut entries = directory.read_dir().into_iter().flatten().flatten();
+        let is_installed = entries.any(|entry| entry.file_name().as_encoded_bytes().ends_with(b"-info"));
+        let path = relative(start, &directory);
+        (!is_installed).then(|| format!("the code imports {module} from {path}, which the job will not have: add `--include {path} --env PYTHONPATH={path}`"))
+    })
 }
 
 /// The canonical root, and the shell's name for it if that goes through a link.

@@ -16,13 +16,30 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 const MAX_JSON_BYTES: u64 = 16 << 10;
 /// Directories in which a bare file name is looked for.
 const MAX_DIRECTORIES: usize = 200;
-const MAX_NAMED: usize = 5;
+const MAX_NAMED: usize = 20;
 const SETTINGS: [&str; 8] = ["json", "yaml", "yml", "toml", "ini", "cfg", "conf", "env"];
 /// In a line or a path, these mark a result of an earlier run.
 const OUTPUT_WORDS: &str = "save saved savefig write writer dump makedirs mkdir rmtree remove unlink export out output outputs outdir \
     log logs logdir runs result results checkpoint checkpoints ckpt cache pycache wandb mlruns tmp temp summarywriter w wb";
 /// What precedes the name of a variable that Python or Hydra reads.
-const READERS: [&str; 4] = ["environ.get(", "environ[", "getenv(", "oc.env:"];
+const READERS: [&str; 6] = [
+    "environ.get(",
+    "environ.setdefault(",
+    "environ.pop(",
+    "environ[",
+    "getenv(",
+    "oc.env:",
+];
+/// Python or its libraries read these, and they change results.
+const OF_RUNTIME: [&str; 7] = [
+    "PYTHONHASHSEED",
+    "PYTHONOPTIMIZE",
+    "CUBLAS_WORKSPACE_CONFIG",
+    "NVIDIA_TF32_OVERRIDE",
+    "TF_DETERMINISTIC_OPS",
+    "KERAS_BACKEND",
+    "JAX_ENABLE_X64",
+];
 /// Jobs get these from their node, or they describe the user's terminal.
 const PROVIDED: &str = "PATH HOME USER LOGNAME LANG PWD OLDPWD SHELL SHLVL TERM TMPDIR TMP TEMP HOSTNAME DISPLAY COLUMNS LINES EDITOR \
     NO_COLOR VIRTUAL_ENV PYTHONUNBUFFERED OMP_NUM_THREADS CUDA_VISIBLE_DEVICES CUDA_HOME LD_LIBRARY_PATH HF_HOME TORCH_HOME RANK LOCAL_RANK \
@@ -44,6 +61,7 @@ pub(super) struct Named {
     /// Those that exist here, whether or not they are submitted.
     pub(super) paths: BTreeSet<PathBuf>,
     pub(super) variable_warnings: Vec<String>,
+    pub(super) imported: BTreeSet<String>,
 }
 
 struct Scan<'a> {
@@ -57,6 +75,8 @@ struct Scan<'a> {
     written: BTreeSet<PathBuf>,
     variables: BTreeSet<String>,
     assigned: BTreeSet<String>,
+    /// The first names of the imported modules.
+    imported: BTreeSet<String>,
 }
 
 pub(super) fn named_by(request: &SubmitRequest, code: &Capture) -> Named {
@@ -80,6 +100,7 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture) -> Named {
         written: BTreeSet::new(),
         variables: BTreeSet::new(),
         assigned: BTreeSet::new(),
+        imported: BTreeSet::new(),
     };
     let start = scan.start.clone();
     for (at, word) in request.command.iter().enumerate() {
@@ -107,6 +128,9 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture) -> Named {
             .cloned()
             .chain(request.secrets.iter().map(|secret| secret.name.clone())),
     );
+    if scan.files.iter().any(|file| extension(file) == "py") {
+        scan.variables.extend(OF_RUNTIME.map(str::to_owned));
+    }
     let search_path = std::env::var_os("PYTHONPATH").unwrap_or_default();
     let leads_to_code = |path: PathBuf| {
         !path.as_os_str().is_empty() && normalized(&start.join(path)).starts_with(&code.root)
@@ -120,6 +144,7 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture) -> Named {
     Named {
         paths: &scan.read - &scan.written,
         variable_warnings: variable_warnings(&(&scan.variables - &scan.assigned)),
+        imported: scan.imported,
     }
 }
 
@@ -148,9 +173,13 @@ pub(super) fn warning_of<'a>(
         .iter()
         .map(|name| format!("--include {}", shlex::try_quote(name).unwrap_or_default()));
     let options = Vec::from_iter(options).join(" ");
+    let more = match outermost.len() - names.len() {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
     (!names.is_empty()).then(|| {
         format!(
-            "the code names {}, which the job will not have; if it is an input, add `{options}`",
+            "the code names {}{more}, which the job will not have; if it is an input, add `{options}`",
             names.join(", ")
         )
     })
@@ -189,6 +218,33 @@ fn variable_warnings(names: &BTreeSet<String>) -> Vec<String> {
 fn identifier(text: &str) -> &str {
     let end = text.find(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
     &text[..end.unwrap_or(text.len())]
+}
+
+/// The paths of `os.path.join("..", "a")` and `Path(__file__).parent.parent / "a"`. `parts` is the line, split at its quotes.
+fn joined_paths(line: &str, parts: &[&str]) -> Vec<String> {
+    let numbered = line
+        .split_once(".parents[")
+        .and_then(|(_, rest)| identifier(rest).parse::<usize>().into_iter().next());
+    let steps = line.matches(".parent").count()
+        + line.matches("dirname(").count()
+        + numbered.unwrap_or(0).min(8);
+    let up = "../".repeat(if line.contains("__file__") {
+        steps.saturating_sub(1)
+    } else {
+        0
+    });
+    let has_call = line.contains("join(") || line.contains("Path(");
+    let mut paths: Vec<String> = Vec::new();
+    for (before, literal) in parts.iter().zip(&parts[1..]).step_by(2) {
+        let goes_on =
+            ["/", ") /", ")/"].contains(&before.trim()) || has_call && before.trim() == ",";
+        match paths.last_mut().filter(|_| goes_on) {
+            Some(path) => *path += &format!("/{literal}"),
+            None => paths.push(format!("{up}{literal}")),
+        }
+    }
+    paths.retain(|path| path.starts_with("../") && !parts.contains(&path.as_str()));
+    paths
 }
 
 fn has_output_word(text: &str) -> bool {
@@ -241,6 +297,7 @@ impl Scan<'_> {
 
     /// An ignored module, such as `local_settings.py`, is an input too.
     fn follow_module(&mut self, directory: &Path, module: &str) {
+        self.imported.insert(identifier(module).to_owned());
         let path = module.trim_start_matches('.').replace('.', "/");
         for base in [
             directory,
@@ -320,6 +377,16 @@ impl Scan<'_> {
             self.path(directory, ".env", "");
         }
         let parts: Vec<_> = line.split(['"', '\'']).collect();
+        for (literal, after) in parts.iter().zip(&parts[1..]).skip(1).step_by(2) {
+            let rest = after.trim_start().trim_start_matches("not ");
+            self.variables.extend(
+                rest.starts_with("in os.environ")
+                    .then(|| (*literal).to_owned()),
+            );
+        }
+        for path in joined_paths(line, &parts) {
+            self.path(directory, &path, line);
+        }
         for (before, literal) in parts.iter().zip(&parts[1..]).step_by(2) {
             // A key of a dict is no path.
             let is_key = !literal.contains(['/', '.'])
@@ -449,8 +516,7 @@ impl Scan<'_> {
             self.read.extend(
                 ignored
                     .into_iter()
-                    .filter(|entry| is_ignored_data && !has_output_word(&relative(&path, entry)))
-                    .take(MAX_NAMED),
+                    .filter(|entry| is_ignored_data && !has_output_word(&relative(&path, entry))),
             );
         } else if path.is_file()
             || path
