@@ -84,10 +84,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     look_after_machine(&mut loops, &config, &handle, &cancel);
     let end = wait_for_end(&mut signals, &handle, &directory, &mut loops).await;
     if end.is_ok() {
-        tokio::join!(
-            handle.lengthen_own_leases(RESTART_PATIENCE),
-            Box::pin(handle.close_own_journals())
-        );
+        prepare_absence(&handle).await;
     }
     handle.lead_elsewhere().await;
     tracing::info!("shutting down");
@@ -105,6 +102,14 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
         tracing::warn!("shutdown took too long; ending anyway");
     }
     end
+}
+
+/// Lets the jobs outlast a restart, and replicates the points that only this node has.
+async fn prepare_absence(handle: &Handle) {
+    tokio::join!(
+        handle.lengthen_own_leases(RESTART_PATIENCE),
+        Box::pin(handle.close_own_journals())
+    );
 }
 
 /// On a rented machine: pushes its end forward, and leaves it when it is taken back. On one that sleeps: suspends it.

@@ -107,6 +107,8 @@ def fill(source):
             "segmenter", f"runs:/{ids['child']}/a dir", ids["child"], tags={"ok": "yes"}, description="third"
         )
     source.delete_model_version("segmenter", "3")
+    source.create_registered_model("by-run")
+    source.create_model_version("by-run", f"runs:/{ids['parent']}/net", ids["parent"])
     source.set_registered_model_alias("segmenter", "production", "2")
     source.transition_model_version_stage("segmenter", "4", "Staging")
     for name, status in [("parent", "FINISHED"), ("child", "FAILED"), ("local", "KILLED"), ("deleted", "FINISHED")]:
@@ -165,6 +167,7 @@ def registry_of(client):
         model.tags,
         model.aliases,
         model.creation_timestamp,
+        files(client.get_model_version("by-run", "1").source, client.tracking_uri),
         sorted(
             (
                 str(one.version),

@@ -138,3 +138,19 @@ fn rows_that_came_with_the_code_are_no_points_also_beside_a_shorter_copy() {
     let job = ran(&node, &checkout(&lab, &files), "sh train.sh", &[]);
     assert_eq!(points(&node, &[&job.id, "loss"]), "1=0.5");
 }
+
+#[test]
+fn the_splits_in_metrics_csv_are_different_curves() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(
+        &lab,
+        &[(
+            "train.sh",
+            r"printf 'step,split,loss\n1,train,0.5\n1,val,2\n' > metrics.csv",
+        )],
+    );
+    let job = ran(&node, &root, "sh train.sh", &[]);
+    assert_eq!(points(&node, &[&job.id, "val/loss"]), "1=2");
+    assert_ne!(node.muster(&["metrics", &job.id, "loss"]).code, 0);
+}

@@ -156,9 +156,17 @@ fn joined_paths_tested_variables_and_modules_from_outside_are_named() {
     let script = r#"import os, pathlib, tool
 os.path.exists(os.path.join("..", "first", "a.txt"))
 (pathlib.Path(__file__).resolve().parent.parent / "second" / "b.txt").exists()
-print("USE_EMA" in os.environ, os.environ.setdefault("FOLD", "0"), [c for c in ("a.cfg", "b.cfg", "c.cfg", "d.cfg")])
+os.path.exists("checkpoints/best.cfg"), open("study.toml")
+print("USE_EMA" in os.environ, os.environ.get(
+    "FOLD", "0"), [c for c in ("a.cfg", "b.cfg", "c.cfg", "d.cfg")])
 "#;
-    let mut files = vec![(".gitignore", "*.cfg"), ("train.py", script)];
+    let mut files = vec![
+        (".gitignore", "*.cfg"),
+        ("train.py", script),
+        ("study.toml", "labels = 'labels.cfg'"),
+        ("labels.cfg", ""),
+        ("checkpoints/best.cfg", ""),
+    ];
     files.extend(
         [
             "../first/a.txt",
@@ -180,7 +188,8 @@ print("USE_EMA" in os.environ, os.environ.setdefault("FOLD", "0"), [c for c in (
     let root = checkout(&lab, &files);
     let said = ran(&node, &root, "python3 train.py", &shell).said;
     for options in [
-        "--include d.cfg --include ../first --include ../second",
+        "--include checkpoints",
+        "--include d.cfg --include labels.cfg --include ../first --include ../second",
         "--env FOLD --env PYTHONHASHSEED --env USE_EMA",
         "--include ../fork --env PYTHONPATH=../fork",
     ] {

@@ -425,3 +425,27 @@ fn a_task_whose_changes_the_sdk_could_not_read_is_not_cloned() {
         "{refused:?}"
     );
 }
+
+#[test]
+fn empty_fields_of_a_clone_leave_those_of_the_original() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let task = call(
+        &client,
+        "tasks.create",
+        &json!({"name": "a", "comment": "why", "tags": ["x"]}),
+    )
+    .unwrap();
+    let copy = call(
+        &client,
+        "tasks.clone",
+        &json!({"task": task["id"], "new_task_comment": "", "new_task_tags": []}),
+    )
+    .unwrap();
+    let copy = &call(&client, "tasks.get_by_id", &json!({"task": copy["id"]})).unwrap()["task"];
+    assert_eq!(
+        (&copy["comment"], &copy["tags"]),
+        (&json!("why"), &json!(["x"]))
+    );
+}

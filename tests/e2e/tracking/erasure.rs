@@ -197,3 +197,28 @@ fn a_deleted_version_stays_in_the_audit_log_until_its_run_is_erased() {
     assert!(report.not_reached.concat().contains(&draft), "{report:?}");
     wait_clean(&node);
 }
+
+#[test]
+fn nothing_is_erased_while_the_only_copy_of_a_file_list_is_on_a_node_that_is_down() {
+    let lab = Lab::new();
+    let nodes = lab.three();
+    for node in &nodes {
+        assert!(node.terminate().success());
+        let file = node.data().join("muster.toml");
+        fs::write(
+            &file,
+            fs::read_to_string(&file)
+                .unwrap()
+                .replace("keeps_blobs = true", "keeps_blobs = false"),
+        )
+        .unwrap();
+        node.up(&[]);
+        crate::harness::wait_three_voters(&nodes);
+    }
+    let (leader, [_, absent]) = leader_and_others(&nodes);
+    let job = leader.submit_to(&absent.name, "echo result > result.txt");
+    leader.wait_end(&job);
+    absent.kill();
+    let refused = leader.muster(&["delete", &job]);
+    assert!(refused.err.contains("nothing was erased"), "{refused:?}");
+}

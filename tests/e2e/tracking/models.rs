@@ -443,3 +443,28 @@ fn a_member_cannot_give_a_model_to_the_run_of_another_user() {
         );
     }
 }
+
+#[test]
+fn a_model_without_a_type_is_not_of_the_excluded_type() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    client.mlflow(
+        "logged-models",
+        &json!({"experiment_id": "0", "name": "plain"}),
+    );
+    client.mlflow(
+        "logged-models",
+        &json!({"experiment_id": "0", "name": "typed", "model_type": "agent"}),
+    );
+    let found = client.mlflow(
+        "logged-models/search",
+        &json!({"experiment_ids": ["0"], "filter": "model_type != 'agent'"}),
+    );
+    let names = found["models"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|model| &model["info"]["name"]);
+    assert_eq!(Vec::from_iter(names), ["plain"]);
+}

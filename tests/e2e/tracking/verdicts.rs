@@ -328,3 +328,37 @@ fn verify_compares_the_texts_that_a_child_uploaded_and_refuses_once_they_are_pur
         .success();
     assert!(verify().failure(1).contains("are gone"));
 }
+
+#[test]
+fn moving_a_child_run_to_another_parent_does_not_hide_it_from_verify() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let elsewhere = client.start("elsewhere");
+    let script = json!([[
+        ["start", "own"],
+        ["mlflow", "rate", 0, 1],
+        ["start", "child"],
+        ["mlflow", "auc", 0, "random"],
+        ["finish"]
+    ]]);
+    let [first, second] = [(); 2].map(|()| {
+        let job = finished_job(&node, &[], &script);
+        let tag = json!({"run_id": node.show("child").summary.id, "key": "mlflow.parentRunId", "value": elsewhere});
+        client.mlflow("runs/set-tag", &tag);
+        job
+    });
+    let report = lab.path().join("report");
+    let verdict = node.muster(&[
+        "verify",
+        &first,
+        "--against",
+        &second,
+        "--report",
+        report.to_str().unwrap(),
+    ]);
+    assert!(
+        verdict.err.contains("was edited after its end"),
+        "{verdict:?}"
+    );
+}

@@ -64,9 +64,9 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
                 let rest = &command[at + 1..];
                 let numbers = rest.iter().take_while(|word| is_number(word)).count();
                 let is_value = |word: &String| {
-                    !word.starts_with('-')
-                        && !(option.is_some_and(is_switch) && word.contains(['.', '/']))
-                        && !word.split_once('=').is_some_and(|(name, _)| is_name(name))
+                    let is_positional = option.is_some_and(is_switch) && word.contains(['.', '/']);
+                    let is_named = word.split_once('=').is_some_and(|(name, _)| is_name(name));
+                    !(word.starts_with('-') || is_positional || is_named)
                 };
                 let count = numbers.max(usize::from(rest.first().is_some_and(is_value)));
                 (option.unwrap_or_default(), at + 1..at + 1 + count, 0)

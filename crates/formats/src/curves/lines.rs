@@ -162,14 +162,14 @@ impl LineMetrics {
             let mut values = json::numbers(&object);
             if let Some(step) = object.get("step").and_then(json::whole) {
                 values.retain(|(name, _)| name != "step");
-                self.add(values, Some(step), Form::Stated);
+                self.add(in_split(text, values), Some(step), Form::Stated);
                 return Some(true);
             }
             if self.patterns.is_empty()
                 && fields::are_results(&values)
                 && let Some(step) = self.steps.of(tables::position(&values).0)
             {
-                self.add_at(values, step, Form::Text);
+                self.add_at(in_split(text, values), step, Form::Text);
                 return Some(true);
             }
         }
@@ -214,6 +214,7 @@ impl LineMetrics {
             && values.iter().any(|(name, _)| names::is_result(name))
             && position_in(before) != Position::default();
 
+        let values = in_split(text, values);
         if step.is_some() {
             self.add(values, step, Form::Stated);
         } else if !is_result && !is_labelled {
@@ -259,6 +260,19 @@ impl LineMetrics {
     }
 }
 
+/// Names the values of a line after the part of the data that it names, as in `val/loss`.
+fn in_split(line: &str, mut values: Vec<(String, f64)>) -> Vec<(String, f64)> {
+    if let Some(split) = names::split_field(line) {
+        for (name, _) in values
+            .iter_mut()
+            .filter(|(name, _)| name != "epoch" && !names::parts(name).any(names::is_split))
+        {
+            *name = format!("{split}/{name}");
+        }
+    }
+    values
+}
+
 /// Cuts console output into lines, whatever pieces it arrives in.
 #[derive(Debug, Default)]
 pub struct LineBuffer(Vec<u8>);
@@ -302,6 +316,16 @@ mod tests {
             (r#"{"epoch": 5, "loss": 0.5}"#, "loss", Some(5)),
             ("epoch 3: {'accuracy': 0.5, 'f1': 0.25}", "f1", Some(3)),
             ("{'loss': 0.5, 'epoch': 2.0}", "loss", Some(0)),
+            (
+                r#"{"step": 2, "split": "val", "loss": 0.5}"#,
+                "val/loss",
+                Some(2),
+            ),
+            (
+                "{'epoch': 2, 'phase': 'val', 'loss': 0.5}",
+                "val/loss",
+                Some(2),
+            ),
             ("{'epoch': 100, 'dice': 0.5}", "dice", None),
         ] {
             let mut metrics = LineMetrics::default();

@@ -38,7 +38,7 @@ pub(super) fn is_result(name: &str) -> bool {
     parts(name).any(names_one) && !parts(name).any(|part| is_among(part, SETTINGS))
 }
 
-/// A quick test: false only if a line has neither the name of a result nor an epoch.
+/// A quick test: false only if a line has neither the name of a result, nor an epoch, nor a word for an evaluation.
 pub(super) fn may_have_result(line: &[u8]) -> bool {
     static WORDS: LazyLock<Regex> = LazyLock::new(|| {
         let words = RESULTS
@@ -49,8 +49,11 @@ pub(super) fn may_have_result(line: &[u8]) -> bool {
                 false if word == "ar" => r"\bar\b".to_owned(),
                 false => word.to_owned(),
             });
-        Regex::new(&format!("(?i-u)epoch|{}", Vec::from_iter(words).join("|")))
-            .expect("they are plain words")
+        Regex::new(&format!(
+            "(?i-u)epoch|valid|eval|test|{}",
+            Vec::from_iter(words).join("|")
+        ))
+        .expect("they are plain words")
     });
     WORDS.is_match(line)
 }
@@ -61,4 +64,14 @@ pub(super) fn is_split(word: &str) -> bool {
         word,
         "train training val vali valid validation validate test testing eval evaluation dev",
     )
+}
+
+/// The part of the data that a line names in a field, as in `split=val` or `'phase': 'test'`. Training is what a plain name means.
+pub(super) fn split_field(line: &str) -> Option<&str> {
+    static FIELD: LazyLock<regex::Regex> = LazyLock::new(|| {
+        regex::Regex::new(r#"(?-u)\b(?:split|phase|mode|stage)['"]? *[:=] *['"]?(\w+)"#)
+            .expect("the tests compile it")
+    });
+    let split = FIELD.captures(line)?.get(1)?.as_str();
+    (is_split(split) && !split.starts_with("train")).then_some(split)
 }

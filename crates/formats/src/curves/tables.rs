@@ -69,6 +69,17 @@ pub fn may_hold_curves(path: &str) -> bool {
     }
 }
 
+/// Whether the rows under this header belong to several curves, which a column such as `split` or `metric` names.
+#[must_use]
+pub fn has_groups(header: &[String]) -> bool {
+    let has = |list: &str| {
+        header
+            .iter()
+            .any(|name| is_among(&name.to_ascii_lowercase(), list))
+    };
+    has("split phase fold") || has(NAME_COLUMNS) && has("value")
+}
+
 /// The points in the text of a file. Its first `old_bytes` are of an earlier run, and count only if the later rows continue them.
 ///
 /// # Errors

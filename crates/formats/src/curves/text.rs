@@ -3,12 +3,13 @@
 //! Only a number that directly follows the name of a result counts. The other words of a line tell its kind, so that the
 //! losses of a batch, an epoch and a test do not end up in one curve.
 
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 
 use super::json;
-use super::names::{is_among, is_result, is_split, may_have_result, parts};
+use super::names::{is_among, is_result, is_split, may_have_result, parts, split_field};
 use super::steps::{Curves, Position, Steps};
 use crate::events::Scalar;
 
@@ -16,6 +17,8 @@ use crate::events::Scalar;
 const MAX_LINE_BYTES: usize = 1_000;
 /// Without a counter, a line with more numbers lists settings.
 const MAX_VALUES_WITHOUT_COUNTER: usize = 8;
+/// Kinds of finished progress bars in one epoch.
+const MAX_SUMMARIES: usize = 64;
 /// Words of log prefixes and units, which are no part of a name.
 const NOISE: &str = "info debug warning warn root am pm utc ms us sec secs seconds min it samples batches steps eta \
     mon tue wed thu fri sat sun jan feb mar apr may jun jul aug sep oct nov dec";
@@ -38,6 +41,8 @@ static COCO: LazyLock<Regex> = LazyLock::new(|| {
 });
 /// The range of thresholds in `mAP@0.5:0.95`.
 static THRESHOLDS: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)(\.50?):(0?\.95)\b"));
+/// The samples behind a percentage, as in `90% (45/50)`, which are no progress.
+static CORRECT: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)% *\(\d+/\d+\)"));
 /// It repeats the results of an earlier run or epoch.
 static RESTORED: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
@@ -75,8 +80,10 @@ pub(super) struct TextCurves {
     is_resumed: bool,
     /// The previous line named a place in a traceback, so this one is source code.
     pub(super) is_source: bool,
-    /// The epoch of the last finished progress bar with results, and how many it has had before that one.
-    summaries: (Option<i64>, usize),
+    /// The epoch of the last finished progress bar with results, and the words of those in that epoch.
+    summaries: (Option<i64>, BTreeSet<Vec<String>>),
+    /// A heading such as `Validation`, which describes the next results.
+    heading: Option<String>,
 }
 
 impl TextCurves {
@@ -128,15 +135,18 @@ impl TextCurves {
         // Steps are whole, so a curve of epochs shows where these points are.
         let fraction = fraction.filter(|_| !has_counter && !values.is_empty());
         values.extend(fraction.map(|epoch| ("epoch".to_owned(), epoch)));
-        let follows = |epoch: &i64| *epoch <= 1 || self.is_resumed || self.epoch == Some(epoch - 1);
-        if let Some(epoch) = own
-            .epoch
-            .filter(|epoch| !values.is_empty() || !is_setting || follows(epoch))
-        {
-            self.epoch = Some(epoch);
+        if values.is_empty() {
+            self.read_announcement(own, is_setting, &line);
+            return Vec::new();
         }
+        self.epoch = own.epoch.or(self.epoch);
+        let heading = self
+            .heading
+            .take()
+            .filter(|_| !has_counter && !parts(&line).any(is_split));
+        words.extend(heading.or_else(|| split_field(&line).map(str::to_owned)));
         let is_indented = line.starts_with([' ', '\t']);
-        if values.is_empty() || is_indented && !has_counter && self.epoch.or(self.step).is_none() {
+        if is_indented && !has_counter && self.epoch.or(self.step).is_none() {
             return Vec::new();
         }
 
@@ -147,16 +157,12 @@ impl TextCurves {
         });
         // Keras prints an evaluation as it prints an epoch.
         if own.total.is_some() && own.total == own.step && self.epoch.is_some() {
-            let earlier = if self.summaries.0 == self.epoch {
-                self.summaries.1 + 1
-            } else {
-                0
-            };
-            self.summaries = (self.epoch, earlier);
-            words.extend(
-                (earlier > 0 && words.len() == 1 && own.epoch.is_none())
-                    .then(|| "after_epoch".to_owned()),
-            );
+            if self.summaries.0 != self.epoch {
+                self.summaries = (self.epoch, BTreeSet::new());
+            }
+            let is_repeated =
+                self.summaries.1.len() >= MAX_SUMMARIES || !self.summaries.1.insert(words.clone());
+            words.extend((is_repeated && own.epoch.is_none()).then(|| "after_epoch".to_owned()));
         }
         let mut scalars = Vec::new();
         for (at, (name, value)) in values.iter().enumerate() {
@@ -172,6 +178,37 @@ impl TextCurves {
             scalars.extend(self.curves.add(name, &words, step, *value));
         }
         scalars
+    }
+
+    /// A line without results, and without its counters. It may say where the next ones belong.
+    fn read_announcement(&mut self, own: Position, is_setting: bool, line: &str) {
+        let words = Vec::from_iter(
+            parts(line)
+                .filter(|word| word.starts_with(char::is_alphabetic) && !is_among(word, NOISE)),
+        );
+        let is_start = ["start", "begin", "train"]
+            .iter()
+            .any(|word| line.contains(word));
+        if let Some(epoch) = own.epoch {
+            let follows = epoch <= 1 || self.is_resumed || self.epoch == Some(epoch - 1);
+            // As in `No improvement since epoch 1`.
+            let looks_back = Some(epoch) < self.epoch && words.len() >= 3 && !is_start;
+            if (follows || !is_setting) && !looks_back {
+                (self.epoch, self.heading) = (Some(epoch), None);
+            }
+        }
+        let Some(split) = words
+            .iter()
+            .rfind(|word| is_split(word) && !word.starts_with("train"))
+        else {
+            return;
+        };
+        if own.total.is_none() && self.epoch.is_none() {
+            self.step = self.step.max(own.step);
+        }
+        let is_heading =
+            words.len() <= 5 && !is_start && !line.contains(|letter: char| letter.is_ascii_digit());
+        self.heading = is_heading.then(|| (*split).to_owned());
     }
 
     fn step_of(&mut self, own: Position) -> Option<i64> {
@@ -197,6 +234,7 @@ impl TextCurves {
 fn simplified(line: &str) -> String {
     let line = COCO.replace(line, "$1@$2/$3/$4");
     let line = THRESHOLDS.replace_all(&line, "$1-$2");
+    let line = CORRECT.replace_all(&line, "% |");
     let line = TIME.replace_all(&line, "|");
     let line = INDEX.replace_all(&line, |found: &Captures<'_>| {
         let gap = if &found[1] == "top" { "" } else { " |" };
@@ -333,7 +371,12 @@ fn values_in(line: &str, has_counter: bool) -> (Vec<(String, f64)>, Vec<String>)
     let has_result = values
         .iter()
         .any(|(name, _)| !RATES.contains(&name.as_str()));
-    if !has_result || !has_counter && count > MAX_VALUES_WITHOUT_COUNTER {
+    // A name without a value at the end shows that each value stands before its name.
+    let rest = &line[end..];
+    let is_reversed = rest.starts_with(' ')
+        && !rest.trim().contains(' ')
+        && is_among(rest.trim(), "loss acc accuracy");
+    if !has_result || is_reversed || !has_counter && count > MAX_VALUES_WITHOUT_COUNTER {
         values.clear();
     }
     if !has_counter {

@@ -213,14 +213,11 @@ impl Handle {
             for batch in Vec::from_iter(events).chunks(BATCH_POINTS) {
                 tracker.append(id, batch).await?;
             }
-            // Hydra does not record which trials failed.
-            let status = match &end.cause {
-                cause if cause.is_success() => Status::Finished,
-                cause if cause.is_stop() => Status::Stopped,
-                _ => Status::Failed,
-            };
             tracker
-                .edit(id, vec![Edit::Status(status), Edit::Ended(Some(end.at))])
+                .edit(
+                    id,
+                    vec![Edit::Status(status_of(end)), Edit::Ended(Some(end.at))],
+                )
                 .await?;
         }
         Ok(())
@@ -413,6 +410,15 @@ impl Handle {
             bytes.clear();
         }
         Ok(formats::text::decode(&bytes).unwrap_or_default())
+    }
+}
+
+/// Hydra does not record which trials failed, so each has the status of the job.
+fn status_of(end: &AttemptEnd) -> Status {
+    match &end.cause {
+        cause if cause.is_success() => Status::Finished,
+        cause if cause.is_stop() => Status::Stopped,
+        _ => Status::Failed,
     }
 }
 

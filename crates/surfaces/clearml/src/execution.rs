@@ -236,7 +236,15 @@ fn launch_settings(task: &Entity, script: &Value, deferred: Option<String>) -> V
             )
             .into();
         } else if parameters.is_object() {
-            launch["entry_point"] = module.into();
+            // The SDK restores the false of a `BooleanOptionalAction` as `None`, so its flag stays.
+            let is_off = |word: &&str| {
+                word.strip_prefix("--no-")
+                    .is_some_and(|name| parameters[name.replace('-', "_")]["value"] == "False")
+            };
+            let flags = arguments.split(' ').filter(is_off);
+            launch["entry_point"] = Vec::from_iter([module].into_iter().chain(flags))
+                .join(" ")
+                .into();
             launch["note"] =
                 format!("the task's parameters take the place of the arguments {arguments}").into();
         }

@@ -184,7 +184,9 @@ async fn make_clone(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
         )
         .await?,
     );
-    for (name, value) in entries(input).filter(|(_, value)| !value.is_null()) {
+    // An empty value leaves the original's.
+    let is_empty = |value: &Value| [Value::Null, json!(""), json!([]), json!({})].contains(value);
+    for (name, value) in entries(input).filter(|(_, value)| !is_empty(value)) {
         if let Some(field) = name.strip_prefix("new_task_") {
             copy[field] = value.clone();
         }

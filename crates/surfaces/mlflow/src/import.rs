@@ -420,7 +420,17 @@ impl Translation<'_> {
                 "its files at {place}, which belong to no imported run or model"
             ));
         }
-        let storage = storage.unwrap_or_else(|| place.to_owned());
+        let mut storage = storage.unwrap_or_else(|| place.to_owned());
+        if let Some((run, name)) = place
+            .strip_prefix("runs:/")
+            .and_then(|rest| rest.split_once('/'))
+            && let Some(run) = self.resolve(Kind::Run, Some(run)).await?
+            && let Some(uri) =
+                registry::versions::logged_model_uri(self.tracker, run.id, name.trim_matches('/'))
+                    .await?
+        {
+            storage = uri;
+        }
         let source = match source.split_once(":/") {
             Some(("models", id)) if id.contains(['/', '@']) => source.to_owned(),
             Some(("models", id)) => format!("models:/{}", self.model_id(id).await?),

@@ -1,6 +1,6 @@
 //! The model registry.
 
-mod versions;
+pub(crate) mod versions;
 
 use std::collections::BTreeMap;
 

@@ -104,6 +104,12 @@ fn translate(kind: Kind, filter: Filter) -> Result<Filter, Error> {
         }
         Field::Id if kind == Kind::Project => Field::Id.among(texts().filter_map(project_id)),
         Field::Tag(name) if name == PROMPT_TAG => field.clone().among(texts()),
+        // A model without a type has the empty one.
+        Field::Attribute(name)
+            if name == crate::logged_models::MODEL_TYPE && operator == Operator::NotIn =>
+        {
+            field.clone().among(texts())
+        }
         Field::Notes if operator == Operator::Exists => {
             return Ok(Filter::Not(Box::new(Field::Notes.equals(""))));
         }

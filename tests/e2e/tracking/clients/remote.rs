@@ -244,10 +244,22 @@ fn a_clone_of_a_module_gets_changed_parameters_and_keeps_its_subcommand() {
         .replace("committed", "{arguments.stage}");
     fs::write(clients.home.join("train.py"), TRAIN).unwrap();
     fs::write(clients.home.join("staged.py"), with_subcommand).unwrap();
+    let option =
+        "parser.add_argument('--ema', action=argparse.BooleanOptionalAction)\narguments = ";
+    let with_switch = TRAIN
+        .replace("arguments = ", option)
+        .replace("committed", "{arguments.ema}")
+        .replace("laptop", "switched");
+    fs::write(clients.home.join("switched.py"), with_switch).unwrap();
     clients.use_git();
     for (words, name, expected) in [
         (&["train", "--epochs", "7"], "laptop", "committed 0.5 8 2"),
         (&["staged", "--lr=0.3", "fit"], "staged", "fit 0.3 8 2"),
+        (
+            &["switched", "--epochs=3", "--no-ema"],
+            "switched",
+            "False 0.5 8 2",
+        ),
     ] {
         clients.run(&node, &[&["python", "-m"][..], words].concat());
         let clone: SubmitReply = node.ask(&["clone", name, "--param", "epochs=8"]);

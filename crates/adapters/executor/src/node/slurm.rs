@@ -40,6 +40,19 @@ pub(super) fn lay_out(start: &StartAttempt, temporary: &Path) -> io::Result<()> 
     Ok(())
 }
 
+/// The tasks of an array share one name, to which a sweep has added their numbers.
+fn job_name(spec: &types::ExperimentSpec) -> &str {
+    let is_task = spec
+        .variables
+        .iter()
+        .any(|(name, _)| name == "SLURM_ARRAY_TASK_COUNT");
+    let numbered = spec
+        .name
+        .rsplit_once('.')
+        .filter(|(_, number)| is_task && number.parse::<u32>().is_ok());
+    numbered.map_or(&spec.name, |(name, _)| name)
+}
+
 /// Adds Slurm's variables, except those that the job sets itself. It starts in `directory`.
 pub(super) fn add_to(
     variables: &mut Vec<(String, String)>,
@@ -52,7 +65,8 @@ pub(super) fn add_to(
     }
     let (wanted, spec) = (&start.wanted, &start.wanted.spec);
     let (id, cpus) = (
-        wanted.token.experiment.bits().to_string(),
+        // Scripts use it as a seed, which must fit into 31 bits.
+        (wanted.token.experiment.bits() % (1 << 31)).to_string(),
         wanted
             .resources
             .cpu_milli
@@ -72,7 +86,7 @@ pub(super) fn add_to(
     let directory = directory.to_string_lossy();
     let all: [(&str, &str); 12] = [
         ("JOB_ID JOBID", &id),
-        ("JOB_NAME", &spec.name),
+        ("JOB_NAME", job_name(spec)),
         ("SUBMIT_DIR", directory.trim_end_matches('/')),
         ("TMPDIR", &temporary.to_string_lossy()),
         ("JOB_PARTITION", &queue),

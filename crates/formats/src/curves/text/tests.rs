@@ -76,6 +76,39 @@ fn a_number_in_a_name_or_of_an_earlier_run_is_no_value() {
 }
 
 #[test]
+fn an_evaluation_keeps_its_own_curve_and_step() {
+    for (lines, expected) in [
+        (
+            "Epoch 1/1\n9/9 [==] - 2s 4ms/step - loss: 0.5\n2/2 [==] - 1s 2ms/step - loss: 0.75",
+            "loss@1=0.5 after_epoch/loss@1=0.75",
+        ),
+        (
+            "Epoch 1/3\nTraining\nLoss: 0.5\nValidation\nLoss: 1.5",
+            "loss@1=0.5 validation/loss@1=1.5",
+        ),
+        (
+            "epoch=1 loss=0.5 split=train\nepoch=1 loss=1.5 split=val",
+            "loss@1=0.5 val/loss@1=1.5",
+        ),
+        (
+            "Epoch: 1\nAcc: 90.0% (45/50) 9/9\nAcc: 50.0% (5/10) 2/2",
+            "acc@1=90 after_epoch/acc@1=50",
+        ),
+        (
+            "Epoch 3/4\nNo improvement since epoch 1\nval loss 1.5",
+            "val_loss@3=1.5",
+        ),
+        (
+            "Iteration 0, loss = 2.5\nIteration 100, Testing net (#0)\nTest net output #0: accuracy = 0.5",
+            "loss@0=2.5 test_accuracy@100=0.5",
+        ),
+        ("1 epoch 100 iter 0.8 loss 0.51 acc", ""),
+    ] {
+        assert_eq!(read(lines), expected, "{lines}");
+    }
+}
+
+#[test]
 fn counters_are_read_in_every_notation() {
     for (lines, expected) in [
         (

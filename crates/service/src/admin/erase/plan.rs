@@ -324,7 +324,7 @@ impl Handle {
         Ok(shared)
     }
 
-    /// A file list; none if it is on no member. While a storage node is down, that cannot be known.
+    /// A file list; none if it is on no member. While any member is down, that cannot be known: the only copy may be there.
     async fn tree_unless_lost(&self, hash: BlobHash) -> Result<Option<SourceTree>, ServiceError> {
         self.inner.blobs.exempt_from_reserve(hash);
         match self.source_tree(hash, &[]).await {
@@ -332,8 +332,8 @@ impl Handle {
             found => return found.map(Some),
         }
         for node in self
-            .storage_for(&hash)
-            .iter()
+            .member_facts()
+            .keys()
             .filter(|node| *node != self.node_id())
         {
             if self.bulk_stream(node).await.is_err() {

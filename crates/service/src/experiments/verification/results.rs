@@ -296,6 +296,12 @@ impl Handle {
                 }
             }
         }
+        // Moving a run to another parent is an edit, which must not take it out of the comparison.
+        let made = vec![Field::Attribute(Entity::CREATED_BY.to_owned()).equals(job.id)];
+        let made = TrackingRequest::Search(Query::all(Kind::Run, made).with(parts()));
+        let mut moved = self.ask_page(caller, made).await?.entities;
+        moved.retain(|run| is_edited(run) && runs.iter().all(|known| known.id != run.id));
+        runs.extend(moved);
         runs.retain(is_result);
         Ok(runs)
     }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use service::registry::{ALIAS, RUN, SOURCE, STORAGE, VERSION, aliases_of};
 use service::{ErrorKind, Tracker};
 use tracking::query::{Field, Order, Query};
-use tracking::{Edit, Entity, Kind, Part, Section};
+use tracking::{Edit, Entity, Id, Kind, Part, Section};
 
 use super::{MODEL_ID, RUN_LINK, STAGE, description, parse_stage, stage_of, version_view};
 use crate::artifacts::VERSIONS;
@@ -260,28 +260,36 @@ async fn pinned(tracker: &Tracker, source: &str) -> Result<Vec<Edit>, Error> {
     let (written, Ok(run)) = (tracker.written_files(run, path).await?, run.parse()) else {
         return Ok(Vec::new());
     };
+    Ok(match logged_model_uri(tracker, run, path).await? {
+        Some(uri) if written.is_empty() => vec![Edit::attribute(STORAGE, uri)],
+        _ => written,
+    })
+}
+
+/// `runs:/RUN/NAME` means the run's newest model of that name, unless the run has such files itself.
+pub(crate) async fn logged_model_uri(
+    tracker: &Tracker,
+    run: Id,
+    name: &str,
+) -> Result<Option<String>, Error> {
+    if !tracker
+        .files(run, &format!("artifacts/{name}"))
+        .await?
+        .is_empty()
+    {
+        return Ok(None);
+    }
     let mut query = Query::all(
         Kind::Model,
-        vec![Field::Parent.equals(run), Field::Name.equals(path)],
+        vec![Field::Parent.equals(run), Field::Name.equals(name)],
     )
     .with(Part::metadata());
     query.order = vec![Order::by(Field::Position, true)];
-    let is_uploaded = !tracker
-        .files(run, &format!("artifacts/{path}"))
-        .await?
-        .is_empty();
-    Ok(
-        match tracker
-            .page(query)
-            .await?
-            .entities
-            .iter()
-            .find(|model| !model.archived && !is_uploaded && written.is_empty())
-        {
-            Some(model) => vec![Edit::attribute(STORAGE, logged_models::artifact_uri(model))],
-            None => written,
-        },
-    )
+    let models = tracker.page(query).await?.entities;
+    Ok(models
+        .iter()
+        .find(|model| !model.archived)
+        .map(logged_models::artifact_uri))
 }
 
 /// Archives the versions that are in the new stage, if asked to, and returns the edit that enters it.

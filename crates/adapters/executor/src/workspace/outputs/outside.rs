@@ -97,7 +97,9 @@ impl Selection {
         for (path, found) in files {
             if is_surely_model(&path) || beside.contains(directory_of(&path)) {
                 self.add(&format!("{TEMPORARY}{path}"), Seen::Entry(found));
-            } else if path.contains('/')
+            } else if ["/", "model", "weights", "checkpoint"]
+                .iter()
+                .any(|part| path.contains(part))
                 || matches!(
                     found.kind,
                     LeftKind::File {

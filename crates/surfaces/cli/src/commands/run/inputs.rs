@@ -2,11 +2,14 @@
 //!
 //! It reads only what the command starts: the scripts that it names, the modules that those import, and their settings.
 
+mod variables;
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use api::SubmitRequest;
 
+use self::variables::{OF_RUNTIME, READERS, variable_warnings};
 use super::included::{normalized, relative};
 use crate::capture::Capture;
 
@@ -21,40 +24,6 @@ const SETTINGS: [&str; 8] = ["json", "yaml", "yml", "toml", "ini", "cfg", "conf"
 /// In a line or a path, these mark a result of an earlier run.
 const OUTPUT_WORDS: &str = "save saved savefig write writer dump makedirs mkdir rmtree remove unlink export out output outputs outdir \
     log logs logdir runs result results checkpoint checkpoints ckpt cache pycache wandb mlruns tmp temp summarywriter w wb";
-/// What precedes the name of a variable that Python or Hydra reads.
-const READERS: [&str; 6] = [
-    "environ.get(",
-    "environ.setdefault(",
-    "environ.pop(",
-    "environ[",
-    "getenv(",
-    "oc.env:",
-];
-/// Python or its libraries read these, and they change results.
-const OF_RUNTIME: [&str; 7] = [
-    "PYTHONHASHSEED",
-    "PYTHONOPTIMIZE",
-    "CUBLAS_WORKSPACE_CONFIG",
-    "NVIDIA_TF32_OVERRIDE",
-    "TF_DETERMINISTIC_OPS",
-    "KERAS_BACKEND",
-    "JAX_ENABLE_X64",
-];
-/// Jobs get these from their node, or they describe the user's terminal.
-const PROVIDED: &str = "PATH HOME USER LOGNAME LANG PWD OLDPWD SHELL SHLVL TERM TMPDIR TMP TEMP HOSTNAME DISPLAY COLUMNS LINES EDITOR \
-    NO_COLOR VIRTUAL_ENV PYTHONUNBUFFERED OMP_NUM_THREADS CUDA_VISIBLE_DEVICES CUDA_HOME LD_LIBRARY_PATH HF_HOME TORCH_HOME RANK LOCAL_RANK \
-    WORLD_SIZE MASTER_ADDR MASTER_PORT";
-const PROVIDED_PREFIXES: [&str; 8] = [
-    "MUSTER_",
-    "MLFLOW_TRACKING_",
-    "CLEARML_API_",
-    "SLURM_",
-    "CONDA_",
-    "LC_",
-    "XDG_",
-    "BASH",
-];
-const CREDENTIAL_WORDS: [&str; 5] = ["TOKEN", "KEY", "SECRET", "PASSWORD", "CREDENTIAL"];
 
 /// What the code names.
 pub(super) struct Named {
@@ -185,36 +154,6 @@ pub(super) fn warning_of<'a>(
     })
 }
 
-fn variable_warnings(names: &BTreeSet<String>) -> Vec<String> {
-    let is_provided = |name: &str| {
-        let is_listed = PROVIDED.split_ascii_whitespace().any(|known| known == name);
-        is_listed
-            || name.to_ascii_lowercase().ends_with("_proxy")
-            || PROVIDED_PREFIXES
-                .iter()
-                .any(|prefix| name.starts_with(prefix))
-    };
-    let exported = names.iter().filter(|name| {
-        !is_provided(name) && std::env::var_os(name).is_some_and(|value| !value.is_empty())
-    });
-    let (credentials, settings): (Vec<_>, Vec<_>) =
-        exported.partition(|name| CREDENTIAL_WORDS.iter().any(|word| name.contains(word)));
-    let warning = |(names, option, first): (Vec<&String>, &str, &str)| {
-        let options = Vec::from_iter(names.iter().map(|name| format!("{option} {name}"))).join(" ");
-        let names = Vec::from_iter(names.into_iter().cloned()).join(", ");
-        (!names.is_empty()).then(|| {
-            format!("the code reads {names}, which only your shell has: {first}add `{options}`")
-        })
-    };
-    [
-        (settings, "--env", ""),
-        (credentials, "--secret", "after `muster secret set`, "),
-    ]
-    .into_iter()
-    .filter_map(warning)
-    .collect()
-}
-
 fn identifier(text: &str) -> &str {
     let end = text.find(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
     &text[..end.unwrap_or(text.len())]
@@ -257,6 +196,15 @@ fn has_output_word(text: &str) -> bool {
         })
 }
 
+/// Whether the line `context` reads the file or directory at `path`, which it names as `text`.
+fn is_loaded(path: &Path, text: &str, context: &str) -> bool {
+    let has = |words: [&str; 2]| words.iter().any(|word| context.contains(word));
+    // Programs create the directory of their data in case they must download it.
+    has(["load", "read"])
+        || has(["exists", "isfile"]) && text.contains('.') && path.is_file()
+        || has(["makedirs", "mkdir"]) && text.contains("data")
+}
+
 fn extension(path: &Path) -> &str {
     path.extension()
         .and_then(|extension| extension.to_str())
@@ -271,8 +219,10 @@ impl Scan<'_> {
 
     fn follow(&mut self, path: &Path) {
         let path = normalized(path);
-        let is_text =
-            ["py", "sh", "bash", "sbatch", "slurm", "yaml", "yml"].contains(&extension(&path));
+        let is_text = [
+            "py", "sh", "bash", "sbatch", "slurm", "yaml", "yml", "toml", "ini",
+        ]
+        .contains(&extension(&path));
         let is_small_json = extension(&path) == "json"
             && path
                 .metadata()
@@ -328,6 +278,22 @@ impl Scan<'_> {
         }
         let directory = path.parent().unwrap_or(path);
         let text = formats::text::read(path).unwrap_or_default(); // It was captured, so it is only not text.
+        // The name of a variable may be in a constant, or on another line than the call.
+        if extension(path) == "py"
+            && ["environ", "getenv", "expandvars"]
+                .iter()
+                .any(|word| text.contains(word))
+        {
+            let is_name = |word: &&str| {
+                word.len() > 2 && !word.contains(|letter: char| letter.is_ascii_lowercase())
+            };
+            let literals = text
+                .split(['"', '\''])
+                .filter(|literal| literal.starts_with('$') || identifier(literal) == *literal);
+            let names = literals.map(|literal| identifier(literal.trim_start_matches(['$', '{'])));
+            self.variables
+                .extend(names.filter(is_name).map(str::to_owned));
+        }
         for line in text
             .lines()
             .map(str::trim)
@@ -351,6 +317,7 @@ impl Scan<'_> {
             match extension(path) {
                 "py" => self.python_line(directory, line),
                 "yaml" | "yml" | "json" => self.yaml_line(directory, line.trim_end_matches(',')),
+                "toml" | "ini" => self.yaml_line(directory, &line.replacen('=', ": ", 1)),
                 _ => self.shell_line(line),
             }
         }
@@ -377,13 +344,6 @@ impl Scan<'_> {
             self.path(directory, ".env", "");
         }
         let parts: Vec<_> = line.split(['"', '\'']).collect();
-        for (literal, after) in parts.iter().zip(&parts[1..]).skip(1).step_by(2) {
-            let rest = after.trim_start().trim_start_matches("not ");
-            self.variables.extend(
-                rest.starts_with("in os.environ")
-                    .then(|| (*literal).to_owned()),
-            );
-        }
         for path in joined_paths(line, &parts) {
             self.path(directory, &path, line);
         }
@@ -487,12 +447,7 @@ impl Scan<'_> {
         let is_environment = path
             .ancestors()
             .any(|above| above.join("pyvenv.cfg").exists() || above.ends_with(".git"));
-        // Programs create the directory of their data in case they must download it.
-        let is_loaded = ["load", "read"].iter().any(|verb| context.contains(verb))
-            || text.contains("data")
-                && ["makedirs", "mkdir"]
-                    .iter()
-                    .any(|verb| context.contains(verb));
+        let is_loaded = is_loaded(&path, text, context);
         if is_environment
             || !is_loaded && has_output_word(text)
             || has_output_word(&context.replace(text, "")) && !is_loaded

@@ -147,6 +147,10 @@ impl CsvLog {
     /// `None` for a row that is malformed or has no step.
     fn values(&self, line: &str) -> Option<Vec<Scalar>> {
         let table = Table::parse(&format!("{}{line}", self.columns)).ok()?;
+        // `Tables` reads those.
+        if formats::curves::tables::has_groups(&table.header) {
+            return Some(Vec::new());
+        }
         let (row, step_column) = (table.rows.first()?, table.column("step")?);
         // Between semicolons, spreadsheets group thousands with a point. A step is a whole number, so that is unambiguous.
         let mut groups = row.text(step_column).split('.');

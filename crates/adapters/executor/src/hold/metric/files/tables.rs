@@ -142,8 +142,9 @@ impl Tables {
             self.note_end(path, is_cut);
             // `CsvLog` reads that one.
             let is_log = path.rsplit('/').next() == Some("metrics.csv")
-                && Table::parse(start.lines().next().unwrap_or_default())
-                    .is_ok_and(|table| table.column("step").is_some());
+                && Table::parse(start.lines().next().unwrap_or_default()).is_ok_and(|table| {
+                    table.column("step").is_some() && !tables::has_groups(&table.header)
+                });
             let has_curves = is_history
                 || tables::read(path, &start, 0).is_ok_and(|scalars| !scalars.is_empty());
             if is_log || !has_curves || self.followed.len() >= MAX_FILES {
