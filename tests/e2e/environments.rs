@@ -506,10 +506,13 @@ fn code_without_a_list_has_the_packages_that_it_imports_here() {
     let shown = submit("show.py");
     assert!(shown.out.starts_with("1.0 "), "not the newest: {shown:?}");
     assert!(shown.err.contains(", 1 packages\n"), "{shown:?}");
-    // What imports nothing needs no packages.
+    // What imports nothing needs no packages, but the same Python.
     fs::write(code.join("show.py"), "import sys; print(sys.prefix)\n").unwrap();
     let plain = submit("show.py");
-    assert!(plain.err.contains("the node's own: "), "{plain:?}");
+    assert!(
+        plain.err.contains("packages: none, on Python "),
+        "{plain:?}"
+    );
 }
 
 /// Does what `conda env update` does, with packages that it invents.
