@@ -18,7 +18,7 @@ use super::record::{
     OwnerRecord, PURGED_KEY, PurgedRecord, ReadFault, VOTE_KEY, VoteRecord,
 };
 use super::{LogStore, QUEUE, Shared, TAIL_BYTES, Trees, View};
-use crate::directory::{Layout, sync_directory};
+use crate::directory::{Layout, file_names, sync_directory};
 use crate::error::Error;
 use crate::failure::Failure;
 use crate::raft_types::RaftLogId;
@@ -132,6 +132,7 @@ const UNLOCK_PAUSE: Duration = Duration::from_millis(10);
 
 /// sled reports damage by an error or by a panic, depending on where it is.
 pub(super) fn open_sled(path: &Path) -> Result<Db, Error> {
+    remove_unfinished_files(path)?;
     let config = sled::Config::new()
         .path(path)
         .cache_capacity(CACHE_BYTES)
@@ -155,6 +156,25 @@ pub(super) fn open_sled(path: &Path) -> Result<Db, Error> {
         }),
         Err(_panic) => Err(damaged("sled panicked while it read them".into())),
     }
+}
+
+/// Removes what sled was writing when its last start was interrupted, since it would report that as corruption.
+///
+/// sled writes `snap.N.generating` and renames it, but does not skip such a file when it looks for the newest snapshot.
+/// It removes the previous snapshot only after the rename. It writes `conf` in place, before it creates `db`.
+fn remove_unfinished_files(path: &Path) -> Result<(), Error> {
+    if !path.exists() {
+        return Ok(());
+    }
+    let names = file_names(path)?;
+    let has_db = names.iter().any(|name| name == "db");
+    for name in names {
+        if name.ends_with(".generating") || (name == "conf" && !has_db) {
+            let file = path.join(name);
+            std::fs::remove_file(&file).map_err(Error::file("remove", &file))?;
+        }
+    }
+    Ok(())
 }
 
 /// The directory's own lock is this process's by now, so what still holds sled's is a log of this process that has

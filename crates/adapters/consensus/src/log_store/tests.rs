@@ -1,3 +1,4 @@
+mod interrupted_start;
 mod torn;
 
 use std::collections::BTreeMap;
