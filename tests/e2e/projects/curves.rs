@@ -152,5 +152,5 @@ fn the_splits_in_metrics_csv_are_different_curves() {
     );
     let job = ran(&node, &root, "sh train.sh", &[]);
     assert_eq!(points(&node, &[&job.id, "val/loss"]), "1=2");
-    assert_ne!(node.muster(&["metrics", &job.id, "loss"]).code, 0);
+    assert_eq!(points(&node, &[&job.id, "loss"]), "1=0.5");
 }

@@ -128,9 +128,7 @@ fn muster_inside_a_job_submits_as_its_owner_but_gets_no_token() {
 fn a_name_means_the_newest_sweep_or_experiment_and_beats_the_start_of_an_id() {
     let lab = Lab::new();
     let node = lab.one();
-    let single = |name: &str| node.submit(&["--name", name, "--", "true"]);
-    let older = single("train");
-    node.wait_end(&older);
+    let older = node.submit(&["--name", "train", "--", "sleep", "600"]);
     for name in ["train", &older[..3]] {
         node.muster(&[
             "run",
@@ -153,6 +151,8 @@ fn a_name_means_the_newest_sweep_or_experiment_and_beats_the_start_of_an_id() {
         node.muster(&["stop", name]).success();
         assert_eq!(node.wait_end(&member).summary.state, "stopped");
     }
-    let newer = single("train");
+    let state = node.show(&older).summary.state;
+    assert!(!state.starts_with("stop"), "{state}");
+    let newer = node.submit(&["--name", "train", "--", "true"]);
     assert_eq!(node.show("train").summary.id, newer);
 }

@@ -402,6 +402,19 @@ fn a_curve_has_only_the_last_value_of_a_repeated_step_on_every_axis() {
         let answer = client.post("/v2.23/events.scalar_metrics_iter_histogram", &query);
         assert_eq!(answer["data"]["loss"]["t"]["y"], json!(vec![1.0; count]));
     }
+
+    // The order of arrival decides nothing: the latest timestamp does, and then the greatest value.
+    let run = client.start("late");
+    for (step, at, value) in [(1, 9, 2), (2, 9, 3), (2, 9, 1), (3, 9, 4), (1, 5, 7)] {
+        let point =
+            json!({"run_id": run, "key": "dice", "step": step, "timestamp": at, "value": value});
+        client.mlflow("runs/log-metric", &point);
+    }
+    let answer = client.post(
+        "/v2.23/events.scalar_metrics_iter_histogram",
+        &json!({"task": run}),
+    );
+    assert_eq!(answer["data"]["dice"]["dice"]["y"], json!([2.0, 3.0, 4.0]));
 }
 
 #[test]
@@ -448,4 +461,41 @@ fn empty_fields_of_a_clone_leave_those_of_the_original() {
         (&copy["comment"], &copy["tags"]),
         (&json!("why"), &json!(["x"]))
     );
+}
+
+#[test]
+fn a_clone_names_the_possible_copies_of_an_argument_that_keep_its_old_value() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let item = |section: &str, name: &str, value: &str| json!({"section": section, "name": name, "value": value});
+    let task = json!({
+        "name": "laptop",
+        "script": {"entry_point": "train.py", "diff": "pass"},
+        "hyperparams": {
+            "Args": {"lr": item("Args", "lr", "0.05"), "out": item("Args", "out", "o")},
+            "Train": {"lr": item("Train", "lr", "0.05")},
+            "Critic": {"lr": item("Critic", "lr", "0.3")},
+        },
+        "configuration": {"settings": {"name": "settings", "value": "lr = 0.05\n"}},
+    });
+    Client::of(&node).post("/v2.23/tasks.create", &task);
+    let id = node.show("laptop").summary.id;
+    // No node has this label, so nothing is installed.
+    let clone = [
+        "clone",
+        &id,
+        "--constraint",
+        "room=none",
+        "--param",
+        "lr=0.7",
+    ];
+
+    let warnings = node.muster(&clone).err;
+    assert!(warnings.contains("--param Train/lr=0.7"), "{warnings}");
+    assert!(warnings.contains("object settings"), "{warnings}");
+    assert!(!warnings.contains("Critic"), "{warnings}");
+    let warnings = node
+        .muster(&[&clone[..], &["--param", "Train/lr=0.7"]].concat())
+        .err;
+    assert!(!warnings.contains("Train/lr stays"), "{warnings}");
 }

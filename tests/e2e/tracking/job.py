@@ -53,6 +53,8 @@ for kind, *given in attempts[number - 1]:
         post("/api/2.0/mlflow/logged-models", {"experiment_id": "0", "name": "m", "params": [{"key": "cut", "value": given[0]}]})
     elif kind == "weights":
         post("/v2.23/models.create", {"name": "net", "task": run, "uri": given[0]})
+    elif kind == "large_design":
+        post("/v2.23/models.create", {"name": "net", "task": run, "design": {"design": given[0] * 700_000}})
     elif kind == "model_plot":
         model = post("/v2.23/models.create", {"name": "net", "task": run, "ready": False})["data"]["id"]
         post("/v2.23/events.add", {"task": model, "type": "plot", "metric": "roc", "variant": "", "plot_str": given[0]})

@@ -468,3 +468,25 @@ fn a_model_without_a_type_is_not_of_the_excluded_type() {
         .map(|model| &model["info"]["name"]);
     assert_eq!(Vec::from_iter(names), ["plain"]);
 }
+
+#[test]
+fn get_finds_a_version_whose_source_has_dots() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let run = client.start("train");
+    assert_eq!(client.upload(&run, "model/w.txt", "weights"), 200);
+    client.mlflow("registered-models/create", &json!({"name": "net"}));
+    let source = format!("runs:/{run}/./x/../model");
+    client.mlflow(
+        "model-versions/create",
+        &json!({"name": "net", "source": source}),
+    );
+    let to = lab.path().join("net");
+    node.muster(&["get", "net@1", "--to", to.to_str().unwrap()])
+        .success();
+    assert_eq!(
+        std::fs::read_to_string(to.join("w.txt")).unwrap(),
+        "weights"
+    );
+}

@@ -332,3 +332,32 @@ fn files_that_only_a_failed_attempt_wrote_are_no_result_of_the_last() {
     node.muster(&["purge", &id, "--reason", "test"]).success();
     assert_eq!(files(&id, &[]), [own[0], own[1], "results.json None"]);
 }
+
+#[test]
+fn a_restart_with_other_parameters_does_not_inherit_the_metrics_of_the_failed_attempt() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let first = json!([
+        ["start", "own"],
+        ["param", "batch", "64"],
+        ["mlflow", "acc", 1, 0.9]
+    ]);
+    let again = |batch: &str| json!([["start", "own"], ["param", "batch", batch]]);
+    for (attempts, is_kept, note) in [
+        (json!([first, again("64")]), true, "only an earlier attempt"),
+        (json!([first, again("32")]), false, "replaced points of acc"),
+        (
+            json!([first, again("32"), again("32")]),
+            false,
+            "replaced points of acc",
+        ),
+    ] {
+        let id = finished_job(&node, &[], &attempts);
+        let filter = format!("id = '{id}' and metrics.acc = 0.9");
+        let found = names(&node, &["--all", "--where", &filter]);
+        assert_eq!(!found.is_empty(), is_kept, "{attempts}");
+        let shown = node.muster(&["metrics", &id]);
+        assert_eq!(shown.out.contains("0.9"), is_kept, "{shown:?}");
+        assert!(shown.err.contains(note), "{shown:?}");
+    }
+}

@@ -266,3 +266,22 @@ fn restoring_an_mlflow_experiment_restores_its_runs() {
     );
     assert_eq!(found["runs"][0]["info"]["run_id"], run);
 }
+
+#[test]
+fn a_path_is_either_a_file_or_a_directory() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let id = client.start("files");
+    for (path, status) in [
+        ("eval/fold/a.txt", 200),
+        ("eval", 400),
+        ("eval/fold", 400),
+        ("eval/fold/a.txt/b", 400),
+        ("eval/fold.txt", 200),
+        ("eval/fol", 200),
+        ("eval/fold/a.txt", 200),
+    ] {
+        assert_eq!(client.upload(&id, path, "text"), status, "{path}");
+    }
+}

@@ -103,6 +103,8 @@ fn a_plot_for_a_reopened_job_is_audited_and_text_views_show_nans() {
     clearml("events.add", point);
     let warning = node.muster(&["metrics", &job]).err;
     assert!(warning.contains("hide its own of loss"), "{warning}");
+    let warning = node.muster(&["metrics", &job, "loss", "--csv"]).err;
+    assert!(warning.contains("was edited after its end"), "{warning}");
 }
 
 #[test]

@@ -362,3 +362,20 @@ fn moving_a_child_run_to_another_parent_does_not_hide_it_from_verify() {
         "{verdict:?}"
     );
 }
+
+#[test]
+fn verify_reads_every_page_of_a_jobs_models() {
+    let lab = Lab::new();
+    let node = lab.one();
+    // A page of search results ends at 5 MiB.
+    let [first, second] = ["a", "b"].map(|last| {
+        let mut steps = vec![json!(["start", "own"]), json!(["mlflow", "rate", 0, 1])];
+        steps.extend(vec![json!(["large_design", "a"]); 7]);
+        steps.push(json!(["large_design", last]));
+        finished_job(&node, &[], &json!([steps]))
+    });
+    let report = lab.path().join("report");
+    let report = report.to_str().unwrap();
+    let verdict = node.muster(&["verify", &first, "--against", &second, "--report", report]);
+    assert!(verdict.out.contains("of model 8"), "{verdict:?}");
+}

@@ -124,12 +124,10 @@ impl Index {
                     })?;
                 }
                 Part::Events => {
-                    entity.attributes.extend(self.section(
-                        id,
-                        ATTRIBUTES,
-                        Entity::CONTINUED_BY,
-                        text,
-                    )?);
+                    for name in [Entity::CONTINUED_BY, Entity::PARAMETERS_CHANGED_IN] {
+                        let found = self.section(id, ATTRIBUTES, name, text)?;
+                        entity.attributes.extend(found);
+                    }
                     let names =
                         "SELECT name FROM details WHERE id = ? AND section = ? ORDER BY number";
                     entity.segments =
@@ -140,6 +138,26 @@ impl Index {
             }
         }
         Ok(Some(entity))
+    }
+
+    /// A file of the entity that is below `path`, or in the place of one of its directories.
+    ///
+    /// # Errors
+    /// The database is damaged.
+    pub fn conflicting_file(&self, id: Id, path: &str) -> Result<Option<String>, Error> {
+        let (table, section) = FILES;
+        let sql = format!(
+            "SELECT name FROM {table} WHERE id = ? AND section = {section} AND name BETWEEN ? AND ? LIMIT 1"
+        );
+        let directories = (path.match_indices('/')).map(|(end, _)| (&path[..end], &path[..end]));
+        let (first, last) = (format!("{path}/"), format!("{path}/{}", char::MAX));
+        for (from, to) in directories.chain([(first.as_str(), last.as_str())]) {
+            let mut found: Vec<String> = self.rows(&sql, (key(id), from, to), |row| row.get(0))?;
+            if !found.is_empty() {
+                return Ok(found.pop());
+            }
+        }
+        Ok(None)
     }
 
     fn section<T>(

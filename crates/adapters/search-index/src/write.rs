@@ -257,8 +257,11 @@ impl Writer<'_> {
                     Edit::Status(_) | Edit::Execution(_) | Edit::ClearEvents
                 )
         };
-        let is_continued = |edit: &Edit| matches!(edit, Edit::Set(Section::Attribute, name, _) if name == Entity::CONTINUED_BY);
-        if change.edits.iter().any(is_continued) {
+        let changes_lineage = |edit: &Edit| {
+            matches!(edit, Edit::Set(Section::Attribute, name, _)
+                if name == Entity::CONTINUED_BY || name == Entity::PARAMETERS_CHANGED_IN)
+        };
+        if change.edits.iter().any(changes_lineage) {
             self.run(
                 "UPDATE entities SET changed_at = ?2 WHERE id = ?1",
                 (id, self.1.0),

@@ -202,6 +202,7 @@ mod tests {
         let span = AttemptSpan {
             token,
             restored_from: None,
+            changes_parameters: false,
             placed_at: Timestamp(5),
             ended_at: Some(Timestamp(9)),
         };

@@ -178,6 +178,15 @@ impl Plan {
         self.0.contains_key(name)
     }
 
+    /// The metrics whose points all come from attempts before `attempt`.
+    pub fn inherited(&self, attempt: u32) -> impl Iterator<Item = &str> {
+        let is_earlier =
+            move |(stream, _): &(Stream, Replaced)| (1..attempt).contains(&stream.attempt);
+        let all = self.0.iter();
+        all.filter(move |(_, streams)| streams.iter().all(is_earlier))
+            .map(|(name, _)| name.as_str())
+    }
+
     /// The run's metrics.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.0.keys().map(String::as_str)
@@ -264,6 +273,8 @@ fn lineage(survey: &Survey, timeline: &Timeline, is_client: bool) -> Vec<u32> {
     };
     let mut lineages = BTreeMap::<u32, Vec<u32>>::new();
     let mut with_points = Vec::new();
+    // The points of `with_points` were measured with other parameters than the run has now.
+    let mut is_outdated = false;
     for span in &timeline.0 {
         let number = span.token.attempt;
         let has_points = (survey.metrics.values()).any(|streams| of(streams, &[number]).is_some());
@@ -282,9 +293,12 @@ fn lineage(survey: &Survey, timeline: &Timeline, is_client: bool) -> Vec<u32> {
         let starts_later = shared
             .max()
             .is_some_and(|(_, repeats_start)| !repeats_start);
+        is_outdated = !has_points && (is_outdated || span.changes_parameters);
         let mut lineage = match span.restored_from.and_then(|from| lineages.get(&from)) {
             // An attempt that logs to other runs leaves this one as it is.
-            _ if is_client && !has_points => with_points.clone(),
+            _ if is_client && !has_points && (!is_outdated || span.restored_from.is_some()) => {
+                with_points.clone()
+            }
             Some(restored) => restored.clone(),
             None if starts_later => with_points.clone(),
             None => Vec::new(),

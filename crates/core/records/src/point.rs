@@ -39,6 +39,12 @@ impl Point {
         (self.sequence, self.at)
     }
 
+    /// Whether it comes after `other` along the steps. The last point of a step is its value.
+    #[must_use]
+    pub fn is_after(&self, other: &Self) -> bool {
+        self.key(Axis::Step) > other.key(Axis::Step)
+    }
+
     /// The name and point of a scalar record.
     #[must_use]
     pub fn of(record: &Record) -> Option<(&str, Self)> {

@@ -9,6 +9,8 @@ pub struct AttemptSpan {
     pub token: AttemptToken,
     /// The earlier attempt whose checkpoint it started from.
     pub restored_from: Option<u32>,
+    /// It changed a parameter that an earlier attempt had set.
+    pub changes_parameters: bool,
     /// When it was placed.
     pub placed_at: Timestamp,
     /// When it ended.

@@ -1,6 +1,6 @@
 //! Curves in tables with a row for each epoch or step: CSV, JSON lines, and the history of the Hugging Face Trainer.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 
@@ -108,6 +108,10 @@ pub fn read(path: &str, text: &str, old_bytes: usize) -> Result<Vec<Scalar>, Rep
         && all
             .iter()
             .all(|row| position(&row.numbers).0.step.is_none());
+    // Release 0.2 named these curves after their columns alone, so the first group of each column keeps that name.
+    let has_plain_names = stem_and_extension(path) == ("metrics", "csv")
+        && (all.iter().flat_map(|row| &row.numbers)).any(|(name, _)| name == "step");
+    let mut first_groups = BTreeMap::new();
     for (count, mut row) in (0..).zip(all) {
         let (at, column) = position(&row.numbers);
         let (step, column) = if is_counted {
@@ -118,7 +122,12 @@ pub fn read(path: &str, text: &str, old_bytes: usize) -> Result<Vec<Scalar>, Rep
         let Some(step) = step else { continue };
         row.numbers
             .retain(|(name, _)| !name.eq_ignore_ascii_case(column));
-        for (name, value) in named_values(row) {
+        let (group, values) = grouped_values(row);
+        for (mut name, value) in values {
+            let first = first_groups.entry(name.clone());
+            if *first.or_insert_with(|| group.clone()) != group || !has_plain_names {
+                name.insert_str(0, &group);
+            }
             let scalar = curves.add(&name, &[], Some(step), value);
             if name != "epoch" {
                 repeated += scalar
@@ -236,8 +245,8 @@ pub(super) fn position(numbers: &[(String, f64)]) -> (Position, &'static str) {
     (position, step.map_or("epoch", |(_, column, _)| column))
 }
 
-/// The values of a row, named after their group and column, as in `fold1/val/loss`.
-fn named_values(Row { mut numbers, texts }: Row) -> Vec<(String, f64)> {
+/// The group of a row, as a prefix such as `fold1/val/`, and its values by name.
+fn grouped_values(Row { mut numbers, texts }: Row) -> (String, Vec<(String, f64)>) {
     let is_in = |name: &str, list: &str| is_among(&name.to_ascii_lowercase(), list);
     let numbered = numbers.extract_if(.., |(name, _)| is_in(name, GROUP_COLUMNS));
     let mut prefix: String = numbered
@@ -255,10 +264,7 @@ fn named_values(Row { mut numbers, texts }: Row) -> Vec<(String, f64)> {
         numbers.retain(|(name, _)| is_in(name, "value"));
         numbers[0].0.clone_from(given);
     }
-    numbers
-        .into_iter()
-        .map(|(name, value)| (format!("{prefix}{name}"), value))
-        .collect()
+    (prefix, numbers)
 }
 
 #[cfg(test)]
@@ -292,6 +298,11 @@ mod tests {
                 "a.tsv",
                 "fold\tepoch\tmetric\tvalue\n0\t1\tdice\t0.5\n",
                 "fold0/dice@1=0.5",
+            ),
+            (
+                "metrics.csv",
+                "step,phase,loss,dice\n1,train,2,\n1,val,3,0.5\n",
+                "loss@1=2 val/loss@1=3 dice@1=0.5",
             ),
             (
                 "training.log",

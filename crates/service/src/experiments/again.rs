@@ -67,7 +67,7 @@ impl Handle {
     ) -> Result<SubmitReply, ServiceError> {
         let mut request = Request::Again(id.to_owned(), again);
         request.check_role(caller.role)?;
-        let original = self.record(caller, id, ReadOptions::default()).await?;
+        let (_, original) = self.latest_job(caller, id, ReadOptions::default()).await?;
         let replaced = match &request {
             Request::Again(_, Again::Clone(changes)) => changes.data.as_slice(),
             _ => &[],

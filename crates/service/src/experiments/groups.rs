@@ -35,9 +35,13 @@ impl Handle {
         }
         self.secure_packages(&mut request.experiment).await?;
         if let Some(original) = &mut request.original {
-            let record = self
-                .record(caller, &original.experiment, ReadOptions::default())
-                .await?;
+            let (_, record) = self
+                .latest_job(caller, &original.experiment, ReadOptions::default())
+                .await
+                .map_err(|error| match error.code == "not-scheduled" {
+                    true => error.hint("clone it once without --sweep, and sweep over that clone"),
+                    false => error,
+                })?;
             self.secure_code_of(&record, &original.changes.data).await?;
             original.experiment = record.id.to_string();
         }

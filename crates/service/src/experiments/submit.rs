@@ -235,8 +235,17 @@ impl Handle {
             .map(|one| one.id)
             .collect();
         match live.as_slice() {
-            [only] => Ok(*only),
-            [] => self.resolve(text),
+            // It fails if a newer sweep has taken the name.
+            [only] => self.resolve(text).map(|_| *only),
+            // A task that was enqueued again runs as a job with another id.
+            [] => match self
+                .find_subject(text, Vec::new())
+                .await
+                .map(Subject::into_job)
+            {
+                Ok(Ok(job)) if job.is_live() => Ok(job.id),
+                _ => self.resolve(text),
+            },
             several => {
                 let ids: Vec<_> = several.iter().map(ToString::to_string).collect();
                 let message = format!(

@@ -17,7 +17,7 @@ use api::{
 };
 use signature::to_hex;
 use state_machine::{Attempt, Experiment, ExperimentPhase};
-use types::{Environment, NodeId};
+use types::{Environment, ExperimentId, NodeId};
 
 use self::files::{leave_out_incidental, pair_by_pattern, pair_metrics};
 use self::judge::{LEFT_OUT, Limits, hidden_metrics, metrics, outputs, verdict};
@@ -58,8 +58,8 @@ impl Handle {
     ) -> Result<SignedVerification, ServiceError> {
         let limits = checked(options)?;
         let read = ReadOptions::default();
-        let original = self.record(caller, original, read).await?;
-        let repeat = self.record(caller, repeat, read).await?;
+        let (original_id, original) = self.latest_job(caller, original, read).await?;
+        let (repeat_id, repeat) = self.latest_job(caller, repeat, read).await?;
         if original.id == repeat.id {
             let message = format!("{} is compared with itself", original.id);
             return Err(
@@ -68,8 +68,13 @@ impl Handle {
             );
         }
         let (first, second) = (last_attempt(&original)?, last_attempt(&repeat)?);
-        let (metrics, outputs) =
-            Box::pin(self.judge(caller, (&original, &repeat), &limits)).await?;
+        let (metrics, outputs) = Box::pin(self.judge(
+            caller,
+            (original_id, &original),
+            (repeat_id, &repeat),
+            &limits,
+        ))
+        .await?;
         let end = different_end(&original, &repeat);
         let (verdict, summary) = verdict(end.as_ref(), &metrics, &outputs);
         let runs = (
@@ -110,7 +115,8 @@ impl Handle {
     async fn judge(
         &self,
         caller: &Caller,
-        (original, repeat): (&Experiment, &Experiment),
+        (original_id, original): (ExperimentId, &Experiment),
+        (repeat_id, repeat): (ExperimentId, &Experiment),
         limits: &Limits,
     ) -> Result<(Vec<VerifiedMetric>, Vec<VerifiedOutput>), ServiceError> {
         for job in [original, repeat] {
@@ -126,8 +132,10 @@ impl Handle {
                 return Err(error.hint("`muster compare` still compares their metrics"));
             }
         }
-        let mut one = self.results(caller, original, &Results::default()).await?;
-        let mut other = self.results(caller, repeat, &one).await?;
+        let mut one = self
+            .results(caller, (original_id, original), &Results::default())
+            .await?;
+        let mut other = self.results(caller, (repeat_id, repeat), &one).await?;
         other.leave_out_recognized(&one);
         one.drop_uploads_if_edited(&other);
         other.drop_uploads_if_edited(&one);

@@ -15,7 +15,6 @@ use crate::handle::Handle;
 use crate::records::registered::{files_of, versions_of};
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
-use crate::rpc::tracking::TrackingRequest;
 use crate::views::outputs::{last_kept, output_view};
 
 /// Files up to this size are stored many at a time, with few syncs.
@@ -239,8 +238,8 @@ impl Handle {
             .is_err_and(|error| error.code == "outputs-gone")
             && self.require_tracking().is_ok()
         {
-            let versions = TrackingRequest::Search(versions_of(subject.id));
-            let files = files_of(self.ask_page(caller, versions).await?.entities);
+            let versions = self.search_pages(caller, versions_of(subject.id)).await?;
+            let files = files_of(versions.entities);
             uploaded.retain(|entry| !files.contains_key(&entry.path));
             uploaded.extend(files.into_iter().map(file_view));
         }

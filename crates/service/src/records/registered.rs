@@ -74,7 +74,7 @@ fn covers(uri: &str, id: Id, path: &str) -> bool {
 }
 
 /// A path without `.` and `..`, which clients resolve before they ask for it.
-fn normalized(path: &str) -> PathBuf {
+pub(crate) fn normalized(path: &str) -> PathBuf {
     let mut parts = PathBuf::new();
     for part in path.split('/') {
         match part {

@@ -45,6 +45,8 @@ pub(crate) struct Run<'a> {
     only: Option<u32>,
     /// A node left the cluster with an open journal of it.
     has_lost_journal: bool,
+    /// Known only if its entity was loaded with `Entity::EDITED`.
+    pub(crate) is_edited: bool,
     /// The selected or last attempt.
     pub(crate) attempt: u32,
     pub(crate) rank: u32,
@@ -52,13 +54,15 @@ pub(crate) struct Run<'a> {
     pub(crate) gaps: Vec<String>,
 }
 
-fn timeline_of(experiment: Option<&Experiment>) -> Timeline {
+fn timeline_of(experiment: Option<&Experiment>, entity: Option<&Entity>) -> Timeline {
+    let changed_in = entity.map_or("", |one| one.attribute(Entity::PARAMETERS_CHANGED_IN));
     let span = |attempt: &Attempt| AttemptSpan {
         token: attempt.token,
         restored_from: attempt
             .restored
             .as_ref()
             .map(|checkpoint| checkpoint.attempt),
+        changes_parameters: changed_in.parse() == Ok(attempt.token.attempt),
         placed_at: attempt.placed_at,
         ended_at: attempt.end.as_ref().map(|end| end.at),
     };
@@ -135,7 +139,7 @@ impl Handle {
             let mut run = Run {
                 handle: self,
                 id,
-                timeline: timeline_of(with_attempts),
+                timeline: timeline_of(with_attempts, entity),
                 pieces: Vec::new(),
                 survey: Survey::default(),
                 plan: Plan::default(),
@@ -144,6 +148,7 @@ impl Handle {
                 rank,
                 gaps: Vec::new(),
                 has_lost_journal: false,
+                is_edited: entity.is_some_and(|one| one.attributes.contains_key(Entity::EDITED)),
             };
             run.load(entity.filter(|_| rank == 0), experiment).await?;
             Ok::<_, ServiceError>(run)
@@ -278,7 +283,7 @@ impl Run<'_> {
         self.gaps.iter().cloned().chain(lost).collect()
     }
 
-    /// Names the metrics that have lost points to a later attempt, or to a client outside the job. Users may expect neither.
+    /// Names the metrics that have lost points to a later attempt or to a client outside the job, and those that the last attempt lacks.
     pub(crate) fn replacement_notes(&self) -> Vec<String> {
         if self.only.is_some() {
             return Vec::new();
@@ -292,6 +297,10 @@ impl Run<'_> {
         );
         [
             ("a later attempt replaced points of", replaced),
+            (
+                "only an earlier attempt logged",
+                Vec::from_iter(self.plan.inherited(self.attempt)),
+            ),
             ("points logged from outside the job hide its own of", hidden),
         ]
         .into_iter()

@@ -97,7 +97,7 @@ impl Handle {
             stale: options.stale,
             min_index: 0,
         };
-        let experiment = self.record(caller, id, read).await?;
+        let (_, experiment) = self.latest_job(caller, id, read).await?;
         let attempt = find_attempt(&experiment, options.attempt)?;
         let number = options.rank.unwrap_or(0);
         let rank = attempt.rank(number).ok_or_else(|| {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ::records::{Bucket, Buckets, Page, Range};
-use ::tracking::Part;
+use ::tracking::{Entity, Part};
 use api::{MetricSummary, MetricsView, PointPage, PointView, PointsView, SeriesView};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
@@ -70,7 +70,7 @@ impl Handle {
             warnings: run
                 .replacement_notes()
                 .into_iter()
-                .chain(run.warnings())
+                .chain(warnings(&run))
                 .collect(),
         })
     }
@@ -113,7 +113,7 @@ impl Handle {
             by: by.to_owned(),
             total: buckets.seen,
             points: buckets.buckets().map(points_view).collect(),
-            warnings: run.warnings(),
+            warnings: warnings(&run),
         })
     }
 
@@ -148,7 +148,7 @@ impl Handle {
         Ok(PointPage {
             points: points.collect(),
             cursor,
-            warnings: run.warnings(),
+            warnings: warnings(&run),
         })
     }
 
@@ -162,7 +162,8 @@ impl Handle {
             stale: options.stale,
             min_index: 0,
         };
-        let subject = self.subject(caller, id, vec![Part::Events], read).await?;
+        let parts = vec![Part::Events, Part::Attributes(Entity::EDITED.to_owned())];
+        let subject = self.subject(caller, id, parts, read).await?;
         if let (Some(experiment), None) = (&subject.experiment, &subject.entity) {
             super::samples::find_attempt(experiment, options.attempt)?;
         }
@@ -181,6 +182,13 @@ impl SeriesOptions {
             to: self.to.unwrap_or(i64::MAX),
         }
     }
+}
+
+fn warnings(run: &Run<'_>) -> Vec<String> {
+    let id = run.id;
+    let edited = (run.is_edited)
+        .then(|| format!("{id} was edited after its end; `muster audit -e {id}` shows how"));
+    run.warnings().into_iter().chain(edited).collect()
 }
 
 fn require_metric(run: &Run<'_>, name: &str) -> Result<(), ServiceError> {

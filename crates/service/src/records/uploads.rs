@@ -13,7 +13,6 @@ use crate::error::ServiceError;
 use crate::handle::Handle;
 use crate::replica::lookup::Subject;
 use crate::rpc::caller::Caller;
-use crate::rpc::tracking::TrackingRequest;
 
 /// A run keeps an upload that attempt N replaced as `.replaced/N/PATH`. Only reads of an earlier attempt show it, as `PATH`.
 pub(crate) const REPLACED_FILES: &str = ".replaced/";
@@ -97,10 +96,7 @@ impl Handle {
     ) -> Result<Vec<OutputView>, ServiceError> {
         let query = Query::all(Kind::Model, vec![Field::Parent.equals(run.id)])
             .with(vec![Part::Files(String::new())]);
-        let models = self
-            .ask_page(caller, TrackingRequest::Search(query))
-            .await?
-            .entities;
+        let models = self.search_pages(caller, query).await?.entities;
         let of_models = models.into_iter().flat_map(|model| {
             let files = model.files.into_iter();
             files.map(move |(path, file)| {

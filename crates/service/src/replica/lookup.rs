@@ -33,6 +33,17 @@ impl Subject {
             experiment: Some(experiment),
         }
     }
+
+    pub(crate) fn into_job(self) -> Result<Experiment, ServiceError> {
+        self.experiment.ok_or_else(|| {
+            let message = format!(
+                "{} was reported by a tracking client; muster did not run it",
+                self.id
+            );
+            let error = ServiceError::new(ErrorKind::NotFound, "not-scheduled", message);
+            error.hint("`muster show`, `logs`, `metrics`, `get` and `compare` work on it, and `clone` if ClearML recorded its code")
+        })
+    }
 }
 
 impl Handle {
@@ -79,21 +90,23 @@ impl Handle {
         }
     }
 
-    /// A scheduled experiment, hot or archived.
+    /// A job, hot or archived. Its whole id means that job, also if a later one now executes the run of that id.
     pub(crate) async fn find(&self, text: &str) -> Result<Experiment, ServiceError> {
-        let state = self.inner.consensus.state();
-        if let Some(hot) = text.parse().into_iter().find_map(|id| state.experiment(id)) {
-            return Ok(hot.as_ref().clone());
+        match self.job_of_id(text).await? {
+            Some(job) => Ok(job),
+            None => self.find_subject(text, Vec::new()).await?.into_job(),
         }
-        let subject = self.find_subject(text, Vec::new()).await?;
-        subject.experiment.ok_or_else(|| {
-            let message = format!(
-                "{} was reported by a tracking client; muster did not run it",
-                subject.id
-            );
-            let error = ServiceError::new(ErrorKind::NotFound, "not-scheduled", message);
-            error.hint("`muster show`, `logs`, `metrics`, `get` and `compare` work on it, and `clone` if ClearML recorded its code")
-        })
+    }
+
+    async fn job_of_id(&self, text: &str) -> Result<Option<Experiment>, ServiceError> {
+        let Ok(id) = text.parse() else {
+            return Ok(None);
+        };
+        if let Some(hot) = self.inner.consensus.state().experiment(id) {
+            return Ok(Some(hot.as_ref().clone()));
+        }
+        let job = self.with_index(move |index, state| experiment_in(index, state, id));
+        Ok(job.await?.map(Arc::unwrap_or_clone))
     }
 
     /// Any experiment, by its id, a unique prefix, or its name.
@@ -107,13 +120,10 @@ impl Handle {
         if let Some(hot) = untracked.filter_map(|id| state.experiment(id)).next() {
             return Ok(Subject::scheduled(hot.as_ref().clone()));
         }
-        if let Some(Ok(id)) = text.strip_prefix(JOB_PREFIX).map(str::parse) {
-            let job = self
-                .with_index(move |index, state| experiment_in(index, state, id))
-                .await?;
-            if let Some(job) = job {
-                return Ok(Subject::scheduled(Arc::unwrap_or_clone(job)));
-            }
+        if let Some(id) = text.strip_prefix(JOB_PREFIX)
+            && let Some(job) = self.job_of_id(id).await?
+        {
+            return Ok(Subject::scheduled(job));
         }
         let text = text.to_owned();
         let wanted = text.clone();

@@ -4,7 +4,7 @@ use ::tracking::query::{Page, Query};
 use ::tracking::{Edit, Id, Part};
 use api::{ErasureView, SubmitRequest, WorkloadView};
 use serde::{Deserialize, Serialize};
-use state_machine::{TRACKING_LEVEL, Target};
+use state_machine::{Experiment, TRACKING_LEVEL, Target};
 use types::{Role, Timestamp, TokenId};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
@@ -126,6 +126,39 @@ impl Handle {
             TrackingReply::Page(page) => Ok(page),
             other => Err(other.unexpected()),
         }
+    }
+
+    /// As many pages as it takes to reach the query's limit.
+    pub(crate) async fn search_pages(
+        &self,
+        caller: &Caller,
+        mut query: Query,
+    ) -> Result<Page, ServiceError> {
+        let mut entities = Vec::new();
+        loop {
+            let request = TrackingRequest::Search(query.clone());
+            let page = self.ask_page(caller, request).await?;
+            query.limit = query.limit.saturating_sub(page.entities.len());
+            entities.extend(page.entities);
+            query.cursor = page.cursor;
+            if query.limit == 0 || query.cursor.is_none() {
+                return Ok(Page {
+                    entities,
+                    cursor: query.cursor,
+                });
+            }
+        }
+    }
+
+    /// The experiment that a user means, and the job that executes it: the latest, if it is a task that was enqueued again.
+    pub(crate) async fn latest_job(
+        &self,
+        caller: &Caller,
+        text: &str,
+        read: ReadOptions,
+    ) -> Result<(Id, Experiment), ServiceError> {
+        let subject = self.subject(caller, text, Vec::new(), read).await?;
+        Ok((subject.id, subject.into_job()?))
     }
 
     /// An experiment as users see it, whoever started it.

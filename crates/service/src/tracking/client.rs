@@ -68,20 +68,8 @@ impl Tracker {
     }
 
     /// As many pages as it takes to reach the query's limit.
-    pub async fn search(&self, mut query: Query) -> Result<Page, ServiceError> {
-        let mut entities = Vec::new();
-        loop {
-            let page = self.page(query.clone()).await?;
-            query.limit = query.limit.saturating_sub(page.entities.len());
-            entities.extend(page.entities);
-            query.cursor = page.cursor;
-            if query.limit == 0 || query.cursor.is_none() {
-                return Ok(Page {
-                    entities,
-                    cursor: query.cursor,
-                });
-            }
-        }
+    pub async fn search(&self, query: Query) -> Result<Page, ServiceError> {
+        self.handle.search_pages(&self.caller, query).await
     }
 
     /// The entity of this kind whose id is `text`; an error if there is none.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ::records::journal;
-use ::records::{Axis, Bucket, Buckets, Page, Range};
+use ::records::{Axis, Bucket, Buckets, Page, Point, Range};
 use ::tracking::events::Event;
 use ::tracking::{Edit, Entity, File, Id, Kind, Part, Sample};
 use percent_encoding::percent_decode_str;
@@ -240,6 +240,44 @@ impl Tracker {
             take(Event::Image(image));
         }
         Ok(entity)
+    }
+
+    /// For each metric, the last value of every step that may have several.
+    pub async fn last_of_repeated_steps(
+        &self,
+        kind: Kind,
+        text: &str,
+    ) -> Result<BTreeMap<String, BTreeMap<i64, Sample>>, ServiceError> {
+        let (_, run) = self.open(kind, text).await?;
+        let mut highest = BTreeMap::<String, i64>::new();
+        let mut repeated = BTreeMap::<String, BTreeMap<i64, Point>>::new();
+        run.scan(|name, point| match highest.get_mut(name) {
+            Some(step) if point.step > *step => *step = point.step,
+            Some(_) => {
+                let steps = repeated.entry(name.to_owned()).or_default();
+                steps.insert(point.step, point);
+            }
+            None => drop(highest.insert(name.to_owned(), point.step)),
+        })
+        .await?;
+
+        // The first pass did not keep the first point of a step, which may have the latest timestamp.
+        if !repeated.is_empty() {
+            run.scan(|name, point| {
+                let last = (repeated.get_mut(name)).and_then(|steps| steps.get_mut(&point.step));
+                if let Some(last) = last.filter(|last| point.is_after(last)) {
+                    *last = point;
+                }
+            })
+            .await?;
+        }
+        let samples = |steps: BTreeMap<i64, Point>| {
+            let points = steps.into_iter();
+            points.map(|(step, point)| (step, point.sample())).collect()
+        };
+        Ok((repeated.into_iter())
+            .map(|(name, steps)| (name, samples(steps)))
+            .collect())
     }
 
     /// The count, mean and extremes of each metric of a run. Empty if its points cannot all be read soon.

@@ -11,6 +11,7 @@ use types::Author;
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::handle::Handle;
 use crate::records::outputs::{OutputOptions, file_view};
+use crate::records::registered::normalized;
 use crate::tracking::client::Tracker;
 use crate::tracking::leader::unknown_entity;
 
@@ -329,12 +330,8 @@ fn uploaded_place(uri: &str) -> Option<(Id, String)> {
         .parse()
         .into_iter()
         .next()?;
-    Some((
-        id,
-        format!("artifacts/{}", path.trim_matches('/'))
-            .trim_end_matches('/')
-            .to_owned(),
-    ))
+    let path = format!("artifacts/{}", normalized(path).display());
+    Some((id, path.trim_end_matches('/').to_owned()))
 }
 
 /// [`files_at`] without the files of earlier attempts, so that a version never mixes two trainings.

@@ -10,7 +10,7 @@ use state_machine::{Experiment, ExperimentPhase};
 
 use self::describe::{describe, is_of_client};
 pub(super) use self::describe::{joined, quoted};
-use crate::error::{ErrorKind, ServiceError};
+use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::handle::Handle;
 use crate::replica::index::experiment_in;
 use crate::tracking::leader::unknown_entity;
@@ -51,6 +51,17 @@ impl Before {
                 .as_ref()
                 .is_some_and(|job| job.attempts.len() > 1)
     }
+}
+
+/// Notes that a later attempt changes a parameter, so that what earlier attempts measured is not shown as its result.
+fn parameter_change(before: &Before, edits: &[Edit]) -> Option<Edit> {
+    let attempt = before.execution.as_ref()?.current_attempt()?.token.attempt;
+    let changes = |edit: &Edit| {
+        matches!(edit, Edit::Set(Section::Parameter, name, Some(new))
+            if before.entity.parameters.get(name).is_some_and(|old| old != new))
+    };
+    (attempt > 1 && edits.iter().any(changes))
+        .then(|| Edit::attribute(Entity::PARAMETERS_CHANGED_IN, attempt.to_string()))
 }
 
 impl Handle {
@@ -132,6 +143,8 @@ impl Handle {
             return Ok(reviewed);
         }
         reviewed.audited = true;
+        let note = parameter_change(&before, &reviewed.edits);
+        reviewed.edits.extend(note);
         let text = joined(changes.iter().map(|(text, _)| text.clone()));
         if self.is_settled(&before) && changes.iter().any(|(_, is_result)| *is_result) {
             reviewed.edits.push(Edit::attribute(Entity::EDITED, ""));
@@ -232,6 +245,9 @@ impl Handle {
                 .with_index(move |index, _| index.entity(id, &parts))
                 .await?;
             let old = entity.and_then(|mut entity| entity.files.remove(path));
+            if old.is_none() && new.is_some() && matches!(kind, Kind::Run | Kind::Model) {
+                self.refuse_conflicting_path(id, path).await?;
+            }
             let refusal = match old {
                 _ if old == *new => None,
                 Some(_) => (versions.naming(path)).map(|version| {
@@ -249,6 +265,18 @@ impl Handle {
             files.extend(old.map(|old| (path.clone(), old)));
         }
         Ok(files)
+    }
+
+    /// One path cannot be a file and a directory: listings and downloads would lose one of them.
+    async fn refuse_conflicting_path(&self, id: Id, path: &str) -> Result<(), ServiceError> {
+        let new = path.to_owned();
+        let found = self.with_index(move |index, _| index.conflicting_file(id, &new));
+        match found.await? {
+            None => Ok(()),
+            Some(other) => Err(invalid(&format!(
+                "cannot add {path} beside the file {other}: a path is either a file or a directory"
+            ))),
+        }
     }
 }
 

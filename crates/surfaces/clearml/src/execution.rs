@@ -105,6 +105,7 @@ pub async fn clone_run(
 }
 
 /// If the script of `id` reads its parameters from its ClearML task, gives the changed ones the names and forms that it expects.
+/// Returns warnings for the user.
 ///
 /// # Errors
 /// The script would ignore a value, or the cluster is unavailable.
@@ -112,19 +113,22 @@ pub async fn adapt_parameters(
     tracker: &Tracker,
     id: &str,
     changes: &mut CloneRequest,
-) -> Result<(), ServiceError> {
+) -> Result<Vec<String>, ServiceError> {
     if changes.parameters.is_empty() {
-        return Ok(());
+        return Ok(Vec::new());
     }
     let task = match tracker.find_run(id).await {
         Ok(run) if run.execution.is_none() || !run.attribute(Entity::QUEUE).is_empty() => run,
         Err(error) if error.kind == ErrorKind::Unavailable => return Err(error),
-        Ok(_) | Err(_) => return Ok(()), // It is no such task.
+        Ok(_) | Err(_) => return Ok(Vec::new()), // It is no such task.
     };
     for (name, value) in &mut changes.parameters {
         hyperparameters::adapt(&task, name, value).map_err(|why| unrunnable(&task, &why))?;
     }
-    Ok(())
+    Ok(hyperparameters::unchanged_copies(
+        &task,
+        &changes.parameters,
+    ))
 }
 
 fn unrunnable(task: &Entity, why: &str) -> ServiceError {

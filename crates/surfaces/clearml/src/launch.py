@@ -61,6 +61,9 @@ def check_out(task: dict[str, str]) -> str:
         branches.append("+HEAD:refs/remotes/origin/HEAD")
     remedy = "`git fetch` failed; `muster queue inputs` can give tasks CLEARML_AGENT_GIT_USER and CLEARML_AGENT_GIT_PASS"
     run("git", *login, "fetch", "--quiet", "--tags", "origin", *branches, remedy=remedy)
+    # As in `git checkout`, the branch may be a tag.
+    if revision == f"origin/{branch}" and not run("git", "for-each-ref", f"refs/remotes/{revision}"):
+        revision = branch
     remedy = f"the repository has no {revision}: push it"
     commit = run("git", "rev-parse", "--quiet", "--verify", "--end-of-options", f"{revision}^{{commit}}", remedy=remedy)
     run("git", "checkout", "--quiet", "--force", "--detach", commit, "--")

@@ -196,6 +196,19 @@ Task.enqueue(task, 'default')"
                 .contains("six==1.16.0")
         );
     }
+
+    shell(
+        &clients.home,
+        "git tag v1 HEAD~; git push -q --tags; git -C ../origin.git update-server-info",
+    );
+    let by_tag = enqueue
+        .replace("'main'", "'v1'")
+        .replace("private", "tagged");
+    clients.run(&node, &["python", "-c", &by_tag]);
+    assert_eq!(
+        result(&node, &node.show("tagged").summary.id),
+        "1.16.0 here"
+    );
 }
 
 #[test]
@@ -300,5 +313,19 @@ fn a_task_that_is_enqueued_again_keeps_every_earlier_console() {
     .to_string();
     let marks = Vec::from_iter(log.split("MARK ").skip(1).map(|rest| &rest[..3]));
     assert_eq!(marks, ["lap", "job", "job"], "{log}");
-    assert!(node.logs(&format!("job:{id}")).contains("MARK job"));
+    let first_job = format!("job:{id}");
+    assert!(node.logs(&first_job).contains("MARK job"));
+
+    let repeated = |text: &str| {
+        let rerun: SubmitReply = node.ask(&["rerun", text]);
+        (node.show(&rerun.id).origin.unwrap().experiment, rerun.id)
+    };
+    assert_ne!(repeated(id).0, id, "the task means its latest job");
+    let (original, rerun) = repeated(&first_job);
+    assert_eq!(original, id);
+    wait_until(TIMEOUT, "the rerun fails", || {
+        (node.show(&rerun).summary.state == "failed").then_some(())
+    });
+    let refused = node.muster(&["verify", &first_job, "--against", &rerun]);
+    assert!(refused.failure(1).contains("was enqueued again"));
 }

@@ -13,6 +13,7 @@ fn result(restored: &[Option<u32>], logged: &[Logged]) -> String {
     let span = |(attempt, restored_from): (u32, &Option<u32>)| AttemptSpan {
         token: crate::timeline::token(attempt),
         restored_from: *restored_from,
+        changes_parameters: false,
         placed_at: Timestamp(0),
         ended_at: None,
     };

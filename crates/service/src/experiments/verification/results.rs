@@ -18,9 +18,9 @@ use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::records::outputs::OutputOptions;
 use crate::records::run::{Run, Selection};
+use crate::replica::lookup::Subject;
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
-use crate::rpc::tracking::TrackingRequest;
 
 /// Prefixes of attributes, and what they hold.
 const DETAILS: [(&str, &str); 5] = [
@@ -68,23 +68,24 @@ impl Handle {
     pub(super) async fn results(
         &self,
         caller: &Caller,
-        job: &Experiment,
+        (id, job): (Id, &Experiment),
         other: &Results,
     ) -> Result<Results, ServiceError> {
         let mut results = Results::default();
         let subject = self
-            .subject(caller, &job.id.to_string(), parts(), ReadOptions::default())
+            .subject(caller, &id.to_string(), parts(), ReadOptions::default())
             .await?;
+        refuse_if_replaced(&subject, job)?;
         let last = job.attempts.last();
         for (rank, _) in last.iter().flat_map(|attempt| attempt.numbered()) {
             self.add_points_of(
-                (job.id, subject.entity.as_ref(), Some(job)),
+                (id, subject.entity.as_ref(), Some(job)),
                 (rank, ""),
                 &mut results,
             )
             .await?;
             if !subject.entity.as_ref().is_some_and(is_edited) {
-                self.add_media_of(caller, job.id, (rank, ""), &mut results)
+                self.add_media_of(caller, id, (rank, ""), &mut results)
                     .await?;
             }
         }
@@ -98,12 +99,11 @@ impl Handle {
         results.is_edited = subject.entity.as_ref().is_some_and(is_edited);
         if results.is_edited {
             results.left_out.push(format!(
-                "uploads, media and later points of {} (it was edited)",
-                job.id
+                "uploads, media and later points of {id} (it was edited)"
             ));
         } else {
             let written: BTreeSet<_> = results.files.keys().cloned().collect();
-            results.add_outputs(self.outputs_if_any(caller, job.id, attempt).await?, "");
+            results.add_outputs(self.outputs_if_any(caller, id, attempt).await?, "");
             results.uploads = results
                 .files
                 .keys()
@@ -112,7 +112,7 @@ impl Handle {
                 .collect();
         }
         let own = subject.entity.as_ref();
-        let runs = self.further_runs(caller, job).await?;
+        let runs = self.further_runs(caller, (id, job)).await?;
         let logged_to = own
             .iter()
             .flat_map(|own| own.attributes_under(Entity::LOGGED_TO))
@@ -190,10 +190,7 @@ impl Handle {
         let mut query = Query::all(Kind::Model, vec![Field::Parent.equals(id)])
             .with([parts(), vec![Part::Metrics]].concat());
         query.order = vec![Order::by(Field::Position, false)];
-        let mut models = self
-            .ask_page(caller, TrackingRequest::Search(query))
-            .await?
-            .entities;
+        let mut models = self.search_pages(caller, query).await?.entities;
         models.retain(|model| {
             job.attempts
                 .last()
@@ -260,7 +257,7 @@ impl Handle {
     async fn further_runs(
         &self,
         caller: &Caller,
-        job: &Experiment,
+        (id, job): (Id, &Experiment),
     ) -> Result<Vec<Entity>, ServiceError> {
         let Some(last) = job
             .attempts
@@ -275,31 +272,22 @@ impl Handle {
                 && last.end.as_ref().is_none_or(|end| run.created <= end.at);
             is_own && (run.status == Status::Finished || run.created >= last.placed_at)
         };
-        let (mut runs, mut parents) = (Vec::<Entity>::new(), vec![job.id]);
+        let (mut runs, mut parents) = (Vec::<Entity>::new(), vec![id, job.id]);
         while !parents.is_empty() {
             let mut query =
                 Query::all(Kind::Run, vec![Field::Parent.among(parents.drain(..))]).with(parts());
             query.order = vec![Order::by(Field::Position, false)];
-            loop {
-                let page = self
-                    .ask_page(caller, TrackingRequest::Search(query.clone()))
-                    .await?;
-                for run in page.entities {
-                    if run.id != job.id && runs.iter().all(|known| known.id != run.id) {
-                        parents.push(run.id);
-                        runs.push(run);
-                    }
-                }
-                query.cursor = page.cursor;
-                if query.cursor.is_none() {
-                    break;
+            for run in self.search_pages(caller, query).await?.entities {
+                if run.id != id && runs.iter().all(|known| known.id != run.id) {
+                    parents.push(run.id);
+                    runs.push(run);
                 }
             }
         }
         // Moving a run to another parent is an edit, which must not take it out of the comparison.
         let made = vec![Field::Attribute(Entity::CREATED_BY.to_owned()).equals(job.id)];
-        let made = TrackingRequest::Search(Query::all(Kind::Run, made).with(parts()));
-        let mut moved = self.ask_page(caller, made).await?.entities;
+        let made = Query::all(Kind::Run, made).with(parts());
+        let mut moved = self.search_pages(caller, made).await?.entities;
         moved.retain(|run| is_edited(run) && runs.iter().all(|known| known.id != run.id));
         runs.extend(moved);
         runs.retain(is_result);
@@ -397,6 +385,19 @@ impl Handle {
             view => view,
         }
     }
+}
+
+/// What clients logged to a task belongs to its latest job.
+fn refuse_if_replaced(subject: &Subject, job: &Experiment) -> Result<(), ServiceError> {
+    if (subject.experiment.as_ref()).is_none_or(|latest| latest.id == job.id) {
+        return Ok(());
+    }
+    let message = format!("{} was enqueued again, which replaced its results", job.id);
+    let error = ServiceError::new(ErrorKind::Conflict, "not-comparable", message);
+    Err(error.hint(format!(
+        "`muster verify {}` uses its latest job",
+        subject.id
+    )))
 }
 
 fn parts() -> Vec<Part> {

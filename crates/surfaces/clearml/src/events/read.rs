@@ -206,7 +206,7 @@ async fn log(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
     )
 }
 
-/// ClearML keeps one value for each step. This has the one that was reported last, for the steps of each metric that may have several.
+/// ClearML keeps one value for each step. This has the last one, for the steps of each metric that may have several.
 struct Repeated(BTreeMap<String, BTreeMap<i64, Sample>>);
 
 impl Repeated {
@@ -217,38 +217,12 @@ impl Repeated {
 }
 
 async fn repeated_steps(tracker: &Tracker, task: &str, input: &Value) -> Result<Repeated, Error> {
-    let (mut highest, mut repeated) = (
-        BTreeMap::<String, Sample>::new(),
-        BTreeMap::<_, BTreeMap<_, _>>::new(),
-    );
-    let note = |event: Event| {
-        let Event::Point(name, sample) = event else {
-            return;
-        };
-        match highest.get(&name) {
-            Some(known) if sample.step <= known.step => {
-                let first = if known.step == sample.step {
-                    *known
-                } else {
-                    sample
-                };
-                let last = repeated
-                    .entry(name)
-                    .or_default()
-                    .entry(sample.step)
-                    .or_insert(first);
-                *last = std::cmp::max_by_key(*last, sample, |one| one.at);
-            }
-            _ => drop(highest.insert(name, sample)),
+    Ok(Repeated(match input["event_type"].as_str() {
+        None | Some("*" | "training_stats_scalar") => {
+            tracker.last_of_repeated_steps(kind_of(input), task).await?
         }
-    };
-    if matches!(
-        input["event_type"].as_str(),
-        None | Some("*" | "training_stats_scalar")
-    ) {
-        tracker.events(kind_of(input), task, note).await?;
-    }
-    Ok(Repeated(repeated))
+        Some(_) => BTreeMap::new(),
+    }))
 }
 
 async fn page(tracker: &Tracker, input: &Value) -> Result<Value, Error> {

@@ -10,6 +10,7 @@ use tracking::{Entity, Section};
 
 use crate::Error;
 use crate::documents::{Edits, entries, items, read_map, required};
+use crate::tasks::document::CONFIGURATION;
 
 const DETAILS: &str = "clearml/hyperparams/";
 const GENERAL: &str = "General";
@@ -75,6 +76,43 @@ fn copies_of_arguments(task: &Entity, changes: &[(String, String)]) -> Vec<(Stri
         }
     }
     copies
+}
+
+/// Warns of other parameters and configuration objects that may be copies of a changed argument, and keep its old value.
+pub(crate) fn unchanged_copies(task: &Entity, changes: &[(String, String)]) -> Vec<String> {
+    let (details, copies) = (read_map(task, DETAILS), copies_of_arguments(task, changes));
+    let is_changed = |key: &String| changes.iter().chain(&copies).any(|(other, _)| other == key);
+    let mut warnings = Vec::new();
+    for (key, new) in changes {
+        let argument = details.get(key).filter(|item| item["section"] == "Args");
+        let name = argument.and_then(|item| item["name"].as_str());
+        let Some((name, old)) = name.zip(task.parameters.get(key).filter(|old| *old != new)) else {
+            continue;
+        };
+        for (other, value) in &task.parameters {
+            if other.rsplit('/').next() == Some(name) && value == old && !is_changed(other) {
+                warnings.push(format!(
+                    "{other} stays {old}; if the script copies {name} there, add --param {other}={new}"
+                ));
+            }
+        }
+        for (object, item) in read_map(task, CONFIGURATION) {
+            let has_it = |line: &str| {
+                let (left, right) = line.split_once([':', '=']).unwrap_or_default();
+                let bare = [' ', '"', '\'', ','];
+                left.trim_matches(bare) == name && right.trim_matches(bare) == old
+            };
+            if item["value"]
+                .as_str()
+                .is_some_and(|text| text.lines().any(has_it))
+            {
+                warnings.push(format!(
+                    "{name} stays {old} in the configuration object {object}, which --param does not change"
+                ));
+            }
+        }
+    }
+    warnings
 }
 
 /// Gives a changed parameter the name and form in which the task's script reads it.

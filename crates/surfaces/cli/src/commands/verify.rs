@@ -81,7 +81,11 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<Exit
     {
         original = look(session, &origin.experiment).await?;
     }
-    let id = original.summary.id.clone();
+    // The id alone would mean the latest job of a task that was enqueued again.
+    let id = match experiment.starts_with("job:") {
+        true => experiment.to_owned(),
+        false => original.summary.id.clone(),
+    };
     let repeat = match &arguments.against {
         Some(repeat) => repeat.clone(),
         None => {

@@ -42,8 +42,9 @@ pub(super) async fn make_clone(
 ) -> Result<Response, Refusal> {
     let key = idempotency_key(&headers)?;
     let service = &api.service;
-    clearml::adapt_parameters(&service.tracker(&caller.0), &id, &mut request).await?;
-    let reply = match service
+    let warnings =
+        clearml::adapt_parameters(&service.tracker(&caller.0), &id, &mut request).await?;
+    let mut reply = match service
         .clone_experiment(&caller.0, &id, request.clone(), key)
         .await
     {
@@ -58,6 +59,7 @@ pub(super) async fn make_clone(
         }
         reply => reply?,
     };
+    reply.warnings.extend(warnings);
     Ok(answer::with_index(StatusCode::CREATED, reply.index, &reply))
 }
 

@@ -6,7 +6,7 @@ import { Chart, type Marker } from "../charts/Chart";
 import { ChartControls, chosenMetrics, useChartView, type ChartView } from "../charts/controls";
 import { color, curve, seriesOf, type Line, type Range } from "../charts/series";
 import { Select } from "../components/layout";
-import { Empty, ErrorNote, Loaded } from "../components/states";
+import { Empty, ErrorNote, Loaded, Warnings } from "../components/states";
 import { More } from "../components/Table";
 import { bytes, number } from "../format";
 import { useView } from "../shell/url";
@@ -52,12 +52,14 @@ export function Curves({ detail }: { detail: Detail }): ReactNode {
   const metrics = useQuery({
     queryKey: ["metrics", id, attempt, live],
     queryFn: () => body(api.GET("/api/v1/experiments/{id}/metrics", { params: { path: { id }, query: { attempt } } })),
-    select: (found) => found.metrics.map((metric) => metric.name),
     placeholderData: keepPreviousData,
     refetchInterval: live && LIVE,
     enabled: hasStarted,
   });
-  const names = useMemo(() => chosenMetrics(metrics.data ?? [], view.filter), [metrics.data, view.filter]);
+  const names = useMemo(
+    () => chosenMetrics(metrics.data?.metrics.map((metric) => metric.name) ?? [], view.filter),
+    [metrics.data, view.filter],
+  );
   if (!hasStarted)
     return <Empty title="The experiment has not started">Its curves and resource usage appear here.</Empty>;
   return (
@@ -75,6 +77,7 @@ export function Curves({ detail }: { detail: Detail }): ReactNode {
           />
         )}
       </ChartControls>
+      <Warnings texts={metrics.data?.warnings} />
       <Loaded query={metrics}>
         {(all) =>
           names.length > 0 ? (
@@ -84,7 +87,7 @@ export function Curves({ detail }: { detail: Detail }): ReactNode {
               ))}
             </div>
           ) : (
-            <Empty title={all.length > 0 ? "No metrics match" : "No metrics"}>
+            <Empty title={all.metrics.length > 0 ? "No metrics match" : "No metrics"}>
               muster reads TensorBoard files, ClearML and MLflow calls, and lines such as <code>metric: loss=0.3</code>.
             </Empty>
           )

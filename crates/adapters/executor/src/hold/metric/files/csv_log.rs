@@ -84,7 +84,7 @@ impl CsvLog {
         }
         file.seek(SeekFrom::Start(self.offset))?;
         while scalars.len() < limit
-            && let Some(line) = next_line(&mut file, self.is_complete && size % BUFFER_BYTES != 0)?
+            && let Some(line) = self.next_row(&mut file, size)?
         {
             let hash = hash_of(line.trim_end());
             let known = match self.reported.get_mut(self.rows) {
@@ -118,6 +118,30 @@ impl CsvLog {
         }
         self.is_paused = scalars.len() >= limit;
         Ok(scalars)
+    }
+
+    /// The row at `offset`: one line, or several if a quoted cell has line breaks. A quote that is never closed spans no lines.
+    fn next_row(
+        &self,
+        file: &mut BufReader<impl Read + Seek>,
+        size: u64,
+    ) -> io::Result<Option<String>> {
+        let may_lack_break = self.is_complete && !size.is_multiple_of(BUFFER_BYTES);
+        let (mut row, mut is_quoted) = (String::new(), false);
+        while (row.len() as u64) < MAX_LINE_BYTES {
+            let line = match next_line(file, may_lack_break)? {
+                Some(line) => line,
+                None if self.is_complete => break,
+                None => return Ok(None),
+            };
+            is_quoted = is_quoted_after(&line, is_quoted);
+            row.push_str(&line);
+            if !is_quoted {
+                return Ok(Some(row));
+            }
+        }
+        file.seek(SeekFrom::Start(self.offset))?;
+        next_line(file, may_lack_break)
     }
 
     /// Whether a file has the header and the first row of this one.
@@ -188,6 +212,18 @@ fn next_line(file: &mut BufReader<impl Read>, may_lack_break: bool) -> io::Resul
     Ok((line.ends_with('\n') || may_lack_break && !line.is_empty()).then_some(line))
 }
 
+/// Whether a quoted cell is open after `line`. A quote opens a cell only at its start, and two quotes inside it stand for one.
+fn is_quoted_after(line: &str, mut is_quoted: bool) -> bool {
+    let mut may_open = true;
+    for byte in line.bytes() {
+        (is_quoted, may_open) = match byte {
+            b'"' if is_quoted || may_open => (!is_quoted, true),
+            _ => (is_quoted, matches!(byte, b',' | b';' | b'\t')),
+        };
+    }
+    is_quoted
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -197,6 +233,30 @@ mod tests {
         let text = "step;loss\n999;0,5\n1.199;0,25\n2.0;1\n";
         let scalars = CsvLog::default().read(io::Cursor::new(text), 100).unwrap();
         assert!(scalars.iter().map(|one| one.step).eq([999, 1_199, 2]));
+    }
+
+    #[test]
+    fn a_quoted_cell_may_span_lines_also_while_it_is_written() {
+        let text = "step,note,loss\n0,3\" disk,5\n1,\"a \"\"b\"\"\n7,8,9\n\",4\n2,c,3\n";
+        for cut in 0..text.len() {
+            let mut log = CsvLog::default();
+            let mut scalars = log.read(io::Cursor::new(&text[..cut]), 100).unwrap();
+            scalars.extend(log.read(io::Cursor::new(text), 100).unwrap());
+            let points = Vec::from_iter(scalars.iter().map(|one| (one.step, one.value)));
+            assert_eq!(points, [(0, 5.0), (1, 4.0), (2, 3.0)], "cut at {cut}");
+        }
+        let mut log = CsvLog {
+            is_complete: true,
+            ..CsvLog::default()
+        };
+        let unclosed = io::Cursor::new("step,note,loss\n0,\"a,5\n1,b,4\n");
+        let scalars = log.read(unclosed, 100).unwrap();
+        assert!(
+            scalars
+                .iter()
+                .map(|one| (one.step, one.value))
+                .eq([(1, 4.0)])
+        );
     }
 
     #[test]
