@@ -154,3 +154,38 @@ fn the_splits_in_metrics_csv_are_different_curves() {
     assert_eq!(points(&node, &[&job.id, "val/loss"]), "1=2");
     assert_eq!(points(&node, &[&job.id, "loss"]), "1=0.5");
 }
+
+#[test]
+fn a_resumed_attempt_keeps_a_table_value_that_equals_the_abandoned_one() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = r#"mkdir -p ckpt; echo 1 > ckpt/state
+rows='step,acc,lr\n0,1,7\n'
+if [ "$MUSTER_ATTEMPT" = 1 ]; then printf "${rows}1,2,7\n2,9,7\n3,4,7\n" > "$FILE"; exit 1; fi
+[ "$HOW" = append ] || printf "$rows" > "$FILE"
+printf '1,3,7\n2,9,7\n3,5,7\n' >> "$FILE""#;
+    let root = checkout(&lab, &[("train.sh", script)]);
+    let cases = ["FILE=log.csv", "FILE=metrics.csv"]
+        .into_iter()
+        .flat_map(|file| ["HOW=append", "HOW=rewrite"].map(|how| ["--env", file, "--env", how]));
+    let resumed = [
+        "--retries",
+        "1",
+        "--checkpoint",
+        "ckpt",
+        "--",
+        "sh",
+        "train.sh",
+    ];
+    let jobs = cases.map(|case| {
+        (
+            case,
+            node.submit_code(&root, &[&case[..], &resumed].concat()),
+        )
+    });
+    for (case, id) in Vec::from_iter(jobs) {
+        assert_eq!(node.wait_end(&id).summary.state, "finished");
+        assert_eq!(points(&node, &[&id, "acc"]), "0=1 1=3 2=9 3=5", "{case:?}");
+        assert_eq!(points(&node, &[&id, "lr"]), "0=7 1=7 2=7 3=7", "{case:?}");
+    }
+}

@@ -472,7 +472,7 @@ fn a_clone_names_the_possible_copies_of_an_argument_that_keep_its_old_value() {
         "name": "laptop",
         "script": {"entry_point": "train.py", "diff": "pass"},
         "hyperparams": {
-            "Args": {"lr": item("Args", "lr", "0.05"), "out": item("Args", "out", "o")},
+            "Args": {"lr": item("Args", "lr", "0.05"), "out": {"section": "Args", "name": "out", "value": "o", "type": "str"}},
             "Train": {"lr": item("Train", "lr", "0.05")},
             "Critic": {"lr": item("Critic", "lr", "0.3")},
         },
@@ -498,4 +498,8 @@ fn a_clone_names_the_possible_copies_of_an_argument_that_keep_its_old_value() {
         .muster(&[&clone[..], &["--param", "Train/lr=0.7"]].concat())
         .err;
     assert!(!warnings.contains("Train/lr stays"), "{warnings}");
+    let warnings = node
+        .muster(&[&clone[..], &["--param", "out=null"]].concat())
+        .err;
+    assert!(warnings.contains("out as the text 'null'"), "{warnings}");
 }

@@ -222,3 +222,23 @@ fn nothing_is_erased_while_the_only_copy_of_a_file_list_is_on_a_node_that_is_dow
     let refused = leader.muster(&["delete", &job]);
     assert!(refused.err.contains("nothing was erased"), "{refused:?}");
 }
+
+#[test]
+fn erasing_a_job_spares_and_names_a_later_run_that_calls_it_its_parent() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let steps = json!([[["start", "own"], ["finish"], ["start", "child"], ["finish"]]]);
+    let job = finished_job(&node, &[], &steps);
+    let client = Client::of(&node);
+    let later = client.start("later");
+    let tag = json!({"run_id": later, "key": "mlflow.parentRunId", "value": job});
+    client.mlflow("runs/set-tag", &tag);
+    client.finish(&later);
+
+    let erased = node.muster(&["delete", &job, "--reason", "test"]).success();
+    assert!(
+        erased.contains(&format!("made from it: {later}")),
+        "{erased}"
+    );
+    assert_eq!(names(&node, &["--all"]), ["later"]);
+}

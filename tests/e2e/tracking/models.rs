@@ -490,3 +490,24 @@ fn get_finds_a_version_whose_source_has_dots() {
         "weights"
     );
 }
+
+#[test]
+fn a_version_of_another_version_or_of_a_logged_model_has_its_run() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let run = client.start("train");
+    let logged = json!({"experiment_id": "0", "name": "m", "source_run_id": run});
+    let model = client.mlflow("logged-models", &logged)["model"]["info"].take();
+    client.mlflow("registered-models/create", &json!({"name": "net"}));
+    let create = |body| client.mlflow("model-versions/create", &body)["model_version"].take();
+
+    let first = create(
+        json!({"name": "net", "source": model["artifact_uri"], "model_id": model["model_id"]}),
+    );
+    assert_eq!(first["run_id"], run);
+    let second = create(json!({"name": "net", "source": "models:/net/latest"}));
+    assert_eq!(second["run_id"], run);
+    assert_eq!(second["model_id"], model["model_id"]);
+    assert_eq!(second["source"], "models:/net/1");
+}

@@ -283,17 +283,23 @@ pub struct Entity {
 }
 
 impl Entity {
-    /// Whether this run was started by its parent, which belongs to `owner`. A clone or a pipeline's step has a parent too, but a
+    /// Whether this run was started by its parent, which is `root` or a part of it. A clone or a pipeline's step has a parent too, but a
     /// life of its own. It must be loaded with [`Self::origin_parts`].
     #[must_use]
-    pub fn is_part_of_parent(&self, owner: &str) -> bool {
+    pub fn is_part_of(&self, root: &Self) -> bool {
         // ClearML's parents mostly say what a task was cloned or derived from.
         let is_started_by_parent = self.attribute(Self::CLIENT) != "clearml"
             || self
                 .parent
                 .is_some_and(|parent| parent.to_string() == self.attribute(Self::CREATED_BY));
+        // MLflow lets a later run name a job as its parent.
+        let is_later = self.attribute(Self::CLIENT) == "mlflow"
+            && root.execution.is_some()
+            && root.ended.is_some_and(|end| self.created > end)
+            && self.attribute(Self::CREATED_BY) != root.id.to_string();
         is_started_by_parent
-            && self.user == owner
+            && !is_later
+            && self.user == root.user
             && self.execution.is_none()
             && self.status != Status::Draft
             && self.attribute(Self::QUEUE).is_empty()

@@ -38,7 +38,7 @@ const GROUP_COLUMNS: &str = "split phase mode stage set subset fold seed trial r
 /// In a table with one value per row, the columns that name it.
 const NAME_COLUMNS: &str = "metric name tag key";
 
-/// Most rows repeat the step of another, so the table describes samples or settings.
+/// Most rows repeat the step of the one before, so the table describes samples or settings.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it has several rows for each step")]
 pub struct RepeatedSteps;
@@ -95,7 +95,7 @@ pub fn read(path: &str, text: &str, old_bytes: usize) -> Result<Vec<Scalar>, Rep
     }
 
     let (mut steps, mut curves, mut scalars) = (Steps::default(), Curves::default(), Vec::new());
-    let (mut seen, mut repeated) = (BTreeSet::new(), 0);
+    let (mut seen, mut repeated, mut last_steps) = (BTreeSet::new(), 0, BTreeMap::new());
     // Steps are whole, so rows by fractions of epochs are counted, and their epochs are a curve.
     let has_epoch = |row: &Row| {
         row.numbers
@@ -129,11 +129,10 @@ pub fn read(path: &str, text: &str, old_bytes: usize) -> Result<Vec<Scalar>, Rep
                 name.insert_str(0, &group);
             }
             let scalar = curves.add(&name, &[], Some(step), value);
-            if name != "epoch" {
-                repeated += scalar
-                    .iter()
-                    .filter(|one| !seen.insert((one.tag.clone(), step)))
-                    .count();
+            if let Some(one) = scalar.as_ref().filter(|_| name != "epoch") {
+                seen.insert((one.tag.clone(), step));
+                // A resumed job repeats steps too, but goes on to the next in each row.
+                repeated += usize::from(last_steps.insert(one.tag.clone(), step) == Some(step));
             }
             scalars.extend(scalar);
         }

@@ -56,7 +56,7 @@ impl Handle {
                     "{id} has not ended: stop it first (`muster stop {id}`)"
                 )));
             }
-            purged.extend(self.remove_uploads(author, id, run.user).await?);
+            purged.extend(self.remove_uploads(author, id).await?);
         }
         if !purged.is_empty() {
             self.release_blobs(purged).await;
@@ -72,12 +72,7 @@ impl Handle {
     }
 
     /// Removes the uploads of a run, of the ended runs that it started, and of their models. Returns their blobs.
-    async fn remove_uploads(
-        &self,
-        author: &Author,
-        id: Id,
-        owner: String,
-    ) -> Result<Vec<BlobHash>, ServiceError> {
+    async fn remove_uploads(&self, author: &Author, id: Id) -> Result<Vec<BlobHash>, ServiceError> {
         let found = self.with_index(move |index, _| {
             let parts = [vec![Part::Files(String::new())], Entity::origin_parts()].concat();
             let (mut found, mut done) = (Vec::from_iter(index.entity(id, &parts)?), 0);
@@ -90,8 +85,11 @@ impl Handle {
                 };
                 let runs = children(Kind::Run)?
                     .into_iter()
-                    .filter(|run| run.is_part_of_parent(&owner) && run.status != Status::Running);
-                for child in runs.chain(children(Kind::Model)?) {
+                    .filter(|run| run.is_part_of(&found[0]) && run.status != Status::Running);
+                for child in Vec::from_iter(runs)
+                    .into_iter()
+                    .chain(children(Kind::Model)?)
+                {
                     if found.iter().all(|known| known.id != child.id) {
                         found.push(child);
                     }

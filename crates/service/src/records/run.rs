@@ -298,7 +298,7 @@ impl Run<'_> {
         [
             ("a later attempt replaced points of", replaced),
             (
-                "only an earlier attempt logged",
+                "only an earlier attempt has points that count for",
                 Vec::from_iter(self.plan.inherited(self.attempt)),
             ),
             ("points logged from outside the job hide its own of", hidden),

@@ -125,10 +125,9 @@ pub async fn adapt_parameters(
     for (name, value) in &mut changes.parameters {
         hyperparameters::adapt(&task, name, value).map_err(|why| unrunnable(&task, &why))?;
     }
-    Ok(hyperparameters::unchanged_copies(
-        &task,
-        &changes.parameters,
-    ))
+    let mut warnings = hyperparameters::unchanged_copies(&task, &changes.parameters);
+    warnings.extend(hyperparameters::textual_nulls(&task, &changes.parameters));
+    Ok(warnings)
 }
 
 fn unrunnable(task: &Entity, why: &str) -> ServiceError {

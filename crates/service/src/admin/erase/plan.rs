@@ -104,7 +104,7 @@ impl Handle {
     /// The run, the runs that it started, their logged models and their registered versions; and what is derived from them and stays.
     async fn related(&self, id: Id) -> Result<(Vec<Id>, Vec<String>), ServiceError> {
         let found = self.with_index(move |index, _| {
-            let owner = index.entity(id, &[])?.map(|run| run.user);
+            let root = index.entity(id, &[])?;
             let (mut ids, mut others, mut done) = (vec![id], BTreeSet::new(), 0);
             while let Some(parent) = ids.get(done).copied() {
                 done += 1;
@@ -114,11 +114,7 @@ impl Handle {
                             .with(Entity::origin_parts()),
                     )
                 };
-                let is_own = |run: &Entity| {
-                    owner
-                        .as_ref()
-                        .is_some_and(|owner| run.is_part_of_parent(owner))
-                };
+                let is_own = |run: &Entity| root.as_ref().is_some_and(|root| run.is_part_of(root));
                 let (own, derived): (Vec<_>, Vec<_>) =
                     children(Kind::Run)?.into_iter().partition(is_own);
                 others.extend(derived.into_iter().map(|run| run.id.to_string()));

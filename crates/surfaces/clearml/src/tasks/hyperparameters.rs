@@ -115,6 +115,20 @@ pub(crate) fn unchanged_copies(task: &Entity, changes: &[(String, String)]) -> V
     warnings
 }
 
+/// Warns of each `null` that [`adapt`] had to leave as text.
+pub(crate) fn textual_nulls(task: &Entity, changes: &[(String, String)]) -> Vec<String> {
+    let details = read_map(task, DETAILS);
+    let is_text = |(key, value): &&(String, String)| {
+        value == "null"
+            && details
+                .get(key)
+                .is_some_and(|item| item["section"] != "Hydra")
+    };
+    (changes.iter().filter(is_text))
+        .map(|(key, _)| format!("the script gets {key} as the text 'null': ClearML cannot turn a text parameter into None"))
+        .collect()
+}
+
 /// Gives a changed parameter the name and form in which the task's script reads it.
 ///
 /// # Errors

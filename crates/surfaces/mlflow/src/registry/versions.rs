@@ -174,7 +174,11 @@ async fn new_version(tracker: &Tracker, input: Input<'_>) -> Result<Vec<Edit>, E
     .concat();
     match source.strip_prefix("models:/") {
         Some(reference) if reference.contains(['/', '@']) => {
-            edits.extend(copy_of(tracker, &referenced(tracker, reference).await?).await?);
+            let original = referenced(tracker, reference).await?;
+            edits.extend(copy_of(tracker, &original).await?);
+            // An alias or a stage may move on.
+            let fixed = format!("models:/{}/{}", original.name, original.attribute(VERSION));
+            edits[0] = Edit::attribute(SOURCE, fixed);
         }
         Some(id) => {
             let logged = logged_models::get(tracker, id, Part::metadata()).await?;
@@ -190,6 +194,10 @@ async fn new_version(tracker: &Tracker, input: Input<'_>) -> Result<Vec<Edit>, E
         }
         None => edits.extend(pinned(tracker, source).await?),
     }
+    if let (Some(id), None) = (input.text("model_id"), input.text("run_id")) {
+        let run = logged_models::get(tracker, id, Vec::new()).await?.parent;
+        edits.extend(run.map(|run| Edit::attribute(RUN, run.to_string())));
+    }
     for (name, attribute) in [
         ("run_id", RUN),
         ("run_link", RUN_LINK),
@@ -204,12 +212,17 @@ async fn new_version(tracker: &Tracker, input: Input<'_>) -> Result<Vec<Edit>, E
     Ok(edits)
 }
 
-/// The edits that give a version the files of another.
+/// The edits that give a version the files, run and logged model of another.
 async fn copy_of(tracker: &Tracker, original: &Entity) -> Result<Vec<Edit>, Error> {
     let files = tracker.files(original.id, "").await?.into_iter();
     let files = files.map(|(path, file)| Edit::File(path, Some(file)));
+    let lineage = [RUN, MODEL_ID].into_iter().filter_map(|name| {
+        let value = original.attributes.get(name)?;
+        Some(Edit::attribute(name, value))
+    });
     Ok(files
         .chain([Edit::attribute(STORAGE, storage_of(original))])
+        .chain(lineage)
         .collect())
 }
 

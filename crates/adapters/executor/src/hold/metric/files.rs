@@ -115,6 +115,9 @@ impl Follower {
             if is_metric_file(&path) {
                 self.read(&path, None);
             }
+            if let Some((Reader::Csv(log), _)) = self.files.get_mut(&path) {
+                log.mark_restored();
+            }
         }
         let (mut pause, mut has_checkout) = (INTERVAL, false);
         loop {

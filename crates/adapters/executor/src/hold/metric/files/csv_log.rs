@@ -26,6 +26,8 @@ pub(super) struct CsvLog {
     reported: Vec<Option<u64>>,
     /// For the rows within [`RESCAN_BYTES`], the hash of each value that was reported.
     cells: Vec<Vec<u64>>,
+    /// The number of rows that an earlier attempt has recorded.
+    restored_rows: usize,
     /// The last call stopped at its limit.
     is_paused: bool,
     /// The job has ended, so a last row needs no line break.
@@ -111,13 +113,31 @@ impl CsvLog {
                 self.malformed += usize::from(
                     values.is_none() && !line.trim().is_empty() && has_steps() && known.is_none(),
                 );
-                scalars.extend(self.changed_cells(values.unwrap_or_default()));
+                let changed = self.changed_cells(values.unwrap_or_default());
+                if !changed.is_empty() {
+                    self.forget_later_restored_rows();
+                }
+                scalars.extend(changed);
             }
             self.offset += line.len() as u64;
             self.rows += 1;
         }
         self.is_paused = scalars.len() >= limit;
         Ok(scalars)
+    }
+
+    /// Attributes the rows so far to an earlier attempt.
+    pub(super) const fn mark_restored(&mut self) {
+        self.restored_rows = self.rows;
+    }
+
+    /// A resumed attempt replaces the earlier curves from its own first point on, so the rows after it count even if they are unchanged.
+    fn forget_later_restored_rows(&mut self) {
+        if self.rows < self.restored_rows {
+            self.restored_rows = 0;
+            self.reported.truncate(self.rows + 1);
+            self.cells.truncate(self.rows + 1);
+        }
     }
 
     /// The row at `offset`: one line, or several if a quoted cell has line breaks. A quote that is never closed spans no lines.

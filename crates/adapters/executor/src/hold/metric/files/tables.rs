@@ -1,7 +1,8 @@
 //! Follows tables by epoch or step. Programs rewrite them as often as they append to them, so each change is read whole.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+mod recorded;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read as _;
 use std::path::Path;
 
@@ -10,6 +11,7 @@ use formats::events::Scalar;
 use formats::table::Table;
 use types::Source;
 
+use self::recorded::Recorded;
 use super::names::Names;
 use super::{Logged, MAX_FILES};
 use crate::os::beneath;
@@ -25,8 +27,7 @@ const BUFFER_BYTES: usize = 4_096;
 
 #[derive(Default)]
 struct Followed {
-    /// The hash of each point that was recorded.
-    recorded: HashSet<u64>,
+    recorded: Recorded,
     /// Its length in the submitted code.
     old_bytes: usize,
     is_abandoned: bool,
@@ -68,6 +69,9 @@ impl Tables {
                 .unwrap_or_default()
             {
                 self.names.note_restored(&as_directory(path), &scalar);
+            }
+            if let Some(followed) = self.followed.get_mut(path) {
+                followed.recorded.mark_restored();
             }
         }
     }
@@ -174,14 +178,8 @@ impl Tables {
                 tables::read(path, &text, followed.old_bytes).map_err(|error| error.to_string())
             }
         };
-        let mut scalars = read.inspect_err(|_| followed.is_abandoned = true)?;
-        let hasher = BuildHasherDefault::<DefaultHasher>::new();
-        scalars.retain(|one| {
-            followed
-                .recorded
-                .insert(hasher.hash_one((&one.tag, one.step, one.value.to_bits())))
-        });
-        Ok(scalars)
+        let scalars = read.inspect_err(|_| followed.is_abandoned = true)?;
+        Ok(followed.recorded.news(scalars))
     }
 
     fn note_end(&mut self, path: &str, is_cut: bool) {
