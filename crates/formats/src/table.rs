@@ -40,9 +40,13 @@ impl Table {
     /// # Errors
     /// A row is longer than the header.
     pub fn parse(text: &str) -> Result<Self, TableError> {
-        let columns = |delimiter: &u8| rows(text, *delimiter).next().map(|row| row.cells.len());
-        let delimiter = DELIMITERS.into_iter().rev().max_by_key(columns);
-        Self::parse_with(text, delimiter.unwrap_or(b','))
+        Self::parse_with(text, delimiter_of(text))
+    }
+
+    /// The same without the rows that are longer than the header. Also returns the error of the first.
+    #[must_use]
+    pub fn parse_valid_rows(text: &str) -> (Self, Option<TableError>) {
+        Self::valid_rows(text, delimiter_of(text))
     }
 
     /// Parses text with a known delimiter. Between `|`, as Slurm prints, quotes are ordinary characters.
@@ -50,26 +54,24 @@ impl Table {
     /// # Errors
     /// A row is longer than the header.
     pub fn parse_with(text: &str, delimiter: u8) -> Result<Self, TableError> {
+        let (table, error) = Self::valid_rows(text, delimiter);
+        error.map_or(Ok(table), Err)
+    }
+
+    fn valid_rows(text: &str, delimiter: u8) -> (Self, Option<TableError>) {
         let mut rows = rows(text, delimiter);
         let Some(first) = rows.next() else {
-            return Ok(Self::default());
+            return (Self::default(), None);
         };
         let header: Vec<String> = first.cells.iter().map(str::to_owned).collect();
-        let rows: Vec<Row> = rows.collect();
-        let is_too_long = |row: &&Row| {
-            row.cells
-                .iter()
-                .skip(header.len())
-                .any(|cell| !cell.is_empty())
-        };
-        match rows.iter().find(is_too_long) {
-            None => Ok(Self { header, rows }),
-            Some(row) => Err(TableError {
-                line: row.line,
-                found: row.cells.len(),
-                expected: header.len(),
-            }),
-        }
+        let fits = |row: &Row| row.cells.iter().skip(header.len()).all(str::is_empty);
+        let (rows, too_long): (Vec<Row>, Vec<Row>) = rows.partition(fits);
+        let error = too_long.first().map(|row| TableError {
+            line: row.line,
+            found: row.cells.len(),
+            expected: header.len(),
+        });
+        (Self { header, rows }, error)
     }
 
     /// The index of a column, ignoring case.
@@ -78,6 +80,25 @@ impl Table {
         let mut names = self.header.iter();
         names.position(|known| known.eq_ignore_ascii_case(name))
     }
+}
+
+fn delimiter_of(text: &str) -> u8 {
+    let columns = |delimiter: &u8| rows(text, *delimiter).next().map(|row| row.cells.len());
+    let delimiter = DELIMITERS.into_iter().rev().max_by_key(columns);
+    delimiter.unwrap_or(b',')
+}
+
+/// Whether a quoted cell is open after `line`. A quote opens a cell only at its start, and two quotes inside it stand for one.
+#[must_use]
+pub fn is_quoted_after(line: &str, mut is_quoted: bool) -> bool {
+    let mut may_open = true;
+    for byte in line.bytes() {
+        (is_quoted, may_open) = match byte {
+            b'"' if is_quoted || may_open => (!is_quoted, true),
+            _ => (is_quoted, matches!(byte, b',' | b';' | b'\t' | b'\n')),
+        };
+    }
+    is_quoted
 }
 
 fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = Row> {

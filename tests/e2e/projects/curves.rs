@@ -189,3 +189,33 @@ printf '1,3,7\n2,9,7\n3,5,7\n' >> "$FILE""#;
         assert_eq!(points(&node, &[&id, "lr"]), "0=7 1=7 2=7 3=7", "{case:?}");
     }
 }
+
+#[test]
+fn a_malformed_or_cut_off_row_gives_no_point_and_ends_no_curve() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = r#"printf 'epoch,loss,note\n1,2,\n2,1,lr drop, saved\n3,50,\n4,1.25' > log.csv
+printf 'epoch,dice,note\n1,0.5,"open\n2,0.6,\n' > results.csv
+printf 'step,acc\n1,0.5\n2,1.25' > metrics.csv
+printf 'metric: step=1 auc=0.5\nmetric: step=2 auc=1.25'; exit 137"#;
+    let root = checkout(&lab, &[("train.sh", script)]);
+    let id = node.submit_code(&root, &["--", "sh", "train.sh"]);
+    node.wait_end(&id);
+    for (name, expected) in [("loss", "1=2 3=50"), ("acc", "1=0.5"), ("auc", "1=0.5")] {
+        assert_eq!(points(&node, &[&id, name]), expected, "{name}");
+    }
+    let log = format!("{:?}", node.muster(&["logs", &id]));
+    assert!(log.contains("line 3 has 4 cells"), "{log}");
+    assert!(log.contains("a quote is not closed"), "{log}");
+}
+
+#[test]
+fn the_table_that_was_created_first_keeps_the_plain_name() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = r"printf 'epoch,loss\n1,2\n' > train_log.csv; sleep 0.05
+printf 'epoch,loss\n1,5\n' > eval_log.csv; sleep 0.05; echo 2,1 >> train_log.csv";
+    let root = checkout(&lab, &[("train.sh", script)]);
+    let job = ran(&node, &root, "sh train.sh", &[]);
+    assert_eq!(points(&node, &[&job.id, "loss"]), "1=2 2=1");
+}

@@ -138,6 +138,10 @@ fn hold_attempt(directory: &AttemptDirectory) -> Result<(), HoldError> {
     let plan = WorkspacePlan::read(directory)
         .map_err(HoldError::Spawn)?
         .unwrap_or_default();
+    let lines = metric::RecordLines::new(&plan.metric_patterns, plan.has_earlier_outputs);
+    let is_path_unstable = !plan.is_mounted && !plan.checkpoint.is_empty();
+    let start = order.0.working_directory.clone();
+    let follow_files = metric::files::MetricFiles::prepare(directory.work(), start, plan);
     let job = job::Job::spawn(&order.1, &secrets, order.0.terminal).map_err(HoldError::Spawn)?;
     let node = node_connection().map_err(HoldError::Socket)?;
     let hidden = Hidden::new(&secrets);
@@ -152,14 +156,7 @@ fn hold_attempt(directory: &AttemptDirectory) -> Result<(), HoldError> {
     }
     drop(secrets);
     let artifacts = keeper::Keeper::new(directory.clone(), order.0.working_directory.clone());
-    let lines = metric::RecordLines::new(&plan.metric_patterns, plan.has_earlier_outputs);
-    let is_path_unstable = !plan.is_mounted && !plan.checkpoint.is_empty();
-    let files = metric::files::MetricFiles::follow(
-        directory.work(),
-        order.0.working_directory.clone(),
-        plan,
-    )
-    .map_err(HoldError::Records)?;
+    let files = follow_files().map_err(HoldError::Records)?;
     let console = console::Console::new(&order.0, hidden, artifacts, (lines, files));
     let (job, node) = ((job, console), (listener, node, door));
     let mut supervisor = supervisor::Supervisor::new(directory.clone(), order, job, node)?;

@@ -8,7 +8,7 @@ use super::json;
 use super::names::{is_among, is_result, parts};
 use super::steps::{Curves, Position, Steps};
 use crate::events::Scalar;
-use crate::table::Table;
+use crate::table::{Table, is_quoted_after};
 
 /// The Trainer writes its whole history into each checkpoint, under this name.
 pub const TRAINER_STATE: &str = "trainer_state.json";
@@ -96,30 +96,31 @@ pub fn read(path: &str, text: &str, old_bytes: usize) -> Result<Vec<Scalar>, Rep
 
     let (mut steps, mut curves, mut scalars) = (Steps::default(), Curves::default(), Vec::new());
     let (mut seen, mut repeated, mut last_steps) = (BTreeSet::new(), 0, BTreeMap::new());
-    // Steps are whole, so rows by fractions of epochs are counted, and their epochs are a curve.
+    // Steps are whole, so rows are counted from the first fraction of an epoch on, and their epochs are a curve. Earlier rows
+    // keep their steps, because they may have been recorded already.
     let has_epoch = |row: &Row| {
         row.numbers
             .iter()
             .any(|(name, _)| name.eq_ignore_ascii_case("epoch"))
     };
-    let is_counted = all
+    let has_no_steps = all
         .iter()
-        .any(|row| has_epoch(row) && position(&row.numbers).0 == Position::default())
-        && all
-            .iter()
-            .all(|row| position(&row.numbers).0.step.is_none());
+        .all(|row| position(&row.numbers).0.step.is_none());
+    let (mut is_counted, mut count) = (false, 0_i64);
     // Release 0.2 named these curves after their columns alone, so the first group of each column keeps that name.
     let has_plain_names = stem_and_extension(path) == ("metrics", "csv")
         && (all.iter().flat_map(|row| &row.numbers)).any(|(name, _)| name == "step");
     let mut first_groups = BTreeMap::new();
-    for (count, mut row) in (0..).zip(all) {
+    for mut row in all {
         let (at, column) = position(&row.numbers);
+        is_counted |= has_no_steps && has_epoch(&row) && at == Position::default();
         let (step, column) = if is_counted {
             (Some(count), "")
         } else {
             (steps.of(at), column)
         };
         let Some(step) = step else { continue };
+        count = step.saturating_add(1);
         row.numbers
             .retain(|(name, _)| !name.eq_ignore_ascii_case(column));
         let (group, values) = grouped_values(row);
@@ -150,6 +151,17 @@ pub fn read(path: &str, text: &str, old_bytes: usize) -> Result<Vec<Scalar>, Rep
     }
 }
 
+/// Why [`read`] skips rows of this CSV text, if it does.
+#[must_use]
+pub fn fault(text: &str) -> Option<String> {
+    if text.lines().any(|line| line.starts_with('{')) {
+        return None;
+    }
+    let unclosed = || is_quoted_after(text, false).then(|| "a quote is not closed".to_owned());
+    let (_, error) = Table::parse_valid_rows(text);
+    error.map(|error| error.to_string()).or_else(unclosed)
+}
+
 fn rows(path: &str, text: &str) -> Vec<Row> {
     if path.ends_with(TRAINER_STATE) {
         let state = json::read(text).unwrap_or_default();
@@ -177,9 +189,7 @@ fn rows(path: &str, text: &str) -> Vec<Row> {
     if !objects.is_empty() {
         return objects;
     }
-    let Ok(table) = Table::parse(text) else {
-        return Vec::new(); // It is some other text.
-    };
+    let (table, _) = Table::parse_valid_rows(text);
     let mut header = table.header;
     let mut rows = Vec::new();
     for cells in table.rows {
@@ -302,6 +312,11 @@ mod tests {
                 "metrics.csv",
                 "step,phase,loss,dice\n1,train,2,\n1,val,3,0.5\n",
                 "loss@1=2 val/loss@1=3 dice@1=0.5",
+            ),
+            (
+                "log.csv",
+                "epoch,loss\n1,3\n2,2\n2.5,1\n",
+                "loss@1=3 loss@2=2 epoch@3=2.5 loss@3=1",
             ),
             (
                 "training.log",

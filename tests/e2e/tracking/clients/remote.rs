@@ -196,7 +196,10 @@ Task.enqueue(task, 'default')"
                 .contains("six==1.16.0")
         );
     }
+    assert_runs_an_older_tag(&clients, &node, &enqueue);
+}
 
+fn assert_runs_an_older_tag(clients: &Clients, node: &Node, enqueue: &str) {
     shell(
         &clients.home,
         "git tag v1 HEAD~; git push -q --tags; git -C ../origin.git update-server-info",
@@ -204,11 +207,8 @@ Task.enqueue(task, 'default')"
     let by_tag = enqueue
         .replace("'main'", "'v1'")
         .replace("private", "tagged");
-    clients.run(&node, &["python", "-c", &by_tag]);
-    assert_eq!(
-        result(&node, &node.show("tagged").summary.id),
-        "1.16.0 here"
-    );
+    clients.run(node, &["python", "-c", &by_tag]);
+    assert_eq!(result(node, &node.show("tagged").summary.id), "1.16.0 here");
 }
 
 #[test]

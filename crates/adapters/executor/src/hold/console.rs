@@ -367,17 +367,20 @@ impl Console {
     }
 
     /// Takes what was held back, and marks what was dropped last, when nothing more is read; waits for its artifacts.
-    pub(super) fn close(&mut self, recorder: &mut Recorder) {
+    /// A killed job's last line may end in the middle of a number, so without a line break it gives no metrics.
+    pub(super) fn close(&mut self, recorder: &mut Recorder, was_killed: bool) {
         for stream in [ConsoleStream::Stdout, ConsoleStream::Stderr] {
             if let Some((streams, _)) = &mut self.hidden {
                 let rest = streams[place(stream)].finish();
                 self.take(stream, &rest, recorder);
             }
-            self.take_lines(stream, b"\n", recorder);
+            if !was_killed {
+                self.take_lines(stream, b"\n", recorder);
+            }
         }
         let waiting = self.lines.waiting(u64::MAX);
         self.take_told(waiting, recorder);
-        self.files.finish();
+        self.files.finish(was_killed);
         while let Ok(batch) = self.files.batches.recv() {
             self.take_batch(batch, recorder);
         }

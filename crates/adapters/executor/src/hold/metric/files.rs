@@ -31,6 +31,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const IDLE_FACTOR: u32 = 200;
 /// The same for reading tables, which are read whole.
 const TABLE_IDLE_FACTOR: u32 = 50;
+/// How long the job's start waits for restored logs to be read. Its lease runs meanwhile.
+const RESTORED_TIMEOUT: Duration = Duration::from_millis(500);
 const BATCH_POINTS: usize = 10_000;
 const WAITING_BATCHES: usize = 8;
 const MAX_FILES: usize = 4_096;
@@ -50,19 +52,21 @@ pub(in crate::hold) struct Logged {
 #[derive(Debug)]
 pub(in crate::hold) struct MetricFiles {
     pub(in crate::hold) batches: Receiver<Logged>,
-    /// Dropped when the job has ended.
+    /// Dropped when the job has ended. A message before that says that it was killed.
     running: Option<SyncSender<()>>,
 }
 
 impl MetricFiles {
-    pub(in crate::hold) fn follow(
+    /// Reads the restored logs, which must precede the job's start: its first rows would count as an earlier attempt's.
+    /// Returns the function that starts the thread.
+    pub(in crate::hold) fn prepare(
         work: PathBuf,
         start: String,
         mut plan: WorkspacePlan,
-    ) -> io::Result<Self> {
+    ) -> impl FnOnce() -> io::Result<Self> {
         let (sender, batches) = sync_channel(WAITING_BATCHES);
-        let (running, ended) = sync_channel(0);
-        let follower = Follower {
+        let (running, ended) = sync_channel(1);
+        let mut follower = Follower {
             work,
             start,
             tables: Tables::new(plan.earlier_metrics.clone()),
@@ -73,18 +77,23 @@ impl MetricFiles {
             highest_steps: BTreeMap::new(),
             has_too_many: false,
         };
-        std::thread::Builder::new()
-            .name("metric-files".to_owned())
-            .spawn(move || follower.run(&ended))?;
-        Ok(Self {
-            batches,
-            running: Some(running),
-        })
+        follower.skip_restored(RESTORED_TIMEOUT);
+        move || {
+            std::thread::Builder::new()
+                .name("metric-files".to_owned())
+                .spawn(move || follower.run(&ended))?;
+            Ok(Self {
+                batches,
+                running: Some(running),
+            })
+        }
     }
 
     /// Asks for a last pass, after which `batches` ends.
-    pub(in crate::hold) fn finish(&mut self) {
-        self.running = None;
+    pub(in crate::hold) fn finish(&mut self, was_killed: bool) {
+        if let Some(running) = self.running.take().filter(|_| was_killed) {
+            _ = running.try_send(()); // It fails only if the thread is gone.
+        }
     }
 }
 
@@ -109,8 +118,16 @@ struct Follower {
 }
 
 impl Follower {
-    fn run(mut self, ended: &Receiver<()>) {
+    /// Skips the points that an earlier attempt has recorded, in as many files as the time allows.
+    fn skip_restored(&mut self, timeout: Duration) {
+        let started = Instant::now();
+        // Event files can be large, and a new attempt writes its own.
+        let may_wait = |path: &String| timeout < Duration::MAX && is_event_file(path);
         for path in std::mem::take(&mut self.plan.restored_logs) {
+            if may_wait(&path) || started.elapsed() > timeout {
+                self.plan.restored_logs.insert(path);
+                continue;
+            }
             self.tables.skip_restored(&self.work, &path);
             if is_metric_file(&path) {
                 self.read(&path, None);
@@ -119,9 +136,15 @@ impl Follower {
                 log.mark_restored();
             }
         }
+    }
+
+    fn run(mut self, ended: &Receiver<()>) {
+        self.skip_restored(Duration::MAX);
         let (mut pause, mut has_checkout) = (INTERVAL, false);
         loop {
-            let is_last = ended.recv_timeout(pause) != Err(RecvTimeoutError::Timeout);
+            let end = ended.recv_timeout(pause);
+            let is_last = end != Err(RecvTimeoutError::Timeout);
+            self.tables.was_killed = end.is_ok();
             let started = Instant::now();
             let mut changed = self.changed_files();
             // After the walk, so that the list covers every checked-out file that the walk saw.
@@ -152,16 +175,16 @@ impl Follower {
             }
             pause = pause.max(started.elapsed() * TABLE_IDLE_FACTOR);
             if is_last {
-                return self.finish_tables();
+                return self.finish_tables(end.is_ok());
             }
         }
     }
 
-    fn finish_tables(&mut self) {
+    fn finish_tables(&mut self, was_killed: bool) {
         let mut tables = Vec::new();
         for (path, (reader, fingerprint)) in &mut self.files {
             if let (Reader::Csv(log), Some(_)) = (reader, *fingerprint) {
-                log.is_complete = true;
+                (log.is_complete, log.was_killed) = (true, was_killed);
                 tables.push((path.clone(), *fingerprint));
             }
         }

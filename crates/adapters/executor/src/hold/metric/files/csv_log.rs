@@ -4,7 +4,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 use std::io::{self, BufRead as _, BufReader, Read, Seek, SeekFrom};
 
 use formats::events::Scalar;
-use formats::table::Table;
+use formats::table::{Table, is_quoted_after};
 
 const MAX_LINE_BYTES: u64 = 1 << 20;
 
@@ -32,6 +32,8 @@ pub(super) struct CsvLog {
     is_paused: bool,
     /// The job has ended, so a last row needs no line break.
     pub(super) is_complete: bool,
+    /// Its last row may be cut off, and so needs a line break after all.
+    pub(super) was_killed: bool,
     /// Rows that were skipped since the caller reset this.
     pub(super) malformed: usize,
 }
@@ -146,7 +148,8 @@ impl CsvLog {
         file: &mut BufReader<impl Read + Seek>,
         size: u64,
     ) -> io::Result<Option<String>> {
-        let may_lack_break = self.is_complete && !size.is_multiple_of(BUFFER_BYTES);
+        let may_lack_break =
+            self.is_complete && !self.was_killed && !size.is_multiple_of(BUFFER_BYTES);
         let (mut row, mut is_quoted) = (String::new(), false);
         while (row.len() as u64) < MAX_LINE_BYTES {
             let line = match next_line(file, may_lack_break)? {
@@ -230,18 +233,6 @@ fn next_line(file: &mut BufReader<impl Read>, may_lack_break: bool) -> io::Resul
     let mut line = String::new();
     file.take(MAX_LINE_BYTES).read_line(&mut line)?;
     Ok((line.ends_with('\n') || may_lack_break && !line.is_empty()).then_some(line))
-}
-
-/// Whether a quoted cell is open after `line`. A quote opens a cell only at its start, and two quotes inside it stand for one.
-fn is_quoted_after(line: &str, mut is_quoted: bool) -> bool {
-    let mut may_open = true;
-    for byte in line.bytes() {
-        (is_quoted, may_open) = match byte {
-            b'"' if is_quoted || may_open => (!is_quoted, true),
-            _ => (is_quoted, matches!(byte, b',' | b';' | b'\t')),
-        };
-    }
-    is_quoted
 }
 
 #[cfg(test)]

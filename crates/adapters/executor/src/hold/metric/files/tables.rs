@@ -31,6 +31,9 @@ struct Followed {
     /// Its length in the submitted code.
     old_bytes: usize,
     is_abandoned: bool,
+    /// Why some rows give no points, and whether the job's log has said so.
+    fault: Option<String>,
+    has_warned: bool,
 }
 
 pub(super) struct Tables {
@@ -42,6 +45,8 @@ pub(super) struct Tables {
     /// The newest state of the Trainer.
     history: Option<String>,
     names: Names,
+    /// A last row may be cut off, and so needs a line break even at the job's end.
+    pub(super) was_killed: bool,
 }
 
 impl Tables {
@@ -52,6 +57,7 @@ impl Tables {
             unfinished: BTreeSet::new(),
             history: None,
             names: Names::new(earlier_metrics),
+            was_killed: false,
         }
     }
 
@@ -94,6 +100,11 @@ impl Tables {
                 false => paths.push(path),
             }
         }
+        // The older table gets the plain names, whichever was written to last.
+        paths.sort_by_cached_key(|path| {
+            let file = tree.0.join(path).symlink_metadata();
+            file.and_then(|file| file.created()).ok() // Some file systems do not record it.
+        });
         if is_last {
             paths.extend(
                 std::mem::take(&mut self.unfinished)
@@ -107,8 +118,9 @@ impl Tables {
                 is_history: path.ends_with(TRAINER_STATE),
                 ..Logged::default()
             };
-            match self.new_scalars(tree, &path, is_last) {
+            match self.new_scalars(tree, &path, is_last && !self.was_killed) {
                 Ok(scalars) => {
+                    logged.warning = self.new_fault(&path);
                     let place = as_directory(if logged.is_history {
                         TRAINER_STATE
                     } else {
@@ -179,7 +191,19 @@ impl Tables {
             }
         };
         let scalars = read.inspect_err(|_| followed.is_abandoned = true)?;
+        if !followed.has_warned {
+            followed.fault = tables::fault(&text);
+        }
         Ok(followed.recorded.news(scalars))
+    }
+
+    fn new_fault(&mut self, path: &str) -> Option<String> {
+        let followed = self.followed.get_mut(path)?;
+        let fault = followed.fault.take()?;
+        followed.has_warned = true;
+        Some(format!(
+            "warning: {path} has rows that give no metrics: {fault}"
+        ))
     }
 
     fn note_end(&mut self, path: &str, is_cut: bool) {
