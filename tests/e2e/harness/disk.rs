@@ -1,7 +1,7 @@
 //! A file system of a machine's own that can be filled and freed: a tmpfs in a mount namespace.
 
 use std::fs::{self, File};
-use std::io::Write as _;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
@@ -61,7 +61,8 @@ impl Disk {
         stat.f_bavail * stat.f_frsize
     }
 
-    /// Leaves `free_bytes` free.
+    /// Takes all but `free_bytes` of the space that is free now. It measures once, because it would otherwise also take the reserve
+    /// that a node releases meanwhile.
     pub(crate) fn fill(&self, free_bytes: u64) {
         let path = self.outside().join("filler");
         let mut file = File::options()
@@ -69,16 +70,9 @@ impl Disk {
             .append(true)
             .open(&path)
             .expect("a file that fills");
-        while let Some(more) = self
-            .free_bytes()
-            .checked_sub(free_bytes)
-            .filter(|more| *more > 0)
-        {
-            let piece = vec![1; usize::try_from(more.min(1 << 20)).expect("a MiB")];
-            if file.write(&piece).is_err() {
-                return; // Somebody else took the rest.
-            }
-        }
+        let bytes = self.free_bytes().saturating_sub(free_bytes);
+        // It fails if another writer took some of the space.
+        drop(io::copy(&mut io::repeat(1).take(bytes), &mut file));
     }
 
     pub(crate) fn make_room(&self) {
