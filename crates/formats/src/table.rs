@@ -43,35 +43,19 @@ impl Table {
         Self::parse_with(text, delimiter_of(text))
     }
 
-    /// The same without the rows that are longer than the header. Also returns the error of the first.
-    #[must_use]
-    pub fn parse_valid_rows(text: &str) -> (Self, Option<TableError>) {
-        Self::valid_rows(text, delimiter_of(text))
-    }
-
     /// Parses text with a known delimiter. Between `|`, as Slurm prints, quotes are ordinary characters.
     ///
     /// # Errors
     /// A row is longer than the header.
     pub fn parse_with(text: &str, delimiter: u8) -> Result<Self, TableError> {
-        let (table, error) = Self::valid_rows(text, delimiter);
-        error.map_or(Ok(table), Err)
-    }
-
-    fn valid_rows(text: &str, delimiter: u8) -> (Self, Option<TableError>) {
         let mut rows = rows(text, delimiter);
         let Some(first) = rows.next() else {
-            return (Self::default(), None);
+            return Ok(Self::default());
         };
-        let header: Vec<String> = first.cells.iter().map(str::to_owned).collect();
-        let fits = |row: &Row| row.cells.iter().skip(header.len()).all(str::is_empty);
-        let (rows, too_long): (Vec<Row>, Vec<Row>) = rows.partition(fits);
-        let error = too_long.first().map(|row| TableError {
-            line: row.line,
-            found: row.cells.len(),
-            expected: header.len(),
-        });
-        (Self { header, rows }, error)
+        let header = Vec::from_iter(first.cells().map(str::to_owned));
+        let rows = rows.map(|row| row.check_length(header.len()).map(|()| row));
+        let rows = rows.collect::<Result<_, _>>()?;
+        Ok(Self { header, rows })
     }
 
     /// The index of a column, ignoring case.
@@ -82,26 +66,14 @@ impl Table {
     }
 }
 
-fn delimiter_of(text: &str) -> u8 {
+pub(crate) fn delimiter_of(text: &str) -> u8 {
     let columns = |delimiter: &u8| rows(text, *delimiter).next().map(|row| row.cells.len());
     let delimiter = DELIMITERS.into_iter().rev().max_by_key(columns);
     delimiter.unwrap_or(b',')
 }
 
-/// Whether a quoted cell is open after `line`. A quote opens a cell only at its start, and two quotes inside it stand for one.
-#[must_use]
-pub fn is_quoted_after(line: &str, mut is_quoted: bool) -> bool {
-    let mut may_open = true;
-    for byte in line.bytes() {
-        (is_quoted, may_open) = match byte {
-            b'"' if is_quoted || may_open => (!is_quoted, true),
-            _ => (is_quoted, matches!(byte, b',' | b';' | b'\t' | b'\n')),
-        };
-    }
-    is_quoted
-}
-
-fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = Row> {
+/// The rows that are not blank, the header first.
+pub(crate) fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = Row> {
     let reader = csv::ReaderBuilder::new()
         .delimiter(delimiter)
         .quoting(delimiter != b'|')
@@ -126,6 +98,22 @@ fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = Row> {
 }
 
 impl Row {
+    pub(crate) fn cells(&self) -> impl Iterator<Item = &str> {
+        self.cells.iter()
+    }
+
+    /// Fails if a cell beyond the header's is not empty.
+    pub(crate) fn check_length(&self, expected: usize) -> Result<(), TableError> {
+        match self.cells().skip(expected).all(str::is_empty) {
+            true => Ok(()),
+            false => Err(TableError {
+                line: self.line,
+                found: self.cells.len(),
+                expected,
+            }),
+        }
+    }
+
     /// The text of a cell; empty if the row is shorter.
     #[must_use]
     pub fn text(&self, column: usize) -> &str {

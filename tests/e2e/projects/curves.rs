@@ -207,6 +207,7 @@ printf 'metric: step=1 auc=0.5\nmetric: step=2 auc=1.25'; exit 137"#;
     let log = format!("{:?}", node.muster(&["logs", &id]));
     assert!(log.contains("line 3 has 4 cells"), "{log}");
     assert!(log.contains("a quote is not closed"), "{log}");
+    assert_eq!(log.matches("may be cut off").count(), 3, "{log}");
 }
 
 #[test]

@@ -221,12 +221,9 @@ open('events.out.tfevents.1', 'wb').write(one + {second} + three)"
             has == [true; 2] && values.lines().count() == 3,
             "{script}: {values}"
         );
-        assert!(
-            node.muster(&["logs", &id])
-                .err
-                .contains("skipped damaged entries"),
-            "{script}"
-        );
+        let log = node.muster(&["logs", &id]).err;
+        let warnings = ["skipped damaged entries", "line 3 has 3 cells"];
+        assert!(warnings.iter().any(|text| log.contains(text)), "{script}");
     }
 
     let many_files = run("for n in range(4100): open(f'events.out.tfevents.{n}', 'wb').close()");

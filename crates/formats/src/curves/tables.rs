@@ -1,14 +1,16 @@
 //! Curves in tables with a row for each epoch or step: CSV, JSON lines, and the history of the Hugging Face Trainer.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod rows;
 
-use serde_json::{Map, Value};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
+use serde_json::Value;
+
+use self::rows::{Format, Row};
 use super::json;
 use super::names::{is_among, is_result, parts};
 use super::steps::{Curves, Position, Steps};
 use crate::events::Scalar;
-use crate::table::{Table, is_quoted_after};
 
 /// The Trainer writes its whole history into each checkpoint, under this name.
 pub const TRAINER_STATE: &str = "trainer_state.json";
@@ -37,17 +39,74 @@ const GLOBAL_COLUMNS: usize = 6;
 const GROUP_COLUMNS: &str = "split phase mode stage set subset fold seed trial run model";
 /// In a table with one value per row, the columns that name it.
 const NAME_COLUMNS: &str = "metric name tag key";
+const MAX_FAULTS: usize = 10;
 
 /// Most rows repeat the step of the one before, so the table describes samples or settings.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it has several rows for each step")]
 pub struct RepeatedSteps;
 
-/// The cells of one row.
-#[derive(Default)]
-struct Row {
-    numbers: Vec<(String, f64)>,
-    texts: Vec<(String, String)>,
+/// A value of a table.
+#[derive(Clone, Copy, Debug)]
+pub struct Point {
+    /// An index into [`Content::names`].
+    pub curve: usize,
+    /// Its step.
+    pub step: i64,
+    /// Its value.
+    pub value: f64,
+}
+
+/// The curves of a table.
+#[derive(Debug, Default)]
+pub struct Content {
+    /// In order of their first points.
+    pub names: Vec<String>,
+    /// In the order of the rows.
+    pub points: Vec<Point>,
+    /// It is a `metrics.csv` with a `step` column, as Lightning writes: steps and names are taken as they stand.
+    pub is_step_log: bool,
+    /// Why some rows or cells give no points, by kind. Each has its first occurrence.
+    pub faults: BTreeMap<String, String>,
+    indexes: HashMap<String, usize>,
+}
+
+impl Content {
+    /// All points with their names.
+    pub fn scalars(&self) -> impl Iterator<Item = Scalar> {
+        self.points.iter().map(|point| Scalar {
+            tag: self.names[point.curve].clone(),
+            step: point.step,
+            value: point.value,
+        })
+    }
+
+    fn add(&mut self, name: String, step: i64, value: f64) {
+        let curve = *self.indexes.entry(name).or_insert_with_key(|name| {
+            self.names.push(name.clone());
+            self.names.len() - 1
+        });
+        self.points.push(Point { curve, step, value });
+    }
+
+    fn note_fault(&mut self, kind: &str, text: impl FnOnce() -> String) {
+        if !self.faults.contains_key(kind) && self.faults.len() < MAX_FAULTS {
+            self.faults.insert(kind.to_owned(), text());
+        }
+    }
+
+    /// Whether most points repeat the step of the one before. A resumed job repeats steps too, but goes on to the next in each row.
+    fn describes_samples(&self) -> bool {
+        let mut last_steps = vec![None; self.names.len()];
+        let (mut seen, mut repeated) = (HashSet::new(), 0);
+        let is_epoch = |point: &&Point| self.names[point.curve] == "epoch";
+        for point in self.points.iter().filter(|point| !is_epoch(point)) {
+            seen.insert((point.curve, point.step));
+            repeated +=
+                usize::from(last_steps[point.curve].replace(point.step) == Some(point.step));
+        }
+        repeated > 0 && repeated * 2 >= seen.len()
+    }
 }
 
 fn stem_and_extension(path: &str) -> (&str, &str) {
@@ -69,168 +128,174 @@ pub fn may_hold_curves(path: &str) -> bool {
     }
 }
 
-/// Whether the rows under this header belong to several curves, which a column such as `split` or `metric` names.
+/// The number of rows in the text of a file.
 #[must_use]
-pub fn has_groups(header: &[String]) -> bool {
-    let has = |list: &str| {
-        header
-            .iter()
-            .any(|name| is_among(&name.to_ascii_lowercase(), list))
-    };
-    has("split phase fold") || has(NAME_COLUMNS) && has("value")
+pub fn count_rows(path: &str, text: &str) -> usize {
+    Format::of(path, text).rows(text).count()
 }
 
-/// The points in the text of a file. Its first `old_bytes` are of an earlier run, and count only if the later rows continue them.
+/// The points in the text of a file. Its first `old_rows` are of an earlier run, and count only if the later rows continue them.
+/// `is_final`: the file will not grow, so a quote that is still open is a fault.
 ///
 /// # Errors
 /// It has steps and results, but no curves.
-pub fn read(path: &str, text: &str, old_bytes: usize) -> Result<Vec<Scalar>, RepeatedSteps> {
-    let mut all = rows(path, text);
-    let old = rows(path, text.get(..old_bytes).unwrap_or_default()).len();
-    if let (Some(last), Some(next)) = (all[..old.min(all.len())].last(), all.get(old)) {
-        let order = |row: &Row| Some(position(&row.numbers).0).map(|at| (at.epoch, at.step));
-        if order(next) <= order(last) {
-            all.drain(..old);
-        }
+pub fn read(
+    path: &str,
+    text: &str,
+    old_rows: usize,
+    is_final: bool,
+) -> Result<Content, RepeatedSteps> {
+    let format = Format::of(path, text);
+    let mut reader = Reader::default();
+    reader.content.is_step_log = format.is_step_log();
+    reader.is_metrics_csv = stem_and_extension(path) == ("metrics", "csv");
+    let (text, unclosed) = format.without_open_quotes(text, is_final);
+    if let Some(line) = unclosed {
+        let fault = || format!("a quote is not closed in line {line}, which is skipped");
+        reader.content.note_fault("quote", fault);
     }
 
-    let (mut steps, mut curves, mut scalars) = (Steps::default(), Curves::default(), Vec::new());
-    let (mut seen, mut repeated, mut last_steps) = (BTreeSet::new(), 0, BTreeMap::new());
-    // Steps are whole, so rows are counted from the first fraction of an epoch on, and their epochs are a curve. Earlier rows
-    // keep their steps, because they may have been recorded already.
-    let has_epoch = |row: &Row| {
-        row.numbers
+    let order = |row: Row| Some(position(&row.numbers).0).map(|at| (at.epoch, at.step));
+    let mut boundary = format.rows(&text).skip(old_rows.saturating_sub(1));
+    let last_and_next = boundary.next().zip(boundary.next());
+    let starts_over = last_and_next.is_some_and(|(last, next)| order(next) <= order(last));
+    for row in format
+        .rows(&text)
+        .skip(if starts_over { old_rows } else { 0 })
+    {
+        reader.add(row);
+    }
+
+    let content = reader.finish();
+    let has_result = || {
+        content
+            .names
             .iter()
-            .any(|(name, _)| name.eq_ignore_ascii_case("epoch"))
+            .any(|name| is_result(&name.to_ascii_lowercase()))
     };
-    let has_no_steps = all
-        .iter()
-        .all(|row| position(&row.numbers).0.step.is_none());
-    let (mut is_counted, mut count) = (false, 0_i64);
-    // Release 0.2 named these curves after their columns alone, so the first group of each column keeps that name.
-    let has_plain_names = stem_and_extension(path) == ("metrics", "csv")
-        && (all.iter().flat_map(|row| &row.numbers)).any(|(name, _)| name == "step");
-    let mut first_groups = BTreeMap::new();
-    for mut row in all {
-        let (at, column) = position(&row.numbers);
-        is_counted |= has_no_steps && has_epoch(&row) && at == Position::default();
-        let (step, column) = if is_counted {
-            (Some(count), "")
-        } else {
-            (steps.of(at), column)
+    if content.is_step_log || format == Format::TrainerState {
+        Ok(content)
+    } else if !is_named_like_log(path) && !has_result() {
+        Ok(Content::default())
+    } else if content.describes_samples() {
+        Err(RepeatedSteps)
+    } else {
+        Ok(content)
+    }
+}
+
+/// Turns rows into points. No row changes the points of an earlier one, because those may have been recorded already.
+#[derive(Default)]
+struct Reader {
+    content: Content,
+    steps: Steps,
+    curves: Curves,
+    is_metrics_csv: bool,
+    has_steps: bool,
+    /// Steps are whole, so rows are counted from the first fraction of an epoch on, and their epochs are a curve.
+    is_counted: bool,
+    next_count: i64,
+    /// For each column with a number, the group of its first.
+    first_groups: HashMap<String, String>,
+    /// For each column with a cell that is no number, the first such cell and its line.
+    texts: BTreeMap<String, (String, u64)>,
+    /// The first row without a step that had each column.
+    stepless: BTreeMap<String, u64>,
+}
+
+impl Reader {
+    fn add(&mut self, mut row: Row) {
+        if let Some((kind, text)) = row.fault.take() {
+            self.content.note_fault(kind, || text);
+        }
+        let Some((step, column)) = self.step_of(&row) else {
+            for (name, _) in row.numbers {
+                self.stepless.entry(name).or_insert(row.line);
+            }
+            return;
         };
-        let Some(step) = step else { continue };
-        count = step.saturating_add(1);
+        for (name, text) in &row.texts {
+            if !rows::is_missing(text) && !self.texts.contains_key(name) {
+                self.texts.insert(name.clone(), (text.clone(), row.line));
+            }
+        }
+
+        // Release 0.2 named these curves after their columns alone, so the first group of each column keeps that name.
+        let has_plain_names = self.is_metrics_csv && column == "step";
         row.numbers
             .retain(|(name, _)| !name.eq_ignore_ascii_case(column));
+        if self.content.is_step_log {
+            for (name, value) in row.numbers {
+                self.content.add(name, step, value);
+            }
+            return;
+        }
         let (group, values) = grouped_values(row);
         for (mut name, value) in values {
-            let first = first_groups.entry(name.clone());
+            let first = self.first_groups.entry(name.clone());
             if *first.or_insert_with(|| group.clone()) != group || !has_plain_names {
                 name.insert_str(0, &group);
             }
-            let scalar = curves.add(&name, &[], Some(step), value);
-            if let Some(one) = scalar.as_ref().filter(|_| name != "epoch") {
-                seen.insert((one.tag.clone(), step));
-                // A resumed job repeats steps too, but goes on to the next in each row.
-                repeated += usize::from(last_steps.insert(one.tag.clone(), step) == Some(step));
-            }
-            scalars.extend(scalar);
-        }
-    }
-    let has_result = || {
-        seen.iter()
-            .any(|(tag, _)| is_result(&tag.to_ascii_lowercase()))
-    };
-    if !is_named_like_log(path) && !has_result() {
-        return Ok(Vec::new());
-    }
-    match repeated * 2 >= seen.len() && repeated > 0 && !path.ends_with(TRAINER_STATE) {
-        true => Err(RepeatedSteps),
-        false => Ok(scalars),
-    }
-}
-
-/// Why [`read`] skips rows of this CSV text, if it does.
-#[must_use]
-pub fn fault(text: &str) -> Option<String> {
-    if text.lines().any(|line| line.starts_with('{')) {
-        return None;
-    }
-    let unclosed = || is_quoted_after(text, false).then(|| "a quote is not closed".to_owned());
-    let (_, error) = Table::parse_valid_rows(text);
-    error.map(|error| error.to_string()).or_else(unclosed)
-}
-
-fn rows(path: &str, text: &str) -> Vec<Row> {
-    if path.ends_with(TRAINER_STATE) {
-        let state = json::read(text).unwrap_or_default();
-        let history = state.get("log_history").and_then(Value::as_array);
-        let mut rows: Vec<Row> = history
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_object)
-            .map(row_of)
-            .collect();
-        for (name, _) in rows
-            .iter_mut()
-            .flat_map(|row| &mut row.numbers)
-            .filter(|(name, _)| name == "step")
-        {
-            STEP_COLUMNS[0].clone_into(name);
-        }
-        return rows;
-    }
-    let objects = text
-        .lines()
-        .filter(|line| line.starts_with('{'))
-        .filter_map(json::read);
-    let objects: Vec<Row> = objects.map(|object| row_of(&object)).collect();
-    if !objects.is_empty() {
-        return objects;
-    }
-    let (table, _) = Table::parse_valid_rows(text);
-    let mut header = table.header;
-    let mut rows = Vec::new();
-    for cells in table.rows {
-        // A later stage may append its own header.
-        let texts = Vec::from_iter((0..header.len()).map(|column| cells.text(column).to_owned()));
-        if texts
-            .iter()
-            .any(|text| is_counter(&text.to_ascii_lowercase()))
-            && (0..header.len()).all(|column| cells.number(column).is_none())
-        {
-            header = texts;
-            continue;
-        }
-        let mut row = Row::default();
-        for (column, (name, text)) in header
-            .iter()
-            .zip(texts)
-            .enumerate()
-            .filter(|(_, (name, _))| !name.is_empty())
-        {
-            match cells.number(column) {
-                Some(number) => row.numbers.push((name.clone(), number)),
-                None => row.texts.push((name.clone(), text)),
+            if let Some(scalar) = self.curves.add(&name, &[], Some(step), value) {
+                self.content.add(scalar.tag, step, value);
             }
         }
-        rows.push(row);
     }
-    rows
-}
 
-fn is_counter(name: &str) -> bool {
-    name == "epoch" || STEP_COLUMNS.contains(&name)
-}
+    /// The step of a row, and the column that gives it.
+    fn step_of(&mut self, row: &Row) -> Option<(i64, &'static str)> {
+        if self.content.is_step_log {
+            let step = row.number("step")?;
+            if step.fract() != 0.0 {
+                let fault = || format!("the step {step} in line {} is rounded", row.line);
+                self.content.note_fault("fraction", fault);
+            }
+            return Some((json::whole(&Value::from(step.round()))?, "step"));
+        }
+        let (at, column) = position(&row.numbers);
+        self.has_steps |= at.step.is_some();
+        self.is_counted |= row.number("epoch").is_some() && at == Position::default();
+        let (step, column) = match self.is_counted && !self.has_steps {
+            true => (self.next_count, ""),
+            false => (self.steps.of(at)?, column),
+        };
+        self.next_count = step.saturating_add(1);
+        Some((step, column))
+    }
 
-fn row_of(object: &Map<String, Value>) -> Row {
-    let texts = object
-        .iter()
-        .filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned())));
-    Row {
-        numbers: json::numbers(object),
-        texts: texts.collect(),
+    /// Notes what was skipped in the columns that are curves.
+    fn finish(mut self) -> Content {
+        let is_curve = |content: &Content, name: &String| {
+            self.first_groups.contains_key(name) || content.indexes.contains_key(name)
+        };
+        for (name, (text, line)) in &self.texts {
+            let is_value =
+                name.eq_ignore_ascii_case("value") || is_result(&name.to_ascii_lowercase());
+            if is_curve(&self.content, name)
+                || is_value && text.contains(|c: char| c.is_ascii_digit())
+            {
+                let text = String::from_iter(text.chars().take(40));
+                let fault = || {
+                    format!(
+                        "{text:?} in line {line} is not a number, so it gives no point of {name:?}"
+                    )
+                };
+                self.content.note_fault(&format!("cell {name}"), fault);
+            }
+        }
+        let stepless = self
+            .stepless
+            .iter()
+            .filter(|(name, _)| is_curve(&self.content, name));
+        if let Some(line) = stepless.map(|(_, line)| *line).min() {
+            let fault = || format!("line {line} has no step or epoch, and is skipped");
+            self.content.note_fault("step", fault);
+        }
+        if self.curves.is_full {
+            let fault = || "it has too many curves, so further ones are skipped".to_owned();
+            self.content.note_fault("curves", fault);
+        }
+        self.content
     }
 }
 
@@ -255,7 +320,11 @@ pub(super) fn position(numbers: &[(String, f64)]) -> (Position, &'static str) {
 }
 
 /// The group of a row, as a prefix such as `fold1/val/`, and its values by name.
-fn grouped_values(Row { mut numbers, texts }: Row) -> (String, Vec<(String, f64)>) {
+fn grouped_values(
+    Row {
+        mut numbers, texts, ..
+    }: Row,
+) -> (String, Vec<(String, f64)>) {
     let is_in = |name: &str, list: &str| is_among(&name.to_ascii_lowercase(), list);
     let numbered = numbers.extract_if(.., |(name, _)| is_in(name, GROUP_COLUMNS));
     let mut prefix: String = numbered
@@ -277,90 +346,4 @@ fn grouped_values(Row { mut numbers, texts }: Row) -> (String, Vec<(String, f64)
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn points(path: &str, text: &str, old_bytes: usize) -> String {
-        let scalars = read(path, text, old_bytes).unwrap_or_default();
-        Vec::from_iter(
-            scalars
-                .iter()
-                .map(|one| format!("{}@{}={}", one.tag, one.step, one.value)),
-        )
-        .join(" ")
-    }
-
-    #[test]
-    fn each_column_is_a_curve_over_steps_or_epochs() {
-        for (path, text, expected) in [
-            (
-                "results.csv",
-                "  epoch,  overlap(B)\n  1,  0.5\n  2,  nan\n",
-                "overlap(B)@1=0.5 overlap(B)@2=NaN",
-            ),
-            (
-                "a.csv",
-                ",Epoch,phase,loss\n0,1,train,2\n1,1,val,3\n",
-                "train/loss@1=2 val/loss@1=3",
-            ),
-            (
-                "a.tsv",
-                "fold\tepoch\tmetric\tvalue\n0\t1\tdice\t0.5\n",
-                "fold0/dice@1=0.5",
-            ),
-            (
-                "metrics.csv",
-                "step,phase,loss,dice\n1,train,2,\n1,val,3,0.5\n",
-                "loss@1=2 val/loss@1=3 dice@1=0.5",
-            ),
-            (
-                "log.csv",
-                "epoch,loss\n1,3\n2,2\n2.5,1\n",
-                "loss@1=3 loss@2=2 epoch@3=2.5 loss@3=1",
-            ),
-            (
-                "training.log",
-                "epoch,loss\n0,2\n1,1\nepoch,loss\n0,3\n",
-                "loss@0=2 loss@1=1 loss/2@0=3",
-            ),
-            (
-                "log.txt",
-                "started\n{\"epoch\": 0, \"test\": {\"acc\": NaN}}\n",
-                "test/acc@0=NaN",
-            ),
-            (
-                "a.jsonl",
-                "{\"epoch\":1,\"iter\":9,\"loss\":2}\n{\"epoch\":2,\"iter\":9,\"loss\":1}\n",
-                "epoch@9=1 loss@9=2 epoch@18=2 loss@18=1",
-            ),
-            (
-                "log.csv",
-                "epoch,loss\n0.5,2\n1.0,1\n",
-                "epoch@0=0.5 loss@0=2 epoch@1=1 loss@1=1",
-            ),
-            (
-                TRAINER_STATE,
-                "{\"log_history\": [{\"loss\": 2, \"step\": 4}]}",
-                "loss@4=2",
-            ),
-        ] {
-            assert!(may_hold_curves(path));
-            assert_eq!(points(path, text, 0), expected, "{text}");
-        }
-    }
-
-    #[test]
-    fn tables_of_data_and_rows_of_an_earlier_run_give_nothing() {
-        assert_eq!(points("sleep.csv", "epoch,heart_rate\n1,60\n2,61\n", 0), "");
-        assert_eq!(points("results.csv", "case,dice\n1,0.5\n", 0), "");
-        assert_eq!(
-            read("cases.csv", "epoch,case,dice\n1,a,0.5\n1,b,0.6\n", 0),
-            Err(RepeatedSteps)
-        );
-        assert_eq!(points("log.csv", "epoch,loss\n1,9\n1,2\n", 15), "loss@1=2");
-        assert_eq!(
-            points("log.csv", "epoch,loss\n1,9\n2,2\n", 15),
-            "loss@1=9 loss@2=2"
-        );
-    }
-}
+mod tests;

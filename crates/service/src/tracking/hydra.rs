@@ -380,11 +380,9 @@ impl Handle {
                     scalars,
                 )
             } else if tables::may_hold_curves(path) {
-                (
-                    Source::Table,
-                    inside,
-                    tables::read(path, &self.text_of(*file).await?, 0).unwrap_or_default(),
-                )
+                let content = tables::read(path, &self.text_of(*file).await?, 0, true);
+                let scalars = Vec::from_iter(content.unwrap_or_default().scalars());
+                (Source::Table, inside, scalars)
             } else {
                 continue;
             };

@@ -43,8 +43,8 @@ pub(super) struct Console {
     /// Metrics that a tracking client logs.
     of_clients: BTreeSet<String>,
     artifacts: Keeper,
-    /// Of lines that cannot be read only the first is told.
-    has_said_unread: bool,
+    /// The kinds of warnings that are shown once, and were.
+    warned: BTreeSet<&'static str>,
     /// What the metrics say of losses.
     pub(super) losses: LossWatch,
     tail: Tail,
@@ -81,7 +81,7 @@ impl Console {
             of_clients: BTreeSet::new(),
             awaits_rule_metric: order.stop_rule.is_some(),
             artifacts,
-            has_said_unread: false,
+            warned: BTreeSet::new(),
             losses: LossWatch::default(),
             tail: Tail::default(),
             written: 0,
@@ -179,8 +179,7 @@ impl Console {
                 Told::Scalar(scalar, Form::Text) => {
                     self.take_scalar(Source::Text, scalar, recorder)
                 }
-                Told::Unread(line) if !self.has_said_unread => {
-                    self.has_said_unread = true;
+                Told::Unread(line) if self.warned.insert("unread") => {
                     let line: String = line.chars().take(100).collect();
                     let hint = "write `metric: loss=0.5 accuracy=0.9 step=3` (shown once)";
                     say(
@@ -222,7 +221,7 @@ impl Console {
             self.sources.keep_covering(&mut points);
         }
         for point in points {
-            if let Some(scalar) = self.scalar_of(point) {
+            if let Some(scalar) = self.scalar_of(point, recorder) {
                 self.take_scalar(batch.source, scalar, recorder);
             }
         }
@@ -275,7 +274,7 @@ impl Console {
     /// Takes points that came by a request.
     pub(super) fn take_points(&mut self, points: Vec<MetricPoint>, recorder: &mut Recorder) {
         for point in points {
-            if let Some(scalar) = self.scalar_of(point) {
+            if let Some(scalar) = self.scalar_of(point, recorder) {
                 self.take_scalar(Source::Api, scalar, recorder);
             }
         }
@@ -291,12 +290,25 @@ impl Console {
         }
     }
 
-    /// `None` if its name is invalid.
-    fn scalar_of(&self, mut point: MetricPoint) -> Option<RecordBody> {
+    /// `None` if its name is invalid, of which it warns once.
+    fn scalar_of(&mut self, mut point: MetricPoint, recorder: &mut Recorder) -> Option<RecordBody> {
         if let Some((_, hidden)) = &self.hidden {
             point.name = hidden.hide(&point.name).into_owned();
         }
-        MetricPoint::is_name(&point.name).then_some(RecordBody::Scalar {
+        let is_valid = MetricPoint::is_name(&point.name);
+        if !is_valid && self.warned.insert("name") {
+            let (name, limit) = (
+                String::from_iter(point.name.chars().take(100)),
+                MetricPoint::MAX_NAME_BYTES,
+            );
+            let rule =
+                format!("a name has 1 to {limit} bytes and no control characters (shown once)");
+            say(
+                recorder,
+                &format!("warning: skipped the metric {name:?}: {rule}"),
+            );
+        }
+        is_valid.then_some(RecordBody::Scalar {
             name: point.name,
             step: point.step,
             value_bits: point.value_bits,
@@ -376,6 +388,11 @@ impl Console {
             }
             if !was_killed {
                 self.take_lines(stream, b"\n", recorder);
+            } else if self.lines.has_unfinished_metrics(stream) {
+                say(
+                    recorder,
+                    "warning: the last line has no line break and may be cut off, so it gives no metrics",
+                );
             }
         }
         let waiting = self.lines.waiting(u64::MAX);

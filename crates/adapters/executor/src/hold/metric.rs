@@ -62,8 +62,7 @@ impl RecordLines {
         let mut told = Vec::new();
         buffer.add(bytes, |line, is_redrawn| {
             if line.len() > LineBuffer::MAX_BYTES {
-                let has_metrics = line.starts_with(b"{") || line.starts_with(PREFIX.as_bytes());
-                if has_metrics && !std::mem::replace(has_had_long_line, true) {
+                if states_metrics(line) && !std::mem::replace(has_had_long_line, true) {
                     told.push(Told::Warning(
                         "warning: lines of more than 1 MiB give no metrics (shown once)",
                     ));
@@ -93,6 +92,10 @@ impl RecordLines {
         told
     }
 
+    pub(super) fn has_unfinished_metrics(&self, stream: ConsoleStream) -> bool {
+        states_metrics(self.buffers[usize::from(stream != ConsoleStream::Stdout)].rest())
+    }
+
     /// The points that waited for their step, and wait no longer at this time.
     pub(super) fn waiting(&mut self, now_ms: u64) -> Vec<Told> {
         let mut told = Vec::from_iter(scalars(&mut self.metrics, now_ms));
@@ -101,6 +104,10 @@ impl RecordLines {
         }
         told
     }
+}
+
+fn states_metrics(line: &[u8]) -> bool {
+    line.starts_with(b"{") || line.starts_with(PREFIX.as_bytes())
 }
 
 fn scalars(metrics: &mut LineMetrics, now_ms: u64) -> impl Iterator<Item = Told> + use<> {

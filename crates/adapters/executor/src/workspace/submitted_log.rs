@@ -34,9 +34,9 @@ pub(crate) fn content_key(work: &Path, path: &str) -> u64 {
     key_of(blake3::Hasher::new().update(&start_of(work, path)))
 }
 
-/// If the file begins with a submitted log: its content, and the length of that part.
-pub(crate) fn find(work: &Path, path: &str, baseline: &BTreeSet<u64>) -> Option<(Vec<u8>, usize)> {
-    let bytes = start_of(work, path);
+/// The submitted log with which a file begins.
+pub(crate) fn find(work: &Path, path: &str, baseline: &BTreeSet<u64>) -> Option<Vec<u8>> {
+    let mut bytes = start_of(work, path);
     let (mut hasher, mut length) = (blake3::Hasher::new(), 0);
     let mut longest = None;
     for line in bytes.split_inclusive(|byte| *byte == b'\n') {
@@ -47,5 +47,6 @@ pub(crate) fn find(work: &Path, path: &str, baseline: &BTreeSet<u64>) -> Option<
             .then_some(length)
             .or(longest);
     }
-    Some((bytes, longest?))
+    bytes.truncate(longest?);
+    Some(bytes)
 }

@@ -2,7 +2,6 @@
 //!
 //! The supervisor's own thread never touches a disk, so a second thread reads them.
 
-mod csv_log;
 mod names;
 mod tables;
 
@@ -15,16 +14,14 @@ use std::time::{Duration, Instant};
 use formats::events::{Batch, EventReader, Item, ItemKind, MAX_RECORD_BYTES, is_event_file};
 use types::{BlobHash, Media, MediaContent, MediaKind, MetricPoint, Source};
 
-use self::csv_log::CsvLog;
 use self::names::Names;
-use self::tables::Tables;
+use self::tables::{Job, Tables, Text};
 use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath;
 use crate::workspace::outputs::checkout;
 use crate::workspace::outputs::walk::{Seen, Walk};
 use crate::workspace::outputs::{LeftKind, output_path};
-use crate::workspace::start::{is_metric_file, may_hold_metrics};
-use crate::workspace::submitted_log;
+use crate::workspace::start::may_hold_metrics;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Scanning a large tree takes at most one part in so many of the time.
@@ -48,6 +45,21 @@ pub(in crate::hold) struct Logged {
     pub(in crate::hold) is_history: bool,
 }
 
+impl Logged {
+    fn warning(line: String) -> Self {
+        Self {
+            warning: Some(line),
+            ..Self::default()
+        }
+    }
+
+    fn too_many_files(path: &str) -> Self {
+        Self::warning(format!(
+            "warning: more than {MAX_FILES} log files: further ones, such as {path}, give no metrics"
+        ))
+    }
+}
+
 /// The supervisor's end of the thread.
 #[derive(Debug)]
 pub(in crate::hold) struct MetricFiles {
@@ -57,7 +69,7 @@ pub(in crate::hold) struct MetricFiles {
 }
 
 impl MetricFiles {
-    /// Reads the restored logs, which must precede the job's start: its first rows would count as an earlier attempt's.
+    /// Reads the restored tables, which must precede the job's start: its first rows would count as an earlier attempt's.
     /// Returns the function that starts the thread.
     pub(in crate::hold) fn prepare(
         work: PathBuf,
@@ -67,21 +79,21 @@ impl MetricFiles {
         let (sender, batches) = sync_channel(WAITING_BATCHES);
         let (running, ended) = sync_channel(1);
         let mut follower = Follower {
-            work,
             start,
-            tables: Tables::new(plan.earlier_metrics.clone()),
+            tables: Tables::new(work.clone(), plan.earlier_metrics.clone()),
             names: Names::new(std::mem::take(&mut plan.earlier_metrics)),
+            work,
             plan,
             sender,
             files: BTreeMap::new(),
             highest_steps: BTreeMap::new(),
             has_too_many: false,
         };
-        follower.skip_restored(RESTORED_TIMEOUT);
+        let restored = follower.restored_tables(RESTORED_TIMEOUT);
         move || {
             std::thread::Builder::new()
                 .name("metric-files".to_owned())
-                .spawn(move || follower.run(&ended))?;
+                .spawn(move || follower.run(restored, &ended))?;
             Ok(Self {
                 batches,
                 running: Some(running),
@@ -97,19 +109,14 @@ impl MetricFiles {
     }
 }
 
-enum Reader {
-    Events(EventReader),
-    Csv(CsvLog),
-}
-
 struct Follower {
     work: PathBuf,
     /// Where the command started, below `work`.
     start: String,
     plan: WorkspacePlan,
     sender: SyncSender<Logged>,
-    /// By path, with the fingerprint at the last read.
-    files: BTreeMap<String, (Reader, Option<u64>)>,
+    /// Event files by path, with the fingerprint at the last read.
+    files: BTreeMap<String, (EventReader, Option<u64>)>,
     names: Names,
     tables: Tables,
     /// By directory, in this attempt.
@@ -118,33 +125,32 @@ struct Follower {
 }
 
 impl Follower {
-    /// Skips the points that an earlier attempt has recorded, in as many files as the time allows.
-    fn skip_restored(&mut self, timeout: Duration) {
+    /// The text of as many restored tables as the time allows. Event files can wait, because a new attempt writes its own.
+    fn restored_tables(&mut self, timeout: Duration) -> Vec<(String, Text)> {
         let started = Instant::now();
-        // Event files can be large, and a new attempt writes its own.
-        let may_wait = |path: &String| timeout < Duration::MAX && is_event_file(path);
-        for path in std::mem::take(&mut self.plan.restored_logs) {
-            if may_wait(&path) || started.elapsed() > timeout {
-                self.plan.restored_logs.insert(path);
-                continue;
-            }
-            self.tables.skip_restored(&self.work, &path);
-            if is_metric_file(&path) {
-                self.read(&path, None);
-            }
-            if let Some((Reader::Csv(log), _)) = self.files.get_mut(&path) {
-                log.mark_restored();
-            }
-        }
+        let is_due = |path: &String| !is_event_file(path) && started.elapsed() < timeout;
+        let paths = self.plan.restored_logs.extract_if(.., is_due);
+        paths
+            .filter_map(|path| self.tables.restored_text(&path).map(|text| (path, text)))
+            .collect()
     }
 
-    fn run(mut self, ended: &Receiver<()>) {
-        self.skip_restored(Duration::MAX);
+    fn run(mut self, mut restored: Vec<(String, Text)>, ended: &Receiver<()>) {
+        restored.extend(self.restored_tables(Duration::MAX));
+        for (path, text) in restored {
+            self.tables.skip_restored(&path, text, &mut self.names);
+        }
+        for path in std::mem::take(&mut self.plan.restored_logs) {
+            self.read(&path, None);
+        }
+
         let (mut pause, mut has_checkout) = (INTERVAL, false);
         loop {
-            let end = ended.recv_timeout(pause);
-            let is_last = end != Err(RecvTimeoutError::Timeout);
-            self.tables.was_killed = end.is_ok();
+            let job = match ended.recv_timeout(pause) {
+                Err(RecvTimeoutError::Timeout) => Job::Running,
+                Err(RecvTimeoutError::Disconnected) => Job::Exited,
+                Ok(()) => Job::Killed,
+            };
             let started = Instant::now();
             let mut changed = self.changed_files();
             // After the walk, so that the list covers every checked-out file that the walk saw.
@@ -159,37 +165,36 @@ impl Follower {
                 }
             }
             pause = INTERVAL.max(started.elapsed() * IDLE_FACTOR);
-            let logs = changed.iter().filter(|(_, path, _)| is_metric_file(path));
-            logs.clone()
-                .for_each(|(_, path, _)| self.names.note_file(path));
-            for (_, path, fingerprint) in logs {
-                self.read(path, Some(*fingerprint));
-            }
+            let changed = changed
+                .into_iter()
+                .map(|(_, path, fingerprint)| (path, fingerprint));
+            let (events, tables): (Vec<_>, Vec<_>) =
+                changed.partition(|(path, _)| is_event_file(path));
+            self.read_events(events, job);
+
             let started = Instant::now();
-            for logged in self
-                .tables
-                .read((&self.work, &self.plan.baseline), changed, is_last)
-            {
-                // The receiver is gone only when the attempt has ended.
-                drop(self.sender.send(logged));
-            }
+            // The receiver is gone only when the attempt has ended.
+            let mut send = |logged| drop(self.sender.send(logged));
+            let context = (job, &self.plan.baseline);
+            self.tables
+                .read(tables.into_iter(), context, &mut self.names, &mut send);
             pause = pause.max(started.elapsed() * TABLE_IDLE_FACTOR);
-            if is_last {
-                return self.finish_tables(end.is_ok());
+            if job != Job::Running {
+                return;
             }
         }
     }
 
-    fn finish_tables(&mut self, was_killed: bool) {
-        let mut tables = Vec::new();
-        for (path, (reader, fingerprint)) in &mut self.files {
-            if let (Reader::Csv(log), Some(_)) = (reader, *fingerprint) {
-                (log.is_complete, log.was_killed) = (true, was_killed);
-                tables.push((path.clone(), *fingerprint));
-            }
+    /// The results of `add_hparams` wait for the job's end, so that they do not take the names of the curves that they summarize.
+    fn read_events(&mut self, mut files: Vec<(String, u64)>, job: Job) {
+        for (path, _) in &files {
+            self.names.note_file(path);
         }
-        for (path, fingerprint) in tables {
-            self.read(&path, fingerprint);
+        files.sort_by_key(|(path, _)| self.names.is_of_hparams(path));
+        for (path, fingerprint) in files {
+            if job != Job::Running || !self.names.is_of_hparams(&path) {
+                self.read(&path, Some(fingerprint));
+            }
         }
     }
 
@@ -203,7 +208,7 @@ impl Follower {
                 .files
                 .get(path)
                 .is_some_and(|(_, read)| *read == Some(fingerprint))
-                || !is_metric_file(path) && self.tables.has_read(path, fingerprint);
+                || !is_event_file(path) && self.tables.has_read(path, fingerprint);
             let is_log = matches!(found.kind, LeftKind::File { .. }) && may_hold_metrics(path);
             if is_log && !is_read && !self.plan.baseline.contains(&fingerprint) {
                 changed.push((found.modified_ns, path.to_owned(), fingerprint));
@@ -216,41 +221,21 @@ impl Follower {
         changed
     }
 
-    /// Without a fingerprint, skips to the end of a file whose points an earlier attempt has recorded.
+    /// Without a fingerprint, skips to the end of an event file whose points an earlier attempt has recorded.
     fn read(&mut self, path: &str, fingerprint: Option<u64>) {
         let former = self.former_path(path).unwrap_or_else(|| path.to_owned());
         let known = self.files.remove(&former).map(|(reader, _)| reader);
         if self.files.len() >= MAX_FILES {
             if !std::mem::replace(&mut self.has_too_many, true) {
-                let warning = format!(
-                    "warning: more than {MAX_FILES} log files: further ones, such as {path}, give no metrics"
-                );
                 // The receiver is gone only when the attempt has ended.
-                drop(self.sender.send(Logged {
-                    warning: Some(warning),
-                    ..Logged::default()
-                }));
+                drop(self.sender.send(Logged::too_many_files(path)));
             }
             return;
         }
-        let mut reader = known.unwrap_or_else(|| match is_event_file(path) {
-            true => Reader::Events(EventReader::default()),
-            false => Reader::Csv(
-                submitted_log::find(&self.work, path, &self.plan.baseline)
-                    .map_or_else(CsvLog::default, |(bytes, length)| {
-                        CsvLog::after_submitted(&bytes, length)
-                    }),
-            ),
-        });
+        let mut reader = known.unwrap_or_default();
         loop {
-            let batch = beneath::open((&self.work, ""), path).and_then(|file| match &mut reader {
-                Reader::Events(events) => events.read_batch(file, BATCH_POINTS),
-                Reader::Csv(log) => log.read(file, BATCH_POINTS).map(|scalars| Batch {
-                    scalars,
-                    damaged: std::mem::take(&mut log.malformed),
-                    ..Batch::default()
-                }),
-            });
+            let file = beneath::open((&self.work, ""), path);
+            let batch = file.and_then(|file| reader.read_batch(file, BATCH_POINTS));
             // The job may have deleted or replaced the file.
             let batch = batch.unwrap_or_default();
             if batch.is_empty() {
@@ -284,22 +269,14 @@ impl Follower {
         self.files.insert(path.to_owned(), (reader, fingerprint));
     }
 
-    /// Where a new file was before its directory was renamed. An event file's own name has a time, a host and usually a process
-    /// id; a table is known by its first row.
+    /// Where a new file was before its directory was renamed. An event file's own name has a time, a host and usually a process id.
     fn former_path(&mut self, path: &str) -> Option<String> {
         if self.files.contains_key(path) {
             return None;
         }
         let is_moved = |known: &&String| {
-            let has_same_start = || match &self.files[*known].0 {
-                Reader::Events(_) => true,
-                Reader::Csv(log) => {
-                    beneath::open((&self.work, ""), path).is_ok_and(|file| log.starts_like(file))
-                }
-            };
             Path::new(known).file_name() == Path::new(path).file_name()
                 && !self.work.join(known).exists()
-                && has_same_start()
         };
         let former = self.files.keys().find(is_moved)?.clone();
         self.names.rename(directory_of(&former), directory_of(path));

@@ -19,6 +19,8 @@ pub(super) struct Names {
     restored: BTreeMap<(String, String), i64>,
     /// For each name, the directory that logged it first and whether it came from events.
     owners: BTreeMap<String, (String, bool)>,
+    /// For each name, the tag that has it.
+    tags: BTreeMap<String, String>,
     /// Those with a log in this attempt.
     directories: BTreeSet<String>,
     /// The results of [`Self::earlier_name`].
@@ -121,6 +123,14 @@ impl Names {
         }
     }
 
+    /// `add_hparams` writes below the writer's directory, into one that is named by the time, such as `1767225600.5`.
+    pub(super) fn is_of_hparams(&self, path: &str) -> bool {
+        let directory = directory_of(path);
+        let name = directory.rsplit('/').next().unwrap_or_default();
+        let is_time = name.contains('.') && name.parse().is_ok_and(|seconds: f64| seconds > 1e9);
+        is_time && self.directories.contains(directory_of(directory))
+    }
+
     /// `add_scalars("loss", {"train": …})` logs the tag `loss` in `loss_train`, or with tensorboardX in `loss/train`. A series with a
     /// slash lies deeper, and is told from an experiment named `loss` by the writer's own file above it.
     fn series_of<'a>(&self, directory: &'a str, tag: &str) -> Option<&'a str> {
@@ -171,6 +181,13 @@ impl Names {
                     name = format!("./{directory}/{tag}").replace("//", "/");
                 }
             }
+        }
+        // In `train/`, the tags `loss` and `train/loss` both lead to the name `train/loss`.
+        if self.tags.len() < MAX_FILES && !self.tags.contains_key(&name) {
+            self.tags.insert(name.clone(), tag.clone());
+        }
+        if self.tags.get(&name).is_some_and(|owner| owner != tag) {
+            name = format!("./{directory}/{tag}").replace("//", "/");
         }
         Some(MetricPoint {
             name,
@@ -247,6 +264,19 @@ mod tests {
                 name
             );
         }
+    }
+
+    #[test]
+    fn different_tags_get_different_names() {
+        let mut names = Names::default();
+        let given = ["loss", "train/loss", "loss"].map(|tag| {
+            let (tag, step, value) = (tag.to_owned(), 0, 0.0);
+            names
+                .point("train/x.tfevents", &Scalar { tag, step, value })
+                .unwrap()
+                .name
+        });
+        assert_eq!(given, ["train/loss", "./train/train/loss", "train/loss"]);
     }
 
     #[test]

@@ -1,23 +1,26 @@
-//! Follows tables by epoch or step. Programs rewrite them as often as they append to them, so each change is read whole.
+//! Follows CSV and JSON tables by epoch or step. Programs rewrite them as often as they append to them, so each change is read whole.
 
 mod recorded;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use formats::curves::tables::{self, TRAINER_STATE};
-use formats::events::Scalar;
-use formats::table::Table;
+use formats::curves::tables::{self, Content, TRAINER_STATE};
 use types::Source;
 
 use self::recorded::Recorded;
 use super::names::Names;
-use super::{Logged, MAX_FILES};
+use super::{BATCH_POINTS, Logged, MAX_FILES, directory_of};
 use crate::os::beneath;
+use crate::workspace::start::is_metric_file;
 use crate::workspace::submitted_log;
 
 const MAX_BYTES: u64 = 16 << 20;
+/// Lightning's `metrics.csv` may have a row for every step.
+const MAX_STEP_LOG_BYTES: u64 = 256 << 20;
 /// A file is read further only if this much of it has curves.
 const START_BYTES: u64 = 64 << 10;
 /// Files whose fingerprints are remembered. Further ones are not looked at.
@@ -25,230 +28,352 @@ const MAX_SEEN: usize = 50_000;
 /// A killed writer leaves a multiple of this, possibly in the middle of a number.
 const BUFFER_BYTES: usize = 4_096;
 
+/// The state of the job at a read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Job {
+    Running,
+    Exited,
+    Killed,
+}
+
+/// The text of a file at one moment.
+#[derive(Default)]
+pub(super) struct Text {
+    /// Its complete lines.
+    lines: String,
+    /// What follows them, and may be cut off.
+    rest: String,
+    is_too_large: bool,
+}
+
 #[derive(Default)]
 struct Followed {
     recorded: Recorded,
-    /// Its length in the submitted code.
-    old_bytes: usize,
+    /// Its rows in the submitted code.
+    old_rows: usize,
+    /// The index and text of a last line that an earlier attempt left without a line break.
+    restored_rest: Option<(usize, String)>,
     is_abandoned: bool,
-    /// Why some rows give no points, and whether the job's log has said so.
-    fault: Option<String>,
-    has_warned: bool,
+    /// The kinds of faults that the job's log has named.
+    warned: BTreeSet<String>,
 }
 
 pub(super) struct Tables {
+    work: PathBuf,
     /// The fingerprint of each candidate at its last read.
     seen: BTreeMap<String, u64>,
     followed: BTreeMap<String, Followed>,
-    /// Those whose last line had no line break.
+    /// Candidates whose last line had no line break.
     unfinished: BTreeSet<String>,
     /// The newest state of the Trainer.
     history: Option<String>,
+    /// For all but step logs, which share the names of event files.
     names: Names,
-    /// A last row may be cut off, and so needs a line break even at the job's end.
-    pub(super) was_killed: bool,
+    has_too_many: bool,
 }
 
 impl Tables {
-    pub(super) fn new(earlier_metrics: BTreeSet<String>) -> Self {
+    pub(super) fn new(work: PathBuf, earlier_metrics: BTreeSet<String>) -> Self {
         Self {
+            work,
             seen: BTreeMap::new(),
             followed: BTreeMap::new(),
             unfinished: BTreeSet::new(),
             history: None,
             names: Names::new(earlier_metrics),
-            was_killed: false,
+            has_too_many: false,
         }
     }
 
     pub(super) fn has_read(&self, path: &str, fingerprint: u64) -> bool {
+        let is_ignored = self.seen.len() >= MAX_SEEN && !is_metric_file(path);
         self.seen
             .get(path)
-            .map_or(self.seen.len() >= MAX_SEEN, |seen| *seen == fingerprint)
+            .map_or(is_ignored, |seen| *seen == fingerprint)
+    }
+
+    /// The text of a restored file, if it has curves. Parsing all of it can wait until the job has started.
+    pub(super) fn restored_text(&self, path: &str) -> Option<Text> {
+        (!path.ends_with(TRAINER_STATE) && self.start_of(path, Job::Running).0.is_some())
+            .then(|| self.text_of(path, limit_of(path), Job::Running))
     }
 
     /// Notes the points that an earlier attempt has recorded from this file.
-    pub(super) fn skip_restored(&mut self, work: &Path, path: &str) {
-        if !path.ends_with(TRAINER_STATE) {
-            for scalar in self
-                .new_scalars((work, &BTreeSet::new()), path, true)
-                .unwrap_or_default()
-            {
-                self.names.note_restored(&as_directory(path), &scalar);
-            }
-            if let Some(followed) = self.followed.get_mut(path) {
-                followed.recorded.mark_restored();
-            }
+    pub(super) fn skip_restored(&mut self, path: &str, text: Text, file_names: &mut Names) {
+        let whole = text.lines.clone() + &text.rest;
+        let content = tables::read(path, &whole, 0, true).unwrap_or_default();
+        let (names, place) = names_of(&content, path, &mut self.names, file_names);
+        let followed = self.followed.entry(path.to_owned()).or_default();
+        for scalar in followed.recorded.news(&content, true) {
+            names.note_restored(&place, &scalar);
         }
+        followed.recorded.mark_restored();
+        followed.restored_rest =
+            (!text.rest.is_empty()).then(|| (text.lines.lines().count(), text.rest));
     }
 
-    /// Reads the files that changed, oldest first. `is_last`: the job has ended.
+    /// Reads the files that changed, given with their fingerprints, oldest first. At the job's end it reads all once more.
     pub(super) fn read(
         &mut self,
-        tree: (&Path, &BTreeSet<u64>),
-        changed: Vec<(i128, String, u64)>,
-        is_last: bool,
-    ) -> Vec<Logged> {
-        let mut paths = Vec::new();
-        for (_, path, fingerprint) in changed
-            .into_iter()
-            .filter(|(_, path, _)| tables::may_hold_curves(path))
-        {
+        changed: impl Iterator<Item = (String, u64)>,
+        (job, baseline): (Job, &BTreeSet<u64>),
+        file_names: &mut Names,
+        send: &mut impl FnMut(Logged),
+    ) {
+        let mut paths = BTreeSet::new();
+        for (path, fingerprint) in changed {
             self.seen.insert(path.clone(), fingerprint);
             match path.ends_with(TRAINER_STATE) {
                 true => self.history = Some(path),
-                false => paths.push(path),
+                false => drop(paths.insert(path)),
             }
+        }
+        if job != Job::Running {
+            paths.append(&mut self.unfinished);
+            paths.extend(self.followed.keys().cloned());
         }
         // The older table gets the plain names, whichever was written to last.
+        let mut paths = Vec::from_iter(paths);
         paths.sort_by_cached_key(|path| {
-            let file = tree.0.join(path).symlink_metadata();
+            let file = self.work.join(path).symlink_metadata();
             file.and_then(|file| file.created()).ok() // Some file systems do not record it.
         });
-        if is_last {
-            paths.extend(
-                std::mem::take(&mut self.unfinished)
-                    .into_iter()
-                    .chain(self.history.take()),
-            );
-        }
-        let read = |path: String| {
-            let mut logged = Logged {
-                source: Source::Table,
-                is_history: path.ends_with(TRAINER_STATE),
-                ..Logged::default()
-            };
-            match self.new_scalars(tree, &path, is_last && !self.was_killed) {
-                Ok(scalars) => {
-                    logged.warning = self.new_fault(&path);
-                    let place = as_directory(if logged.is_history {
-                        TRAINER_STATE
-                    } else {
-                        &path
-                    });
-                    logged.points = scalars
-                        .iter()
-                        .filter_map(|scalar| self.names.point(&place, scalar))
-                        .collect();
-                }
-                Err(why) => {
-                    logged.warning =
-                        Some(format!("warning: {path} gives no further metrics: {why}"))
-                }
+        paths.extend(self.history.take_if(|_| job != Job::Running));
+        for path in paths {
+            if self.followed.contains_key(&path)
+                || self.follow(&path, (job, baseline), file_names, send)
+            {
+                self.read_followed(&path, job, file_names, send);
             }
-            logged
-        };
-        paths
-            .into_iter()
-            .map(read)
-            .filter(|logged| !logged.points.is_empty() || logged.warning.is_some())
-            .collect()
+        }
     }
 
-    /// Fails once, if a file that had curves cannot be followed further.
-    fn new_scalars(
+    /// Starts to follow a file if it has curves.
+    fn follow(
         &mut self,
-        (work, baseline): (&Path, &BTreeSet<u64>),
         path: &str,
-        is_last: bool,
-    ) -> Result<Vec<Scalar>, String> {
-        let is_history = path.ends_with(TRAINER_STATE);
-        if !self.followed.contains_key(path) {
-            let (start, is_cut) = text_of(work, path, START_BYTES, is_last);
-            self.note_end(path, is_cut);
-            // `CsvLog` reads that one.
-            let is_log = path.rsplit('/').next() == Some("metrics.csv")
-                && Table::parse(start.lines().next().unwrap_or_default()).is_ok_and(|table| {
-                    table.column("step").is_some() && !tables::has_groups(&table.header)
-                });
-            let has_curves = is_history
-                || tables::read(path, &start, 0).is_ok_and(|scalars| !scalars.is_empty());
-            if is_log || !has_curves || self.followed.len() >= MAX_FILES {
-                return Ok(Vec::new());
-            }
-            let followed = self.renamed(work, path).unwrap_or_else(|| Followed {
-                old_bytes: submitted_log::find(work, path, baseline)
-                    .map_or(0, |(_, length)| length),
-                ..Followed::default()
-            });
-            self.followed.insert(path.to_owned(), followed);
-        }
-        if self.followed[path].is_abandoned {
-            return Ok(Vec::new());
-        }
-
-        let (text, is_cut) = text_of(work, path, MAX_BYTES, is_last || is_history);
-        self.note_end(path, is_cut);
-        let followed = self.followed.get_mut(path).expect("it was just looked up");
-        let is_too_large = work
-            .join(path)
-            .symlink_metadata()
-            .is_ok_and(|file| file.len() > MAX_BYTES);
-        let read = match is_too_large {
-            true => Err(format!("it has more than {}", types::Bytes(MAX_BYTES))),
-            false => {
-                tables::read(path, &text, followed.old_bytes).map_err(|error| error.to_string())
-            }
-        };
-        let scalars = read.inspect_err(|_| followed.is_abandoned = true)?;
-        if !followed.has_warned {
-            followed.fault = tables::fault(&text);
-        }
-        Ok(followed.recorded.news(scalars))
-    }
-
-    fn new_fault(&mut self, path: &str) -> Option<String> {
-        let followed = self.followed.get_mut(path)?;
-        let fault = followed.fault.take()?;
-        followed.has_warned = true;
-        Some(format!(
-            "warning: {path} has rows that give no metrics: {fault}"
-        ))
-    }
-
-    fn note_end(&mut self, path: &str, is_cut: bool) {
+        (job, baseline): (Job, &BTreeSet<u64>),
+        file_names: &mut Names,
+        send: &mut impl FnMut(Logged),
+    ) -> bool {
+        let (start, is_cut) = self.start_of(path, job);
         if is_cut && self.unfinished.len() < MAX_FILES {
             self.unfinished.insert(path.to_owned());
         }
+        let Some(start) = start else { return false };
+
+        // Its directory may have been renamed.
+        let is_moved = |(known, followed): &(&String, &Followed)| {
+            Path::new(known).file_name() == Path::new(path).file_name()
+                && !self.work.join(known).exists()
+                && followed.recorded.starts_like(&start)
+        };
+        let followed = if let Some(former) = self
+            .followed
+            .iter()
+            .find(is_moved)
+            .map(|(known, _)| known.clone())
+        {
+            self.names
+                .rename(without_extension(&former), without_extension(path));
+            file_names.rename(directory_of(&former), directory_of(path));
+            self.followed.remove(&former).unwrap_or_default()
+        } else if self.followed.len() < MAX_FILES {
+            let submitted = submitted_log::find(&self.work, path, baseline).unwrap_or_default();
+            Followed {
+                old_rows: tables::count_rows(
+                    path,
+                    &formats::text::decode(&submitted).unwrap_or_default(),
+                ),
+                ..Followed::default()
+            }
+        } else {
+            if !std::mem::replace(&mut self.has_too_many, true) {
+                send(Logged::too_many_files(path));
+            }
+            return false;
+        };
+        self.followed.insert(path.to_owned(), followed);
+        true
     }
 
-    /// What is known of a table from before its directory was renamed.
-    fn renamed(&mut self, work: &Path, path: &str) -> Option<Followed> {
-        let is_moved = |known: &&String| {
-            Path::new(known).file_name() == Path::new(path).file_name()
-                && !work.join(known).exists()
-        };
-        let former = self.followed.keys().find(is_moved)?.clone();
-        self.names
-            .rename(without_extension(&former), without_extension(path));
-        self.followed.remove(&former)
+    fn read_followed(
+        &mut self,
+        path: &str,
+        job: Job,
+        file_names: &mut Names,
+        send: &mut impl FnMut(Logged),
+    ) {
+        if self.followed[path].is_abandoned {
+            return;
+        }
+        let text = self.text_of(path, limit_of(path), job);
+        let followed = self.followed.get_mut(path).expect("it is followed");
+        let mut warn = |text: String| send(Logged::warning(format!("warning: {path}: {text}")));
+        let content = followed.content_of(path, text, job, &mut warn);
+        if followed.recorded.start_over_if_replaced(&content)
+            && followed.warned.insert("replaced".to_owned())
+        {
+            warn("it was overwritten with steps that start over, so its curves go on under names such as `loss/2`".to_owned());
+        }
+
+        let (names, place) = names_of(&content, path, &mut self.names, file_names);
+        let news = followed.recorded.news(&content, job != Job::Running);
+        let mut points = news
+            .filter_map(|scalar| names.point(&place, &scalar))
+            .peekable();
+        let is_history = path.ends_with(TRAINER_STATE);
+        while points.peek().is_some() {
+            send(Logged {
+                points: points
+                    .by_ref()
+                    .take(if is_history { usize::MAX } else { BATCH_POINTS })
+                    .collect(),
+                source: if content.is_step_log {
+                    Source::File
+                } else {
+                    Source::Table
+                },
+                is_history,
+                ..Logged::default()
+            });
+        }
+        drop(points);
+        if let Some((name, step)) = (job != Job::Running)
+            .then(|| followed.recorded.surplus(&content))
+            .flatten()
+        {
+            send(Logged::warning(format!(
+                "warning: {path}: rows were removed from it, but their points stay: {name:?} goes up to step {step}"
+            )));
+        }
     }
+
+    /// The curves at the start of a file, if it has any, and whether its last line is unfinished.
+    fn start_of(&self, path: &str, job: Job) -> (Option<Content>, bool) {
+        let text = self.text_of(path, START_BYTES, job);
+        let content = tables::read(path, &text.lines, 0, job != Job::Running).unwrap_or_default();
+        let has_curves =
+            content.is_step_log || !content.points.is_empty() || path.ends_with(TRAINER_STATE);
+        (has_curves.then_some(content), !text.rest.is_empty())
+    }
+
+    /// Empty if the job has deleted the file.
+    fn text_of(&self, path: &str, limit: u64, job: Job) -> Text {
+        let mut bytes = Vec::new();
+        let file = beneath::open((&self.work, ""), path);
+        drop(file.and_then(|file| file.take(limit).read_to_end(&mut bytes)));
+        let is_too_large = bytes.len() as u64 == limit;
+        let is_whole = path.ends_with(TRAINER_STATE)
+            || job == Job::Exited && !bytes.len().is_multiple_of(BUFFER_BYTES);
+
+        // A crash leaves zeros where data was not written, and the end may be in the middle of a character.
+        let is_utf16 = bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff");
+        let mut rest = Vec::new();
+        if !is_utf16 {
+            bytes
+                .iter_mut()
+                .filter(|byte| **byte == 0)
+                .for_each(|byte| *byte = b'?');
+            if !is_whole {
+                let end = bytes.iter().rposition(|byte| matches!(byte, b'\n' | b'\r'));
+                rest = bytes.split_off(end.map_or(0, |at| at + 1));
+            }
+        } else if !is_whole && job == Job::Running {
+            // Its line breaks cannot be found before it is decoded, so it waits for the job's end.
+            rest = std::mem::take(&mut bytes);
+        }
+        Text {
+            lines: formats::text::decode(&bytes).unwrap_or_default(),
+            rest: String::from_utf8_lossy(&rest).into_owned(),
+            is_too_large,
+        }
+    }
+}
+
+impl Followed {
+    /// Parses the text, and warns once of each kind of fault in it.
+    fn content_of(
+        &mut self,
+        path: &str,
+        mut text: Text,
+        job: Job,
+        warn: &mut impl FnMut(String),
+    ) -> Content {
+        let mut faults = BTreeMap::new();
+        if let Some((index, rest)) = &self.restored_rest {
+            let start: usize = text
+                .lines
+                .split_inclusive('\n')
+                .take(*index)
+                .map(str::len)
+                .sum();
+            let line = text.lines[start..].lines().next().unwrap_or_default();
+            if line.len() > rest.len() && line.starts_with(rest) {
+                text.lines.replace_range(start..start + line.len(), "");
+                let fault = format!(
+                    "line {} is skipped, because it continues a row that an earlier attempt left unfinished",
+                    index + 1
+                );
+                faults.insert("restored".to_owned(), fault);
+            }
+        }
+        if text.is_too_large {
+            self.is_abandoned = true;
+            let limit = types::Bytes(limit_of(path));
+            faults.insert(
+                "size".to_owned(),
+                format!("only its first {limit} give metrics"),
+            );
+        } else if job != Job::Running && !text.rest.trim().is_empty() {
+            let fault = "its last row has no line break and may be cut off, so it is skipped";
+            faults.insert("end".to_owned(), fault.to_owned());
+        }
+
+        let read = tables::read(path, &text.lines, self.old_rows, job != Job::Running);
+        let mut content = read.unwrap_or_else(|error| {
+            self.is_abandoned = true;
+            faults.insert(
+                "samples".to_owned(),
+                format!("it gives no further metrics, because {error}"),
+            );
+            Content::default()
+        });
+        faults.append(&mut content.faults);
+        for (kind, fault) in faults {
+            if self.warned.insert(kind) {
+                warn(format!("{fault} (shown once)"));
+            }
+        }
+        content
+    }
+}
+
+fn limit_of(path: &str) -> u64 {
+    match is_metric_file(path) {
+        true => MAX_STEP_LOG_BYTES,
+        false => MAX_BYTES,
+    }
+}
+
+/// Who names the curves of a table, and under which path. [`Names`] keeps directories apart, and one directory may have several tables.
+fn names_of<'a>(
+    content: &Content,
+    path: &str,
+    of_tables: &'a mut Names,
+    of_files: &'a mut Names,
+) -> (&'a mut Names, String) {
+    if content.is_step_log {
+        return (of_files, path.to_owned());
+    }
+    let path = if path.ends_with(TRAINER_STATE) {
+        TRAINER_STATE
+    } else {
+        path
+    };
+    (of_tables, format!("{}/table", without_extension(path)))
 }
 
 fn without_extension(path: &str) -> &str {
     path.rsplit_once('.').map_or(path, |(stem, _)| stem)
-}
-
-/// [`Names`] keeps the curves of directories apart, and one directory may have several tables.
-fn as_directory(path: &str) -> String {
-    format!("{}/table", without_extension(path))
-}
-
-/// The whole lines at the start of a file, and whether anything follows them. The job may have deleted the file.
-fn text_of(work: &Path, path: &str, limit: u64, is_complete: bool) -> (String, bool) {
-    let mut bytes = Vec::new();
-    drop(beneath::open((work, ""), path).and_then(|file| file.take(limit).read_to_end(&mut bytes)));
-    let length = bytes.len();
-    if !is_complete || length % BUFFER_BYTES == 0 {
-        bytes.truncate(
-            bytes
-                .iter()
-                .rposition(|byte| *byte == b'\n')
-                .map_or(0, |at| at + 1),
-        );
-    }
-    (
-        formats::text::decode(&bytes).unwrap_or_default(),
-        bytes.len() < length,
-    )
 }

@@ -1,119 +1,192 @@
 //! Which points of a table are new since it was last read.
 
-use std::collections::{HashMap, HashSet};
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use formats::curves::tables::Content;
 use formats::events::Scalar;
 
-/// The hash of a metric's name and a step.
-type Place = u64;
+/// A step and the bits of a value.
+type Point = (i64, u64);
 
-#[derive(Clone, Copy)]
-struct Cell {
-    bits: u64,
-    /// An earlier attempt recorded it.
+/// What was recorded from one table.
+#[derive(Default)]
+pub(super) struct Recorded {
+    /// By the name in the table. They include the steps that a rewrite has removed, which it may still write again.
+    curves: BTreeMap<String, Curve>,
+    /// Names in the record, including those of runs that the table no longer holds.
+    tags: BTreeSet<String>,
+    /// All points so far are an earlier attempt's.
     is_restored: bool,
 }
 
-#[derive(Default)]
-pub(super) struct Recorded {
-    /// By place, and by how many earlier rows of the table have that place.
-    cells: HashMap<(Place, u32), Cell>,
-    /// The value that this attempt recorded last.
-    last: HashMap<Place, u64>,
+struct Curve {
+    tag: String,
+    points: Vec<Point>,
+}
+
+/// The points of each curve of a table.
+fn by_curve(content: &Content) -> Vec<Vec<Point>> {
+    let mut curves = vec![Vec::new(); content.names.len()];
+    for point in &content.points {
+        curves[point.curve].push((point.step, point.value.to_bits()));
+    }
+    curves
 }
 
 impl Recorded {
     /// Attributes all points so far to an earlier attempt.
-    pub(super) fn mark_restored(&mut self) {
-        self.last.clear();
-        for cell in self.cells.values_mut() {
-            cell.is_restored = true;
+    pub(super) const fn mark_restored(&mut self) {
+        self.is_restored = true;
+    }
+
+    /// Whether a table has the same first point as this one.
+    pub(super) fn starts_like(&self, content: &Content) -> bool {
+        content.points.first().is_some_and(|first| {
+            let known = self.curves.get(&content.names[first.curve]);
+            known.and_then(|curve| curve.points.first())
+                == Some(&(first.step, first.value.to_bits()))
+        })
+    }
+
+    /// If another run has overwritten the table, its curves get new names, so that they do not mix with the longer ones before.
+    /// That is so if a curve starts over with another point, and lacks steps that it had.
+    pub(super) fn start_over_if_replaced(&mut self, content: &Content) -> bool {
+        let is_replaced = |(name, new): (&String, Vec<Point>)| {
+            let old = self.curves.get(name).map_or(&[][..], |curve| &curve.points);
+            let starts_over = old
+                .first()
+                .is_some_and(|first| *first != new[0] && new[0].0 <= first.0);
+            starts_over && {
+                let steps = BTreeSet::from_iter(new.iter().map(|(step, _)| step));
+                old.iter().any(|(step, _)| !steps.contains(step))
+            }
+        };
+        let starts_over =
+            !self.is_restored && content.names.iter().zip(by_curve(content)).any(is_replaced);
+        if starts_over {
+            self.curves.clear();
+        }
+        starts_over
+    }
+
+    /// The points to record, in the order of the rows. Afterwards, the last recorded value of each step is that of its last row.
+    pub(super) fn news(
+        &mut self,
+        content: &Content,
+        is_final: bool,
+    ) -> impl Iterator<Item = Scalar> {
+        if self.is_restored {
+            self.forget_replaced_restored(content);
+        }
+        let mut flags = Vec::new();
+        for (name, new) in content.names.iter().zip(by_curve(content)) {
+            let curve = self.curves.entry(name.clone()).or_insert_with(|| {
+                let (mut tag, mut number) = (name.clone(), 1);
+                while !self.tags.insert(tag.clone()) {
+                    number += 1;
+                    tag = format!("{name}/{number}");
+                }
+                Curve {
+                    tag,
+                    points: Vec::new(),
+                }
+            });
+            let is_new = curve.update(new, is_final && !self.is_restored);
+            flags.push((curve.tag.clone(), is_new.into_iter()));
+        }
+        content.points.iter().filter_map(move |point| {
+            let (tag, is_new) = &mut flags[point.curve];
+            is_new.next()?.then(|| Scalar {
+                tag: tag.clone(),
+                step: point.step,
+                value: point.value,
+            })
+        })
+    }
+
+    /// A resumed attempt replaces the earlier curves from its own first point on, so every later point counts, even if it is unchanged.
+    fn forget_replaced_restored(&mut self, content: &Content) {
+        let mut kept = HashMap::<&str, usize>::new();
+        for point in &content.points {
+            let name = &content.names[point.curve];
+            let count = kept.entry(name).or_default();
+            let known = self
+                .curves
+                .get(name)
+                .and_then(|curve| curve.points.get(*count));
+            if known == Some(&(point.step, point.value.to_bits())) {
+                *count += 1;
+                continue;
+            }
+            for (name, curve) in &mut self.curves {
+                curve
+                    .points
+                    .truncate(kept.get(name.as_str()).copied().unwrap_or(0));
+            }
+            self.is_restored = false;
+            return;
         }
     }
 
-    /// Takes all points of the table in the order of its rows, and returns those to record.
-    ///
-    /// A resumed attempt replaces the earlier curve from its own first point on. Restored points that follow one of its own
-    /// are therefore recorded again, even if they have not changed.
-    pub(super) fn news(&mut self, mut scalars: Vec<Scalar>) -> Vec<Scalar> {
-        let hasher = BuildHasherDefault::<DefaultHasher>::new();
-        let (mut counts, mut changed) = (HashMap::<Place, u32>::new(), HashSet::new());
-        let mut follows_own = false;
-        scalars.retain(|one| {
-            let (place, bits) = (hasher.hash_one((&one.tag, one.step)), one.value.to_bits());
-            let count = counts.entry(place).or_default();
-            *count += 1;
-            let known = self.cells.get(&(place, *count));
-            let known = known.filter(|cell| cell.bits == bits && !changed.contains(&place));
-            if known.is_some_and(|cell| cell.is_restored && !follows_own) {
-                return false;
-            }
-            follows_own = true;
-            if known.is_some_and(|cell| !cell.is_restored) {
-                return false;
-            }
-
-            let is_restored = false;
-            self.cells
-                .insert((place, *count), Cell { bits, is_restored });
-            // The later rows of this step must come after it again.
-            changed.insert(place);
-            self.last.insert(place, bits) != Some(bits)
-        });
-        scalars
+    /// A curve whose recorded steps go beyond those of the table, and its highest step.
+    pub(super) fn surplus(&self, content: &Content) -> Option<(&str, i64)> {
+        let highest = |points: &[Point]| points.iter().map(|(step, _)| *step).max();
+        content
+            .names
+            .iter()
+            .zip(by_curve(content))
+            .find_map(|(name, new)| {
+                let curve = self.curves.get(name)?;
+                let recorded = highest(&curve.points).filter(|step| Some(*step) > highest(&new))?;
+                Some((curve.tag.as_str(), recorded))
+            })
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn news(recorded: &mut Recorded, rows: &[(i64, i32)]) -> String {
-        let scalar = |(step, value): &(i64, i32)| Scalar {
-            tag: "acc".to_owned(),
-            step: *step,
-            value: f64::from(*value),
-        };
-        let found = recorded.news(rows.iter().map(scalar).collect());
-        Vec::from_iter(
-            found
-                .iter()
-                .map(|one| format!("{}={}", one.step, one.value)),
-        )
-        .join(" ")
-    }
-
-    #[test]
-    fn the_last_recorded_value_of_a_step_is_that_of_its_last_row() {
-        let mut recorded = Recorded::default();
-        assert_eq!(news(&mut recorded, &[(0, 1), (1, 5)]), "0=1 1=5");
-        assert_eq!(news(&mut recorded, &[(0, 1), (1, 7)]), "1=7");
-        assert_eq!(news(&mut recorded, &[(0, 1), (1, 5)]), "1=5");
-        assert_eq!(
-            news(&mut recorded, &[(0, 1), (1, 5), (1, 3), (1, 5), (1, 5)]),
-            "1=3 1=5"
-        );
-        assert_eq!(
-            news(&mut recorded, &[(0, 1), (1, 4), (1, 3), (1, 5)]),
-            "1=4 1=3 1=5"
-        );
-        assert_eq!(news(&mut recorded, &[(0, 1), (1, 4), (1, 3), (1, 5)]), "");
-    }
-
-    #[test]
-    fn a_resumed_attempt_records_the_values_that_it_repeats() {
-        let restored = [(0, 1), (1, 2), (2, 9)];
-        let appended = [(0, 1), (1, 2), (2, 9), (1, 3), (2, 9)];
-        let rewritten = [(0, 1), (1, 3), (2, 9)];
-        for rows in [&appended[..], &rewritten] {
-            let mut recorded = Recorded::default();
-            news(&mut recorded, &restored);
-            recorded.mark_restored();
-            assert_eq!(news(&mut recorded, &restored), "");
-            assert_eq!(news(&mut recorded, &rows[..rows.len() - 1]), "1=3");
-            assert_eq!(news(&mut recorded, rows), "2=9");
-            assert_eq!(news(&mut recorded, rows), "");
+impl Curve {
+    /// Takes the curve's points as the table has them now, and says of each whether it must be recorded.
+    fn update(&mut self, mut new: Vec<Point>, is_final: bool) -> Vec<bool> {
+        let mut is_new = vec![false; new.len()];
+        let common = new
+            .iter()
+            .zip(&self.points)
+            .take_while(|(a, b)| a == b)
+            .count();
+        // A rewrite may be under way.
+        if common == new.len() && !is_final {
+            return is_new;
         }
+        if common == self.points.len() {
+            is_new[common..].fill(true);
+            self.points = new;
+            return is_new;
+        }
+
+        // It was rewritten. For each step: the recorded values, and the indexes of its points now.
+        let mut steps = HashMap::<i64, (Vec<u64>, Vec<usize>)>::new();
+        for (index, (step, _)) in new.iter().enumerate() {
+            steps.entry(*step).or_default().1.push(index);
+        }
+        for (step, bits) in std::mem::take(&mut self.points) {
+            match steps.get_mut(&step) {
+                Some((recorded, _)) => recorded.push(bits),
+                None => new.push((step, bits)),
+            }
+        }
+        for (recorded, indexes) in steps.into_values() {
+            let values = Vec::from_iter(indexes.iter().map(|index| new[*index].1));
+            if values != recorded {
+                let same = values
+                    .iter()
+                    .zip(&recorded)
+                    .take_while(|(a, b)| a == b)
+                    .count();
+                for index in &indexes[same.min(values.len() - 1)..] {
+                    is_new[*index] = true;
+                }
+            }
+        }
+        self.points = new;
+        is_new
     }
 }

@@ -1,0 +1,257 @@
+//! Splits the text of a table into rows of named cells.
+
+use std::borrow::Cow;
+use std::collections::HashSet;
+
+use serde_json::{Map, Value};
+
+use super::{NAME_COLUMNS, STEP_COLUMNS, TRAINER_STATE, stem_and_extension};
+use crate::curves::json;
+use crate::curves::names::{is_among, is_result};
+use crate::table;
+
+/// The cells of one row.
+#[derive(Default)]
+pub(super) struct Row {
+    /// From 1.
+    pub(super) line: u64,
+    pub(super) numbers: Vec<(String, f64)>,
+    pub(super) texts: Vec<(String, String)>,
+    /// The kind of what is wrong with it, and a description.
+    pub(super) fault: Option<(&'static str, String)>,
+}
+
+impl Row {
+    /// The number in a column, ignoring case.
+    pub(super) fn number(&self, column: &str) -> Option<f64> {
+        let mut numbers = self.numbers.iter();
+        let (_, number) = numbers.find(|(name, _)| name.eq_ignore_ascii_case(column))?;
+        Some(*number)
+    }
+
+    fn faulty(line: u64, kind: &'static str, text: String) -> Self {
+        Self {
+            line,
+            fault: Some((kind, text)),
+            ..Self::default()
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Format {
+    TrainerState,
+    JsonLines,
+    Csv { delimiter: u8, is_step_log: bool },
+}
+
+impl Format {
+    pub(super) fn of(path: &str, text: &str) -> Self {
+        if path.ends_with(TRAINER_STATE) {
+            return Self::TrainerState;
+        }
+        let delimiter = table::delimiter_of(text);
+        let header = table::rows(text, delimiter).next();
+        let has = |list: &str| {
+            let mut names = header.iter().flat_map(table::Row::cells);
+            names.any(|name| is_among(&name.to_ascii_lowercase(), list))
+        };
+        let has_groups = has("split phase fold") || has(NAME_COLUMNS) && has("value");
+        let is_step_log =
+            stem_and_extension(path) == ("metrics", "csv") && has("step") && !has_groups;
+        let is_object = |line: &str| line.starts_with('{') && json::read(line).is_some();
+        match !is_step_log && text.lines().any(is_object) {
+            true => Self::JsonLines,
+            false => Self::Csv {
+                delimiter,
+                is_step_log,
+            },
+        }
+    }
+
+    pub(super) const fn is_step_log(self) -> bool {
+        matches!(
+            self,
+            Self::Csv {
+                is_step_log: true,
+                ..
+            }
+        )
+    }
+
+    /// A quoted cell may span lines, so the row of an open quote may still be written, and the text ends before it. In a final text,
+    /// the first line of that row is emptied instead, and its number is returned.
+    pub(super) fn without_open_quotes(
+        self,
+        text: &str,
+        is_final: bool,
+    ) -> (Cow<'_, str>, Option<usize>) {
+        let Self::Csv { delimiter, .. } = self else {
+            return (text.into(), None);
+        };
+        let Some(start) = open_row(text, delimiter) else {
+            return (text.into(), None);
+        };
+        let (before, row) = text.split_at(start);
+        if !is_final {
+            return (before.into(), None);
+        }
+        let rest = &row[row.find('\n').unwrap_or(row.len())..];
+        (
+            format!("{before}{rest}").into(),
+            Some(before.lines().count() + 1),
+        )
+    }
+
+    pub(super) fn rows<'a>(self, text: &'a str) -> Box<dyn Iterator<Item = Row> + 'a> {
+        match self {
+            Self::TrainerState => Box::new(history_rows(text)),
+            Self::JsonLines => {
+                let lines = (1..)
+                    .zip(text.lines())
+                    .filter(|(_, text)| text.starts_with('{'));
+                Box::new(lines.map(|(line, text)| match json::read(text) {
+                    Some(object) => object_row(line, &object),
+                    None => Row::faulty(
+                        line,
+                        "json",
+                        format!("line {line} is not valid JSON, and is skipped"),
+                    ),
+                }))
+            }
+            Self::Csv {
+                delimiter,
+                is_step_log,
+            } => Box::new(csv_rows(text, delimiter, is_step_log)),
+        }
+    }
+}
+
+/// Where the row starts whose quote is open at the end. A quote opens a cell only at its start, and two inside it stand for one.
+fn open_row(text: &str, delimiter: u8) -> Option<usize> {
+    let (mut start, mut is_quoted, mut may_open) = (0, false, true);
+    for (at, byte) in text.bytes().enumerate() {
+        if byte == b'"' && (is_quoted || may_open) {
+            (is_quoted, may_open) = (!is_quoted, true);
+        } else {
+            may_open = byte == delimiter || byte == b'\n';
+        }
+        if byte == b'\n' && !is_quoted {
+            start = at + 1;
+        }
+    }
+    is_quoted.then_some(start)
+}
+
+fn history_rows(text: &str) -> impl Iterator<Item = Row> {
+    let entries = match json::read(text).and_then(|mut state| state.remove("log_history")) {
+        Some(Value::Array(entries)) => entries,
+        _ => Vec::new(),
+    };
+    (1..).zip(entries).filter_map(|(line, entry)| {
+        let mut row = object_row(line, entry.as_object()?);
+        for (name, _) in row.numbers.iter_mut().filter(|(name, _)| name == "step") {
+            STEP_COLUMNS[0].clone_into(name);
+        }
+        Some(row)
+    })
+}
+
+fn object_row(line: u64, object: &Map<String, Value>) -> Row {
+    let mut row = Row {
+        line,
+        numbers: json::numbers(object),
+        ..Row::default()
+    };
+    for (name, value) in object {
+        let text = match value {
+            Value::String(text) if row.number(name).is_none() => text.clone(),
+            Value::Array(_) => value.to_string(),
+            _ => continue,
+        };
+        // Other strings of digits are identifiers.
+        let number = is_result(&name.to_ascii_lowercase()).then(|| wrapped_number(&text));
+        match number.flatten() {
+            Some(number) => row.numbers.push((name.clone(), number)),
+            None => row.texts.push((name.clone(), text)),
+        }
+    }
+    make_unique(row.numbers.iter_mut().map(|(name, _)| name));
+    row
+}
+
+fn csv_rows(text: &str, delimiter: u8, is_step_log: bool) -> impl Iterator<Item = Row> {
+    let mut header = Vec::new();
+    table::rows(text, delimiter).filter_map(move |cells| {
+        // A later stage may append its own header.
+        let is_counter = |cell: &str| ["epoch"].iter().chain(&STEP_COLUMNS).any(|name| name.eq_ignore_ascii_case(cell));
+        let (line, count) = (cells.line, cells.cells().count());
+        if header.is_empty() || (0..count).all(|column| cells.number(column).is_none()) && cells.cells().any(is_counter) {
+            header = Vec::from_iter(cells.cells().map(str::to_owned));
+            make_unique(header.iter_mut());
+            return None;
+        }
+        if let Err(error) = cells.check_length(header.len()) {
+            return Some(Row::faulty(line, "long", format!("{error}. The row is skipped")));
+        }
+
+        let mut row = Row { line, ..Row::default() };
+        if header.iter().skip(count).any(|name| !name.is_empty()) {
+            let expected = header.len();
+            let text = format!("line {line} has only {count} of {expected} cells, which are taken as the first columns");
+            row.fault = Some(("short", text));
+        }
+        for (column, (name, text)) in header.iter().zip(cells.cells()).enumerate() {
+            if name.is_empty() || text.is_empty() {
+                continue;
+            }
+            let may_be_grouped = is_step_log && delimiter == b';' && name.eq_ignore_ascii_case("step");
+            let grouped = may_be_grouped.then(|| grouped_step(text)).flatten();
+            match grouped.or_else(|| cells.number(column)).or_else(|| wrapped_number(text)) {
+                Some(number) => row.numbers.push((name.clone(), number)),
+                None => row.texts.push((name.clone(), text.to_owned())),
+            }
+        }
+        Some(row)
+    })
+}
+
+/// Numbers repeated names as pandas does: `loss`, `loss.1`.
+fn make_unique<'a>(names: impl Iterator<Item = &'a mut String>) {
+    let mut used = HashSet::new();
+    for name in names.filter(|name| !name.is_empty()) {
+        let (length, mut number) = (name.len(), 0);
+        while !used.insert(name.clone()) {
+            number += 1;
+            *name = format!("{}.{number}", &name[..length]);
+        }
+    }
+}
+
+/// Between semicolons, spreadsheets group thousands with a point. A step is a whole number, so that is unambiguous.
+fn grouped_step(text: &str) -> Option<f64> {
+    let is_grouped = text.split('.').skip(1).all(|group| group.len() == 3);
+    text.replace('.', "").parse().ok().filter(|_| is_grouped)
+}
+
+/// The one number in `0.7`, `70%`, `[0.7]`, `np.float32(0.7)` or `tensor(0.7, device='cuda:0')`.
+fn wrapped_number(text: &str) -> Option<f64> {
+    let call = text.strip_suffix(')').and_then(|call| call.split_once('('));
+    let inner = match call {
+        Some((function, arguments)) => {
+            let is_known =
+                ["tensor", "metatensor", "array"].contains(&function.to_ascii_lowercase().as_str());
+            let mut arguments = arguments.split(',');
+            let first = arguments.next()?;
+            let has_one = arguments.all(|keyword| keyword.contains('='));
+            (has_one && (is_known || function.starts_with("np."))).then_some(first)?
+        }
+        None => text.strip_suffix('%').unwrap_or(text),
+    };
+    inner.trim_matches(['[', ']', ' ']).parse().ok()
+}
+
+/// Whether a cell says that it has no value.
+pub(super) fn is_missing(text: &str) -> bool {
+    text.is_empty() || is_among(&text.to_ascii_lowercase(), "none null na n/a <na> - --")
+}

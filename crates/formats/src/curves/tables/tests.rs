@@ -1,0 +1,165 @@
+use super::*;
+
+fn points(path: &str, text: &str, old_rows: usize) -> String {
+    let content = read(path, text, old_rows, true).unwrap_or_default();
+    Vec::from_iter(
+        content
+            .scalars()
+            .map(|one| format!("{}@{}={}", one.tag, one.step, one.value)),
+    )
+    .join(" ")
+}
+
+#[test]
+fn each_column_is_a_curve_over_steps_or_epochs() {
+    for (path, text, expected) in [
+        (
+            "results.csv",
+            "  epoch,  overlap(B)\n  1,  0.5\n  2,  nan\n",
+            "overlap(B)@1=0.5 overlap(B)@2=NaN",
+        ),
+        (
+            "a.csv",
+            ",Epoch,phase,loss\n0,1,train,2\n1,1,val,3\n",
+            "train/loss@1=2 val/loss@1=3",
+        ),
+        (
+            "a.tsv",
+            "fold\tepoch\tmetric\tvalue\n0\t1\tdice\t0.5\n",
+            "fold0/dice@1=0.5",
+        ),
+        (
+            "metrics.csv",
+            "step,phase,loss,dice\n1,train,2,\n1,val,3,0.5\n",
+            "loss@1=2 val/loss@1=3 dice@1=0.5",
+        ),
+        (
+            "log.csv",
+            "epoch,loss\n1,3\n2,2\n2.5,1\n",
+            "loss@1=3 loss@2=2 epoch@3=2.5 loss@3=1",
+        ),
+        (
+            "training.log",
+            "epoch,loss\n0,2\n1,1\nepoch,loss\n0,3\n",
+            "loss@0=2 loss@1=1 loss/2@0=3",
+        ),
+        (
+            "log.txt",
+            "started\n{\"epoch\": 0, \"test\": {\"acc\": NaN}}\n",
+            "test/acc@0=NaN",
+        ),
+        (
+            "a.jsonl",
+            "{\"epoch\":1,\"iter\":9,\"loss\":2}\n{\"epoch\":2,\"iter\":9,\"loss\":1}\n",
+            "epoch@9=1 loss@9=2 epoch@18=2 loss@18=1",
+        ),
+        (
+            "log.csv",
+            "epoch,loss\n0.5,2\n1.0,1\n",
+            "epoch@0=0.5 loss@0=2 epoch@1=1 loss@1=1",
+        ),
+        (
+            TRAINER_STATE,
+            "{\"log_history\": [{\"loss\": 2, \"step\": 4}]}",
+            "loss@4=2",
+        ),
+    ] {
+        assert!(may_hold_curves(path));
+        assert_eq!(points(path, text, 0), expected, "{text}");
+    }
+}
+
+#[test]
+fn tables_of_data_and_rows_of_an_earlier_run_give_nothing() {
+    assert_eq!(points("sleep.csv", "epoch,heart_rate\n1,60\n2,61\n", 0), "");
+    assert_eq!(points("results.csv", "case,dice\n1,0.5\n", 0), "");
+    assert_eq!(
+        read("cases.csv", "epoch,case,dice\n1,a,0.5\n1,b,0.6\n", 0, true).err(),
+        Some(RepeatedSteps)
+    );
+    assert_eq!(points("log.csv", "epoch,loss\n1,9\n1,2\n", 1), "loss@1=2");
+    assert_eq!(
+        points("log.csv", "epoch,loss\n1,9\n2,2\n", 1),
+        "loss@1=9 loss@2=2"
+    );
+}
+
+#[test]
+fn a_step_log_has_its_steps_and_names_as_they_stand() {
+    for (text, expected) in [
+        (
+            "step;loss\n999;0,5\n1.199;0,25\n2.0;1\n",
+            "loss@999=0.5 loss@1199=0.25 loss@2=1",
+        ),
+        (
+            "step,seed,loss\n5,1,2\n0,2,3\n",
+            "seed@5=1 loss@5=2 seed@0=2 loss@0=3",
+        ),
+        (
+            "step,loss\n0,1\nstep,acc,loss\n1,3,4\n",
+            "loss@0=1 acc@1=3 loss@1=4",
+        ),
+        (
+            "step,note,loss\n0,3\" disk,5\n1,\"a \"\"b\"\"\n7,8,9\n{\"\"step\"\": 1}\",4\n",
+            "loss@0=5 loss@1=4",
+        ),
+    ] {
+        assert_eq!(points("metrics.csv", text, 0), expected, "{text}");
+    }
+}
+
+#[test]
+fn numbers_are_read_as_python_writes_them_and_equal_names_stay_apart() {
+    for path in ["metrics.csv", "log.csv"] {
+        let text = "step,loss,acc,loss\n1,tensor(0.7),95.5%,1\n2,\"tensor(2.5e-05, device='cuda:0')\",np.float32(0.5),[2]\n3,None,n/a,\n";
+        assert_eq!(
+            points(path, text, 0),
+            "loss@1=0.7 acc@1=95.5 loss.1@1=1 loss@2=0.000025 acc@2=0.5 loss.1@2=2"
+        );
+        assert_eq!(read(path, text, 0, true).unwrap().faults, BTreeMap::new());
+    }
+    let text = r#"{"step": 1, "case": "007", "loss": "0.5", "a": {"acc": 1}, "a/acc": 2}"#;
+    assert_eq!(
+        points("log.jsonl", text, 0),
+        "a/acc@1=1 a/acc.1@1=2 loss@1=0.5"
+    );
+}
+
+#[test]
+fn whatever_is_skipped_in_a_curve_is_a_fault() {
+    let csv = [
+        ("2,1,7", "line 3 has 3 cells"),
+        ("2,\"1,234.5\"", "\"1,234.5\" in line 3 is not a number"),
+        ("2,\"tensor([1., 2.])\"", "in line 3 is not a number"),
+        ("mean,1", "line 3 has no step"),
+        ("2", "line 3 has only 1 of 2 cells"),
+        ("2,\"1", "a quote is not closed in line 3"),
+    ];
+    let csv = csv.into_iter().flat_map(|(row, fault)| {
+        ["metrics.csv", "log.csv"]
+            .map(|path| (path, format!("step,loss\n1,5\n{row}\n3,4\n"), fault))
+    });
+    let json = [
+        (
+            r#"{"step": 2, "loss": 1{"step": 2}"#,
+            "line 2 is not valid JSON",
+        ),
+        (
+            r#"{"step": 2, "loss": [1, 2]}"#,
+            "in line 2 is not a number",
+        ),
+        (r#"{"loss": 1}"#, "line 2 has no step"),
+    ];
+    let json = json.map(|(row, fault)| {
+        let text = format!("{{\"step\": 1, \"loss\": 5}}\n{row}\n{{\"step\": 3, \"loss\": 4}}\n");
+        ("log.jsonl", text, fault)
+    });
+    for (path, text, expected) in csv.chain(json) {
+        assert_eq!(points(path, &text, 0), "loss@1=5 loss@3=4", "{text}");
+        let faults = Vec::from_iter(read(path, &text, 0, true).unwrap().faults.into_values());
+        assert!(
+            matches!(&faults[..], [fault] if fault.contains(expected)),
+            "{text}: {faults:?}"
+        );
+    }
+}
