@@ -194,6 +194,8 @@ def compare(source, cluster, ids):
     assert registry_of(cluster) == registry_of(source)
     assert cluster.get_prompt_version("greeting", 1).template == "Hello {{name}}"
     for client in (source, cluster):
+        version = client.get_model_version("by-run", "1")
+        assert version.source == f"runs:/{version.run_id}/net"
         assert list(files(f"runs:/{ids['parent']}/net", client.tracking_uri)) == ["weights.bin"]
         assert len(client.search_model_versions(f"run_id = '{ids['child']}'")) == 1
         assert len(client.search_runs(["1"], f"tags.mlflow.parentRunId = '{ids['parent']}'")) == 1

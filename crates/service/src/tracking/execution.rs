@@ -256,10 +256,15 @@ impl Tracker {
 
     /// Stops the experiment that executes `run`, if it is live and is not the caller.
     pub async fn stop_execution(&self, run: &Entity) -> Result<(), ServiceError> {
-        let Some(execution) = run.execution.filter(|id| self.job() != Some(*id)) else {
-            return Ok(());
-        };
-        let id = execution.to_string();
+        match run.execution.filter(|id| self.job() != Some(*id)) {
+            Some(job) => self.stop_job(job).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Stops an experiment if it is live.
+    pub async fn stop_job(&self, job: Id) -> Result<(), ServiceError> {
+        let id = job.to_string();
         if !self
             .handle
             .record(&self.caller, &id, ReadOptions::default())

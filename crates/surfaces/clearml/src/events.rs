@@ -23,7 +23,7 @@ const SINGLE_VALUE_STEP: i64 = i32::MIN as i64;
 fn metric_name(title: &str, series: &str) -> String {
     let name = match title == series && !title.contains('/') {
         true => title.to_owned(),
-        false => format!("{title}/{}", series.replace('/', "%2F")),
+        false => format!("{title}/{}", escape_slashes(series)),
     };
     name.replace(char::is_control, " ")
 }
@@ -34,7 +34,37 @@ fn title_and_series(name: &str) -> (&str, String) {
         .rsplit_once('/')
         .filter(|(title, series)| title != series);
     let (title, series) = parts.unwrap_or((name, name));
-    (title, series.replace("%2F", "/"))
+    (title, unescape_slashes(series))
+}
+
+/// Whether the text after a `%` is `2F`, `252F`, `25252F` and so on. No other `%` is escaped, so that names stay readable.
+fn is_slash_code(text: &str) -> bool {
+    text.trim_start_matches("25").starts_with("2F")
+}
+
+fn escape_slashes(series: &str) -> String {
+    let parts = series
+        .split('%')
+        .enumerate()
+        .map(|(index, part)| match index {
+            0 => part.to_owned(),
+            _ if is_slash_code(part) => format!("%25{part}"),
+            _ => format!("%{part}"),
+        });
+    String::from_iter(parts).replace('/', "%2F")
+}
+
+fn unescape_slashes(series: &str) -> String {
+    let parts = series
+        .split('%')
+        .enumerate()
+        .map(|(index, part)| match index {
+            0 => part.to_owned(),
+            _ if part.starts_with("2F") => format!("/{}", &part[2..]),
+            _ if is_slash_code(part) => format!("%{}", &part[2..]),
+            _ => format!("%{part}"),
+        });
+    parts.collect()
 }
 
 fn number(value: f64) -> Value {
@@ -247,5 +277,21 @@ fn keep_order(events: &mut [Event]) {
             sample.at.0 = sample.at.0.max(*next);
             *next = sample.at.0.saturating_add(1);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_series_comes_back_as_it_was_reported() {
+        for series in ["b/c", "b%2Fc", "b%252Fc", "50%/c", "%25", "%/2F"] {
+            assert_eq!(
+                title_and_series(&metric_name("a", series)),
+                ("a", series.to_owned())
+            );
+        }
+        assert_eq!(metric_name("a", "50%/c"), "a/50%%2Fc");
     }
 }

@@ -1,17 +1,20 @@
-"""Starts a ClearML task as a muster job: checks out its commit, applies its diff and runs its script."""
+"""Starts a ClearML task as a muster job: checks out its commit, applies its diff, and runs its script until the task ends."""
 
 from __future__ import annotations
 
+import http.client
 import json
 import os
 import re
 import shlex
 import shutil
+import signal
 import site
 import ssl
 import subprocess
 import sys
 import tempfile
+import threading
 import urllib.request
 from pathlib import Path
 from typing import Any
@@ -20,6 +23,9 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent
 # The node reads this list, and keeps what is on it out of the job's outputs and metrics. While it is empty, the node waits.
 CHECKOUT_LIST = HERE / "checkout.json"
+POLL_SECONDS = 5
+# SIGSTKFLT, with which the node asks Python processes for their stacks.
+STACK_DUMP_SIGNAL = 16
 OPTIONAL_FILE = "# -r requirements.txt"
 PASSWORD_HELPER = '!f() { printf "username=%s\\npassword=%s\\n" "$CLEARML_AGENT_GIT_USER" "$CLEARML_AGENT_GIT_PASS"; }; f'
 LIST_PACKAGES = """import importlib.metadata as m, site
@@ -115,11 +121,11 @@ def list_tree() -> set[tuple[str, int, int, int, str | None]]:
     return entries
 
 
-def adopt(**body: str | None) -> dict[str, Any]:
+def call(endpoint: str, **body: object) -> dict[str, Any]:
     if "CLEARML_API_HOST" not in os.environ:
         sys.exit("muster: a ClearML task needs a node with an HTTP port (api_address)")
     request = urllib.request.Request(
-        os.environ["CLEARML_API_HOST"] + "/tasks.adopt",
+        os.environ["CLEARML_API_HOST"] + "/" + endpoint,
         json.dumps(body).encode(),
         {"Authorization": "Bearer " + os.environ["CLEARML_API_SECRET_KEY"]},
     )
@@ -127,17 +133,18 @@ def adopt(**body: str | None) -> dict[str, Any]:
     context = ssl.create_default_context()
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context))
-    with opener.open(request) as response:
+    with opener.open(request, timeout=120) as response:
         return dict(json.load(response)["data"])
 
 
 def prepare(task: dict[str, str]) -> list[str]:
     """Returns the command."""
-    own = adopt(task=task["task"])
+    own = call("tasks.adopt", task=task["task"])
     os.environ.update(CLEARML_TASK_ID=own["id"], CLEARML_LOG_TASK_TO_BACKEND="0")
     commit = check_out({**task, "version_num": task["version_num"] or own["commit"]}) if task["repository"] else None
     python = install(task["requirements"], own["installed"]) if task["requirements"] else None
-    adopt(task=task["task"], commit=commit, installed=python and run(python, "-I", "-c", LIST_PACKAGES))
+    installed = python and run(python, "-I", "-c", LIST_PACKAGES)
+    call("tasks.adopt", task=task["task"], commit=commit, installed=installed, supervises=True)
     python = python or sys.executable
     os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, [str(ROOT), os.environ.get("PYTHONPATH")]))
     os.chdir(ROOT / task["working_dir"].lstrip("/"))
@@ -154,6 +161,42 @@ def prepare(task: dict[str, str]) -> list[str]:
     return [task["binary"] if task["binary"].endswith("sh") else python, *arguments]
 
 
+def is_marked_failed(has_exited: bool) -> bool:
+    """If the task was marked as stopped, this call also has muster stop the job."""
+    try:
+        return bool(call("tasks.supervise", task=os.environ["CLEARML_TASK_ID"], has_exited=has_exited)["failed"])
+    except (OSError, http.client.HTTPException):
+        return False  # The node is restarting, or the cluster has no leader.
+
+
+def supervise(command: list[str]) -> int:
+    """Runs the script, and ends it when its task is marked as failed, as the agent does. Returns its exit code."""
+    script = subprocess.Popen(command, close_fds=False)
+    # The node signals the script itself.
+    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, STACK_DUMP_SIGNAL):
+        signal.signal(number, signal.SIG_IGN)
+    waiter = threading.Thread(target=script.wait)
+    waiter.start()
+    has_exited = False
+    while not has_exited:
+        waiter.join(POLL_SECONDS)
+        has_exited = not waiter.is_alive()
+        if is_marked_failed(has_exited):
+            break
+    else:
+        return script.returncode
+
+    # A script that reports its own failure usually exits by itself, with a better message.
+    waiter.join(POLL_SECONDS)
+    if script.returncode:
+        return script.returncode
+    script.terminate()
+    waiter.join(POLL_SECONDS)
+    script.kill()
+    print("muster: the ClearML task was marked as failed", file=sys.stderr)
+    return 1
+
+
 def main() -> None:
     (HERE / "CACHEDIR.TAG").touch()
     CHECKOUT_LIST.write_text("")
@@ -162,7 +205,13 @@ def main() -> None:
         command = prepare(json.loads((HERE / "task.json").read_text()))
     finally:
         CHECKOUT_LIST.write_text(json.dumps(list(list_tree() - before)))
-    os.execvp(command[0], command)
+    code = supervise(command)
+    if code < 0:
+        # The job ends by the same signal, from which muster diagnoses a crash.
+        if code != -signal.SIGKILL:
+            signal.signal(-code, signal.SIG_DFL)
+        os.kill(os.getpid(), -code)
+    sys.exit(code)
 
 
 if __name__ == "__main__":

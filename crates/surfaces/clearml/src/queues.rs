@@ -156,6 +156,8 @@ pub(crate) async fn enqueue(tracker: &Tracker, input: &Value) -> Result<Value, E
             task.status.word()
         )));
     }
+    // Its last job may still be waiting for an abort callback.
+    tracker.stop_execution(&task).await?;
     let mut edits = Edits::of(&task);
     set_status(&task, &mut edits, Status::Queued, input);
     // The SDK resets and reuses its last task if that still has this tag.

@@ -50,6 +50,7 @@ pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Resu
         "validate" => return required(input, "name").map(|_| json!({})),
         "clone" => return make_clone(tracker, input).await,
         "adopt" => return launch::adopt(tracker, input).await,
+        "supervise" => return launch::supervise(tracker, input).await,
         "enqueue" => return queues::enqueue(tracker, input).await,
         "started" | "completed" | "failed" | "stopped" | "stop" | "publish" | "reset"
         | "dequeue" | "delete" => {

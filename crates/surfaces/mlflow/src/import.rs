@@ -434,6 +434,14 @@ impl Translation<'_> {
         let source = match source.split_once(":/") {
             Some(("models", id)) if id.contains(['/', '@']) => source.to_owned(),
             Some(("models", id)) => format!("models:/{}", self.model_id(id).await?),
+            Some(("runs", rest)) => {
+                let (id, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+                let run = self.resolve(Kind::Run, Some(id)).await?;
+                run.map_or_else(
+                    || source.to_owned(),
+                    |run| format!("runs:/{}{path}", run.id),
+                )
+            }
             _ => storage.clone(),
         };
         edits.extend([

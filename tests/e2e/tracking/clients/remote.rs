@@ -329,3 +329,67 @@ fn a_task_that_is_enqueued_again_keeps_every_earlier_console() {
     let refused = node.muster(&["verify", &first_job, "--against", &rerun]);
     assert!(refused.failure(1).contains("was enqueued again"));
 }
+
+const MARKS_ITSELF: &str = r#"import os, time
+from clearml import Task
+task = Task.init()
+def save():
+    time.sleep(12)
+    print("saved")
+task.register_abort_callback(save, 60) if task.name == "aborted" else None
+print("ready", flush=True)
+if task.name == "crashes":
+    os.abort()
+if task.name.startswith("marks"):
+    task.mark_failed(status_message="diverged") if "failed" in task.name else task.mark_stopped()
+time.sleep(0 if task.name.endswith("exits") else 600)
+"#;
+
+/// `clearml-agent` gives these tasks the same statuses.
+#[test]
+#[ignore = "installs packages; run by the clients stage"]
+fn a_task_that_is_marked_as_stopped_or_failed_ends_with_that_status() {
+    let lab = Lab::new();
+    let node = builder(&lab, "");
+    let client = crate::tracking::Client::of(&node);
+    let call =
+        |endpoint: &str, body| client.post(&format!("/v2.23/{endpoint}"), &body)["data"].take();
+    let script = serde_json::json!({"entry_point": "t.py", "diff": MARKS_ITSELF, "requirements": {"pip": "clearml"}});
+    for (name, outside_call, state, printed) in [
+        ("marks-stopped", None, "stopped", "ready"),
+        ("marks-failed", None, "failed", "marked as failed"),
+        ("marks-failed-exits", None, "failed", "marked as failed"),
+        ("waits", Some("tasks.failed"), "failed", "marked as failed"),
+        ("aborted", Some("tasks.stop"), "stopped", "saved"),
+        ("crashes", None, "failed", "signal 6"),
+    ] {
+        let task = call(
+            "tasks.create",
+            serde_json::json!({"name": name, "script": script}),
+        )["id"]
+            .take();
+        let id = task.as_str().unwrap();
+        call("tasks.enqueue", serde_json::json!({"task": task}));
+        wait_until(TIMEOUT, "it runs", || {
+            node.muster(&["logs", id])
+                .out
+                .contains("ready")
+                .then_some(())
+        });
+        if let Some(endpoint) = outside_call {
+            call(endpoint, serde_json::json!({"task": task}));
+        }
+        assert_eq!(node.wait_end(id).summary.state, state, "{name}");
+        assert_eq!(
+            call("tasks.get_by_id", serde_json::json!({"task": task}))["task"]["status"],
+            state,
+            "{name}"
+        );
+        let said = format!(
+            "{:?} {:?}",
+            node.muster(&["logs", id]),
+            node.muster(&["show", id])
+        );
+        assert!(said.contains(printed), "{name}: {said}");
+    }
+}

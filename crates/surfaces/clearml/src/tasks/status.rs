@@ -5,6 +5,7 @@ use service::Tracker;
 use tracking::{Edit, Entity, Id, Kind, Part, Section, Status};
 
 use super::document::{ARTIFACTS, MODEL_ITERATION, RUNTIME, remove_models};
+use super::launch::is_ended_by_launcher;
 use super::rules::check_change;
 use crate::documents::{self, Edits, FIELDS, field, required, time, updated};
 use crate::{Error, models};
@@ -88,7 +89,7 @@ async fn change_task(
     } else {
         Vec::new()
     };
-    if action != "started" {
+    if action != "started" && !is_ended_by_launcher(&task, action) {
         tracker.stop_execution(&task).await?;
     }
     let apply = |task: &Entity, edits: &mut Edits<'_>| {

@@ -170,7 +170,6 @@ impl Follower {
                 .map(|(_, path, fingerprint)| (path, fingerprint));
             let (events, tables): (Vec<_>, Vec<_>) =
                 changed.partition(|(path, _)| is_event_file(path));
-            self.read_events(events, job);
 
             let started = Instant::now();
             // The receiver is gone only when the attempt has ended.
@@ -179,6 +178,7 @@ impl Follower {
             self.tables
                 .read(tables.into_iter(), context, &mut self.names, &mut send);
             pause = pause.max(started.elapsed() * TABLE_IDLE_FACTOR);
+            self.read_events(events, job);
             if job != Job::Running {
                 return;
             }
