@@ -242,7 +242,16 @@ def main(url):
     cluster.set_tag(ids["child"], "note", "ours")
     source.set_tag(ids["child"], "note", "theirs")
     source.create_model_version("segmenter", "s3://bucket/model")
+    gone = source.create_experiment("gone")
+    run = source.create_run(gone).info.run_id
+    hidden = source.create_logged_model(gone, "net", run).model_id
+    source.log_outputs(run, [LoggedModelOutput(hidden, 0)])
+    source.delete_experiment(gone)
+    source.delete_registered_model("by-run")
+    source.create_registered_model("by-run")
     report = muster("import", "mlflow", url, code=3)
+    assert (f"logged model {hidden}" in report) == (not source.search_logged_models([gone])), report
+    assert "deleted and created again" in report, report
     assert re.search(f"{ids['child']}: it has changed both", report) and "s3://bucket/model" in report, report
     assert cluster.get_run(ids["child"]).data.tags["note"] == "ours"
     assert str(cluster.create_model_version("segmenter", "s3://bucket/next").version) == "6"

@@ -159,6 +159,8 @@ pub fn is_event_file(path: &str) -> bool {
 pub struct EventReader {
     /// End of the last complete record.
     offset: u64,
+    /// The end of the last valid record, and its checksum. It covers the record's time, and so shows whether the file was replaced.
+    last_footer: Option<(u64, [u8; 4])>,
     /// The plugin of each tag whose values are tensors.
     plugins: BTreeMap<String, String>,
     /// Whether it is looking for the next record after damage.
@@ -180,6 +182,8 @@ pub struct Batch {
     pub unread: BTreeSet<String>,
     /// The writer asks to discard what was logged from this step on, before the batch's own values.
     pub purge_step: Option<i64>,
+    /// The file was overwritten, so the batch is from its start.
+    pub is_rewritten: bool,
 }
 
 impl Batch {
@@ -190,6 +194,7 @@ impl Batch {
             && self.items.is_empty()
             && self.oversized + self.damaged == 0
             && self.purge_step.is_none()
+            && !self.is_rewritten
     }
 }
 
@@ -213,12 +218,13 @@ impl EventReader {
     /// The file cannot be read.
     pub fn read_batch(&mut self, mut file: impl Read + Seek, limit: usize) -> io::Result<Batch> {
         let size = file.seek(SeekFrom::End(0))?;
-        if size < self.offset {
-            self.offset = 0;
+        let (mut batch, mut record, mut content_bytes) = (Batch::default(), Vec::new(), 0);
+        if size < self.offset || !self.has_last_record(&mut file)? {
+            *self = Self::default();
+            batch.is_rewritten = true;
         }
         file.seek(SeekFrom::Start(self.offset))?;
         let mut file = BufReader::new(file);
-        let (mut batch, mut record, mut content_bytes) = (Batch::default(), Vec::new(), 0);
         while batch.scalars.len() + batch.items.len() < limit
             && content_bytes < MAX_BATCH_BYTES
             && size - self.offset >= HEADER_BYTES as u64
@@ -251,6 +257,7 @@ impl EventReader {
                     file.seek(SeekFrom::Start(self.offset))?;
                     continue;
                 }
+                self.last_footer = Some((end, footer));
                 let known = batch.items.len();
                 match Event::decode(record.as_slice()) {
                     Ok(event) => self.collect(event, &mut batch),
@@ -264,6 +271,16 @@ impl EventReader {
             (self.offset, self.is_in_damage) = (end, false);
         }
         Ok(batch)
+    }
+
+    fn has_last_record(&self, mut file: impl Read + Seek) -> io::Result<bool> {
+        let Some((end, expected)) = self.last_footer else {
+            return Ok(true);
+        };
+        let mut footer = [0; 4];
+        file.seek(SeekFrom::Start(end - FOOTER_BYTES))?;
+        file.read_exact(&mut footer)?;
+        Ok(footer == expected)
     }
 
     fn skip_damaged_byte(&mut self, batch: &mut Batch) {

@@ -268,6 +268,14 @@ fn a_change_of_a_models_file_marks_the_job_that_made_it() {
     assert!(node.show(&job).summary.edited);
     let audit = node.muster(&["audit", "-e", &job]).success();
     assert!(audit.contains("file artifacts/model.pt"), "{audit}");
+
+    let (status, _) = client.send(
+        "DELETE",
+        &format!("/api/2.0/mlflow/logged-models/{model}"),
+        "",
+    );
+    let audit = node.muster(&["audit", "-e", &job]).success();
+    assert!(status == 200 && audit.contains(": deleted"), "{audit}");
 }
 
 #[test]

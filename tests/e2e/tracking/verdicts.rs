@@ -379,3 +379,26 @@ fn verify_reads_every_page_of_a_jobs_models() {
     let verdict = node.muster(&["verify", &first, "--against", &second, "--report", report]);
     assert!(verdict.out.contains("of model 8"), "{verdict:?}");
 }
+
+#[test]
+fn verify_names_the_files_that_only_an_earlier_attempt_wrote() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "echo metric: loss=1; [ $MUSTER_ATTEMPT = 2 ] || { echo $MUSTER_EXPERIMENT_ID > model.pt; exit 1; }";
+    let [original, repeat] =
+        [(); 2].map(|()| node.submit(&["--retries", "1", "--", "sh", "-c", script]));
+    for id in [&original, &repeat] {
+        assert_eq!(node.wait_end(id).summary.state, "finished");
+    }
+    let report = node
+        .muster(&["verify", &original, "--against", &repeat])
+        .out;
+    assert!(
+        report
+            .lines()
+            .next()
+            .unwrap()
+            .contains("model.pt (of attempt 1)"),
+        "{report}"
+    );
+}

@@ -9,7 +9,7 @@ use serde_json::Value;
 use self::rows::{Format, Row};
 use super::json;
 use super::names::{is_among, is_result, parts};
-use super::steps::{Curves, Position, Steps};
+use super::steps::{Position, Steps};
 use crate::events::Scalar;
 
 /// The Trainer writes its whole history into each checkpoint, under this name.
@@ -40,6 +40,7 @@ const GROUP_COLUMNS: &str = "split phase mode stage set subset fold seed trial r
 /// In a table with one value per row, the columns that name it.
 const NAME_COLUMNS: &str = "metric name tag key";
 const MAX_FAULTS: usize = 10;
+const MAX_CURVES: usize = 1_000;
 
 /// Most rows repeat the step of the one before, so the table describes samples or settings.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -66,7 +67,7 @@ pub struct Content {
     pub points: Vec<Point>,
     /// It is a `metrics.csv` with a `step` column, as Lightning writes: steps and names are taken as they stand.
     pub is_step_log: bool,
-    /// Why some rows or cells give no points, by kind. Each has its first occurrence.
+    /// What is skipped or renamed, by kind. Each has its first occurrence.
     pub faults: BTreeMap<String, String>,
     indexes: HashMap<String, usize>,
 }
@@ -184,12 +185,21 @@ pub fn read(
     }
 }
 
+/// The current curve of a column.
+struct Curve {
+    /// From 1.
+    number: usize,
+    first_step: i64,
+    last_step: i64,
+}
+
 /// Turns rows into points. No row changes the points of an earlier one, because those may have been recorded already.
 #[derive(Default)]
 struct Reader {
     content: Content,
     steps: Steps,
-    curves: Curves,
+    /// By column and group.
+    curves: HashMap<String, Curve>,
     is_metrics_csv: bool,
     has_steps: bool,
     /// Steps are whole, so rows are counted from the first fraction of an epoch on, and their epochs are a curve.
@@ -230,16 +240,54 @@ impl Reader {
             }
             return;
         }
+        let line = row.line;
         let (group, values) = grouped_values(row);
         for (mut name, value) in values {
             let first = self.first_groups.entry(name.clone());
             if *first.or_insert_with(|| group.clone()) != group || !has_plain_names {
                 name.insert_str(0, &group);
             }
-            if let Some(scalar) = self.curves.add(&name, &[], Some(step), value) {
-                self.content.add(scalar.tag, step, value);
+            if let Some(tag) = self.tag_of(name, step, line) {
+                self.content.add(tag, step, value);
             }
         }
+    }
+
+    /// The curve of a column. Rows may be in any order, so another curve starts only where a row repeats the first step.
+    fn tag_of(&mut self, name: String, step: i64, line: u64) -> Option<String> {
+        if self.curves.len() >= MAX_CURVES && !self.curves.contains_key(&name) {
+            let fault = || "it has too many curves, so further ones are skipped".to_owned();
+            self.content.note_fault("curves", fault);
+            return None;
+        }
+        let curve = self.curves.entry(name.clone()).or_insert(Curve {
+            number: 1,
+            first_step: step,
+            last_step: step,
+        });
+        if step == curve.first_step && step != curve.last_step {
+            curve.number += 1;
+            // A column may have that name.
+            while self
+                .content
+                .indexes
+                .contains_key(&format!("{name}/{}", curve.number))
+            {
+                curve.number += 1;
+            }
+        }
+        curve.last_step = step;
+        if curve.number == 1 {
+            return Some(name);
+        }
+        let tag = format!("{name}/{}", curve.number);
+        let fault = || {
+            format!(
+                "its steps start over in line {line}, so the values from there on are named like {tag:?}"
+            )
+        };
+        self.content.note_fault("restart", fault);
+        Some(tag)
     }
 
     /// The step of a row, and the column that gives it.
@@ -290,10 +338,6 @@ impl Reader {
         if let Some(line) = stepless.map(|(_, line)| *line).min() {
             let fault = || format!("line {line} has no step or epoch, and is skipped");
             self.content.note_fault("step", fault);
-        }
-        if self.curves.is_full {
-            let fault = || "it has too many curves, so further ones are skipped".to_owned();
-            self.content.note_fault("curves", fault);
         }
         self.content
     }

@@ -129,3 +129,26 @@ proptest::proptest! {
         assert!(EventReader::default().read(Cursor::new(file), 100).is_ok());
     }
 }
+
+#[test]
+fn a_file_that_is_overwritten_is_read_from_its_start_whatever_its_size() {
+    let mut reader = EventReader::default();
+    for (steps, is_rewritten) in [
+        (&[1][..], false),
+        (&[2], true),
+        (&[3, 4], true),
+        (&[5], true),
+    ] {
+        let records = steps
+            .iter()
+            .map(|step| record(*step, tensor("loss", Some("scalars"))));
+        let batch = reader
+            .read_batch(Cursor::new(Vec::from_iter(records).concat()), 100)
+            .unwrap();
+        assert_eq!(
+            Vec::from_iter(batch.scalars.iter().map(|one| one.step)),
+            steps
+        );
+        assert_eq!(batch.is_rewritten, is_rewritten);
+    }
+}

@@ -15,6 +15,27 @@ pub(crate) fn resumes(experiment: &Experiment) -> bool {
 }
 
 impl Handle {
+    /// Names the files that `muster get` gives although the last attempt did not write them.
+    pub(crate) async fn names_of_earlier_outputs(
+        &self,
+        experiment: &Experiment,
+    ) -> Result<Vec<String>, crate::ServiceError> {
+        let view = match self.kept_outputs(experiment, None).await {
+            Err(error) if error.code == "no-outputs" => return Ok(Vec::new()),
+            view => view?,
+        };
+        let last = experiment.attempts.last().map(|last| last.token.attempt);
+        let own = Some(view.attempt).filter(|own| Some(*own) != last);
+        let name = |entry: &api::OutputView| {
+            Some(format!(
+                "{} (of attempt {})",
+                entry.path,
+                entry.earlier_attempt.or(own)?
+            ))
+        };
+        Ok(view.entries.iter().filter_map(name).collect())
+    }
+
     /// Completes the outputs of one attempt with the files that only earlier ones wrote, and marks those.
     pub(super) async fn add_earlier_outputs(
         &self,

@@ -138,7 +138,7 @@ impl Tracker {
                 entity.id,
                 self.finish_import(request, &item, &entity).await?,
             ),
-            Some(entity) => match reason_to_keep(request, &entity) {
+            Some(entity) => match reason_to_keep(request, &item, &entity) {
                 Some(reason) => {
                     skipped = Vec::from_iter(reason);
                     (entity.id, ImportState::Kept)
@@ -360,7 +360,11 @@ fn copied_events(request: &ImportRequest, entity: &Entity) -> Option<u64> {
 }
 
 /// `Some` if an import must not write to the entity, with a message if the source has something that it lacks.
-fn reason_to_keep(request: &ImportRequest, entity: &Entity) -> Option<Option<String>> {
+fn reason_to_keep(
+    request: &ImportRequest,
+    item: &Imported,
+    entity: &Entity,
+) -> Option<Option<String>> {
     let has_id = matches!(entity.kind, Kind::Run | Kind::Model);
     if !has_id && entity.attribute(Entity::SOURCE_SERVER) != request.server {
         // The runs of two projects of one name can share it.
@@ -368,6 +372,18 @@ fn reason_to_keep(request: &ImportRequest, entity: &Entity) -> Option<Option<Str
         return Some(
             is_lost.then(|| "this cluster already has one of that name: rename either".to_owned()),
         );
+    }
+    // Its versions would mix with those of the old one.
+    let created = entity
+        .attributes
+        .get(Entity::SOURCE_CREATED)
+        .zip(item.created);
+    if entity.kind == Kind::RegisteredModel
+        && created.is_some_and(|(old, new)| *old != new.0.to_string())
+    {
+        let message =
+            "it was deleted and created again at the source: rename or delete the old one here";
+        return Some(Some(message.to_owned()));
     }
     let revision = entity.attributes.get(Entity::SOURCE_REVISION)?;
     let is_changed = entity.attribute(Entity::SOURCE_UPDATED) != entity.updated.0.to_string();

@@ -205,6 +205,12 @@ impl Handle {
                 edit if matches!(edit, Edit::File(..)) || changes_model(edit) => {
                     ([*parent, None], describe(model, edit).map(|(text, _)| text))
                 }
+                Edit::Archived(true) if !model.entity.archived => {
+                    ([*parent, None], Some("deleted".to_owned()))
+                }
+                Edit::Status(Status::Failed) if model.entity.status == Status::Finished => {
+                    ([*parent, None], Some("marked as failed".to_owned()))
+                }
                 Edit::Parent(new) if new != parent => {
                     ([*parent, *new], Some("moved to another run".to_owned()))
                 }

@@ -302,10 +302,11 @@ fn requirements(script: &Value) -> (String, Option<String>) {
     let is_notebook = script["entry_point"]
         .as_str()
         .is_some_and(|path| path.ends_with(".ipynb"));
+    // Without its own pip, a script that calls `pip` would get the node's.
     let own = if is_notebook {
-        "clearml\nnbconvert\nipython\n"
+        "clearml\npip\nnbconvert\nipython\n"
     } else {
-        "clearml\n"
+        "clearml\npip\n"
     };
     let names_files = |line: &&str| {
         let starts = [
@@ -320,12 +321,9 @@ fn requirements(script: &Value) -> (String, Option<String>) {
         starts.iter().any(|start| line.starts_with(start))
     };
     if lines.is_empty() {
-        (
-            format!("{own}pip\n"),
-            Some(format!("{OPTIONAL_FILE}\n{own}")),
-        )
+        (own.to_owned(), Some(format!("{OPTIONAL_FILE}\n{own}")))
     } else if lines.iter().any(names_files) {
-        (format!("{own}pip\n"), Some(format!("{listed}\n{own}")))
+        (own.to_owned(), Some(format!("{listed}\n{own}")))
     } else {
         (format!("{listed}\n{own}"), None)
     }

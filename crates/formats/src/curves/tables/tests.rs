@@ -163,3 +163,17 @@ fn whatever_is_skipped_in_a_curve_is_a_fault() {
         );
     }
 }
+
+#[test]
+fn rows_in_any_order_are_one_curve_until_the_first_step_repeats() {
+    let text = "epoch,acc\n5,9\n6,8\n3,7\n0,6\n";
+    assert_eq!(
+        points("results.csv", text, 0),
+        "acc@5=9 acc@6=8 acc@3=7 acc@0=6"
+    );
+    let faults = |text: &str| read("results.csv", text, 0, true).unwrap().faults;
+    assert_eq!(faults(text), BTreeMap::new());
+    let twice = format!("{text}5,1\n");
+    assert!(points("results.csv", &twice, 0).ends_with("acc/2@5=1"));
+    assert!(faults(&twice)["restart"].contains("line 6"));
+}

@@ -95,6 +95,9 @@ impl Handle {
             view => view?,
         };
         results.add_outputs(written, "");
+        results
+            .left_out
+            .extend(self.names_of_earlier_outputs(job).await?);
         // What was changed after the end is no result of the job.
         results.is_edited = subject.entity.as_ref().is_some_and(is_edited);
         if results.is_edited {

@@ -139,9 +139,14 @@ pub(crate) fn adapt(task: &Entity, name: &mut String, value: &mut String) -> Res
         .iter()
         .find_map(|section| name.strip_prefix(section));
     let plain = plain.unwrap_or(name);
-    let known = [name.clone(), plain.to_owned(), plain.replace('.', "/")]
-        .into_iter()
-        .find(|key| task.parameters.contains_key(key));
+    let known = [
+        name.clone(),
+        plain.to_owned(),
+        plain.replace('.', "/"),
+        plain.replace('-', "_"),
+    ]
+    .into_iter()
+    .find(|key| task.parameters.contains_key(key));
     *name = known.unwrap_or_else(|| plain.to_owned());
 
     let details = read_map(task, DETAILS);
@@ -166,7 +171,7 @@ pub(crate) fn adapt(task: &Entity, name: &mut String, value: &mut String) -> Res
             "true or false"
         }
         _ if kind != "str"
-            && is_list(old)
+            && (is_list(old) || ["list", "tuple"].contains(&kind))
             && !is_list(value)
             && (is_connected || value.contains([',', ' '])) =>
         {

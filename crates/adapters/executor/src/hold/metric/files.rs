@@ -5,7 +5,7 @@
 mod names;
 mod tables;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
@@ -87,7 +87,7 @@ impl MetricFiles {
             sender,
             files: BTreeMap::new(),
             highest_steps: BTreeMap::new(),
-            has_too_many: false,
+            warned: BTreeSet::new(),
         };
         let restored = follower.restored_tables(RESTORED_TIMEOUT);
         move || {
@@ -121,7 +121,8 @@ struct Follower {
     tables: Tables,
     /// By directory, in this attempt.
     highest_steps: BTreeMap<String, i64>,
-    has_too_many: bool,
+    /// The kinds of warnings that are shown once, and were.
+    warned: BTreeSet<&'static str>,
 }
 
 impl Follower {
@@ -226,11 +227,14 @@ impl Follower {
         let former = self.former_path(path).unwrap_or_else(|| path.to_owned());
         let known = self.files.remove(&former).map(|(reader, _)| reader);
         if self.files.len() >= MAX_FILES {
-            if !std::mem::replace(&mut self.has_too_many, true) {
+            if self.warned.insert("too many") {
                 // The receiver is gone only when the attempt has ended.
                 drop(self.sender.send(Logged::too_many_files(path)));
             }
             return;
+        }
+        if known.is_none() && fingerprint.is_some() && self.has_deleted_sibling(path) {
+            self.warn_of_replacement(path);
         }
         let mut reader = known.unwrap_or_default();
         loop {
@@ -246,6 +250,9 @@ impl Follower {
                     self.names.note_restored(path, scalar);
                 }
                 continue;
+            }
+            if batch.is_rewritten {
+                self.warn_of_replacement(path);
             }
             let logged = Logged {
                 points: batch
@@ -267,6 +274,23 @@ impl Follower {
             }
         }
         self.files.insert(path.to_owned(), (reader, fingerprint));
+    }
+
+    /// Whether the first event file that was read in the directory of this one is gone.
+    fn has_deleted_sibling(&self, path: &str) -> bool {
+        let mut known = self.files.keys();
+        let sibling = known.find(|known| directory_of(known) == directory_of(path));
+        sibling.is_some_and(|known| !self.work.join(known).exists())
+    }
+
+    fn warn_of_replacement(&mut self, path: &str) {
+        if self.warned.insert("replaced") {
+            // The receiver is gone only when the attempt has ended.
+            drop(self.sender.send(Logged::warning(format!(
+                "warning: {path} replaces an earlier event file: the points that were read from that one stay in the same curves, \
+                and any others are lost (shown once)"
+            ))));
+        }
     }
 
     /// Where a new file was before its directory was renamed. An event file's own name has a time, a host and usually a process id.

@@ -304,6 +304,17 @@ impl Source for Mlflow {
         item: &mut Item,
         transfer: &mut Transfer<'_>,
     ) -> Result<(), Failure> {
+        if item.document["info"]["lifecycle_stage"] == "deleted" {
+            for link in list(item.document["outputs"]["model_outputs"].clone()) {
+                let id = text(&link["model_id"]);
+                if let Err(failure) = self.get(&format!("logged-models/{id}"), &[], None).await {
+                    failure.of_one_item()?;
+                    transfer.skipped.insert(format!(
+                        "its logged model {id}, which MLflow hides while the model or its experiment is deleted"
+                    ));
+                }
+            }
+        }
         let mut directories = vec![String::new()];
         while let Some(directory) = directories.pop() {
             let entries = match self.entries(transfer.kind, item, &directory).await {

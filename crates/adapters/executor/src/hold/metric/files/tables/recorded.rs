@@ -106,26 +106,33 @@ impl Recorded {
 
     /// A resumed attempt replaces the earlier curves from its own first point on, so every later point counts, even if it is unchanged.
     fn forget_replaced_restored(&mut self, content: &Content) {
-        let mut kept = HashMap::<&str, usize>::new();
-        for point in &content.points {
-            let name = &content.names[point.curve];
-            let count = kept.entry(name).or_default();
-            let known = self
-                .curves
-                .get(name)
-                .and_then(|curve| curve.points.get(*count));
-            if known == Some(&(point.step, point.value.to_bits())) {
-                *count += 1;
-                continue;
-            }
-            for (name, curve) in &mut self.curves {
-                curve
-                    .points
-                    .truncate(kept.get(name.as_str()).copied().unwrap_or(0));
-            }
-            self.is_restored = false;
-            return;
+        let mut counts = vec![0; content.names.len()];
+        let first_own = content.points.iter().position(|point| {
+            let known = self.curves.get(&content.names[point.curve]);
+            let is_own = known.and_then(|curve| curve.points.get(counts[point.curve]))
+                != Some(&(point.step, point.value.to_bits()));
+            counts[point.curve] += usize::from(!is_own);
+            is_own
+        });
+        let Some(first_own) = first_own else { return };
+        let lowest_own = content.points[first_own..]
+            .iter()
+            .map(|point| point.step)
+            .min();
+        let counts = HashMap::<_, _>::from_iter(content.names.iter().zip(counts));
+        for (name, curve) in &mut self.curves {
+            let count = counts.get(name).copied().unwrap_or(0);
+            // A rewritten table may be sorted by value, so that its first rows have steps which the attempt replaces.
+            let replaced = curve.points[..count]
+                .iter()
+                .position(|(step, _)| Some(*step) > lowest_own);
+            curve.points.truncate(
+                replaced
+                    .filter(|_| count < curve.points.len())
+                    .unwrap_or(count),
+            );
         }
+        self.is_restored = false;
     }
 
     /// A curve whose recorded steps go beyond those of the table, and its highest step.

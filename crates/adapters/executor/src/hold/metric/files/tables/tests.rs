@@ -143,7 +143,7 @@ proptest! {
 
         let (expected, earlier) = (points_of(&own, first_step), points_of(&restored, 0));
         let repeated = expected.iter().take_while(|point| rewrites && earlier.contains(point)).count();
-        // A sparse curve that starts over at its first step is a second curve.
+        // A sparse curve that repeats its first step is a second curve.
         prop_assume!(attempt.points.iter().all(|point| point.0 != "acc/2"));
         prop_assert!(expected.ends_with(&attempt.points), "{:?}", attempt.points);
         prop_assert!(attempt.points.len() >= expected.len() - repeated, "{:?}", attempt.points);
@@ -227,4 +227,13 @@ fn a_torn_row_gives_no_point_and_a_warning() {
         );
         crashed.assert_warned("line 3");
     }
+}
+
+#[test]
+fn a_resumed_attempt_records_the_later_steps_of_a_table_that_is_sorted_by_value() {
+    let mut attempt = Attempt::new("results.csv", "epoch,acc\n1,9\n0,5\n");
+    assert_eq!(
+        attempt.write("epoch,acc\n1,9\n2,7\n0,5\n", Job::Exited),
+        "acc@1=9 acc@2=7 acc@0=5"
+    );
 }
