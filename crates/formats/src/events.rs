@@ -7,6 +7,7 @@ mod media;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufReader, Read, Seek, SeekFrom};
+use std::time::{Duration, SystemTime};
 
 use prost::Message as _;
 
@@ -28,6 +29,10 @@ const SESSION_START: i32 = 1;
 
 #[derive(prost::Message)]
 struct Event {
+    #[prost(double, tag = "1")]
+    wall_time: f64,
+    #[prost(string, optional, tag = "3")]
+    file_version: Option<String>,
     #[prost(int64, tag = "2")]
     step: i64,
     #[prost(message, optional, tag = "5")]
@@ -161,6 +166,7 @@ pub struct EventReader {
     offset: u64,
     /// The end of the last valid record, and its checksum. It covers the record's time, and so shows whether the file was replaced.
     last_footer: Option<(u64, [u8; 4])>,
+    created: Option<SystemTime>,
     /// The plugin of each tag whose values are tensors.
     plugins: BTreeMap<String, String>,
     /// Whether it is looking for the next record after damage.
@@ -199,6 +205,12 @@ impl Batch {
 }
 
 impl EventReader {
+    /// When the writer created the file, if the records so far say so. `TensorFlow` rounds it down to a second.
+    #[must_use]
+    pub const fn created(&self) -> Option<SystemTime> {
+        self.created
+    }
+
     /// Returns the scalars of the records that were completed since the last call, stopping after about `limit`.
     ///
     /// # Errors
@@ -289,6 +301,10 @@ impl EventReader {
     }
 
     fn collect(&mut self, event: Event, batch: &mut Batch) {
+        if event.file_version.is_some() && event.wall_time > 0.0 {
+            let since_epoch = Duration::try_from_secs_f64(event.wall_time).unwrap_or(Duration::MAX);
+            self.created = SystemTime::UNIX_EPOCH.checked_add(since_epoch);
+        }
         if event
             .session
             .is_some_and(|session| session.status == SESSION_START)

@@ -503,3 +503,47 @@ fn a_clone_names_the_possible_copies_of_an_argument_that_keep_its_old_value() {
         .err;
     assert!(warnings.contains("out as the text 'null'"), "{warnings}");
 }
+
+#[test]
+fn a_single_value_is_found_beside_a_curve_of_its_name() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let task = create(&client, "tasks", &json!({"name": "train"}));
+    for (step, value) in [(3, 0.5), (i32::MIN, 0.9)] {
+        let event = json!({"task": task, "type": "training_stats_scalar", "metric": "Summary", "variant": "acc", "iter": step, "value": value});
+        call(&client, "events.add", &event).unwrap();
+    }
+    let found = call(
+        &client,
+        "events.get_task_single_value_metrics",
+        &json!({"tasks": [task]}),
+    )
+    .unwrap();
+    assert_eq!(found["tasks"][0]["values"][0]["value"], 0.9, "{found}");
+}
+
+#[test]
+fn labels_come_back_in_the_order_of_their_numbers() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let labels = json!({"zebra": 0, "cat": 2, "ant": 10});
+    let task = create(
+        &client,
+        "tasks",
+        &json!({"name": "train", "execution": {"model_labels": labels}}),
+    );
+    let model = create(
+        &client,
+        "models",
+        &json!({"name": "net", "uri": "s3://net", "labels": labels}),
+    );
+    for (path, body) in [
+        ("/tasks.get_by_id", json!({"task": task})),
+        ("/models.get_all", json!({"id": [model]})),
+    ] {
+        let (_, text) = client.send("POST", path, &body.to_string());
+        assert!(text.contains(r#"{"zebra":0,"cat":2,"ant":10}"#), "{text}");
+    }
+}

@@ -128,3 +128,51 @@ fn parameters_that_are_asked_for_by_an_old_id_come_under_that_id() {
         (&json!(RUN), &json!("ada"))
     );
 }
+
+#[test]
+fn a_repeated_import_links_an_item_to_what_the_first_one_missed() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let begin = |kind: &str, document: Value| {
+        let request = json!({
+            "format": "mlflow", "server": "http://source", "kind": kind, "step": "begin", "revision": "a", "events_revision": "1",
+            "document": document,
+        });
+        post(&node, "/api/v1/imports", &request)["state"].take()
+    };
+    let version = json!({"name": "net", "version": "1", "run_id": RUN, "source": format!("runs:/{RUN}/model")});
+    begin("registered-model", json!({"name": "net"}));
+    assert_eq!(begin("model-version", version.clone()), "imported");
+    assert_eq!(begin("model-version", version.clone()), "unchanged");
+
+    let id = step(&node, "begin", "a")["id"].take();
+    step(&node, "finish", "a");
+    assert_eq!(begin("model-version", version.clone()), "imported");
+    assert_eq!(begin("model-version", version), "unchanged");
+    let (_, found) = Client::of(&node).send(
+        "GET",
+        "/api/2.0/mlflow/model-versions/get?name=net&version=1",
+        "",
+    );
+    assert_eq!(
+        serde_json::from_str::<Value>(&found).unwrap()["model_version"]["run_id"],
+        id
+    );
+
+    let request = |step: &str, project: Value| {
+        let document = json!({"id": "f".repeat(32), "name": "late", "status": "completed"});
+        let request = json!({
+            "format": "clearml", "server": "http://source", "kind": "run", "step": step, "revision": "a", "events_revision": "1",
+            "source_events": 0, "project": project, "document": document,
+        });
+        post(&node, "/api/v1/imports", &request)["state"].take()
+    };
+    request("begin", Value::Null);
+    request("finish", Value::Null);
+    let project = Client::of(&node).post("/v2.23/projects.create", &json!({"name": "new"}))["data"]
+        ["id"]
+        .take();
+    assert_eq!(request("begin", project.clone()), "outdated");
+    request("finish", project);
+    assert_eq!(node.show("late").summary.project, "new");
+}

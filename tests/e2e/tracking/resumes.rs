@@ -166,6 +166,52 @@ fn rows_that_were_submitted_with_the_code_are_not_the_jobs() {
     }
 }
 
+const OLD_EVENTS: &str = r#"
+version = b"\x09" + struct.pack("<d", 1.6e9) + field(3, b"brain.Event:2")
+start = with_checksum(struct.pack("<Q", len(version))) + with_checksum(version)
+open("runs/events.out.tfevents.1", "wb").write(start + scalar(0, b"acc", 900))
+"#;
+
+#[test]
+fn logs_of_another_run_that_a_job_moves_or_copies_are_not_its_own() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let code = lab.path().join("code");
+    std::fs::create_dir_all(code.join("runs")).unwrap();
+    std::fs::write(code.join("runs/log.csv"), "epoch,acc\n0,900\n").unwrap();
+    std::fs::write(
+        code.join("old.py"),
+        [include_str!("event_file.py"), OLD_EVENTS].concat(),
+    )
+    .unwrap();
+    crate::training::shell(&code, "python3 old.py");
+    for setup in [
+        "mv runs before",
+        "cp -r runs before",
+        "printf 'step,acc\\n0,7\\n' > metrics.csv; touch -d 2020-01-01 metrics.csv",
+    ] {
+        let script = format!("({setup}); printf 'epoch,acc\\n1,2\\n' > results.csv");
+        let id = node.submit_code(&code, &["--", "sh", "-ec", &script]);
+        assert_eq!(node.wait_end(&id).summary.state, "finished");
+        assert_eq!(steps(&node, &id, "acc"), [1], "{setup}");
+        let log = node.muster(&["logs", &id]).err;
+        assert!(log.contains("from before this attempt"), "{setup}: {log}");
+    }
+}
+
+#[test]
+fn the_log_warns_of_steps_that_start_over_within_an_attempt() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (steps, warns) in [("0 0 1 2 1", false), ("0 1 0", true)] {
+        let script = format!("for step in {steps}; do echo metric: loss=1 step=$step; done");
+        let id = node.submit(&["--", "sh", "-c", &script]);
+        node.wait_end(&id);
+        let log = node.muster(&["logs", &id]).err;
+        assert_eq!(log.contains("at step 0 again after step 1"), warns, "{log}");
+    }
+}
+
 #[test]
 fn a_table_in_a_renamed_directory_is_read_once() {
     let lab = Lab::new();

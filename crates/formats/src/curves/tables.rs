@@ -1,5 +1,6 @@
 //! Curves in tables with a row for each epoch or step: CSV, JSON lines, and the history of the Hugging Face Trainer.
 
+mod numbers;
 mod rows;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -73,6 +74,13 @@ pub struct Content {
 }
 
 impl Content {
+    /// Whether it has points, or rows or cells that were meant as points.
+    #[must_use]
+    pub fn has_curves(&self) -> bool {
+        let is_lost_point = |kind: &String| kind == "long" || kind.starts_with("cell ");
+        self.is_step_log || !self.points.is_empty() || self.faults.keys().any(is_lost_point)
+    }
+
     /// All points with their names.
     pub fn scalars(&self) -> impl Iterator<Item = Scalar> {
         self.points.iter().map(|point| Scalar {
@@ -176,7 +184,7 @@ pub fn read(
     };
     if content.is_step_log || format == Format::TrainerState {
         Ok(content)
-    } else if !is_named_like_log(path) && !has_result() {
+    } else if !is_named_like_log(path) && !has_result() && !content.points.is_empty() {
         Ok(Content::default())
     } else if content.describes_samples() {
         Err(RepeatedSteps)

@@ -33,8 +33,8 @@ pub struct Imported {
     pub updated: Option<Timestamp>,
     /// Make it from nothing.
     pub edits: Vec<Edit>,
-    /// It refers to an item that is not imported.
-    pub is_unresolved: bool,
+    /// How many of its references are to items that are not imported.
+    pub unresolved: usize,
     /// Only points whose names start with this are counted, because the others repeat them.
     pub counted_points: &'static str,
     /// What the translation left out.
@@ -46,11 +46,17 @@ impl Imported {
         matches!(self.kind, Kind::Run | Kind::Model)
     }
 
+    /// It changes with the item at the source, and when a project or another item that it refers to is imported later.
+    fn revision(&self, request: &ImportRequest) -> String {
+        let project = request.project.as_deref().unwrap_or_default();
+        format!("{} {project} {}", request.revision, self.unresolved)
+    }
+
     /// The edits that end every change of an import. An entity whose time differs from this one has been changed by a user.
     fn closing_edits(&self, request: &ImportRequest) -> [Edit; 2] {
         let updated = self.updated.or(self.created).unwrap_or_else(crate::now);
         [
-            Edit::attribute(Entity::SOURCE_REVISION, &request.revision),
+            Edit::attribute(Entity::SOURCE_REVISION, self.revision(request)),
             Edit::attribute(Entity::SOURCE_UPDATED, updated.0.to_string()),
         ]
     }
@@ -262,7 +268,7 @@ impl Tracker {
     ) -> Result<ImportState, ServiceError> {
         let state = match entity.attribute(Entity::SOURCE_REVISION) {
             "" => ImportState::Incomplete,
-            revision if revision == request.revision => ImportState::Unchanged,
+            revision if revision == item.revision(request) => ImportState::Unchanged,
             _ => ImportState::Outdated,
         };
         if !item.has_content() && state != ImportState::Unchanged {
@@ -306,7 +312,7 @@ impl Tracker {
             SOURCE_EVENTS.to_owned(),
             copied,
         )];
-        if item.is_unresolved && request.step == ImportStep::TryFinish {
+        if item.unresolved > 0 && request.step == ImportStep::TryFinish {
             edits.push(Edit::unset(Section::Attribute, Entity::SOURCE_REVISION));
             return self
                 .edit(entity.id, edits)
@@ -388,7 +394,7 @@ fn reason_to_keep(
     let revision = entity.attributes.get(Entity::SOURCE_REVISION)?;
     let is_changed = entity.attribute(Entity::SOURCE_UPDATED) != entity.updated.0.to_string();
     let message = "it has changed both at the source and here, and stays as it is here";
-    is_changed.then(|| (*revision != request.revision).then(|| message.to_owned()))
+    is_changed.then(|| (*revision != item.revision(request)).then(|| message.to_owned()))
 }
 
 /// The edits that turn `entity` into what `edits` would make from nothing.

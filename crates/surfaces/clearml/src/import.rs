@@ -58,7 +58,7 @@ pub async fn item(tracker: &Tracker, request: &ImportRequest) -> Result<Imported
         }
     }
     for (kind, reference) in references {
-        item.is_unresolved |= !resolve(tracker, &[kind], reference).await?;
+        item.unresolved += usize::from(!resolve(tracker, &[kind], reference).await?);
     }
     match request.kind {
         ImportKind::Run => {

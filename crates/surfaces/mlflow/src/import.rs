@@ -220,7 +220,7 @@ impl Translation<'_> {
             .tracker
             .imported(kind, id.trim_start_matches("m-"), Vec::new())
             .await?;
-        self.item.is_unresolved |= found.is_none();
+        self.item.unresolved += usize::from(found.is_none());
         Ok(found)
     }
 
@@ -409,6 +409,12 @@ impl Translation<'_> {
             ));
         }
 
+        self.item.edits.extend(edits);
+        self.version_files(document).await
+    }
+
+    /// Sets the source of a version, and where its files are now.
+    async fn version_files(&mut self, document: Input<'_>) -> Result<(), Error> {
         let source = document.given("source").unwrap_or_default();
         let place = document.text("download_uri").unwrap_or(source);
         let storage = self.artifact_uri(place).await?;
@@ -425,11 +431,13 @@ impl Translation<'_> {
             .strip_prefix("runs:/")
             .and_then(|rest| rest.split_once('/'))
             && let Some(run) = self.resolve(Kind::Run, Some(run)).await?
-            && let Some(uri) =
-                registry::versions::logged_model_uri(self.tracker, run.id, name.trim_matches('/'))
-                    .await?
         {
-            storage = uri;
+            let uri =
+                registry::versions::logged_model_uri(self.tracker, run.id, name.trim_matches('/'))
+                    .await?;
+            // A later import may bring a logged model of that name.
+            self.item.unresolved += usize::from(uri.is_none());
+            storage = uri.unwrap_or(storage);
         }
         let source = match source.split_once(":/") {
             Some(("models", id)) if id.contains(['/', '@']) => source.to_owned(),
@@ -444,11 +452,10 @@ impl Translation<'_> {
             }
             _ => storage.clone(),
         };
-        edits.extend([
+        self.item.edits.extend([
             Edit::attribute(SOURCE, source),
             Edit::attribute(STORAGE, storage),
         ]);
-        self.item.edits.extend(edits);
         Ok(())
     }
 

@@ -9,7 +9,6 @@ use axum::extract::{Request, State};
 use axum::http::request::Parts;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
-use serde_json::Value;
 use service::{ErrorKind, ServiceError, Tracker};
 
 use crate::error::Refusal;
@@ -67,7 +66,7 @@ fn decode_path(path: &str) -> String {
         .into_owned()
 }
 
-fn json_response(status: u16, body: &Value) -> Response {
+fn json_response(status: u16, body: &impl serde::Serialize) -> Response {
     (
         StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR),
         axum::Json(body),

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
+use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 use types::{WORKSPACE_PATH, codec};
@@ -35,6 +36,9 @@ pub(crate) struct WorkspacePlan {
     /// The names of the metrics that it continues. They have a file of their own, which release 0.2 ignores.
     #[serde(skip)]
     pub(crate) earlier_metrics: BTreeSet<String>,
+    /// When it was written, by the clock of the file system. The job wrote no file that is older.
+    #[serde(skip)]
+    pub(crate) written: Option<SystemTime>,
 }
 
 impl WorkspacePlan {
@@ -53,7 +57,13 @@ impl WorkspacePlan {
     pub(crate) fn read(directory: &AttemptDirectory) -> io::Result<Option<Self>> {
         let read = |name| durable_file::read_if_there(&directory.root.join(name), MAX_STORED_BYTES);
         let names = read(EARLIER_METRICS)?.unwrap_or_default();
+        let written = directory
+            .root
+            .join(FILE)
+            .metadata()
+            .and_then(|file| file.modified());
         Ok(read(FILE)?.map(|bytes| Self {
+            written: written.ok(), // Without it, no file counts as older.
             earlier_metrics: codec::decode(&names, MAX_STORED_BYTES).unwrap_or_default(),
             ..codec::decode(&bytes, MAX_STORED_BYTES).unwrap_or_default()
         }))

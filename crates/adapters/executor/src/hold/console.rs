@@ -53,6 +53,7 @@ pub(super) struct Console {
     /// Of standard output and of standard error: who prints too much is still heard when he fails.
     allowances: [Allowance; 2],
     points: PointQuota,
+    restarts: points::Restarts,
     media_count: u32,
     /// Whether records may say where they came from.
     records_sources: bool,
@@ -87,6 +88,7 @@ impl Console {
             written: 0,
             allowances: [boottime_ms(); 2].map(Allowance::new),
             points: PointQuota::new(boottime_ms()),
+            restarts: points::Restarts::default(),
             media_count: 0,
             records_sources: *order.records_sources,
             stop_rule: order.stop_rule.clone(),
@@ -332,6 +334,17 @@ impl Console {
             }
             if !self.of_clients.contains(name) {
                 self.judge(name, *step, *value_bits);
+            }
+            if let Some(latest) = self.restarts.note(name, source, *step)
+                && self.warned.insert("steps")
+            {
+                say(
+                    recorder,
+                    &format!(
+                        "warning: {name:?} is logged at step {step} again after step {latest}: all points are in one curve, \
+                    whose last value is that of the highest step (shown once)"
+                    ),
+                );
             }
         }
         let (keeps, said) = match self.points.judge(&scalar, boottime_ms()) {

@@ -1,9 +1,9 @@
 //! How many points of metrics are kept of an attempt, and of how many names: all that a training reports, not all that a
 //! loop reports by mistake.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use types::RecordBody;
+use types::{RecordBody, Source};
 
 /// Kept at once, whatever the rate: hours of a training that reports each step of ten metrics. 60 bytes each.
 const BURST_POINTS: u64 = 4_000_000;
@@ -93,6 +93,36 @@ impl PointQuota {
         if new >= least {
             self.available = self.available.saturating_add(new).min(BURST_POINTS);
             self.filled_ms = now_ms;
+        }
+    }
+}
+
+/// Finds the metrics whose steps start over within an attempt, as when a script trains two models.
+#[derive(Debug, Default)]
+pub(super) struct Restarts {
+    /// The source of each metric, and its first and latest step.
+    steps: BTreeMap<String, (Source, i64, i64)>,
+}
+
+impl Restarts {
+    /// Returns the step before this one, if the metric goes back to its first.
+    pub(super) fn note(&mut self, name: &str, source: Source, step: i64) -> Option<i64> {
+        match self.steps.get_mut(name) {
+            Some((known, first, latest)) if *known == source => {
+                Some(std::mem::replace(latest, step))
+                    .filter(|latest| step == *first && step < *latest)
+            }
+            // A better source replaces the curve.
+            Some(known) => {
+                *known = (source, step, step);
+                None
+            }
+            None => {
+                if self.steps.len() < MAX_NAMES {
+                    self.steps.insert(name.to_owned(), (source, step, step));
+                }
+                None
+            }
         }
     }
 }

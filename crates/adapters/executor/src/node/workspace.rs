@@ -21,7 +21,7 @@ use crate::workspace::layout::{LayoutError, lay_out};
 use crate::workspace::outputs::OUTSIDE;
 use crate::workspace::outputs::walk::{Seen, Walk};
 use crate::workspace::start::{StartAttempt, is_metric_file, may_hold_metrics};
-use crate::workspace::submitted_log::content_key;
+use crate::workspace::submitted_log::{content_key, path_key};
 use crate::workspace::{carry_over, checkpoints, data, mount_point, tool_state};
 
 /// A working tree that is ready, except for the installation of the project.
@@ -240,7 +240,8 @@ impl Workspace {
                 let is_table = may_hold_metrics(path) && tables_left > 0;
                 if (is_table || is_metric_file(path)) && !is_event_file(path) {
                     tables_left = tables_left.saturating_sub(1);
-                    plan.baseline.insert(content_key(&directory.work(), path));
+                    plan.baseline
+                        .extend([content_key(&directory.work(), path), path_key(path)]);
                 }
             }
             Seen::Entry(_) if may_hold_metrics(path) => {

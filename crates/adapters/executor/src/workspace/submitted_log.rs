@@ -34,6 +34,11 @@ pub(crate) fn content_key(work: &Path, path: &str) -> u64 {
     key_of(blake3::Hasher::new().update(&start_of(work, path)))
 }
 
+/// Stands for the path of a submitted log in the baseline.
+pub(crate) fn path_key(path: &str) -> u64 {
+    key_of(blake3::Hasher::new().update(b"\0").update(path.as_bytes()))
+}
+
 /// The submitted log with which a file begins.
 pub(crate) fn find(work: &Path, path: &str, baseline: &BTreeSet<u64>) -> Option<Vec<u8>> {
     let mut bytes = start_of(work, path);

@@ -5,6 +5,7 @@ use std::collections::HashSet;
 
 use serde_json::{Map, Value};
 
+use super::numbers::{Numbers, wrapped_number};
 use super::{NAME_COLUMNS, STEP_COLUMNS, TRAINER_STATE, stem_and_extension};
 use crate::curves::json;
 use crate::curves::names::{is_among, is_result};
@@ -180,34 +181,47 @@ fn object_row(line: u64, object: &Map<String, Value>) -> Row {
     row
 }
 
+fn is_counter(name: &str) -> bool {
+    let mut counters = ["epoch"].iter().chain(&STEP_COLUMNS);
+    counters.any(|counter| counter.eq_ignore_ascii_case(name))
+}
+
 fn csv_rows(text: &str, delimiter: u8, is_step_log: bool) -> impl Iterator<Item = Row> {
-    let mut header = Vec::new();
+    let mut header: Vec<String> = Vec::new();
+    let mut numbers = Numbers::new(delimiter);
     table::rows(text, delimiter).filter_map(move |cells| {
         // A later stage may append its own header.
-        let is_counter = |cell: &str| ["epoch"].iter().chain(&STEP_COLUMNS).any(|name| name.eq_ignore_ascii_case(cell));
         let (line, count) = (cells.line, cells.cells().count());
         if header.is_empty() || (0..count).all(|column| cells.number(column).is_none()) && cells.cells().any(is_counter) {
             header = Vec::from_iter(cells.cells().map(str::to_owned));
             make_unique(header.iter_mut());
             return None;
         }
+        let mut row = Row { line, ..Row::default() };
         if let Err(error) = cells.check_length(header.len()) {
-            return Some(Row::faulty(line, "long", format!("{error}. The row is skipped")));
+            let has_counter = header.iter().any(|name| is_counter(name));
+            let has_result = header.iter().any(|name| is_result(&name.to_ascii_lowercase()));
+            let kind = if has_result { "long" } else { "extra" };
+            row.fault = has_counter.then(|| (kind, format!("{error}. The row is skipped")));
+            return Some(row);
         }
 
-        let mut row = Row { line, ..Row::default() };
         if header.iter().skip(count).any(|name| !name.is_empty()) {
             let expected = header.len();
             let text = format!("line {line} has only {count} of {expected} cells, which are taken as the first columns");
             row.fault = Some(("short", text));
         }
-        for (column, (name, text)) in header.iter().zip(cells.cells()).enumerate() {
+        numbers.learn(cells.cells());
+        for (name, text) in header.iter().zip(cells.cells()) {
             if name.is_empty() || text.is_empty() {
                 continue;
             }
-            let may_be_grouped = is_step_log && delimiter == b';' && name.eq_ignore_ascii_case("step");
-            let grouped = may_be_grouped.then(|| grouped_step(text)).flatten();
-            match grouped.or_else(|| cells.number(column)).or_else(|| wrapped_number(text)) {
+            let is_step = is_step_log && name.eq_ignore_ascii_case("step");
+            let number = if is_step { numbers.read_step(text) } else { numbers.read(text) };
+            if !is_step && numbers.is_guess(text) {
+                row.fault = Some(("comma", format!("{text:?} in line {line} is read with a decimal comma")));
+            }
+            match number {
                 Some(number) => row.numbers.push((name.clone(), number)),
                 None => row.texts.push((name.clone(), text.to_owned())),
             }
@@ -226,29 +240,6 @@ fn make_unique<'a>(names: impl Iterator<Item = &'a mut String>) {
             *name = format!("{}.{number}", &name[..length]);
         }
     }
-}
-
-/// Between semicolons, spreadsheets group thousands with a point. A step is a whole number, so that is unambiguous.
-fn grouped_step(text: &str) -> Option<f64> {
-    let is_grouped = text.split('.').skip(1).all(|group| group.len() == 3);
-    text.replace('.', "").parse().ok().filter(|_| is_grouped)
-}
-
-/// The one number in `0.7`, `70%`, `[0.7]`, `np.float32(0.7)` or `tensor(0.7, device='cuda:0')`.
-fn wrapped_number(text: &str) -> Option<f64> {
-    let call = text.strip_suffix(')').and_then(|call| call.split_once('('));
-    let inner = match call {
-        Some((function, arguments)) => {
-            let is_known =
-                ["tensor", "metatensor", "array"].contains(&function.to_ascii_lowercase().as_str());
-            let mut arguments = arguments.split(',');
-            let first = arguments.next()?;
-            let has_one = arguments.all(|keyword| keyword.contains('='));
-            (has_one && (is_known || function.starts_with("np."))).then_some(first)?
-        }
-        None => text.strip_suffix('%').unwrap_or(text),
-    };
-    inner.trim_matches(['[', ']', ' ']).parse().ok()
 }
 
 /// Whether a cell says that it has no value.

@@ -177,3 +177,46 @@ fn rows_in_any_order_are_one_curve_until_the_first_step_repeats() {
     assert!(points("results.csv", &twice, 0).ends_with("acc/2@5=1"));
     assert!(faults(&twice)["restart"].contains("line 6"));
 }
+
+#[test]
+fn other_cells_show_whether_a_separator_is_that_of_thousands() {
+    for (text, expected, is_guess) in [
+        (
+            "step\tppl\tlr\n1\t12,494\t0.5\n2\t1,234,567\t\n",
+            "ppl@1=12494 lr@1=0.5 ppl@2=1234567",
+            false,
+        ),
+        (
+            "step;ppl;lr\n1;12.494;0,5\n2;1,234;\n",
+            "ppl@1=12494 lr@1=0.5 ppl@2=1.234",
+            false,
+        ),
+        ("step,ppl\n1,12.494\n", "ppl@1=12.494", false),
+        ("step;ppl\n1;12,494\n", "ppl@1=12.494", true),
+    ] {
+        assert_eq!(points("log.csv", text, 0), expected);
+        assert_eq!(
+            read("log.csv", text, 0, true)
+                .unwrap()
+                .faults
+                .contains_key("comma"),
+            is_guess,
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn a_table_whose_rows_are_all_skipped_is_followed_but_a_text_log_is_not() {
+    for (text, has_curves) in [
+        ("epoch,loss\n1,1,0.5\n", true),
+        ("epoch,loss\n1,0.5s\n", true),
+        ("started\nloss 1, acc 2\n", false),
+    ] {
+        assert_eq!(
+            read("train.log", text, 0, true).unwrap().has_curves(),
+            has_curves,
+            "{text}"
+        );
+    }
+}

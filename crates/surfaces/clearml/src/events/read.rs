@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use service::{Axis, Tracker};
 use tracking::events::Event;
-use tracking::{Entity, Kind, Part, Sample};
+use tracking::{Entity, Kind, Part, Sample, Summary};
 
 use super::{SINGLE_VALUE_STEP, add, number, title_and_series};
 use crate::Error;
@@ -16,6 +16,8 @@ use crate::documents::{self, entries, items, required, texts, time};
 const PAGE: usize = 30_000;
 /// The default `batch_size`, and the least with which the SDK reads all events.
 const BULK_BATCH: usize = 500;
+/// The title under which the SDK reports single values.
+const SINGLE_VALUE_TITLE: &str = "Summary";
 
 fn view(task: &str, event: &Event) -> Value {
     let (kind, at, mut view) = match event {
@@ -316,13 +318,35 @@ async fn single_values(tracker: &Tracker, input: &Value) -> Result<Value, Error>
     let mut tasks = Vec::new();
     for id in texts(&input["tasks"]) {
         let task = documents::get(tracker, kind, id, vec![Part::Metrics]).await?;
-        let single = task.metrics.into_iter().filter(|(name, summary)| {
-            summary.last.step == SINGLE_VALUE_STEP
-                && is_metric_selected(items(&input["metrics"]), name)
-        });
-        let values: Vec<_> = single
-            .map(|(name, summary)| view(id, &Event::Point(name, summary.last)))
-            .collect();
+        // A metric may have ordinary points too, so its last point need not be the single value.
+        let mut single = BTreeMap::<String, Sample>::new();
+        let take = |event| {
+            if let Event::Point(name, sample) = event
+                && sample.step == SINGLE_VALUE_STEP
+                && is_metric_selected(items(&input["metrics"]), &name)
+                && single.get(&name).is_none_or(|known| known.at <= sample.at)
+            {
+                single.insert(name, sample);
+            }
+        };
+        let may_hide_one = |(name, summary): (&String, &Summary)| {
+            title_and_series(name).0 == SINGLE_VALUE_TITLE && summary.last.step != SINGLE_VALUE_STEP
+        };
+        if task.metrics.iter().any(may_hide_one) {
+            tracker.events(kind, id, take).await?;
+        }
+        let last = task
+            .metrics
+            .into_iter()
+            .map(|(name, summary)| (name, summary.last));
+        single.extend(last.filter(|(name, last)| {
+            last.step == SINGLE_VALUE_STEP && is_metric_selected(items(&input["metrics"]), name)
+        }));
+        let values = Vec::from_iter(
+            single
+                .into_iter()
+                .map(|(name, sample)| view(id, &Event::Point(name, sample))),
+        );
         tasks.extend(
             (!values.is_empty())
                 .then(|| json!({"task": id, "task_name": task.name, "values": values})),

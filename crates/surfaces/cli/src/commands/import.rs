@@ -218,6 +218,16 @@ impl<S: Source> Importer<'_, S> {
             source_events: None,
             document: item.document.clone(),
         };
+        if !item.project.is_empty()
+            && kind != ImportKind::Project
+            && !self.projects.borrow().contains_key(&item.project)
+        {
+            let reason = format!(
+                "its project {}, which the source did not list; if that is new, repeat the import",
+                item.project
+            );
+            self.report.borrow_mut().skip(&title, &reason);
+        }
         let begun = match kind == ImportKind::ModelVersion
             && self.refused_models.borrow().contains(&item.name)
         {

@@ -9,7 +9,9 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse as _, Response};
 use clearml::{Error, envelope, files};
 use futures::{StreamExt as _, TryStreamExt as _};
-use serde_json::json;
+use serde::ser::SerializeMap as _;
+use serde::{Serialize, Serializer};
+use serde_json::{Map, Value, json};
 use service::{ErrorKind, Tracker};
 use tokio_util::io::StreamReader;
 use tracking::Id;
@@ -45,7 +47,42 @@ pub(super) async fn answer(api: &Api, endpoint: (&str, &str), request: Request) 
         }
     };
     let (status, body) = envelope(endpoint, answered.await);
-    closing(json_response(status, &body))
+    closing(json_response(status, &Ordered(&body)))
+}
+
+/// An answer whose labels are in the order of their numbers, because scripts use `list(labels)` as the names of their classes.
+struct Ordered<'a>(&'a Value);
+
+impl Serialize for Ordered<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            Value::Array(items) => serializer.collect_seq(items.iter().map(Ordered)),
+            Value::Object(fields) => {
+                let mut map = serializer.serialize_map(Some(fields.len()))?;
+                for (name, value) in fields {
+                    match value
+                        .as_object()
+                        .filter(|_| ["labels", "model_labels"].contains(&name.as_str()))
+                    {
+                        Some(labels) => map.serialize_entry(name, &ByNumber(labels))?,
+                        None => map.serialize_entry(name, &Ordered(value))?,
+                    }
+                }
+                map.end()
+            }
+            other => other.serialize(serializer),
+        }
+    }
+}
+
+struct ByNumber<'a>(&'a Map<String, Value>);
+
+impl Serialize for ByNumber<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut labels = Vec::from_iter(self.0);
+        labels.sort_by_key(|(_, number)| number.as_i64());
+        serializer.collect_map(labels)
+    }
 }
 
 /// The SDK keeps its connections when it forks, and its processes would then read each other's answers.

@@ -53,6 +53,12 @@ impl Logged {
         }
     }
 
+    fn of_another_run(path: &str) -> Self {
+        Self::warning(format!(
+            "{path} gives no metrics, because it is a copy of a log from before this attempt (shown once)"
+        ))
+    }
+
     fn too_many_files(path: &str) -> Self {
         Self::warning(format!(
             "warning: more than {MAX_FILES} log files: further ones, such as {path}, give no metrics"
@@ -175,7 +181,7 @@ impl Follower {
             let started = Instant::now();
             // The receiver is gone only when the attempt has ended.
             let mut send = |logged| drop(self.sender.send(logged));
-            let context = (job, &self.plan.baseline);
+            let context = (job, &self.plan);
             self.tables
                 .read(tables.into_iter(), context, &mut self.names, &mut send);
             pause = pause.max(started.elapsed() * TABLE_IDLE_FACTOR);
@@ -248,6 +254,17 @@ impl Follower {
             if fingerprint.is_none() {
                 for scalar in &batch.scalars {
                     self.names.note_restored(path, scalar);
+                }
+                continue;
+            }
+            let is_older = |created| {
+                let age = self.plan.written.map(|start| start.duration_since(created));
+                age.is_some_and(|age| age.is_ok_and(|age| age > Duration::from_secs(1)))
+            };
+            if reader.created().is_some_and(is_older) {
+                if self.warned.insert("older") {
+                    // The receiver is gone only when the attempt has ended.
+                    drop(self.sender.send(Logged::of_another_run(path)));
                 }
                 continue;
             }

@@ -14,6 +14,7 @@ use types::Source;
 use self::recorded::Recorded;
 use super::names::Names;
 use super::{BATCH_POINTS, Logged, MAX_FILES, directory_of};
+use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath;
 use crate::workspace::start::is_metric_file;
 use crate::workspace::submitted_log;
@@ -69,7 +70,8 @@ pub(super) struct Tables {
     history: Option<String>,
     /// For all but step logs, which share the names of event files.
     names: Names,
-    has_too_many: bool,
+    /// The kinds of warnings that are shown once, and were.
+    warned: BTreeSet<&'static str>,
 }
 
 impl Tables {
@@ -81,7 +83,7 @@ impl Tables {
             unfinished: BTreeSet::new(),
             history: None,
             names: Names::new(earlier_metrics),
-            has_too_many: false,
+            warned: BTreeSet::new(),
         }
     }
 
@@ -116,7 +118,7 @@ impl Tables {
     pub(super) fn read(
         &mut self,
         changed: impl Iterator<Item = (String, u64)>,
-        (job, baseline): (Job, &BTreeSet<u64>),
+        (job, plan): (Job, &WorkspacePlan),
         file_names: &mut Names,
         send: &mut impl FnMut(Logged),
     ) {
@@ -141,7 +143,7 @@ impl Tables {
         paths.extend(self.history.take_if(|_| job != Job::Running));
         for path in paths {
             if self.followed.contains_key(&path)
-                || self.follow(&path, (job, baseline), file_names, send)
+                || self.follow(&path, (job, plan), file_names, send)
             {
                 self.read_followed(&path, job, file_names, send);
             }
@@ -152,7 +154,7 @@ impl Tables {
     fn follow(
         &mut self,
         path: &str,
-        (job, baseline): (Job, &BTreeSet<u64>),
+        (job, plan): (Job, &WorkspacePlan),
         file_names: &mut Names,
         send: &mut impl FnMut(Logged),
     ) -> bool {
@@ -179,7 +181,14 @@ impl Tables {
             file_names.rename(directory_of(&former), directory_of(path));
             self.followed.remove(&former).unwrap_or_default()
         } else if self.followed.len() < MAX_FILES {
-            let submitted = submitted_log::find(&self.work, path, baseline).unwrap_or_default();
+            let submitted =
+                submitted_log::find(&self.work, path, &plan.baseline).unwrap_or_default();
+            if self.is_of_another_run(path, &submitted, plan) {
+                if !path.ends_with(TRAINER_STATE) && self.warned.insert("older") {
+                    send(Logged::of_another_run(path));
+                }
+                return false;
+            }
             Followed {
                 old_rows: tables::count_rows(
                     path,
@@ -188,13 +197,25 @@ impl Tables {
                 ..Followed::default()
             }
         } else {
-            if !std::mem::replace(&mut self.has_too_many, true) {
+            if self.warned.insert("too many") {
                 send(Logged::too_many_files(path));
             }
             return false;
         };
         self.followed.insert(path.to_owned(), followed);
         true
+    }
+
+    /// Whether the job only moved or copied the file here. A job that writes a submitted log again in its place has repeated that run.
+    fn is_of_another_run(&self, path: &str, submitted: &[u8], plan: &WorkspacePlan) -> bool {
+        self.work.join(path).symlink_metadata().is_ok_and(|file| {
+            let is_older = file
+                .modified()
+                .is_ok_and(|modified| Some(modified) < plan.written);
+            let is_copy = file.len() == submitted.len() as u64
+                && !plan.baseline.contains(&submitted_log::path_key(path));
+            is_older || is_copy
+        })
     }
 
     fn read_followed(
@@ -253,8 +274,7 @@ impl Tables {
     fn start_of(&self, path: &str, job: Job) -> (Option<Content>, bool) {
         let text = self.text_of(path, START_BYTES, job);
         let content = tables::read(path, &text.lines, 0, job != Job::Running).unwrap_or_default();
-        let has_curves =
-            content.is_step_log || !content.points.is_empty() || path.ends_with(TRAINER_STATE);
+        let has_curves = content.has_curves() || path.ends_with(TRAINER_STATE);
         (has_curves.then_some(content), !text.rest.is_empty())
     }
 

@@ -44,8 +44,12 @@ impl Attempt {
             self.warnings.extend(logged.warning);
         };
         let changed = [(self.path.to_owned(), 0)].into_iter();
-        self.tables
-            .read(changed, (job, &BTreeSet::new()), &mut self.names, &mut take);
+        self.tables.read(
+            changed,
+            (job, &WorkspacePlan::default()),
+            &mut self.names,
+            &mut take,
+        );
         let news = self.points[before..].iter();
         Vec::from_iter(news.map(|(name, step, value)| format!("{name}@{step}={value}"))).join(" ")
     }

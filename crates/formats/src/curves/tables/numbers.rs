@@ -1,0 +1,91 @@
+//! The numbers in the cells of a table, as programs and spreadsheets write them.
+
+/// Reads the cells of one CSV file. `1,234` and `1.234` are ambiguous until another cell shows the file's decimal separator.
+pub(super) struct Numbers {
+    delimiter: u8,
+    /// That of the last cell which showed one.
+    decimal: Option<char>,
+}
+
+/// Whether it may be a whole number whose thousands are separated by this character.
+fn is_grouped(text: &str, separator: char) -> bool {
+    let mut groups = text.trim_start_matches('-').split(separator);
+    let is_digits = |group: &str| group.bytes().all(|byte| byte.is_ascii_digit());
+    let first = groups.next().unwrap_or_default();
+    text.contains(separator)
+        && (1..=3).contains(&first.len())
+        && !first.starts_with('0')
+        && is_digits(first)
+        && groups.all(|group| group.len() == 3 && is_digits(group))
+}
+
+impl Numbers {
+    pub(super) const fn new(delimiter: u8) -> Self {
+        Self {
+            delimiter,
+            decimal: None,
+        }
+    }
+
+    /// Looks for the decimal separator in a row. Between commas it is always the point.
+    pub(super) fn learn<'a>(&mut self, cells: impl Iterator<Item = &'a str>) {
+        for text in cells.filter(|_| self.delimiter != b',') {
+            let shows = |separator: &char| {
+                text.contains(*separator)
+                    && !is_grouped(text, *separator)
+                    && text.replacen(',', ".", 1).parse::<f64>().is_ok()
+            };
+            // Whole numbers such as `2.0` also occur among decimal commas.
+            let found = ['.', ',']
+                .into_iter()
+                .find(shows)
+                .filter(|_| !text.ends_with(".0"));
+            self.decimal = found.or(self.decimal);
+        }
+    }
+
+    /// Whether [`Self::read`] takes a comma as the decimal separator although it may separate thousands.
+    pub(super) fn is_guess(&self, text: &str) -> bool {
+        self.delimiter != b','
+            && self.decimal.is_none()
+            && is_grouped(text, ',')
+            && self.read(text).is_some()
+    }
+
+    pub(super) fn read(&self, text: &str) -> Option<f64> {
+        let text = text.trim_start_matches('$').trim_start();
+        // Anything else is not a number, which the caller reports.
+        let number = match self.decimal {
+            Some('.') if is_grouped(text, ',') => text.replace(',', "").parse(),
+            Some(',') if is_grouped(text, '.') => text.replace('.', "").parse(),
+            _ if self.delimiter != b',' => text.replacen(',', ".", 1).parse(),
+            _ => text.parse(),
+        };
+        number.ok().or_else(|| wrapped_number(text))
+    }
+
+    /// A step is a whole number, so any separator in `1.199` or `1,199` is that of thousands.
+    pub(super) fn read_step(&self, text: &str) -> Option<f64> {
+        match is_grouped(text, ',') || self.delimiter == b';' && is_grouped(text, '.') {
+            true => self.read(&text.replace(['.', ','], "")),
+            false => self.read(text),
+        }
+    }
+}
+
+/// The one number in `0.7`, `70%`, `[0.7]`, `np.float32(0.7)` or `tensor(0.7, device='cuda:0')`.
+pub(super) fn wrapped_number(text: &str) -> Option<f64> {
+    let call = text.strip_suffix(')').and_then(|call| call.split_once('('));
+    let inner = match call {
+        Some((function, arguments)) => {
+            let is_known =
+                ["tensor", "metatensor", "array"].contains(&function.to_ascii_lowercase().as_str());
+            let mut arguments = arguments.split(',');
+            let first = arguments.next()?;
+            let has_one = arguments.all(|keyword| keyword.contains('='));
+            (has_one && (is_known || function.starts_with("np."))).then_some(first)?
+        }
+        None => text.strip_suffix('%').unwrap_or(text),
+    };
+    inner.trim_matches(['[', ']', ' ']).parse().ok()
+}
