@@ -24,6 +24,18 @@ pub fn pattern_of(path: &str) -> String {
     CHANGING.replace_all(path, "*").into_owned()
 }
 
+/// Whether two names differ only in a small number, as `fold2/loss` and `fold1/loss` do. Times have more digits.
+#[must_use]
+pub fn is_later_sibling(name: &str, other: &str) -> bool {
+    let split = |name: &str| name.chars().partition::<String, _>(char::is_ascii_digit);
+    let ((number, words), (other_number, other_words)) = (split(name), split(other));
+    let has_same_tag = name.rsplit('/').next() == other.rsplit('/').next();
+    has_same_tag
+        && words == other_words
+        && number.len() < 6
+        && (number.len(), number) > (other_number.len(), other_number)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

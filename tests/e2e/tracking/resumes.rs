@@ -213,6 +213,30 @@ fn the_log_warns_of_steps_that_start_over_within_an_attempt() {
 }
 
 #[test]
+fn metrics_names_a_curve_whose_earlier_points_a_later_attempts_source_hides() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = r"if [ $MUSTER_ATTEMPT = 1 ]; then mkdir ck; echo > ck/state; echo iter 1: loss 2; exit 1; fi; echo metric: loss=1 step=2";
+    let id = node.submit(&[
+        "--retries",
+        "1",
+        "--checkpoint",
+        "ck",
+        "--",
+        "sh",
+        "-c",
+        script,
+    ]);
+    assert_eq!(node.wait_end(&id).summary.state, "finished");
+    assert_eq!(steps(&node, &id, "loss"), [2]);
+    let shown = format!("{:?}", node.muster(&["metrics", &id]));
+    assert!(
+        shown.contains("a later attempt replaced points of loss"),
+        "{shown}"
+    );
+}
+
+#[test]
 fn a_table_in_a_renamed_directory_is_read_once() {
     let lab = Lab::new();
     let node = lab.one();

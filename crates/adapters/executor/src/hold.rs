@@ -138,7 +138,7 @@ fn hold_attempt(directory: &AttemptDirectory) -> Result<(), HoldError> {
     let plan = WorkspacePlan::read(directory)
         .map_err(HoldError::Spawn)?
         .unwrap_or_default();
-    let lines = metric::RecordLines::new(&plan.metric_patterns, plan.has_earlier_outputs);
+    let lines = metric::RecordLines::new(&plan);
     let is_path_unstable = !plan.is_mounted && !plan.checkpoint.is_empty();
     let start = order.0.working_directory.clone();
     let follow_files = metric::files::MetricFiles::prepare(directory.work(), start, plan);

@@ -154,11 +154,12 @@ impl Plan {
         })
     }
 
-    /// Whether it leaves out points of a stream, other than for a source of higher precedence.
+    /// Whether it leaves out points of a stream, other than for a source of higher precedence that its attempt already had.
     pub(crate) fn replaces(&self, name: &str, stream: Stream) -> bool {
         let mut kept = self.0.get(name).into_iter().flatten();
         !kept.any(|(other, cut)| {
             other.source.precedence() > stream.source.precedence()
+                && other.attempt <= stream.attempt
                 || *other == stream && *cut == Replaced::default()
         })
     }

@@ -72,6 +72,13 @@ impl LineMetrics {
         }
     }
 
+    /// Each kind of line keeps the name that it had among these metrics of earlier attempts.
+    #[must_use]
+    pub fn continuing(mut self, earlier: std::collections::BTreeSet<String>) -> Self {
+        self.text.continue_metrics(earlier);
+        self
+    }
+
     /// Reads no line that the patterns do not match.
     #[must_use]
     pub fn only_patterns(patterns: Vec<MetricPattern>) -> Self {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::events::Scalar;
+use crate::log_directory::is_later_sibling;
 
 /// Curves of one name, such as those of folds or trials.
 const MAX_CURVES_OF_NAME: usize = 64;
@@ -114,11 +115,41 @@ pub(super) struct Curves {
     /// For each name, the words of its first curve and the number of its curves.
     names: BTreeMap<String, (Vec<String>, usize)>,
     tags: BTreeSet<String>,
+    /// The metrics of the attempts that this one continues.
+    pub(super) earlier: BTreeSet<String>,
     /// Some values were dropped, because there are too many curves.
     pub(super) is_full: bool,
 }
 
+/// Whether earlier attempts had a name such as `fold1/loss`, or its predecessor. The plain name then belongs to another curve.
+pub(super) fn continues(earlier: &BTreeSet<String>, name: &str) -> bool {
+    earlier.contains(name) || earlier.iter().any(|known| is_later_sibling(name, known))
+}
+
 impl Curves {
+    /// The name that earlier attempts gave to this kind of line, if it was not the plain one.
+    fn earlier_tag(&self, name: &str, words: &[String]) -> Option<String> {
+        let has_words = |prefix: &&str| {
+            prefix.split('_').all(|part| {
+                words
+                    .iter()
+                    .flat_map(|word| word.split('_'))
+                    .any(|word| word == part)
+            })
+        };
+        let prefixes = self
+            .earlier
+            .iter()
+            .filter_map(|tag| tag.strip_suffix(name)?.strip_suffix('/'));
+        let known = prefixes.filter(has_words).max_by_key(|prefix| prefix.len());
+        let mut tags = known
+            .into_iter()
+            .chain(words.iter().map(String::as_str))
+            .map(|prefix| format!("{prefix}/{name}"));
+        tags.find(|tag| continues(&self.earlier, tag))
+            .filter(|tag| !self.tags.contains(tag))
+    }
+
     /// Without a step, the values of a curve are counted.
     pub(super) fn add(
         &mut self,
@@ -162,6 +193,10 @@ impl Curves {
         {
             self.is_full = true;
             return None;
+        }
+        if let Some(tag) = self.earlier_tag(name, words) {
+            self.tags.insert(tag.clone());
+            return Some(tag);
         }
         let (first, count) = self
             .names

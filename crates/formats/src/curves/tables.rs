@@ -3,14 +3,15 @@
 mod numbers;
 mod rows;
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
 
 use serde_json::Value;
 
 use self::rows::{Format, Row};
 use super::json;
 use super::names::{is_among, is_result, parts};
-use super::steps::{Position, Steps};
+use super::steps::{Position, Steps, continues};
 use crate::events::Scalar;
 
 /// The Trainer writes its whole history into each checkpoint, under this name.
@@ -47,6 +48,15 @@ const MAX_CURVES: usize = 1_000;
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it has several rows for each step")]
 pub struct RepeatedSteps;
+
+/// What precedes the rows of this attempt.
+#[derive(Clone, Debug, Default)]
+pub struct Earlier {
+    /// So many rows are of another run, and count only if the later rows continue them.
+    pub rows: usize,
+    /// The metrics of the attempts that this one continues.
+    pub metrics: Arc<BTreeSet<String>>,
+}
 
 /// A value of a table.
 #[derive(Clone, Copy, Debug)]
@@ -104,16 +114,20 @@ impl Content {
         }
     }
 
-    /// Whether most points repeat the step of the one before. A resumed job repeats steps too, but goes on to the next in each row.
-    fn describes_samples(&self) -> bool {
-        let mut last_steps = vec![None; self.names.len()];
-        let (mut seen, mut repeated) = (HashSet::new(), 0);
+    /// Whether most points repeat the step of the one before. A resumed job may do so once in each curve.
+    fn describes_samples(&self, is_resumed: bool) -> bool {
+        let mut curves = vec![(None, 0_usize); self.names.len()];
+        let mut seen = HashSet::new();
         let is_epoch = |point: &&Point| self.names[point.curve] == "epoch";
         for point in self.points.iter().filter(|point| !is_epoch(point)) {
             seen.insert((point.curve, point.step));
-            repeated +=
-                usize::from(last_steps[point.curve].replace(point.step) == Some(point.step));
+            let (last_step, repeats) = &mut curves[point.curve];
+            *repeats += usize::from(last_step.replace(point.step) == Some(point.step));
         }
+        let repeated: usize = curves
+            .iter()
+            .map(|(_, repeats)| repeats.saturating_sub(is_resumed.into()))
+            .sum();
         repeated > 0 && repeated * 2 >= seen.len()
     }
 }
@@ -143,19 +157,22 @@ pub fn count_rows(path: &str, text: &str) -> usize {
     Format::of(path, text).rows(text).count()
 }
 
-/// The points in the text of a file. Its first `old_rows` are of an earlier run, and count only if the later rows continue them.
-/// `is_final`: the file will not grow, so a quote that is still open is a fault.
+/// The points in the text of a file. `is_final`: the file will not grow, so a quote that is still open is a fault.
 ///
 /// # Errors
 /// It has steps and results, but no curves.
 pub fn read(
     path: &str,
     text: &str,
-    old_rows: usize,
+    earlier: &Earlier,
     is_final: bool,
 ) -> Result<Content, RepeatedSteps> {
     let format = Format::of(path, text);
-    let mut reader = Reader::default();
+    let old_rows = earlier.rows;
+    let mut reader = Reader {
+        earlier: Arc::clone(&earlier.metrics),
+        ..Reader::default()
+    };
     reader.content.is_step_log = format.is_step_log();
     reader.is_metrics_csv = stem_and_extension(path) == ("metrics", "csv");
     let (text, unclosed) = format.without_open_quotes(text, is_final);
@@ -186,7 +203,7 @@ pub fn read(
         Ok(content)
     } else if !is_named_like_log(path) && !has_result() && !content.points.is_empty() {
         Ok(Content::default())
-    } else if content.describes_samples() {
+    } else if content.describes_samples(!earlier.metrics.is_empty()) {
         Err(RepeatedSteps)
     } else {
         Ok(content)
@@ -209,12 +226,15 @@ struct Reader {
     /// By column and group.
     curves: HashMap<String, Curve>,
     is_metrics_csv: bool,
+    earlier: Arc<BTreeSet<String>>,
+    /// The results of [`continues`].
+    continued: HashMap<String, bool>,
     has_steps: bool,
     /// Steps are whole, so rows are counted from the first fraction of an epoch on, and their epochs are a curve.
     is_counted: bool,
     next_count: i64,
-    /// For each column with a number, the group of its first.
-    first_groups: HashMap<String, String>,
+    /// For each column with a number, the group that has the plain name.
+    first_groups: HashMap<String, Option<String>>,
     /// For each column with a cell that is no number, the first such cell and its line.
     texts: BTreeMap<String, (String, u64)>,
     /// The first row without a step that had each column.
@@ -251,8 +271,15 @@ impl Reader {
         let line = row.line;
         let (group, values) = grouped_values(row);
         for (mut name, value) in values {
-            let first = self.first_groups.entry(name.clone());
-            if *first.or_insert_with(|| group.clone()) != group || !has_plain_names {
+            let first = self.first_groups.entry(name.clone()).or_default();
+            let mut is_continued = || {
+                let known = self.continued.entry(format!("{group}{name}"));
+                *known.or_insert_with_key(|name| continues(&self.earlier, name))
+            };
+            if !has_plain_names
+                || is_continued()
+                || *first.get_or_insert_with(|| group.clone()) != group
+            {
                 name.insert_str(0, &group);
             }
             if let Some(tag) = self.tag_of(name, step, line) {

@@ -100,6 +100,10 @@ impl TextCurves {
         }
     }
 
+    pub(super) fn continue_metrics(&mut self, earlier: BTreeSet<String>) {
+        self.curves.earlier = earlier;
+    }
+
     pub(super) const fn is_full(&self) -> bool {
         self.curves.is_full
     }

@@ -380,7 +380,12 @@ impl Handle {
                     scalars,
                 )
             } else if tables::may_hold_curves(path) {
-                let content = tables::read(path, &self.text_of(*file).await?, 0, true);
+                let content = tables::read(
+                    path,
+                    &self.text_of(*file).await?,
+                    &tables::Earlier::default(),
+                    true,
+                );
                 let scalars = Vec::from_iter(content.unwrap_or_default().scalars());
                 (Source::Table, inside, scalars)
             } else {

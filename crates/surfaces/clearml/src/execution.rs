@@ -1,5 +1,6 @@
 //! Turns a task into a job. muster builds and caches the packages; `launch.py` checks out the code and starts the script.
 
+mod arguments;
 mod container;
 
 use api::{CloneRequest, SourceView, SubmitReply, SubmitRequest};
@@ -10,7 +11,7 @@ use types::{
     EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, validate_tree_path,
 };
 
-use crate::documents::{entries, field, read_map, texts};
+use crate::documents::{field, read_map, texts};
 use crate::queues;
 use crate::tasks::document::{SCRIPT, view};
 use crate::tasks::hyperparameters;
@@ -127,6 +128,12 @@ pub async fn adapt_parameters(
     }
     let mut warnings = hyperparameters::unchanged_copies(&task, &changes.parameters);
     warnings.extend(hyperparameters::textual_nulls(&task, &changes.parameters));
+    let script = Value::from(read_map(&task, SCRIPT));
+    warnings.extend(
+        launch_settings(&task, &script, None)["note"]
+            .as_str()
+            .map(str::to_owned),
+    );
     Ok(warnings)
 }
 
@@ -224,45 +231,17 @@ fn launch_settings(task: &Entity, script: &Value, deferred: Option<String>) -> V
     ] {
         launch[name] = text(name).into();
     }
-    if let Some((module, arguments)) = recorded_arguments(text("entry_point")) {
-        let parameters = view(task)["hyperparams"]["Args"].take();
-        // The SDK records a subcommand as the list of all words from there on, and cannot restore it.
-        let is_subcommand = |parameter: &Value| {
-            let list = parameter["value"]
-                .as_str()
-                .and_then(|value| value.strip_prefix("['")?.strip_suffix("']"));
-            list.is_some_and(|list| arguments.ends_with(&list.replace("', '", " ")))
-        };
-        if entries(&parameters).any(|(_, parameter)| is_subcommand(parameter)) {
+    if let Some((module, recorded)) = arguments::split(text("entry_point")) {
+        let kept = arguments::without_parameters(recorded, &view(task)["hyperparams"]["Args"]);
+        launch["entry_point"] = format!("{module} {kept}").trim_end().into();
+        if !kept.is_empty() {
             launch["note"] = format!(
-                "the recorded arguments {arguments} win over any changes of their parameters"
+                "the recorded arguments {kept} stay, and win over any changes of their parameters"
             )
             .into();
-        } else if parameters.is_object() {
-            // The SDK restores the false of a `BooleanOptionalAction` as `None`, so its flag stays.
-            let is_off = |word: &&str| {
-                word.strip_prefix("--no-")
-                    .is_some_and(|name| parameters[name.replace('-', "_")]["value"] == "False")
-            };
-            let flags = arguments.split(' ').filter(is_off);
-            launch["entry_point"] = Vec::from_iter([module].into_iter().chain(flags))
-                .join(" ")
-                .into();
-            launch["note"] =
-                format!("the task's parameters take the place of the arguments {arguments}").into();
         }
     }
     launch
-}
-
-/// For `python -m MODULE`, the SDK records the arguments twice: as parameters, and in the entry point after two spaces. There they
-/// are unquoted, and would win over changed parameters. Returns the entry point without them, and them.
-fn recorded_arguments(entry_point: &str) -> Option<(&str, &str)> {
-    let (module, arguments) = entry_point.split_once("  ")?;
-    let is_module = module
-        .strip_prefix("-m ")
-        .is_some_and(|name| !name.contains(' '));
-    is_module.then_some((module, arguments.trim()))
 }
 
 fn check_code(task: &Entity, script: &Value) -> Result<(), ServiceError> {

@@ -10,6 +10,7 @@ use serde_json::value::RawValue;
 use types::{ConsoleStream, MetricPoint, RecordBody};
 
 use super::printed::{self, Printed};
+use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::clock::boottime_ms;
 
 const MAX_ARTIFACT_LINE_BYTES: usize = 64 << 10;
@@ -40,11 +41,16 @@ pub(super) struct RecordLines {
 }
 
 impl RecordLines {
-    pub(super) fn new(patterns: &[String], is_resumed: bool) -> Self {
+    pub(super) fn new(plan: &WorkspacePlan) -> Self {
         // They were validated at submission.
-        let patterns = patterns.iter().flat_map(|text| text.parse()).collect();
+        let patterns = plan
+            .metric_patterns
+            .iter()
+            .flat_map(|text| text.parse())
+            .collect();
         Self {
-            metrics: LineMetrics::new(patterns, is_resumed),
+            metrics: LineMetrics::new(patterns, plan.has_earlier_outputs)
+                .continuing(plan.earlier_metrics.clone()),
             ..Self::default()
         }
     }

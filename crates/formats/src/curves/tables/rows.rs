@@ -171,7 +171,8 @@ fn object_row(line: u64, object: &Map<String, Value>) -> Row {
             _ => continue,
         };
         // Other strings of digits are identifiers.
-        let number = is_result(&name.to_ascii_lowercase()).then(|| wrapped_number(&text));
+        let number = (is_counter(name) || is_result(&name.to_ascii_lowercase()))
+            .then(|| wrapped_number(&text));
         match number.flatten() {
             Some(number) => row.numbers.push((name.clone(), number)),
             None => row.texts.push((name.clone(), text)),

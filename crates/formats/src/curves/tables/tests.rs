@@ -1,7 +1,16 @@
 use super::*;
 
 fn points(path: &str, text: &str, old_rows: usize) -> String {
-    let content = read(path, text, old_rows, true).unwrap_or_default();
+    let content = read(
+        path,
+        text,
+        &Earlier {
+            rows: old_rows,
+            ..Earlier::default()
+        },
+        true,
+    )
+    .unwrap_or_default();
     Vec::from_iter(
         content
             .scalars()
@@ -74,7 +83,13 @@ fn tables_of_data_and_rows_of_an_earlier_run_give_nothing() {
     assert_eq!(points("sleep.csv", "epoch,heart_rate\n1,60\n2,61\n", 0), "");
     assert_eq!(points("results.csv", "case,dice\n1,0.5\n", 0), "");
     assert_eq!(
-        read("cases.csv", "epoch,case,dice\n1,a,0.5\n1,b,0.6\n", 0, true).err(),
+        read(
+            "cases.csv",
+            "epoch,case,dice\n1,a,0.5\n1,b,0.6\n",
+            &Earlier::default(),
+            true
+        )
+        .err(),
         Some(RepeatedSteps)
     );
     assert_eq!(points("log.csv", "epoch,loss\n1,9\n1,2\n", 1), "loss@1=2");
@@ -116,7 +131,10 @@ fn numbers_are_read_as_python_writes_them_and_equal_names_stay_apart() {
             points(path, text, 0),
             "loss@1=0.7 acc@1=95.5 loss.1@1=1 loss@2=0.000025 acc@2=0.5 loss.1@2=2"
         );
-        assert_eq!(read(path, text, 0, true).unwrap().faults, BTreeMap::new());
+        assert_eq!(
+            read(path, text, &Earlier::default(), true).unwrap().faults,
+            BTreeMap::new()
+        );
     }
     let text = r#"{"step": 1, "case": "007", "loss": "0.5", "a": {"acc": 1}, "a/acc": 2}"#;
     assert_eq!(
@@ -156,7 +174,12 @@ fn whatever_is_skipped_in_a_curve_is_a_fault() {
     });
     for (path, text, expected) in csv.chain(json) {
         assert_eq!(points(path, &text, 0), "loss@1=5 loss@3=4", "{text}");
-        let faults = Vec::from_iter(read(path, &text, 0, true).unwrap().faults.into_values());
+        let faults = Vec::from_iter(
+            read(path, &text, &Earlier::default(), true)
+                .unwrap()
+                .faults
+                .into_values(),
+        );
         assert!(
             matches!(&faults[..], [fault] if fault.contains(expected)),
             "{text}: {faults:?}"
@@ -171,7 +194,11 @@ fn rows_in_any_order_are_one_curve_until_the_first_step_repeats() {
         points("results.csv", text, 0),
         "acc@5=9 acc@6=8 acc@3=7 acc@0=6"
     );
-    let faults = |text: &str| read("results.csv", text, 0, true).unwrap().faults;
+    let faults = |text: &str| {
+        read("results.csv", text, &Earlier::default(), true)
+            .unwrap()
+            .faults
+    };
     assert_eq!(faults(text), BTreeMap::new());
     let twice = format!("{text}5,1\n");
     assert!(points("results.csv", &twice, 0).ends_with("acc/2@5=1"));
@@ -196,7 +223,7 @@ fn other_cells_show_whether_a_separator_is_that_of_thousands() {
     ] {
         assert_eq!(points("log.csv", text, 0), expected);
         assert_eq!(
-            read("log.csv", text, 0, true)
+            read("log.csv", text, &Earlier::default(), true)
                 .unwrap()
                 .faults
                 .contains_key("comma"),
@@ -214,9 +241,35 @@ fn a_table_whose_rows_are_all_skipped_is_followed_but_a_text_log_is_not() {
         ("started\nloss 1, acc 2\n", false),
     ] {
         assert_eq!(
-            read("train.log", text, 0, true).unwrap().has_curves(),
+            read("train.log", text, &Earlier::default(), true)
+                .unwrap()
+                .has_curves(),
             has_curves,
             "{text}"
+        );
+    }
+}
+
+#[test]
+fn after_a_resume_each_group_keeps_its_name_whichever_comes_first() {
+    let metrics = ["loss", "val/loss", "fold1/loss"].map(str::to_owned);
+    let earlier = Earlier {
+        rows: 0,
+        metrics: Arc::new(metrics.into()),
+    };
+    for (text, expected) in [
+        (
+            "step,split,loss\n4,val,1\n5,train,2\n",
+            ["val/loss", "loss"],
+        ),
+        (
+            "step,fold,loss\n0,2,1\n0,3,2\n",
+            ["fold2/loss", "fold3/loss"],
+        ),
+    ] {
+        assert_eq!(
+            read("metrics.csv", text, &earlier, true).unwrap().names,
+            expected
         );
     }
 }

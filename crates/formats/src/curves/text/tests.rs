@@ -207,3 +207,35 @@ fn settings_sentences_and_source_code_give_nothing() {
     }
     assert_eq!(read("epoch: 100\nloss 0.5"), "loss@0=0.5");
 }
+
+#[test]
+fn after_a_resume_each_kind_of_line_keeps_its_name_whichever_comes_first() {
+    for (before, after) in [
+        (
+            ["fold 0 epoch 4 loss 1", "fold 1 epoch 4 loss 2"],
+            &["fold 1 epoch 5 loss 2"][..],
+        ),
+        (
+            ["fold 0 epoch 4 loss 1", "fold 1 epoch 4 loss 2"],
+            &["fold 2 epoch 0 loss 3"],
+        ),
+        (
+            ["iter 9: loss 1", "Epoch 1 summary: loss 2"],
+            &["Epoch 2 summary: loss 2", "iter 19: loss 1"],
+        ),
+    ] {
+        let tags = |curves: &mut TextCurves, lines: &[&str]| {
+            Vec::from_iter(
+                lines
+                    .iter()
+                    .flat_map(|line| curves.read(line))
+                    .map(|one| one.tag),
+            )
+        };
+        let (mut uninterrupted, mut resumed) = (TextCurves::new(false), TextCurves::new(true));
+        resumed.continue_metrics(tags(&mut uninterrupted, &before).into_iter().collect());
+        let expected = tags(&mut uninterrupted, after);
+        assert_eq!(expected.len(), after.len());
+        assert_eq!(tags(&mut resumed, after), expected);
+    }
+}

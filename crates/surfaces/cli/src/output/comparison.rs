@@ -34,8 +34,9 @@ pub(crate) fn comparison(view: &CompareView, (all, diffs): (bool, bool), look: &
     let mut sheet = Sheet::new(&heads, look);
     let mut same = Vec::new();
     for line in lines(&view.experiments) {
-        if !all && line.name != MISSING && line.values.iter().all(|value| *value == line.values[0])
-        {
+        let is_warning =
+            line.name == MISSING || line.name == "ended" && line.values[0].ends_with("(edited)");
+        if !all && !is_warning && line.values.iter().all(|value| *value == line.values[0]) {
             same.push(line.name);
             continue;
         }
@@ -346,6 +347,20 @@ mod tests {
         let text = comparison(&view, (false, false), &Look::plain_at(0));
         let line = "data cells  1 (abababababab…)  2 (abababababab…)\n";
         assert!(text.contains(line), "{text}");
+    }
+
+    #[test]
+    fn an_edit_is_shown_also_if_all_runs_have_one() {
+        let edited = |id| ComparedView {
+            reason: "exit code 0 (edited)".into(),
+            ..compared(id, "0.1", 0.5)
+        };
+        let view = CompareView {
+            experiments: vec![edited("0a1b2c3d"), edited("9z8y7x6w")],
+            sources: vec![],
+        };
+        let text = comparison(&view, (false, false), &Look::plain_at(0));
+        assert_eq!(text.matches("(edited)").count(), 2, "{text}");
     }
 
     #[test]

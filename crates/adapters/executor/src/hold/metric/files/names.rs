@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use formats::events::{Scalar, is_event_file};
-use formats::log_directory::pattern_of;
+use formats::log_directory::{is_later_sibling, pattern_of};
 use types::MetricPoint;
 
 use super::{MAX_FILES, directory_of};
@@ -210,17 +210,6 @@ fn name_beside(owner: &str, directory: &str, tag: &str) -> String {
         .chain([tag])
         .collect();
     own.join("/")
-}
-
-/// Whether two names differ only in a small number, as `fold2/loss` and `fold1/loss` do. Times have more digits.
-fn is_later_sibling(name: &str, other: &str) -> bool {
-    let split = |name: &str| name.chars().partition::<String, _>(char::is_ascii_digit);
-    let ((number, words), (other_number, other_words)) = (split(name), split(other));
-    let has_same_tag = name.rsplit('/').next() == other.rsplit('/').next();
-    has_same_tag
-        && words == other_words
-        && number.len() < 6
-        && (number.len(), number) > (other_number.len(), other_number)
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use formats::curves::tables::{self, Content, TRAINER_STATE};
+use formats::curves::tables::{self, Content, Earlier, TRAINER_STATE};
 use types::Source;
 
 use self::recorded::Recorded;
@@ -50,8 +50,7 @@ pub(super) struct Text {
 #[derive(Default)]
 struct Followed {
     recorded: Recorded,
-    /// Its rows in the submitted code.
-    old_rows: usize,
+    earlier: Earlier,
     /// The index and text of a last line that an earlier attempt left without a line break.
     restored_rest: Option<(usize, String)>,
     is_abandoned: bool,
@@ -70,6 +69,8 @@ pub(super) struct Tables {
     history: Option<String>,
     /// For all but step logs, which share the names of event files.
     names: Names,
+    /// Without any submitted rows.
+    earlier: Earlier,
     /// The kinds of warnings that are shown once, and were.
     warned: BTreeSet<&'static str>,
 }
@@ -82,7 +83,11 @@ impl Tables {
             followed: BTreeMap::new(),
             unfinished: BTreeSet::new(),
             history: None,
-            names: Names::new(earlier_metrics),
+            names: Names::new(earlier_metrics.clone()),
+            earlier: Earlier {
+                rows: 0,
+                metrics: earlier_metrics.into(),
+            },
             warned: BTreeSet::new(),
         }
     }
@@ -103,13 +108,14 @@ impl Tables {
     /// Notes the points that an earlier attempt has recorded from this file.
     pub(super) fn skip_restored(&mut self, path: &str, text: Text, file_names: &mut Names) {
         let whole = text.lines.clone() + &text.rest;
-        let content = tables::read(path, &whole, 0, true).unwrap_or_default();
+        let content = tables::read(path, &whole, &self.earlier, true).unwrap_or_default();
         let (names, place) = names_of(&content, path, &mut self.names, file_names);
         let followed = self.followed.entry(path.to_owned()).or_default();
         for scalar in followed.recorded.news(&content, true) {
             names.note_restored(&place, &scalar);
         }
         followed.recorded.mark_restored();
+        followed.earlier = self.earlier.clone();
         followed.restored_rest =
             (!text.rest.is_empty()).then(|| (text.lines.lines().count(), text.rest));
     }
@@ -189,11 +195,13 @@ impl Tables {
                 }
                 return false;
             }
+            let rows =
+                tables::count_rows(path, &formats::text::decode(&submitted).unwrap_or_default());
             Followed {
-                old_rows: tables::count_rows(
-                    path,
-                    &formats::text::decode(&submitted).unwrap_or_default(),
-                ),
+                earlier: Earlier {
+                    rows,
+                    ..self.earlier.clone()
+                },
                 ..Followed::default()
             }
         } else {
@@ -273,7 +281,8 @@ impl Tables {
     /// The curves at the start of a file, if it has any, and whether its last line is unfinished.
     fn start_of(&self, path: &str, job: Job) -> (Option<Content>, bool) {
         let text = self.text_of(path, START_BYTES, job);
-        let content = tables::read(path, &text.lines, 0, job != Job::Running).unwrap_or_default();
+        let content =
+            tables::read(path, &text.lines, &self.earlier, job != Job::Running).unwrap_or_default();
         let has_curves = content.has_curves() || path.ends_with(TRAINER_STATE);
         (has_curves.then_some(content), !text.rest.is_empty())
     }
@@ -350,7 +359,7 @@ impl Followed {
             faults.insert("end".to_owned(), fault.to_owned());
         }
 
-        let read = tables::read(path, &text.lines, self.old_rows, job != Job::Running);
+        let read = tables::read(path, &text.lines, &self.earlier, job != Job::Running);
         let mut content = read.unwrap_or_else(|error| {
             self.is_abandoned = true;
             faults.insert(

@@ -18,7 +18,8 @@ impl Attempt {
     fn new(path: &'static str, restored: &str) -> Self {
         let work = tempfile::tempdir().unwrap();
         std::fs::write(work.path().join(path), restored).unwrap();
-        let mut tables = Tables::new(work.path().to_owned(), BTreeSet::new());
+        let earlier = (!restored.is_empty()).then(|| "loss".to_owned());
+        let mut tables = Tables::new(work.path().to_owned(), earlier.into_iter().collect());
         let mut names = Names::default();
         if let Some(text) = tables.restored_text(path) {
             tables.skip_restored(path, text, &mut names);
@@ -239,5 +240,15 @@ fn a_resumed_attempt_records_the_later_steps_of_a_table_that_is_sorted_by_value(
     assert_eq!(
         attempt.write("epoch,acc\n1,9\n2,7\n0,5\n", Job::Exited),
         "acc@1=9 acc@2=7 acc@0=5"
+    );
+}
+
+#[test]
+fn a_short_table_whose_last_epoch_is_repeated_after_a_resume_is_still_a_curve() {
+    let restored = "epoch,loss\n0,9\n1,8\n";
+    let mut attempt = Attempt::new("log.csv", restored);
+    assert_eq!(
+        attempt.write(format!("{restored}1,7\n"), Job::Exited),
+        "loss@1=7"
     );
 }
