@@ -15,25 +15,25 @@ pub(crate) fn resumes(experiment: &Experiment) -> bool {
 }
 
 impl Handle {
-    /// Names the files that `muster get` gives although the last attempt did not write them.
-    pub(crate) async fn names_of_earlier_outputs(
+    /// What the last attempt wrote. The further files that `muster get` gives are named as left out.
+    pub(crate) async fn last_attempts_outputs(
         &self,
         experiment: &Experiment,
-    ) -> Result<Vec<String>, crate::ServiceError> {
-        let view = match self.kept_outputs(experiment, None).await {
-            Err(error) if error.code == "no-outputs" => return Ok(Vec::new()),
-            view => view?,
+    ) -> Result<OutputsView, crate::ServiceError> {
+        let outputs = async |number| match self.kept_outputs(experiment, number).await {
+            Err(error) if error.code == "no-outputs" => Ok(OutputsView::default()),
+            view => view,
         };
         let last = experiment.attempts.last().map(|last| last.token.attempt);
-        let own = Some(view.attempt).filter(|own| Some(*own) != last);
-        let name = |entry: &api::OutputView| {
-            Some(format!(
-                "{} (of attempt {})",
-                entry.path,
-                entry.earlier_attempt.or(own)?
-            ))
-        };
-        Ok(view.entries.iter().filter_map(name).collect())
+        let (mut written, all) = (outputs(last).await?, outputs(None).await?);
+        let earlier = Some(all.attempt).filter(|attempt| Some(*attempt) != last);
+        for entry in &all.entries {
+            let attempt = entry.earlier_attempt.or(earlier);
+            written
+                .left_out
+                .extend(attempt.map(|attempt| format!("{} (of attempt {attempt})", entry.path)));
+        }
+        Ok(written)
     }
 
     /// Completes the outputs of one attempt with the files that only earlier ones wrote, and marks those.

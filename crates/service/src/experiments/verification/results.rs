@@ -89,15 +89,7 @@ impl Handle {
                     .await?;
             }
         }
-        let attempt = last.map(|one| one.token.attempt);
-        let written = match self.kept_outputs(job, attempt).await {
-            Err(error) if error.code == "no-outputs" => OutputsView::default(),
-            view => view?,
-        };
-        results.add_outputs(written, "");
-        results
-            .left_out
-            .extend(self.names_of_earlier_outputs(job).await?);
+        results.add_outputs(self.last_attempts_outputs(job).await?, "");
         // What was changed after the end is no result of the job.
         results.is_edited = subject.entity.as_ref().is_some_and(is_edited);
         if results.is_edited {
@@ -106,6 +98,7 @@ impl Handle {
             ));
         } else {
             let written: BTreeSet<_> = results.files.keys().cloned().collect();
+            let attempt = last.map(|one| one.token.attempt);
             results.add_outputs(self.outputs_if_any(caller, id, attempt).await?, "");
             results.uploads = results
                 .files
