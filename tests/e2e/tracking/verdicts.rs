@@ -390,8 +390,16 @@ fn verify_names_the_files_that_only_an_earlier_attempt_wrote() {
     for id in [&original, &repeat] {
         assert_eq!(node.wait_end(id).summary.state, "finished");
     }
+    let directory = lab.path().to_str().unwrap();
     let report = node
-        .muster(&["verify", &original, "--against", &repeat])
+        .muster(&[
+            "verify",
+            &original,
+            "--against",
+            &repeat,
+            "--report",
+            directory,
+        ])
         .out;
     assert!(
         report
