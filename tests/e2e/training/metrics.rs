@@ -110,3 +110,45 @@ fn a_tail_shows_the_last_state_of_a_progress_bar() {
         "a\r\n3/3\n2/2"
     );
 }
+
+#[test]
+fn logs_that_the_job_deletes_keep_their_last_points() {
+    const SCRIPT: &str = concat!(
+        include_str!("../tracking/event_file.py"),
+        r"
+import os, shutil, sys, time
+os.mkdir('logs')
+events, table = open('logs/events.out.tfevents.1', 'wb', 0), open('logs/history.csv', 'wb', 0)
+events.write(scalar(1, b'loss', 0.5))
+table.write(b'epoch,dice\n1,0.5\n')
+while not os.path.exists(sys.argv[1]): time.sleep(0.05)
+events.write(scalar(2, b'loss', 0.25))
+table.write(b'2,0.25\n')
+shutil.rmtree('logs')
+"
+    );
+    let lab = Lab::new();
+    let node = lab.one();
+    let (code, go) = (lab.path().join("code"), lab.path().join("go"));
+    write(&code, &[("train.py", SCRIPT)]);
+    let id = node.submit_code(
+        &code,
+        &[
+            "--env-mode",
+            "none",
+            "--",
+            "python3",
+            "train.py",
+            go.to_str().unwrap(),
+        ],
+    );
+    wait_until(PATIENCE, "both curves are shown", || {
+        let shown = node.muster(&["metrics", &id]).out;
+        (shown.contains("loss") && shown.contains("dice")).then_some(())
+    });
+    std::fs::write(go, "").unwrap();
+    assert_eq!(node.wait_end(&id).summary.state, "finished");
+    for name in ["loss", "dice"] {
+        assert_eq!(points(&node, &id, name), [(1, 0.5), (2, 0.25)], "{name}");
+    }
+}

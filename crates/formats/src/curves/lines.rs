@@ -167,7 +167,11 @@ impl LineMetrics {
             && let Some(object) = json::read(text)
         {
             let mut values = json::numbers(&object);
-            if let Some(step) = object.get("step").and_then(json::whole) {
+            let whole = |step: &serde_json::Value| match step.as_str() {
+                Some(quoted) => quoted.parse().ok(),
+                None => json::whole(step),
+            };
+            if let Some(step) = object.get("step").and_then(whole) {
                 values.retain(|(name, _)| name != "step");
                 self.add(in_split(text, values), Some(step), Form::Stated);
                 return Some(true);
@@ -333,6 +337,7 @@ mod tests {
                 "val/loss",
                 Some(2),
             ),
+            (r#"{"step": "3", "mix": 0.5}"#, "mix", Some(3)),
             ("{'epoch': 100, 'dice': 0.5}", "dice", None),
         ] {
             let mut metrics = LineMetrics::default();

@@ -52,7 +52,7 @@ pub struct RepeatedSteps;
 /// What precedes the rows of this attempt.
 #[derive(Clone, Debug, Default)]
 pub struct Earlier {
-    /// So many rows are of another run, and count only if the later rows continue them.
+    /// The number of rows that another run wrote. They count only if the later rows continue them.
     pub rows: usize,
     /// The metrics of the attempts that this one continues.
     pub metrics: Arc<BTreeSet<String>>,
@@ -184,11 +184,20 @@ pub fn read(
     let order = |row: Row| Some(position(&row.numbers).0).map(|at| (at.epoch, at.step));
     let mut boundary = format.rows(&text).skip(old_rows.saturating_sub(1));
     let last_and_next = boundary.next().zip(boundary.next());
-    let starts_over = last_and_next.is_some_and(|(last, next)| order(next) <= order(last));
-    for row in format
-        .rows(&text)
-        .skip(if starts_over { old_rows } else { 0 })
-    {
+    let starts_over = last_and_next.map(|(last, next)| order(next) <= order(last));
+    if old_rows > 0 && starts_over == Some(false) {
+        let fault = || {
+            format!(
+                "its steps continue those of the {old_rows} rows that came with the code, so these count too"
+            )
+        };
+        reader.content.note_fault("continued", fault);
+    }
+    for row in format.rows(&text).skip(if starts_over == Some(true) {
+        old_rows
+    } else {
+        0
+    }) {
         reader.add(row);
     }
 

@@ -273,3 +273,16 @@ fn after_a_resume_each_group_keeps_its_name_whichever_comes_first() {
         );
     }
 }
+
+#[test]
+fn submitted_rows_that_count_are_named() {
+    let earlier = Earlier {
+        rows: 2,
+        ..Earlier::default()
+    };
+    for (appended, is_named) in [("30,3\n", true), ("5,3\n", false), ("", false)] {
+        let text = format!("epoch,loss\n10,1\n20,2\n{appended}");
+        let content = read("log.csv", &text, &earlier, true).unwrap();
+        assert_eq!(content.faults.contains_key("continued"), is_named, "{text}");
+    }
+}

@@ -3,9 +3,11 @@
 //! The supervisor's own thread never touches a disk, so a second thread reads them.
 
 mod names;
+mod open_logs;
 mod tables;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
@@ -15,6 +17,7 @@ use formats::events::{Batch, EventReader, Item, ItemKind, MAX_RECORD_BYTES, is_e
 use types::{BlobHash, Media, MediaContent, MediaKind, MetricPoint, Source};
 
 use self::names::Names;
+use self::open_logs::OpenLogs;
 use self::tables::{Job, Tables, Text};
 use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath;
@@ -92,6 +95,7 @@ impl MetricFiles {
             plan,
             sender,
             files: BTreeMap::new(),
+            open: OpenLogs::default(),
             highest_steps: BTreeMap::new(),
             warned: BTreeSet::new(),
         };
@@ -123,6 +127,7 @@ struct Follower {
     sender: SyncSender<Logged>,
     /// Event files by path, with the fingerprint at the last read.
     files: BTreeMap<String, (EventReader, Option<u64>)>,
+    open: OpenLogs,
     names: Names,
     tables: Tables,
     /// By directory, in this attempt.
@@ -194,6 +199,13 @@ impl Follower {
 
     /// The results of `add_hparams` wait for the job's end, so that they do not take the names of the curves that they summarize.
     fn read_events(&mut self, mut files: Vec<(String, u64)>, job: Job) {
+        // At once, because an open file that was deleted still takes disk space.
+        for path in self.open.lost_paths(&self.work) {
+            match self.files.get(&path) {
+                Some((_, fingerprint)) => self.read(&path, fingerprint.or(Some(0))),
+                None => drop(self.open.reopen(&self.work, &path)),
+            }
+        }
         for (path, _) in &files {
             self.names.note_file(path);
         }
@@ -243,15 +255,26 @@ impl Follower {
             self.warn_of_replacement(path);
         }
         let mut reader = known.unwrap_or_default();
+        for file in self.open.reopen(&self.work, path).into_iter().flatten() {
+            self.read_to_end((path, &file), &mut reader, fingerprint.is_none());
+        }
+        self.files.insert(path.to_owned(), (reader, fingerprint));
+    }
+
+    fn read_to_end(
+        &mut self,
+        (path, file): (&str, &File),
+        reader: &mut EventReader,
+        is_restored: bool,
+    ) {
         loop {
-            let file = beneath::open((&self.work, ""), path);
-            let batch = file.and_then(|file| reader.read_batch(file, BATCH_POINTS));
-            // The job may have deleted or replaced the file.
+            let batch = reader.read_batch(file, BATCH_POINTS);
+            // The job may have truncated the file meanwhile.
             let batch = batch.unwrap_or_default();
             if batch.is_empty() {
                 break;
             }
-            if fingerprint.is_none() {
+            if is_restored {
                 for scalar in &batch.scalars {
                     self.names.note_restored(path, scalar);
                 }
@@ -290,7 +313,6 @@ impl Follower {
                 break;
             }
         }
-        self.files.insert(path.to_owned(), (reader, fingerprint));
     }
 
     /// Whether the first event file that was read in the directory of this one is gone.

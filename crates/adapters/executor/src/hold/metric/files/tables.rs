@@ -5,7 +5,8 @@ mod recorded;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Read as _;
+use std::fs::File;
+use std::io::{Read as _, Seek as _};
 use std::path::{Path, PathBuf};
 
 use formats::curves::tables::{self, Content, Earlier, TRAINER_STATE};
@@ -13,6 +14,7 @@ use types::Source;
 
 use self::recorded::Recorded;
 use super::names::Names;
+use super::open_logs::OpenLogs;
 use super::{BATCH_POINTS, Logged, MAX_FILES, directory_of};
 use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath;
@@ -63,6 +65,7 @@ pub(super) struct Tables {
     /// The fingerprint of each candidate at its last read.
     seen: BTreeMap<String, u64>,
     followed: BTreeMap<String, Followed>,
+    open: OpenLogs,
     /// Candidates whose last line had no line break.
     unfinished: BTreeSet<String>,
     /// The newest state of the Trainer.
@@ -81,6 +84,7 @@ impl Tables {
             work,
             seen: BTreeMap::new(),
             followed: BTreeMap::new(),
+            open: OpenLogs::default(),
             unfinished: BTreeSet::new(),
             history: None,
             names: Names::new(earlier_metrics.clone()),
@@ -148,10 +152,19 @@ impl Tables {
         });
         paths.extend(self.history.take_if(|_| job != Job::Running));
         for path in paths {
-            if self.followed.contains_key(&path)
-                || self.follow(&path, (job, plan), file_names, send)
+            if !self.followed.contains_key(&path)
+                && !self.follow(&path, (job, plan), file_names, send)
             {
-                self.read_followed(&path, job, file_names, send);
+                continue;
+            }
+            // The last rows of a file that was rotated or deleted come first.
+            let [former, current] = self.open.reopen(&self.work, &path);
+            if let Some(file) = former {
+                let job = if current.is_some() { Job::Running } else { job };
+                self.read_followed((&path, &file), job, file_names, send);
+            }
+            if let Some(file) = current {
+                self.read_followed((&path, &file), job, file_names, send);
             }
         }
     }
@@ -228,7 +241,7 @@ impl Tables {
 
     fn read_followed(
         &mut self,
-        path: &str,
+        (path, file): (&str, &File),
         job: Job,
         file_names: &mut Names,
         send: &mut impl FnMut(Logged),
@@ -236,7 +249,7 @@ impl Tables {
         if self.followed[path].is_abandoned {
             return;
         }
-        let text = self.text_of(path, limit_of(path), job);
+        let text = Text::read((path, file), limit_of(path), job);
         let followed = self.followed.get_mut(path).expect("it is followed");
         let mut warn = |text: String| send(Logged::warning(format!("warning: {path}: {text}")));
         let content = followed.content_of(path, text, job, &mut warn);
@@ -289,9 +302,20 @@ impl Tables {
 
     /// Empty if the job has deleted the file.
     fn text_of(&self, path: &str, limit: u64, job: Job) -> Text {
-        let mut bytes = Vec::new();
         let file = beneath::open((&self.work, ""), path);
-        drop(file.and_then(|file| file.take(limit).read_to_end(&mut bytes)));
+        file.map(|file| Text::read((path, &file), limit, job))
+            .unwrap_or_default()
+    }
+}
+
+impl Text {
+    fn read((path, mut file): (&str, &File), limit: u64, job: Job) -> Self {
+        let mut bytes = Vec::new();
+        // What cannot be read gives no points.
+        drop(
+            file.rewind()
+                .and_then(|()| file.take(limit).read_to_end(&mut bytes)),
+        );
         let is_too_large = bytes.len() as u64 == limit;
         let is_whole = path.ends_with(TRAINER_STATE)
             || job == Job::Exited && !bytes.len().is_multiple_of(BUFFER_BYTES);
@@ -312,7 +336,7 @@ impl Tables {
             // Its line breaks cannot be found before it is decoded, so it waits for the job's end.
             rest = std::mem::take(&mut bytes);
         }
-        Text {
+        Self {
             lines: formats::text::decode(&bytes).unwrap_or_default(),
             rest: String::from_utf8_lossy(&rest).into_owned(),
             is_too_large,

@@ -37,6 +37,10 @@ impl Attempt {
     /// Returns the new points as text.
     fn write(&mut self, text: impl AsRef<[u8]>, job: Job) -> String {
         std::fs::write(self.work.path().join(self.path), text).unwrap();
+        self.read(job)
+    }
+
+    fn read(&mut self, job: Job) -> String {
         let before = self.points.len();
         let mut take = |logged: Logged| {
             let points = logged.points.into_iter();
@@ -251,4 +255,24 @@ fn a_short_table_whose_last_epoch_is_repeated_after_a_resume_is_still_a_curve() 
         attempt.write(format!("{restored}1,7\n"), Job::Exited),
         "loss@1=7"
     );
+}
+
+#[test]
+fn the_last_rows_of_a_rotated_or_deleted_table_are_read() {
+    for path in PATHS {
+        let mut attempt = Attempt::new(path, "");
+        let file = attempt.work.path().join(path);
+        attempt.write("step,loss\n0,9\n", Job::Running);
+        std::fs::write(&file, "step,loss\n0,9\n1,8\n").unwrap();
+        std::fs::rename(&file, file.with_extension("csv.1")).unwrap();
+        assert_eq!(
+            attempt.write("step,loss\n2,7\n", Job::Running),
+            "loss@1=8 loss@2=7"
+        );
+
+        std::fs::write(&file, "step,loss\n2,7\n3,6").unwrap();
+        std::fs::remove_file(&file).unwrap();
+        assert_eq!(attempt.read(Job::Exited), "loss@3=6");
+        assert_eq!(attempt.warnings, Vec::<String>::new());
+    }
 }
