@@ -229,11 +229,13 @@ fn metrics_names_a_curve_whose_earlier_points_a_later_attempts_source_hides() {
     ]);
     assert_eq!(node.wait_end(&id).summary.state, "finished");
     assert_eq!(steps(&node, &id, "loss"), [2]);
-    let shown = format!("{:?}", node.muster(&["metrics", &id]));
-    assert!(
-        shown.contains("a later attempt replaced points of loss"),
-        "{shown}"
-    );
+    for view in [&[][..], &["loss"], &["loss", "--csv"]] {
+        let warning = node.muster(&[&["metrics", &id], view].concat()).err;
+        assert!(
+            warning.contains("a later attempt replaced points of loss"),
+            "{view:?}: {warning}"
+        );
+    }
 }
 
 #[test]

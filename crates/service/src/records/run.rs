@@ -284,7 +284,8 @@ impl Run<'_> {
     }
 
     /// Names the metrics that have lost points to a later attempt or to a client outside the job, and those that the last attempt lacks.
-    pub(crate) fn replacement_notes(&self) -> Vec<String> {
+    /// With `metric`, only that one is considered.
+    pub(crate) fn replacement_notes(&self, metric: Option<&str>) -> Vec<String> {
         if self.only.is_some() {
             return Vec::new();
         }
@@ -304,12 +305,12 @@ impl Run<'_> {
             ("points logged from outside the job hide its own of", hidden),
         ]
         .into_iter()
-        .filter(|(_, names)| !names.is_empty())
-        .map(|(what, names)| {
-            format!(
-                "{what} {}; --attempt N shows what each attempt recorded",
-                api::abridged(&names)
-            )
+        .filter_map(|(what, mut names)| {
+            names.retain(|name| metric.is_none_or(|metric| metric == *name));
+            let names = (!names.is_empty()).then(|| api::abridged(&names))?;
+            Some(format!(
+                "{what} {names}; --attempt N shows what each attempt recorded"
+            ))
         })
         .collect()
     }

@@ -67,11 +67,7 @@ impl Handle {
             attempt: run.attempt,
             rank: run.rank,
             metrics: metrics.collect(),
-            warnings: run
-                .replacement_notes()
-                .into_iter()
-                .chain(warnings(&run))
-                .collect(),
+            warnings: warnings(&run, None),
         })
     }
 
@@ -113,7 +109,7 @@ impl Handle {
             by: by.to_owned(),
             total: buckets.seen,
             points: buckets.buckets().map(points_view).collect(),
-            warnings: warnings(&run),
+            warnings: warnings(&run, Some(name)),
         })
     }
 
@@ -148,7 +144,7 @@ impl Handle {
         Ok(PointPage {
             points: points.collect(),
             cursor,
-            warnings: warnings(&run),
+            warnings: warnings(&run, Some(name)),
         })
     }
 
@@ -184,11 +180,12 @@ impl SeriesOptions {
     }
 }
 
-fn warnings(run: &Run<'_>) -> Vec<String> {
+fn warnings(run: &Run<'_>, metric: Option<&str>) -> Vec<String> {
     let id = run.id;
     let edited = (run.is_edited)
         .then(|| format!("{id} was edited after its end; `muster audit -e {id}` shows how"));
-    run.warnings().into_iter().chain(edited).collect()
+    let notes = run.replacement_notes(metric).into_iter();
+    notes.chain(run.warnings()).chain(edited).collect()
 }
 
 fn require_metric(run: &Run<'_>, name: &str) -> Result<(), ServiceError> {

@@ -153,8 +153,11 @@ pub(super) fn describe(before: &Before, edit: &Edit) -> Option<(String, bool)> {
                 && entity.status != Status::Queued
                 && (is_settled || new.is_final()) =>
         {
-            let (old, new, values) = (entity.status.word(), new.word(), last_values(entity));
-            let text = format!("status: {old} -> {new}, with the last values [{values}]");
+            let mut text = format!("status: {} -> {}", entity.status.word(), new.word());
+            // The log files of a job that still runs have not been read to their ends.
+            if has_ended_before || before.execution.is_none() {
+                text = format!("{text}, with the last values [{}]", last_values(entity));
+            }
             return Some((text, !is_handed_over(before, edit)));
         }
         Edit::ClearEvents => {

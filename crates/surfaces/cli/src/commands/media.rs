@@ -67,6 +67,7 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
 
 async fn download(view: &MediaView, to: &Path, session: &Session) -> Result<(), Error> {
     let (mut files, mut taken) = (Vec::new(), BTreeMap::<String, u32>::new());
+    let mut failure = None;
     for item in &view.items {
         if item.url.is_empty() {
             session
@@ -77,7 +78,14 @@ async fn download(view: &MediaView, to: &Path, session: &Session) -> Result<(), 
         // A file keeps its path, and may be large. Anything else is small, and is named by its content.
         let mut content = None;
         let name = if item.path.is_empty() {
-            let bytes = content.insert(session.read(&item.url).await?);
+            // An event file that was replaced must not keep the items of the others from being downloaded.
+            let bytes = match session.read(&item.url).await {
+                Ok(bytes) => content.insert(bytes),
+                Err(error) => {
+                    failure.get_or_insert(error);
+                    continue;
+                }
+            };
             format!("{}.{}", stem_of(item), extension_of(item, bytes))
         } else {
             item.path
@@ -110,6 +118,9 @@ async fn download(view: &MediaView, to: &Path, session: &Session) -> Result<(), 
         }
         files.push(serde_json::json!({"file": to.join(name), "item": item}));
     }
+    if let Some(error) = failure.take_if(|_| files.is_empty() || session.terminal.json) {
+        return Err(error);
+    }
     session.terminal.print(&match session.terminal.json {
         true => serde_json::json!({"experiment": view.experiment, "files": files}).to_string(),
         false => format!(
@@ -118,7 +129,8 @@ async fn download(view: &MediaView, to: &Path, session: &Session) -> Result<(), 
             to.display(),
             files.len()
         ),
-    })
+    })?;
+    failure.map_or(Ok(()), Err)
 }
 
 /// `SERIES/NAME/STEP`

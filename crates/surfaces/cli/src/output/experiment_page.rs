@@ -260,10 +260,11 @@ impl Page {
     }
 
     fn cause(&mut self, name: &str, cause: &CauseView) {
-        self.field(
-            name,
-            &format!("{} (exit code {})", cause.text, cause.exit_code),
-        );
+        let code = format!("exit code {}", cause.exit_code);
+        match cause.text == code {
+            true => self.field(name, &code),
+            false => self.field(name, &format!("{} ({code})", cause.text)),
+        }
         for evidence in &cause.evidence {
             self.field("  evidence", evidence);
         }
