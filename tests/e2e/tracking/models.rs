@@ -519,3 +519,84 @@ fn a_version_of_another_version_or_of_a_logged_model_has_its_run() {
     assert_eq!(second["model_id"], model["model_id"]);
     assert_eq!(second["source"], "models:/net/1");
 }
+
+#[test]
+fn tags_and_aliases_do_not_change_the_order_of_versions() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    client.mlflow("registered-models/create", &json!({"name": "a"}));
+    for _ in 0..2 {
+        client.mlflow(
+            "model-versions/create",
+            &json!({"name": "a", "source": "s3://models/a"}),
+        );
+    }
+    let get = |path: &str| -> Value {
+        serde_json::from_str(&client.send("GET", &format!("/api/2.0/mlflow/{path}"), "").1).unwrap()
+    };
+    let first = || get("model-versions/search")["model_versions"][0]["version"].take();
+    let updated = || {
+        get("registered-models/get?name=a")["registered_model"]["last_updated_timestamp"]
+            .as_u64()
+            .unwrap()
+    };
+    let before = updated();
+    let label = json!({"name": "a", "version": "1", "key": "k", "value": "v", "alias": "old"});
+    for call in [
+        "model-versions/set-tag",
+        "registered-models/set-tag",
+        "registered-models/alias",
+    ] {
+        client.mlflow(call, &label);
+        assert_eq!((first(), updated()), (json!("2"), before), "{call}");
+    }
+    client.mlflow(
+        "model-versions/transition-stage",
+        &json!({"name": "a", "version": "1", "stage": "Staging"}),
+    );
+    assert_eq!(first(), "1");
+}
+
+#[test]
+fn annotating_an_old_task_does_not_make_it_the_latest() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let call = |endpoint: &str, body| {
+        client.post(&format!("/v2.23/tasks.{endpoint}"), &body)["data"].take()
+    };
+    let [old, new] = [(); 2].map(|()| {
+        let id = call("create", json!({"name": "train"}))["id"].take();
+        call("started", json!({"task": id}));
+        call("completed", json!({"task": id}));
+        id
+    });
+    let first = |order: &str| {
+        call(
+            "get_all",
+            json!({"order_by": [order], "search_hidden": true}),
+        )["tasks"][0]["id"]
+            .take()
+    };
+    let property = json!([{"section": "properties", "name": "owner", "value": "lab"}]);
+    for (endpoint, mut body) in [
+        ("edit", json!({"tags": ["baseline"], "force": true})),
+        ("update", json!({"comment": "first try", "name": "old"})),
+        (
+            "edit",
+            json!({"system_tags": ["archived", "other"], "force": true}),
+        ),
+        ("edit_hyper_params", json!({"hyperparams": property})),
+    ] {
+        body["task"] = old.clone();
+        call(endpoint, body.clone());
+        assert_eq!(
+            [first("-last_update"), first("-last_change")],
+            [new.clone(), old.clone()],
+            "{body}"
+        );
+    }
+    call("started", json!({"task": old, "force": true}));
+    assert_eq!(first("-last_update"), old);
+}

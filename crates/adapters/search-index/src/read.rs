@@ -67,6 +67,7 @@ fn entity_of(row: &Row<'_>) -> rusqlite::Result<Entity> {
         archived: row.get(10)?,
         created: time_of(row.get(11)?),
         updated: time_of(row.get(12)?),
+        content_updated: number(15)?.map(time_of),
         started: number(13)?.map(time_of),
         ended: number(14)?.map(time_of),
         parameters: BTreeMap::new(),
@@ -98,7 +99,7 @@ impl Index {
     pub fn entity(&self, id: Id, parts: &[Part]) -> Result<Option<Entity>, Error> {
         let mut select = self.connection.prepare_cached(
             "SELECT id, kind, revision, name, user, notes, project, parent, execution, status, archived, created, updated,
-                    started, ended FROM entities WHERE id = ?",
+                    started, ended, content_updated FROM entities WHERE id = ?",
         )?;
         let Some(mut entity) = select.query_row([key(id)], entity_of).optional()? else {
             return Ok(None);

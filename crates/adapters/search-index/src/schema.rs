@@ -11,7 +11,7 @@ use crate::Error;
 use crate::error::damaged;
 
 /// Raise it with any change to the tables or to what is written into them. An index of another version is rebuilt.
-const VERSION: u32 = 4;
+const VERSION: u32 = 5;
 
 /// `state` is what `muster ls` shows: a scheduled experiment's own state while the run follows it. `fields` holds what
 /// searches use; `details` holds large values, which would slow down a table without row ids.
@@ -26,7 +26,7 @@ CREATE TABLE entities (
     id INTEGER PRIMARY KEY, kind INT NOT NULL, revision INT NOT NULL DEFAULT 0, position INT NOT NULL,
     name TEXT NOT NULL DEFAULT '', user TEXT NOT NULL, project INT, parent INT, execution INT, sweep TEXT, queue TEXT,
     status TEXT NOT NULL DEFAULT 'draft', job_state TEXT, archived INT NOT NULL DEFAULT 0,
-    created INT NOT NULL, updated INT NOT NULL, started INT, ended INT,
+    created INT NOT NULL, updated INT NOT NULL, content_updated INT, started INT, ended INT,
     changed_at INT NOT NULL DEFAULT 0, summarized_at INT NOT NULL DEFAULT 0, submitted_name TEXT, source_id TEXT,
     state TEXT AS (CASE WHEN execution = id THEN coalesce(job_state, status) ELSE status END),
     notes TEXT NOT NULL DEFAULT '');

@@ -240,9 +240,15 @@ impl Writer<'_> {
                 (id, kind as u8, signed(change.index.0), &change.user, at),
             )?;
         }
+        // One bit for each kind of entity whose content it leaves as it is.
+        let annotated: u32 = (Kind::ALL.into_iter())
+            .filter(|kind| change.edits.iter().all(|edit| edit.is_annotation(*kind)))
+            .map(|kind| 1 << kind as u8)
+            .sum();
         if self.run(
-            "UPDATE entities SET revision = ?, updated = ? WHERE id = ?",
-            (change.revision, at, id),
+            "UPDATE entities SET revision = ?, updated = ?,
+                 content_updated = iif((? >> kind) & 1, coalesce(content_updated, updated), NULL) WHERE id = ?",
+            (change.revision, at, annotated, id),
         )? == 0
         {
             return Ok(()); // It was removed.

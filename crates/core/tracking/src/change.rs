@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use types::{BlobHash, LogIndex, NodeId, Timestamp, validate_tree_path};
 
-use crate::{File, Id, Kind, Status, Summary};
+use crate::{Entity, File, Id, Kind, Status, Summary};
 
 /// Longest name of an entity, parameter, tag, attribute or metric.
 pub(crate) const MAX_NAME_BYTES: usize = 1_024;
@@ -140,6 +140,39 @@ impl Edit {
     #[must_use]
     pub const fn is_bookkeeping(&self) -> bool {
         matches!(self, Self::Metric(..) | Self::Segment(_) | Self::Writer(..))
+    }
+
+    /// Whether it only labels or files an entity of this kind. On the clients' own servers, that does not move its update time.
+    #[must_use]
+    pub fn is_annotation(&self, kind: Kind) -> bool {
+        const OF_RUNS: [&str; 3] = [
+            "clearml/fields/system_tags",
+            "clearml/fields/status_message",
+            "clearml/hyperparams/properties/",
+        ];
+        match (kind, self) {
+            (_, Self::Set(Section::Attribute, name, _))
+                if name == Entity::REPLACED || name == Entity::EDITED =>
+            {
+                true
+            }
+            (
+                Kind::Run | Kind::Model,
+                Self::Name(_) | Self::Notes(_) | Self::Project(_) | Self::Archived(_),
+            )
+            | (
+                Kind::Run | Kind::RegisteredModel | Kind::ModelVersion,
+                Self::Set(Section::Tag, ..),
+            ) => true,
+            (Kind::Run, Self::Set(Section::Parameter, name, _)) => name.starts_with("properties/"),
+            (Kind::Run, Self::Set(Section::Attribute, name, _)) => {
+                OF_RUNS.iter().any(|prefix| name.starts_with(prefix))
+            }
+            (Kind::RegisteredModel, Self::Set(Section::Attribute, name, _)) => {
+                name.starts_with(Entity::ALIAS)
+            }
+            _ => false,
+        }
     }
 
     /// What it changes, without any content: the audit log cannot be erased.

@@ -262,6 +262,9 @@ pub struct Entity {
     pub created: Timestamp,
     /// When it last changed.
     pub updated: Timestamp,
+    /// When its content last changed, if only [annotations](crate::Edit::is_annotation) have changed since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub content_updated: Option<Timestamp>,
     /// When it started.
     pub started: Option<Timestamp>,
     /// When it ended.
@@ -348,12 +351,20 @@ impl Entity {
     pub const SOURCE_ID: &str = "imported/id";
     /// Attribute: present once its import is finished; identifies the source's document.
     pub const SOURCE_REVISION: &str = "imported/revision";
+    /// Prefix of a registered model's attributes that map an alias to a version.
+    pub const ALIAS: &str = "alias/";
     /// Attribute that sets [`Self::user`].
     pub const SOURCE_USER: &str = "imported/user";
     /// Attribute that sets [`Self::created`].
     pub const SOURCE_CREATED: &str = "imported/created";
     /// Attribute that sets [`Self::updated`], until the next change.
     pub const SOURCE_UPDATED: &str = "imported/updated";
+
+    /// The update time that tracking clients see. They take the latest run or version by it.
+    #[must_use]
+    pub fn last_update(&self) -> Timestamp {
+        self.content_updated.unwrap_or(self.updated)
+    }
 
     /// An attribute, or the empty text.
     #[must_use]

@@ -36,7 +36,7 @@ pub enum Field {
     Archived,
     /// When it was created.
     Created,
-    /// When it last changed.
+    /// See [`Entity::last_update`](crate::Entity::last_update).
     Updated,
     /// When it started.
     Started,

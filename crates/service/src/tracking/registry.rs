@@ -18,7 +18,7 @@ use crate::tracking::leader::unknown_entity;
 pub use crate::records::registered::{RUN, SOURCE, STORAGE, VERSION};
 
 /// Prefix of a model's attributes whose values are version numbers.
-pub const ALIAS: &str = "alias/";
+pub const ALIAS: &str = Entity::ALIAS;
 /// Attribute of a model. Numbers are never reused.
 pub const LAST_VERSION: &str = "last_version";
 

@@ -88,7 +88,7 @@ pub(crate) fn end_of(entity: &Entity) -> Option<CauseView> {
 pub(crate) fn end_time(entity: &Entity) -> Option<types::Timestamp> {
     entity
         .ended
-        .or(entity.status.is_final().then_some(entity.updated))
+        .or(entity.status.is_final().then_some(entity.last_update()))
 }
 
 /// Adds what is tracked to the summary of the run's execution or [`placeholder`].

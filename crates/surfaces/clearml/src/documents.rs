@@ -111,7 +111,7 @@ pub(crate) fn document(entity: &Entity, defaults: Value) -> Value {
         "project": entity.project,
         "comment": entity.notes,
         "created": time(entity.created),
-        "last_update": time(entity.updated),
+        "last_update": time(entity.last_update()),
         "last_change": time(entity.updated),
     });
     for (name, value) in entries(&common) {

@@ -161,6 +161,8 @@ pub(crate) fn job_of(task: &Entity) -> Result<(SubmitRequest, TaskCode), Service
     let launch = launch_settings(task, &script, deferred);
     let mut files = vec![
         (LAUNCHER_PATH.to_owned(), LAUNCHER.into()),
+        // A script may check that its checkout is clean.
+        (".muster-clearml/.gitignore".to_owned(), "*\n".into()),
         (
             ".muster-clearml/task.json".to_owned(),
             launch.to_string().into(),

@@ -62,7 +62,7 @@ async fn waiting(tracker: &Tracker, queue: &str) -> Result<Vec<Entity>, Error> {
 }
 
 fn entry(task: &Entity) -> Value {
-    json!({"task": task.id, "added": time(task.attribute(ENQUEUED).parse().map_or(task.updated, Timestamp))})
+    json!({"task": task.id, "added": time(task.attribute(ENQUEUED).parse().map_or(task.last_update(), Timestamp))})
 }
 
 async fn view(tracker: &Tracker, name: &str, with_entries: bool) -> Result<Value, Error> {

@@ -43,7 +43,7 @@ fn version_view(model: Option<&Entity>, version: &Entity) -> Value {
         "name": version.name,
         "version": version.attribute(VERSION),
         "creation_timestamp": version.created,
-        "last_updated_timestamp": version.updated,
+        "last_updated_timestamp": version.last_update(),
         "user_id": version.user,
         "current_stage": stage_of(version),
         "description": version.notes,
@@ -86,7 +86,7 @@ async fn model_view(tracker: &Tracker, model: &Entity) -> Result<Value, Error> {
     Ok(json!({
         "name": model.name,
         "creation_timestamp": model.created,
-        "last_updated_timestamp": model.updated,
+        "last_updated_timestamp": model.last_update(),
         "description": model.notes,
         "latest_versions": latest,
         "tags": pairs(&model.tags),

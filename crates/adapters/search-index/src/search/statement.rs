@@ -60,7 +60,7 @@ fn source_of(field: &Field) -> Source<'_> {
         Field::Notes => ("e.notes", Type::Text),
         Field::Archived => ("e.archived", Type::Flag),
         Field::Created => ("e.created", Type::Time),
-        Field::Updated => ("e.updated", Type::Time),
+        Field::Updated => ("coalesce(e.content_updated, e.updated)", Type::Time),
         Field::Started => ("e.started", Type::Time),
         Field::Ended => ("e.ended", Type::Time),
         Field::Position => ("e.position", Type::Number),

@@ -16,17 +16,15 @@ pub(super) fn split(entry_point: &str) -> Option<(&str, &str)> {
 
 /// The arguments that none of `parameters`, the section `Args`, is known to hold.
 pub(super) fn without_parameters(arguments: &str, parameters: &Value) -> String {
-    let values = Vec::from_iter(
-        entries(parameters).filter_map(|(_, parameter)| parameter["value"].as_str()),
-    );
+    let mut values = entries(parameters).filter_map(|(_, parameter)| parameter["value"].as_str());
     // The SDK records a subcommand as the list of all words from there on, and cannot restore it.
-    let is_subcommand = |value: &&str| {
+    let is_subcommand = |value: &str| {
         let list = value
             .strip_prefix("['")
             .and_then(|value| value.strip_suffix("']"));
         list.is_some_and(|list| arguments.ends_with(&list.replace("', '", " ")))
     };
-    if values.iter().any(is_subcommand) {
+    if values.any(is_subcommand) {
         return arguments.to_owned();
     }
 
@@ -49,13 +47,7 @@ pub(super) fn without_parameters(arguments: &str, parameters: &Value) -> String 
                 value_of(&option[5..]).is_some_and(|value| value != "False"),
                 following,
             ),
-            None if !is_option(word) => (values.contains(word), following),
-            // The name of a short option says nothing of its parameter, but its value does.
-            None if operands > 0 && !has_value => {
-                let is_held = !option.starts_with("--") && values.contains(&following[0]);
-                kept.extend((!is_held).then(|| format!("{word} {}", following[0])));
-                (true, &following[1..])
-            }
+            // Short options and positional arguments do not name their parameter, and an equal value may be another's.
             None => (false, following),
         };
         kept.extend((!is_dropped).then(|| (*word).to_owned()));
@@ -100,9 +92,9 @@ mod tests {
         for (arguments, kept) in [
             (
                 "cells --lr 5e-1 --batch-size=8 --amp --layers 1 2 --note a b",
-                "",
+                "cells",
             ),
-            ("-b 8 --lr -1 --note=a b", ""),
+            ("-x 8 --lr -1 --note=a b", "-x 8"),
             ("--lr 0.5 --data_dir cells -v", "--data_dir cells -v"),
             (
                 "--amp model.depth=50 --layers 1 2 wd=0.1 --seed=8",

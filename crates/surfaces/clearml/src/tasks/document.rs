@@ -47,7 +47,7 @@ pub(crate) fn view(task: &Entity) -> Value {
         "status": status::word(task),
         "status_message": "",
         "status_reason": "",
-        "status_changed": time(task.ended.or(task.started).unwrap_or(if task.status == Status::Draft { task.created } else { task.updated })),
+        "status_changed": time(task.ended.or(task.started).unwrap_or(if task.status == Status::Draft { task.created } else { task.last_update() })),
         "started": task.started.map(time),
         "completed": task.ended.filter(|_| task.status != Status::Lost).map(time),
         "active_duration": task.started.map(|started| task.ended.unwrap_or_else(service::now).since(started).0 / 1_000),
