@@ -3,7 +3,7 @@
 //! Only a number that directly follows the name of a result counts. The other words of a line tell its kind, so that the
 //! losses of a batch, an epoch and a test do not end up in one curve.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
@@ -80,8 +80,8 @@ pub(super) struct TextCurves {
     is_resumed: bool,
     /// The previous line named a place in a traceback, so this one is source code.
     pub(super) is_source: bool,
-    /// The epoch of the last finished progress bar with results, and the words of those in that epoch.
-    summaries: (Option<i64>, BTreeSet<Vec<String>>),
+    /// The epoch of the last finished progress bar with results, and the first total of each kind in that epoch.
+    summaries: (Option<i64>, BTreeMap<Vec<String>, Option<i64>>),
     /// A heading such as `Validation`, which describes the next results.
     heading: Option<String>,
 }
@@ -162,11 +162,16 @@ impl TextCurves {
         // Keras prints an evaluation as it prints an epoch.
         if own.total.is_some() && own.total == own.step && self.epoch.is_some() {
             if self.summaries.0 != self.epoch {
-                self.summaries = (self.epoch, BTreeSet::new());
+                self.summaries = (self.epoch, BTreeMap::new());
             }
-            let is_repeated =
-                self.summaries.1.len() >= MAX_SUMMARIES || !self.summaries.1.insert(words.clone());
-            words.extend((is_repeated && own.epoch.is_none()).then(|| "after_epoch".to_owned()));
+            let totals = &mut self.summaries.1;
+            // tqdm draws a finished bar twice, so one that names its epoch is another only if its total differs.
+            let is_other = |total: &Option<i64>| own.epoch.is_none() || *total != own.total;
+            if totals.get(&words).is_some_and(is_other) {
+                words.push("after_epoch".to_owned());
+            } else if totals.len() < MAX_SUMMARIES {
+                totals.entry(words.clone()).or_insert(own.total);
+            }
         }
         let mut scalars = Vec::new();
         for (at, (name, value)) in values.iter().enumerate() {

@@ -27,6 +27,11 @@ fn results_get_the_counter_of_their_line() {
             "Epoch 1/1\n9/9 - 1s - loss: 0.5\n2/2 - 0s - loss: 0.75",
             "loss@1=0.5 after_epoch/loss@1=0.75",
         ),
+        (
+            "Epoch 1: 100%|##| 9/9 [00:01<00:00, loss=0.5]\nEpoch 1: 100%|##| 9/9 [00:01<00:00, loss=0.5]\n\
+            Epoch 1: 100%|##| 2/2 [00:01<00:00, loss=0.75]",
+            "loss@1=0.5 loss@1=0.5 after_epoch/loss@1=0.75",
+        ),
         ("Iteration 1, loss = 0.32", "loss@1=0.32"),
         (
             "global_step=500, episodic_return=[21.]",
