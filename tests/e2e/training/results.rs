@@ -213,3 +213,45 @@ if __name__ == '__main__':
     node.wait_end(&id);
     assert_eq!(files(&node, &id), ["model.txt"]);
 }
+
+#[test]
+fn a_file_that_keeps_its_size_and_time_is_stored_with_its_new_content() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let (code, go) = (lab.path().join("code"), lab.path().join("go"));
+    write(&code, &[("model.pt", "old"), ("a", "one"), ("b", "two")]);
+    let script = format!(
+        "cp -p model.pt time; for f in a b; do cp $f $f.pt; touch -r time $f.pt; done; cp -p a.pt ckpt/best.pt
+        until [ -e {} ]; do sleep 0.05; done; cp -p b.pt ckpt/best.pt; cp -p b.pt model.pt",
+        go.display()
+    );
+    let id = node.submit_code(
+        &code,
+        &[
+            "--env-mode",
+            "none",
+            "--checkpoint",
+            "ckpt",
+            "--",
+            "sh",
+            "-ec",
+            &script,
+        ],
+    );
+    wait_until(PATIENCE, "the first checkpoint is stored", || {
+        node.muster(&["show", &id])
+            .out
+            .contains("the newest is")
+            .then_some(())
+    });
+    fs::write(go, "").unwrap();
+    assert_eq!(node.wait_end(&id).summary.state, "finished");
+    assert_eq!(
+        [
+            file(&node, &id, "model.pt"),
+            file(&node, &id, "ckpt/best.pt")
+        ],
+        ["two", "two"]
+    );
+    assert!(!files(&node, &id).contains(&"a".to_owned()));
+}

@@ -46,6 +46,8 @@ pub struct FileStamp {
     pub bytes: u64,
     /// When it was written last, nanoseconds since the epoch.
     pub written_ns: i128,
+    /// The inode's change time. It also moves when `cp -p` writes other content of the same size and time.
+    pub changed_ns: i128,
     /// Device and number of the file on it.
     pub inode: (u64, u64),
 }
@@ -57,6 +59,7 @@ impl FileStamp {
             path: format!("{path} -> {target}"),
             bytes: 0,
             written_ns: 0,
+            changed_ns: 0,
             inode: (0, 0),
         }
     }
@@ -123,6 +126,7 @@ fn stamp(at: (&Path, &str), path: &str) -> io::Result<FileStamp> {
         path: path.to_owned(),
         bytes: facts.len(),
         written_ns: i128::from(facts.mtime()) * 1_000_000_000 + i128::from(facts.mtime_nsec()),
+        changed_ns: i128::from(facts.ctime()) * 1_000_000_000 + i128::from(facts.ctime_nsec()),
         inode: (facts.dev(), facts.ino()),
     })
 }

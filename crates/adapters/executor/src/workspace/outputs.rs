@@ -170,13 +170,15 @@ impl Selection {
     ) -> io::Result<()> {
         let renamed = |path: &str| output_path(below, path);
         let checkout = checkout::fingerprints(work).unwrap_or_default();
+        let started = plan.written.max(checkout::time(work));
         let visit = |path: &str, seen: Seen| {
             let is_result = match &seen {
                 Seen::Entry(found) => {
                     let fingerprint = found.fingerprint(path);
+                    let is_code =
+                        plan.baseline.contains(&fingerprint) || checkout.contains(&fingerprint);
                     path != below
-                        && !plan.baseline.contains(&fingerprint)
-                        && !checkout.contains(&fingerprint)
+                        && (!is_code || started.is_some_and(|time| found.is_changed_since(time)))
                 }
                 Seen::Special => false,
                 Seen::Unreadable(_) => true,

@@ -184,6 +184,7 @@ mod tests {
             path: path.to_owned(),
             bytes: 5,
             written_ns: written_s * 1_000_000_000,
+            changed_ns: 0,
             inode: (1, 2),
         };
         let stamps = [stamp("known", 10), stamp("whole", 70), stamp("busy", 71)];
@@ -198,6 +199,7 @@ mod tests {
             path: format!("of {bytes}"),
             bytes,
             written_ns: 0,
+            changed_ns: 0,
             inode: (1, bytes),
         };
         let (kept, left) = within(vec![stamp(90), stamp(10), stamp(40)], 50);

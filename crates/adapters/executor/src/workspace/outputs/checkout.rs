@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::SystemTime;
 
 use super::LeftKind;
 use super::walk::Found;
@@ -13,6 +14,12 @@ const MAX_LIST_BYTES: u64 = 64 << 20;
 
 /// Path, inode, modification time in nanoseconds, size and link target.
 type Entry = (String, u64, i128, u64, Option<String>);
+
+/// When the checkout was complete, if there is one.
+pub(super) fn time(work: &Path) -> Option<SystemTime> {
+    let list = work.join(LIST).symlink_metadata();
+    list.and_then(|list| list.modified()).ok() // Most jobs have none.
+}
 
 /// The fingerprints of what was checked out, if anything. `None` while the list is incomplete.
 pub(crate) fn fingerprints(work: &Path) -> Option<BTreeSet<u64>> {
@@ -34,6 +41,7 @@ pub(crate) fn fingerprints(work: &Path) -> Option<BTreeSet<u64>> {
                 Found {
                     kind,
                     modified_ns,
+                    changed_ns: modified_ns,
                     inode,
                 }
                 .fingerprint(&path),

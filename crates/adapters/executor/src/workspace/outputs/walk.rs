@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::os::fd::OwnedFd;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use rustix::fs::{AtFlags, Dir, FileType, readlinkat, statat};
 
@@ -31,10 +32,19 @@ const CACHE_MARKERS: [&str; 3] = ["pyvenv.cfg", "conda-meta", "CACHEDIR.TAG"];
 pub(crate) struct Found {
     pub(crate) kind: LeftKind,
     pub(crate) modified_ns: i128,
+    /// The inode's change time, which a program cannot set back.
+    pub(super) changed_ns: i128,
     pub(super) inode: u64,
 }
 
 impl Found {
+    /// Whether it is a file that was changed after `time`. Its fingerprint misses a `cp -p` of a file with the same size and time.
+    pub(super) fn is_changed_since(&self, time: SystemTime) -> bool {
+        let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+        matches!(self.kind, LeftKind::File { .. })
+            && self.changed_ns > since.as_nanos().cast_signed()
+    }
+
     /// Changes when the entry is written, replaced or moved.
     pub(crate) fn fingerprint(&self, path: &str) -> u64 {
         let (inode, modified) = (self.inode, self.modified_ns);
@@ -126,6 +136,7 @@ impl<F: FnMut(&str, Seen)> Walk<F> {
         let found = Found {
             kind,
             modified_ns: i128::from(stat.st_mtime) * 1_000_000_000 + i128::from(stat.st_mtime_nsec),
+            changed_ns: i128::from(stat.st_ctime) * 1_000_000_000 + i128::from(stat.st_ctime_nsec),
             inode: stat.st_ino,
         };
         (self.visit)(path, Seen::Entry(found));
