@@ -105,7 +105,13 @@ proptest! {
 
 #[test]
 fn users_text_is_never_sql_or_a_wildcard_of_another_kind() {
-    let names = ["a*[1]", "ab1", "A*[1]", "'); DROP TABLE entities; --"];
+    let names = [
+        "a*[1]",
+        "ab1",
+        "A*[1]",
+        "'); DROP TABLE entities; --",
+        "MÜNCHEN-SÜD",
+    ];
     let index = index_of(
         names
             .into_iter()
@@ -114,6 +120,8 @@ fn users_text_is_never_sql_or_a_wildcard_of_another_kind() {
     for (filter, expected) in [
         ("name like 'a*[_]'", vec![1]),
         ("name ilike 'a*%'", vec![3, 1]),
+        ("name ilike 'münchen-s_d'", vec![5]),
+        ("name ilike '%ß%'", vec![]),
         (
             "tags.\"'); DROP TABLE entities; --\" like '%DROP%'",
             vec![4],

@@ -336,13 +336,12 @@ impl<'a> Statement<'a> {
                     "`like` compares text, not numbers, times or ids".to_owned(),
                 ));
             }
-            Operator::Like => {
-                return Ok(format!(
-                    "{column} GLOB {}",
-                    self.bind(texts.map(|text| glob(text)).collect::<String>())
-                ));
+            Operator::Like | Operator::LikeIgnoringCase => {
+                let pattern: String = texts
+                    .map(|text| glob(text, operator == Operator::LikeIgnoringCase))
+                    .collect();
+                return Ok(format!("{column} GLOB {}", self.bind(pattern)));
             }
-            Operator::LikeIgnoringCase => "LIKE",
             Operator::In => "IN",
             Operator::NotIn => "NOT IN",
             Operator::Less => "<",
@@ -431,12 +430,24 @@ impl<'a> Statement<'a> {
     }
 }
 
-/// SQLite's `LIKE` ignores case and its `GLOB` does not.
-fn glob(pattern: &str) -> String {
+/// SQLite's `LIKE` always ignores case, and only that of ASCII letters, so both operators use its `GLOB`.
+fn glob(pattern: &str, ignores_case: bool) -> String {
     let translate = |character: char| match character {
         '%' => "*".to_owned(),
         '_' => "?".to_owned(),
         '*' | '?' | '[' => format!("[{character}]"),
+        letter if ignores_case && letter.is_alphabetic() => {
+            // The capital of `ß` is two letters, neither of which stands for it.
+            let cases = [
+                letter.to_lowercase().to_string(),
+                letter.to_uppercase().to_string(),
+            ];
+            let cases: String = cases
+                .into_iter()
+                .filter(|case| case.chars().count() == 1)
+                .collect();
+            format!("[{letter}{cases}]")
+        }
         other => other.to_string(),
     };
     pattern.chars().map(translate).collect()
