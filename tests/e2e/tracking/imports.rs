@@ -176,3 +176,60 @@ fn a_repeated_import_links_an_item_to_what_the_first_one_missed() {
     request("finish", project);
     assert_eq!(node.show("late").summary.project, "new");
 }
+
+#[test]
+fn links_that_are_given_by_old_ids_lead_to_the_imported_items() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let id = step(&node, "begin", "a")["id"].take();
+    step(&node, "finish", "a");
+    let model = format!("m-{}", "f".repeat(32));
+    for step in ["begin", "finish"] {
+        let info = json!({"model_id": model, "name": "net", "status": "LOGGED_MODEL_READY", "creation_timestamp_ms": 1_000});
+        let request = json!({
+            "format": "mlflow", "server": "http://source", "kind": "model", "step": step, "revision": "a", "events_revision": "1",
+            "source_events": 0, "document": {"info": info},
+        });
+        post(&node, "/api/v1/imports", &request);
+    }
+    let get = |path: &str| -> Value {
+        serde_json::from_str(&client.send("GET", &format!("/api/2.0/mlflow/{path}"), "").1).unwrap()
+    };
+
+    let tags = json!([{"key": "mlflow.parentRunId", "value": RUN}]);
+    let child = client.mlflow("runs/create", &json!({"experiment_id": "0", "tags": tags}))["run"]["info"]["run_id"].take();
+    let search =
+        json!({"experiment_ids": ["0"], "filter": format!("tags.mlflow.parentRunId = '{RUN}'")});
+    assert_eq!(
+        client.mlflow("runs/search", &search)["runs"][0]["info"]["run_id"],
+        child
+    );
+
+    let point = json!({"key": "acc", "value": 0.9, "timestamp": 1, "model_id": model});
+    client.mlflow(
+        "runs/log-batch",
+        &json!({"run_id": child, "metrics": [point]}),
+    );
+    assert_eq!(
+        get(&format!("logged-models/{model}"))["model"]["data"]["metrics"][0]["value"],
+        0.9
+    );
+
+    client.mlflow("registered-models/create", &json!({"name": "net"}));
+    let version = json!({"name": "net", "source": format!("runs:/{RUN}/model"), "run_id": RUN});
+    assert_eq!(
+        client.mlflow("model-versions/create", &version)["model_version"]["run_id"],
+        id
+    );
+
+    let clone = client.post(
+        "/v2.23/tasks.clone",
+        &json!({"task": child, "new_task_parent": RUN}),
+    )["data"]["id"]
+        .take();
+    assert_eq!(
+        client.post("/v2.23/tasks.get_by_id", &json!({"task": clone}))["data"]["task"]["parent"],
+        id
+    );
+}

@@ -15,7 +15,16 @@ use crate::{events, models, projects, tasks};
 
 /// The fields of a call that may hold ids.
 /// Not `tasks`: the answers to such calls repeat each id, and the SDK looks for the one that it sent.
-const ID_FIELDS: [&str; 6] = ["id", "ids", "task", "model", "project", "parent"];
+const ID_FIELDS: [&str; 8] = [
+    "id",
+    "ids",
+    "task",
+    "model",
+    "project",
+    "parent",
+    "new_task_project",
+    "new_task_parent",
+];
 
 /// A project, task or model as muster stores it. The document's `user` is a name, and its URLs are those of this cluster.
 ///

@@ -7,7 +7,7 @@ use serde_json::Value;
 use service::registry::{ALIAS, LAST_VERSION, RUN, SOURCE, STORAGE, VERSION};
 use service::{Imported, Tracker};
 use tracking::events::Event;
-use tracking::query::{Field, Filter, Query, Value as Literal};
+use tracking::query::{Field, Query};
 use tracking::{Edit, Entity, Id, Kind, Section, Status};
 
 use crate::evaluations::Evaluation;
@@ -83,74 +83,6 @@ pub async fn events(
         }
     }
     Ok((events, skipped))
-}
-
-/// The input of a call with muster's ids in place of those of imported experiments; `None` if it has no such ids.
-pub(crate) async fn with_own_experiments(
-    tracker: &Tracker,
-    input: &Value,
-) -> Result<Option<Value>, Error> {
-    let mut resolved = None;
-    for name in ["experiment_id", "experiment_ids"] {
-        let mut ids: Vec<_> = Input(input).texts(name).collect();
-        let filter = Field::Attribute(Entity::SOURCE_ID.to_owned())
-            .among(ids.iter().filter(|id| *id != "0"));
-        if ids.iter().all(|id| id == "0") {
-            continue;
-        }
-        let query = Query::all(Kind::Project, vec![filter]).with(vec![tracking::Part::Attributes(
-            Entity::SOURCE_ID.to_owned(),
-        )]);
-        let projects = tracker.search(query).await?.entities;
-        if projects.is_empty() {
-            continue;
-        }
-        for id in &mut ids {
-            let mut matches = projects
-                .iter()
-                .filter(|project| project.attribute(Entity::SOURCE_ID) == id);
-            match (matches.next(), matches.next()) {
-                (Some(project), None) => *id = experiments::experiment_id(Some(project.id)),
-                (Some(_), Some(_)) => {
-                    return Err(Error::invalid(format!(
-                        "several imported experiments had the id {id}: use the name"
-                    )));
-                }
-                (None, _) => {}
-            }
-        }
-        let value = if input[name].is_array() {
-            ids.into()
-        } else {
-            ids.concat().into()
-        };
-        resolved.get_or_insert_with(|| input.clone())[name] = value;
-    }
-    Ok(resolved)
-}
-
-/// Replaces the source's ids in the conditions on a version's run and on a run's parent. The index translates the others.
-pub(crate) async fn with_own_runs(tracker: &Tracker, mut query: Query) -> Result<Query, Error> {
-    let fields = [
-        Field::Attribute(RUN.to_owned()),
-        Field::Tag(PARENT_TAG.to_owned()),
-    ];
-    let mut waiting = Vec::from_iter(&mut query.filters);
-    while let Some(filter) = waiting.pop() {
-        match filter {
-            Filter::All(filters) | Filter::Any(filters) => waiting.extend(filters),
-            Filter::Not(filter) => waiting.push(filter),
-            Filter::Test(field, _, values) if fields.contains(field) => {
-                for Literal::Text(id) | Literal::Number(id) in values {
-                    if let Some(run) = tracker.imported(Kind::Run, id, Vec::new()).await? {
-                        *id = run.id.to_string();
-                    }
-                }
-            }
-            Filter::Test(..) => {}
-        }
-    }
-    Ok(query)
 }
 
 /// The owner and file for `…/ID/artifacts/…` with the source's id of a run. A client that is given `runs:/ID/NAME` looks for a

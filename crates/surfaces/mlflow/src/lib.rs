@@ -15,6 +15,7 @@ mod metrics;
 mod registry;
 mod runs;
 mod search;
+mod source_ids;
 
 pub use error::Error;
 use serde_json::Value;
@@ -40,10 +41,10 @@ pub async fn call(
 ) -> Result<Value, Error> {
     let respelled = input::has_camel_case(input).then(|| input::in_snake_case(input));
     let input = respelled.as_ref().unwrap_or(input);
-    let resolved = import::with_own_experiments(tracker, input).await?;
-    let input = Input(resolved.as_ref().unwrap_or(input));
     let endpoint = path.strip_prefix("/api/2.0/mlflow/").unwrap_or_default();
     let (group, action) = endpoint.split_once('/').unwrap_or((endpoint, ""));
+    let resolved = Box::pin(source_ids::with_own_ids(tracker, group, input)).await?;
+    let input = Input(resolved.as_ref().unwrap_or(input));
     let call = (method, action);
     let answer = match group {
         "experiments" => Box::pin(experiments::call(tracker, call, input)).await,

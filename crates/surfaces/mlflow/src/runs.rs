@@ -10,7 +10,7 @@ use tracking::{Edit, Entity, Kind, Part, Section, Status};
 use crate::experiments::{self, ARTIFACT_LOCATION, check_active, experiment_id, lifecycle};
 use crate::input::{Input, pairs};
 use crate::metrics::{self, Points};
-use crate::{Error, import, search};
+use crate::{Error, search, source_ids};
 
 pub(crate) const NAME_TAG: &str = "mlflow.runName";
 pub(crate) const NOTES_TAG: &str = "mlflow.note.content";
@@ -133,7 +133,7 @@ pub(crate) async fn call(
         ("POST", "search") => {
             let mut query = search::query(Kind::Run, input, vec![Order::by(Field::Started, true)])?;
             query.filters.insert(0, experiments::members(input));
-            let query = import::with_own_runs(tracker, query).await?;
+            let query = source_ids::with_own_runs(tracker, query).await?;
             return Ok(search::results("runs", &tracker.search(query).await?, view));
         }
         ("POST", "update") => return update(tracker, input).await,

@@ -9,7 +9,7 @@ use tracking::{Edit, Entity, Id, Kind, Part, Section};
 use super::{MODEL_ID, RUN_LINK, STAGE, description, parse_stage, stage_of, version_view};
 use crate::artifacts::VERSIONS;
 use crate::input::Input;
-use crate::{Error, import, logged_models, search};
+use crate::{Error, logged_models, search, source_ids};
 
 /// Where the files are.
 fn storage_of(version: &Entity) -> &str {
@@ -58,7 +58,7 @@ pub(crate) async fn call_version(
         ];
         let order = newest.into_iter().chain(ties).collect();
         let query =
-            import::with_own_runs(tracker, search::query(Kind::ModelVersion, input, order)?)
+            source_ids::with_own_runs(tracker, search::query(Kind::ModelVersion, input, order)?)
                 .await?;
         let page = tracker.search(query).await?;
         return Ok(search::results("model_versions", &page, |version| {
@@ -270,7 +270,9 @@ async fn pinned(tracker: &Tracker, source: &str) -> Result<Vec<Edit>, Error> {
         return Ok(Vec::new());
     };
     let path = path.trim_matches('/');
-    let (written, Ok(run)) = (tracker.written_files(run, path).await?, run.parse()) else {
+    let imported = tracker.imported(Kind::Run, run, Vec::new()).await?;
+    let id = imported.map_or_else(|| run.parse(), |run| Ok(run.id));
+    let (written, Ok(run)) = (tracker.written_files(run, path).await?, id) else {
         return Ok(Vec::new());
     };
     Ok(match logged_model_uri(tracker, run, path).await? {
