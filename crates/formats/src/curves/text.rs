@@ -159,19 +159,8 @@ impl TextCurves {
             (Some(_), _) => Some("step".to_owned()),
             (None, epoch) => epoch.map(|_| "epoch".to_owned()),
         });
-        // Keras prints an evaluation as it prints an epoch.
-        if own.total.is_some() && own.total == own.step && self.epoch.is_some() {
-            if self.summaries.0 != self.epoch {
-                self.summaries = (self.epoch, BTreeMap::new());
-            }
-            let totals = &mut self.summaries.1;
-            // tqdm draws a finished bar twice, so one that names its epoch is another only if its total differs.
-            let is_other = |total: &Option<i64>| own.epoch.is_none() || *total != own.total;
-            if totals.get(&words).is_some_and(is_other) {
-                words.push("after_epoch".to_owned());
-            } else if totals.len() < MAX_SUMMARIES {
-                totals.entry(words.clone()).or_insert(own.total);
-            }
+        if self.is_second_summary(own, &words) {
+            words.push("after_epoch".to_owned());
         }
         let mut scalars = Vec::new();
         for (at, (name, value)) in values.iter().enumerate() {
@@ -187,6 +176,25 @@ impl TextCurves {
             scalars.extend(self.curves.add(name, &words, step, *value));
         }
         scalars
+    }
+
+    /// Whether it is a finished progress bar like an earlier one of this epoch. Keras prints an evaluation as it prints an epoch.
+    fn is_second_summary(&mut self, own: Position, words: &[String]) -> bool {
+        if own.total.is_none() || own.total != own.step || self.epoch.is_none() {
+            return false;
+        }
+        if self.summaries.0 != self.epoch {
+            self.summaries = (self.epoch, BTreeMap::new());
+        }
+        let totals = &mut self.summaries.1;
+        if let Some(total) = totals.get(words) {
+            // tqdm draws a finished bar twice, so one that names its epoch is another only if its total differs.
+            return own.epoch.is_none() || *total != own.total;
+        }
+        if totals.len() < MAX_SUMMARIES {
+            totals.insert(words.to_vec(), own.total);
+        }
+        false
     }
 
     /// A line without results, and without its counters. It may say where the next ones belong.

@@ -1,6 +1,6 @@
 //! The numbers in the cells of a table, as programs and spreadsheets write them.
 
-/// Reads the cells of one CSV file. `1,234` and `1.234` are ambiguous until another cell shows the file's decimal separator.
+/// Reads the cells of one CSV file. The file's decimal separator decides what `1,234` means; `1.234` is always a fraction.
 pub(super) struct Numbers {
     delimiter: u8,
     /// That of the last cell which showed one.
@@ -44,12 +44,12 @@ impl Numbers {
         }
     }
 
-    /// Whether [`Self::read`] takes a comma as the decimal separator although it may separate thousands.
+    /// Whether the cell could be read as a number that is 1,000 times as large or as small. Other cells are only a hint: `0,1` may be a list.
     pub(super) fn is_guess(&self, text: &str) -> bool {
+        let separator = if self.decimal == Some(',') { '.' } else { ',' };
         self.delimiter != b','
-            && self.decimal.is_none()
-            && is_grouped(text, ',')
-            && self.read(text).is_some()
+            && is_grouped(text, separator)
+            && text.matches(separator).count() == 1
     }
 
     pub(super) fn read(&self, text: &str) -> Option<f64> {
@@ -57,7 +57,9 @@ impl Numbers {
         // Anything else is not a number, which the caller reports.
         let number = match self.decimal {
             Some('.') if is_grouped(text, ',') => text.replace(',', "").parse(),
-            Some(',') if is_grouped(text, '.') => text.replace('.', "").parse(),
+            Some(',') if is_grouped(text, '.') && text.matches('.').count() > 1 => {
+                text.replace('.', "").parse()
+            }
             _ if self.delimiter != b',' => text.replacen(',', ".", 1).parse(),
             _ => text.parse(),
         };

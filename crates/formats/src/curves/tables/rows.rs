@@ -120,10 +120,7 @@ impl Format {
                     ),
                 }))
             }
-            Self::Csv {
-                delimiter,
-                is_step_log,
-            } => Box::new(csv_rows(text, delimiter, is_step_log)),
+            Self::Csv { delimiter, .. } => Box::new(csv_rows(text, delimiter)),
         }
     }
 }
@@ -187,7 +184,7 @@ fn is_counter(name: &str) -> bool {
     counters.any(|counter| counter.eq_ignore_ascii_case(name))
 }
 
-fn csv_rows(text: &str, delimiter: u8, is_step_log: bool) -> impl Iterator<Item = Row> {
+fn csv_rows(text: &str, delimiter: u8) -> impl Iterator<Item = Row> {
     let mut header: Vec<String> = Vec::new();
     let mut numbers = Numbers::new(delimiter);
     table::rows(text, delimiter).filter_map(move |cells| {
@@ -217,10 +214,10 @@ fn csv_rows(text: &str, delimiter: u8, is_step_log: bool) -> impl Iterator<Item 
             if name.is_empty() || text.is_empty() {
                 continue;
             }
-            let is_step = is_step_log && name.eq_ignore_ascii_case("step");
+            let is_step = is_counter(name) && !name.eq_ignore_ascii_case("epoch");
             let number = if is_step { numbers.read_step(text) } else { numbers.read(text) };
-            if !is_step && numbers.is_guess(text) {
-                row.fault = Some(("comma", format!("{text:?} in line {line} is read with a decimal comma")));
+            if let Some(number) = number.filter(|_| !is_step && numbers.is_guess(text)) {
+                row.fault = Some(("comma", format!("{text:?} in line {line} is ambiguous, and is read as {number}")));
             }
             match number {
                 Some(number) => row.numbers.push((name.clone(), number)),

@@ -211,12 +211,22 @@ fn other_cells_show_whether_a_separator_is_that_of_thousands() {
         (
             "step\tppl\tlr\n1\t12,494\t0.5\n2\t1,234,567\t\n",
             "ppl@1=12494 lr@1=0.5 ppl@2=1234567",
-            false,
+            true,
         ),
         (
             "step;ppl;lr\n1;12.494;0,5\n2;1,234;\n",
-            "ppl@1=12494 lr@1=0.5 ppl@2=1.234",
+            "ppl@1=12.494 lr@1=0.5 ppl@2=1.234",
+            true,
+        ),
+        (
+            "step;lr\n1.000;0,5\n2.000;1,234\n",
+            "lr@1000=0.5 lr@2000=1.234",
             false,
+        ),
+        (
+            "step\tloss\tgpus\n1\t2.345\t0,1\n",
+            "loss@1=2.345 gpus@1=0.1",
+            true,
         ),
         ("step,ppl\n1,12.494\n", "ppl@1=12.494", false),
         ("step;ppl\n1;12,494\n", "ppl@1=12.494", true),
