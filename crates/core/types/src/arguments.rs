@@ -33,6 +33,10 @@ fn is_switch(name: &str) -> bool {
     SWITCHES.contains(&name) || name.starts_with("no-") || name.starts_with("no_")
 }
 
+fn is_path(word: &str) -> bool {
+    word.contains(['.', '/'])
+}
+
 fn is_number(word: &str) -> bool {
     word.parse::<f64>().is_ok()
 }
@@ -48,7 +52,7 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
             || *at > 1 && command[at - 1] == "-m" && !word.contains('=') && !word.starts_with('-')
     };
     let mut at = (0..command.len()).find(is_script).unwrap_or(0) + 1;
-    let mut found = Vec::new();
+    let (mut found, mut lists) = (Vec::new(), Vec::new());
     while let Some(word) = command.get(at) {
         let option = word.strip_prefix("--");
         let (name, words, start) = match word.split_once('=') {
@@ -64,11 +68,20 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
                 let rest = &command[at + 1..];
                 let numbers = rest.iter().take_while(|word| is_number(word)).count();
                 let is_value = |word: &String| {
-                    let is_positional = option.is_some_and(is_switch) && word.contains(['.', '/']);
+                    let is_positional = option.is_some_and(is_switch) && is_path(word);
                     let is_named = word.split_once('=').is_some_and(|(name, _)| is_name(name));
                     !(word.starts_with('-') || is_positional || is_named)
                 };
                 let count = numbers.max(usize::from(rest.first().is_some_and(is_value)));
+                // In `--sites bern oslo`, the second word may be a value or a positional argument. A path after a name is the latter.
+                if let [first, second, ..] = rest
+                    && numbers == 0
+                    && is_value(first)
+                    && is_value(second)
+                    && (is_path(first) || !is_path(second))
+                {
+                    lists.extend(option);
+                }
                 (option.unwrap_or_default(), at + 1..at + 1 + count, 0)
             }
         };
@@ -76,11 +89,18 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
         let is_code = command[at - 2] == "-c";
         if is_name(name) && !words.is_empty() && !is_code {
             at = words.end;
-            // The last one counts.
-            found.retain(|other: &Argument<'_>| other.name != name);
+            // Of a repeated number or setting the last one counts. Any other repeated option may collect its values.
+            let repeats = found
+                .extract_if(.., |other: &mut Argument<'_>| other.name == name)
+                .count()
+                > 0;
+            if repeats && option.is_some() && !is_number(&command[words.start][start..]) {
+                lists.push(name);
+            }
             found.push(Argument { name, words, start });
         }
     }
+    found.retain(|one| !lists.contains(&one.name));
     found
 }
 
@@ -192,6 +212,10 @@ mod tests {
             (
                 "python a.py --verbose data.csv --cuda 0 --no-eval in/",
                 "cuda=0",
+            ),
+            (
+                "python a.py --sites bern oslo --skip a --skip=b --in a.csv b.csv --n 1 --n 2 --arch vit /data",
+                "n=2 arch=vit",
             ),
             ("yolo train imgsz=64", "imgsz=64"),
             ("sh -c a=1;b", ""),
