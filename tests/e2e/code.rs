@@ -24,6 +24,10 @@ fn show_gives_back_the_changes_that_an_experiment_ran_with() {
             copy.to_str().unwrap(),
         ],
     );
+    // Changes that git hides count too.
+    for mark in ["--skip-worktree", "--assume-unchanged"] {
+        git(&code, &["update-index", mark, "train.py"]);
+    }
     fs::write(code.join("train.py"), "print(1)\nprint(3)\n").unwrap();
     fs::write(code.join("model.bin"), [0_u8, 1, 2, 255]).unwrap();
     git(&code, &["add", "model.bin"]);

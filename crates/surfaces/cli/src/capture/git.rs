@@ -1,6 +1,7 @@
 //! What git says about a checkout. git is run by its arguments, without hooks, filesystem monitor or locks.
 
 mod command;
+mod hidden;
 mod metadata;
 mod remote;
 
@@ -15,7 +16,7 @@ use super::ignore::IgnoreRules;
 use super::listing::{ListedPath, ListedRepository, Listing, join};
 use super::walk;
 use crate::error::Error;
-use command::git;
+use command::{Input, git, git_with};
 use remote::without_credentials;
 
 /// Most bytes of a listing: the file limit at generous path lengths.
@@ -313,6 +314,11 @@ impl Checkout {
     /// How the files of the repository at `prefix` differ from its commit, with their paths in the tree.
     fn diff(&self, prefix: &[u8], rules: &IgnoreRules, limit: u64) -> Result<Vec<u8>, Error> {
         let directory = self.root.join(OsStr::from_bytes(prefix));
+        let index = hidden::unmarked_index(&directory)?;
+        let input = Input {
+            stdin: &[],
+            index: index.as_deref(),
+        };
         let inside = if prefix.is_empty() { &b""[..] } else { b"/" };
         let mut arguments: Vec<Vec<u8>> = [
             "diff",
@@ -337,7 +343,7 @@ impl Checkout {
                 "-z",
                 "--no-ext-diff",
             ];
-            let names = git(&directory, &names, LISTING_LIMIT_BYTES)?;
+            let names = git_with(&directory, &names, LISTING_LIMIT_BYTES, input)?;
             for name in names
                 .split(|&byte| byte == 0)
                 .filter(|name| !name.is_empty())
@@ -351,7 +357,7 @@ impl Checkout {
             .iter()
             .map(|argument| OsStr::from_bytes(argument))
             .collect();
-        git(&directory, &arguments, limit)
+        git_with(&directory, &arguments, limit, input)
     }
 }
 

@@ -17,7 +17,7 @@ use crate::error::Error;
 const COMMITS: &str = "--max-count=5000";
 const MAX_PACK_BYTES: u64 = 256 << 20;
 /// The job's git may be older than the user's.
-const PLAIN_INDEX: [&str; 8] = [
+pub(super) const PLAIN_INDEX: [&str; 8] = [
     "-c",
     "core.splitIndex=false",
     "-c",
@@ -286,7 +286,7 @@ impl Repository {
     }
 }
 
-fn failed(path: &Path, source: std::io::Error) -> Error {
+pub(super) fn failed(path: &Path, source: std::io::Error) -> Error {
     Error::Source {
         step: "use the temporary file",
         path: path.to_owned(),

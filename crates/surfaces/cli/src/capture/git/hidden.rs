@@ -1,0 +1,47 @@
+//! Files marked `skip-worktree` or `assume-unchanged`. git hides their changes, but a job runs with them.
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+
+use tempfile::TempPath;
+
+use super::command::{Input, git, git_with};
+use super::metadata::{PLAIN_INDEX, failed};
+use super::{ANSWER_LIMIT_BYTES, LISTING_LIMIT_BYTES};
+use crate::error::Error;
+
+/// A copy of the index without these marks, if any file has one. Files that a sparse checkout lacks keep theirs.
+pub(super) fn unmarked_index(directory: &Path) -> Result<Option<TempPath>, Error> {
+    let listed = git(directory, &["ls-files", "-z", "-v"], LISTING_LIMIT_BYTES)?;
+    let mut marked = Vec::new();
+    for record in listed.split(|byte| *byte == 0) {
+        if let [b'S' | b's' | b'h', b' ', path @ ..] = record
+            && directory.join(OsStr::from_bytes(path)).is_file()
+        {
+            marked.extend([path, b"\0"].concat());
+        }
+    }
+    if marked.is_empty() {
+        return Ok(None);
+    }
+
+    let index = git(
+        directory,
+        &["rev-parse", "--git-path", "index"],
+        ANSWER_LIMIT_BYTES,
+    )?;
+    let index = directory.join(OsStr::from_bytes(index.trim_ascii_end()));
+    let copy = tempfile::NamedTempFile::new()
+        .and_then(|copy| std::fs::copy(&index, &copy).map(|_| copy.into_temp_path()));
+    let copy = copy.map_err(|source| failed(&index, source))?;
+    for mark in ["--no-skip-worktree", "--no-assume-unchanged"] {
+        let arguments = [&PLAIN_INDEX[..], &["update-index", mark, "-z", "--stdin"]].concat();
+        let input = Input {
+            stdin: &marked,
+            index: Some(&copy),
+        };
+        git_with(directory, &arguments, ANSWER_LIMIT_BYTES, input)?;
+    }
+    Ok(Some(copy))
+}
