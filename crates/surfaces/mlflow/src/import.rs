@@ -364,12 +364,18 @@ impl Translation<'_> {
             .and_then(|rest| rest.split_once('/'))
             && let Some(run) = self.resolve(Kind::Run, Some(run)).await?
         {
-            let uri =
-                registry::versions::logged_model_uri(self.tracker, run.id, name.trim_matches('/'))
-                    .await?;
-            // A later import may bring a logged model of that name.
-            self.item.unresolved += usize::from(uri.is_none());
-            storage = uri.unwrap_or(storage);
+            let name = name.trim_matches('/');
+            if registry::versions::newest_model_uri(self.tracker, run.id, name)
+                .await?
+                .is_some()
+            {
+                // If the run also has files of that name, the client merges both.
+                let uri = registry::versions::logged_model_uri(self.tracker, run.id, name).await?;
+                storage = uri.unwrap_or_else(|| format!("runs:/{}/{name}", run.id));
+            } else {
+                // A later import may bring a logged model of that name.
+                self.item.unresolved += 1;
+            }
         }
         let source = match source.split_once(":/") {
             Some(("models", id)) if id.contains(['/', '@']) => source.to_owned(),

@@ -294,6 +294,14 @@ pub(crate) async fn logged_model_uri(
     {
         return Ok(None);
     }
+    newest_model_uri(tracker, run, name).await
+}
+
+pub(crate) async fn newest_model_uri(
+    tracker: &Tracker,
+    run: Id,
+    name: &str,
+) -> Result<Option<String>, Error> {
     let mut query = Query::all(
         Kind::Model,
         vec![Field::Parent.equals(run), Field::Name.equals(name)],
