@@ -152,3 +152,32 @@ shutil.rmtree('logs')
         assert_eq!(points(&node, &id, name), [(1, 0.5), (2, 0.25)], "{name}");
     }
 }
+
+#[test]
+fn folds_that_start_in_another_order_are_named_in_the_log_and_verified_as_identical() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "for f in $ORDER; do mkdir fold$f; printf 'epoch,dice\\n1,0.%s\\n' $f > fold$f/history.csv; sleep 0.1; done";
+    let [one, other] = ["ORDER=1 2 3", "ORDER=3 1 2"]
+        .map(|order| ran(&node, &["--project", "cv", "--env", order], script));
+    let log = format!("{:?}", node.muster(&["logs", &other]));
+    assert!(
+        log.contains("the metric dice is that of ./fold3/history"),
+        "{log}"
+    );
+    let report = lab.path().join("report");
+    let verdict = node
+        .muster(&[
+            "verify",
+            &one,
+            "--against",
+            &other,
+            "--report",
+            report.to_str().unwrap(),
+        ])
+        .success();
+    assert!(verdict.contains("identical"), "{verdict}");
+
+    let repeat = node.muster(&["rerun", &one]).success();
+    assert_eq!(node.wait_end(repeat.trim()).summary.project, "cv");
+}

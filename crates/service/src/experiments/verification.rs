@@ -137,6 +137,7 @@ impl Handle {
             .await?;
         let mut other = self.results(caller, (repeat_id, repeat), &one).await?;
         other.leave_out_recognized(&one);
+        one.pair_plain_names(&mut other);
         one.drop_uploads_if_edited(&other);
         other.drop_uploads_if_edited(&one);
         for (results, job) in [(&mut one, original), (&mut other, repeat)] {

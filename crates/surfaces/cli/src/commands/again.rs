@@ -78,22 +78,20 @@ pub(super) async fn make_clone(arguments: &Clone, session: &Session) -> Result<E
             experiment: arguments.experiment.clone(),
             changes: request,
         });
+        let labels = arguments
+            .labels
+            .for_copy_of(&arguments.experiment, session)
+            .await?;
         return run::sweep::submit(
             group,
-            (&arguments.sweep, &arguments.labels, submission.follow),
+            (&arguments.sweep, &labels, submission.follow),
             &key,
             session,
         )
         .await;
     }
     let verb = (arguments.experiment.as_str(), "clone");
-    submit(
-        verb,
-        &request,
-        (submission, Some(&arguments.labels)),
-        session,
-    )
-    .await
+    submit(verb, &request, (submission, &arguments.labels), session).await
 }
 
 pub(super) async fn rerun(arguments: &Rerun, session: &Session) -> Result<ExitCode, Error> {
@@ -104,16 +102,17 @@ pub(super) async fn rerun(arguments: &Rerun, session: &Session) -> Result<ExitCo
         fail_if_impossible: submission.fail_if_impossible,
     };
     let verb = (arguments.experiment.as_str(), "rerun");
-    submit(verb, &request, (submission, None), session).await
+    submit(verb, &request, (submission, &Labels::default()), session).await
 }
 
 async fn submit<T: Serialize>(
     (experiment, verb): (&str, &str),
     request: &T,
-    (submission, labels): (&Submission, Option<&Labels>),
+    (submission, labels): (&Submission, &Labels),
     session: &Session,
 ) -> Result<ExitCode, Error> {
     let key = header_value(&run::key_of(submission.key.as_deref()), "--key")?;
+    let labels = labels.for_copy_of(experiment, session).await?;
     let path = format!("/experiments/{}/{verb}", encode(experiment));
     let ask = async || {
         let request = Request::json(&path, request)
@@ -123,9 +122,7 @@ async fn submit<T: Serialize>(
     };
     let bytes = while_unavailable(WRITE_WINDOW, &session.terminal, ask).await?;
     let reply: SubmitReply = parse(&bytes, "a submission's answer")?;
-    if let Some(labels) = labels {
-        labels.apply(std::slice::from_ref(&reply.id), session).await;
-    }
+    labels.apply(std::slice::from_ref(&reply.id), session).await;
     run::announce(submission.follow, &reply, &bytes, session)?;
     match submission.follow {
         true => run::follow(&reply, session).await,

@@ -1,9 +1,9 @@
 //! `muster edit`.
 
-use api::{EditRequest, ExperimentSummary};
+use api::{EditRequest, ExperimentDetail, ExperimentSummary};
 
 use super::{Session, sweep_members};
-use crate::client::{Request, encode};
+use crate::client::{Request, encode, parse};
 use crate::error::Error;
 use crate::output::amounts::plain;
 
@@ -38,7 +38,7 @@ pub struct Arguments {
 }
 
 /// The project and tags of a new experiment.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 pub(super) struct Labels {
     /// Put it into this project, which is created if necessary
     #[arg(long, help_heading = None)]
@@ -49,6 +49,24 @@ pub(super) struct Labels {
 }
 
 impl Labels {
+    /// The same for a copy of `original`, which stays in its project unless another is given.
+    pub(super) async fn for_copy_of(
+        &self,
+        original: &str,
+        session: &Session,
+    ) -> Result<Self, Error> {
+        let bytes = session
+            .read(&format!("/experiments/{}", encode(original)))
+            .await?;
+        let inherited = parse::<ExperimentDetail>(&bytes, "an experiment")?
+            .summary
+            .project;
+        Ok(Self {
+            project: (self.project.clone()).or((!inherited.is_empty()).then_some(inherited)),
+            tags: self.tags.clone(),
+        })
+    }
+
     /// The experiments run anyway, so a failure is only a warning.
     pub(super) async fn apply(&self, ids: &[String], session: &Session) {
         let request = EditRequest {

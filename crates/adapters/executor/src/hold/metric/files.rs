@@ -11,7 +11,7 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use formats::events::{Batch, EventReader, Item, ItemKind, MAX_RECORD_BYTES, is_event_file};
 use types::{BlobHash, Media, MediaContent, MediaKind, MetricPoint, Source};
@@ -209,7 +209,13 @@ impl Follower {
         for (path, _) in &files {
             self.names.note_file(path);
         }
-        files.sort_by_key(|(path, _)| self.names.is_of_hparams(path));
+        // As for tables, the older file comes first, so that a renamed log keeps its curves and its copy does not take them.
+        files.sort_by_cached_key(|(path, _)| {
+            (
+                self.names.is_of_hparams(path),
+                created(&self.work.join(path)),
+            )
+        });
         for (path, fingerprint) in files {
             if job != Job::Running || !self.names.is_of_hparams(&path) {
                 self.read(&path, Some(fingerprint));
@@ -305,7 +311,9 @@ impl Follower {
                     .iter()
                     .map(|item| self.media(path, item))
                     .collect(),
-                warning: self.warning(path, &batch),
+                warning: self
+                    .warning(path, &batch)
+                    .or_else(|| self.names.take_collision()),
                 source: Source::File,
                 is_history: false,
             };
@@ -399,6 +407,10 @@ impl Follower {
             },
         }
     }
+}
+
+fn created(file: &Path) -> Option<SystemTime> {
+    file.symlink_metadata().and_then(|file| file.created()).ok() // Some file systems do not record it.
 }
 
 fn directory_of(path: &str) -> &str {

@@ -1,12 +1,13 @@
 //! Pairs the runs of two jobs by their parameters, and names what differs beside their results.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ::tracking::Entity;
 use state_machine::Experiment;
 
 use super::{Parameters, Results};
 use crate::error::ServiceError;
+use crate::experiments::verification::files::pattern_of;
 use crate::experiments::verification::judge::Key;
 use crate::handle::Handle;
 use crate::rpc::caller::Caller;
@@ -122,6 +123,57 @@ impl Results {
         if place < self.parameters.len() {
             self.parameters.swap(0, place);
             self.details.swap(0, place);
+        }
+    }
+
+    /// Of parallel folds, whichever logs first has the plain name. If one job has `dice` and `fold1/dice`, and the other `dice` and
+    /// `fold0/dice`, each plain name is replaced by the name that its curve has in the other job.
+    pub(in super::super) fn pair_plain_names(&mut self, other: &mut Self) {
+        let surplus = |own: &Self, other: &Self| {
+            let read = own.recognized.iter().chain(&own.from_files);
+            // Names that differ only in times are paired in order.
+            let known = BTreeSet::from_iter(
+                other
+                    .points
+                    .keys()
+                    .map(|(rank, name)| (*rank, pattern_of(name))),
+            );
+            Vec::from_iter(
+                read.filter(|(rank, name)| !known.contains(&(*rank, pattern_of(name))))
+                    .cloned(),
+            )
+        };
+        let (ours, theirs) = (surplus(self, other), surplus(other, self));
+        let common = self
+            .recognized
+            .iter()
+            .chain(&self.from_files)
+            .filter(|key| other.recognized.contains(key) || other.from_files.contains(key));
+        for plain in Vec::from_iter(common.cloned()) {
+            let suffix = format!("/{}", plain.1);
+            let [ours, theirs] = [&ours, &theirs].map(|keys| {
+                Vec::from_iter(
+                    keys.iter()
+                        .filter(|key| key.0 == plain.0 && key.1.ends_with(&suffix)),
+                )
+            });
+            if let ([ours], [theirs]) = (&ours[..], &theirs[..]) {
+                self.rename(&plain, theirs);
+                other.rename(&plain, ours);
+            }
+        }
+    }
+
+    fn rename(&mut self, from: &Key, to: &Key) {
+        if !self.points.contains_key(to)
+            && let Some(points) = self.points.remove(from)
+        {
+            self.points.insert(to.clone(), points);
+            for keys in [&mut self.recognized, &mut self.from_files] {
+                if keys.remove(from) {
+                    keys.insert(to.clone());
+                }
+            }
         }
     }
 

@@ -1,5 +1,6 @@
 //! Names the curves of log files so that those of different directories do not mix, within an attempt or across attempts.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use formats::events::{Scalar, is_event_file};
@@ -25,6 +26,8 @@ pub(super) struct Names {
     directories: BTreeSet<String>,
     /// The results of [`Self::earlier_name`].
     continued: BTreeMap<(String, String), Option<String>>,
+    /// Says which directory has the first name that two have logged.
+    collision: OnceCell<Option<String>>,
 }
 
 impl Names {
@@ -41,6 +44,11 @@ impl Names {
             let curve = (scalar.tag.clone(), directory_of(path).to_owned());
             self.restored.entry(curve).or_insert(scalar.step);
         }
+    }
+
+    /// The line for the job's log about the first collision of names, once.
+    pub(super) fn take_collision(&mut self) -> Option<String> {
+        self.collision.get_mut()?.take()
     }
 
     /// A renamed directory keeps its names.
@@ -175,7 +183,10 @@ impl Names {
                 return None;
             }
             if owner != directory {
-                name = name_beside(owner, directory, tag);
+                let plain = std::mem::replace(&mut name, name_beside(owner, directory, tag));
+                self.collision.get_or_init(|| {
+                    Some(format!("the metric {plain} is that of ./{owner}, which logged it first; that of ./{directory} is {name} (shown once)"))
+                });
                 let own = (directory.to_owned(), is_event_file(path));
                 if self.owners.entry(name.clone()).or_insert(own).0 != directory {
                     name = format!("./{directory}/{tag}").replace("//", "/");

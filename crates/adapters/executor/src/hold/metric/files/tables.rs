@@ -15,7 +15,7 @@ use types::Source;
 use self::recorded::Recorded;
 use super::names::Names;
 use super::open_logs::OpenLogs;
-use super::{BATCH_POINTS, Logged, MAX_FILES, directory_of};
+use super::{BATCH_POINTS, Logged, MAX_FILES, created, directory_of};
 use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath;
 use crate::workspace::start::is_metric_file;
@@ -146,10 +146,7 @@ impl Tables {
         }
         // The older table gets the plain names, whichever was written to last.
         let mut paths = Vec::from_iter(paths);
-        paths.sort_by_cached_key(|path| {
-            let file = self.work.join(path).symlink_metadata();
-            file.and_then(|file| file.created()).ok() // Some file systems do not record it.
-        });
+        paths.sort_by_cached_key(|path| created(&self.work.join(path)));
         paths.extend(self.history.take_if(|_| job != Job::Running));
         for path in paths {
             if !self.followed.contains_key(&path)
@@ -281,6 +278,9 @@ impl Tables {
             });
         }
         drop(points);
+        if let Some(line) = names.take_collision() {
+            send(Logged::warning(line));
+        }
         if let Some((name, step)) = (job != Job::Running)
             .then(|| followed.recorded.surplus(&content))
             .flatten()
