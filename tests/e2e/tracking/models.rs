@@ -600,3 +600,50 @@ fn annotating_an_old_task_does_not_make_it_the_latest() {
     call("started", json!({"task": old, "force": true}));
     assert_eq!(first("-last_update"), old);
 }
+
+#[test]
+fn the_uploads_of_a_failed_attempt_are_no_results_of_the_next() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let first = json!([["start", "own"], ["upload", "model/old.pt", "a"], ["model"]]);
+    let last = json!([["start", "own"], ["upload", "model/new.pt", "b"]]);
+    let retried = finished_job(&node, &[], &json!([first, last]));
+    let listing = node.muster(&["get", &retried, "--list"]).success();
+    assert_eq!(listing.matches("(from attempt 1)").count(), 2, "{listing}");
+
+    node.muster(&["model", "register", "net", &retried, "artifacts/model"])
+        .success();
+    let version = node.muster(&["get", "net@1", "--list"]).success();
+    assert!(
+        version.contains("new.pt") && !version.contains("old.pt"),
+        "{version}"
+    );
+
+    let report = lab.path().join("report");
+    for (attempt, code) in [
+        (last, 0),
+        (
+            json!([first[0], first[1], ["upload", "model/new.pt", "b"]]),
+            3,
+        ),
+    ] {
+        let other = finished_job(&node, &[], &json!([attempt]));
+        let verdict = node.muster(&[
+            "verify",
+            &retried,
+            "--against",
+            &other,
+            "--report",
+            report.to_str().unwrap(),
+        ]);
+        assert_eq!(verdict.code, code, "{verdict:?}");
+    }
+
+    node.muster(&["purge", &retried, "--reason", "test"])
+        .success();
+    let listing = node.muster(&["get", &retried, "--list"]).success();
+    assert!(
+        listing.contains("new.pt") && !listing.contains("old.pt"),
+        "{listing}"
+    );
+}

@@ -138,9 +138,11 @@ impl Versions {
     /// The title of one that names this uploaded file.
     pub(crate) fn naming(&self, path: &str) -> Option<String> {
         let names_it = |version: &&Entity| {
-            [SOURCE, STORAGE]
-                .iter()
-                .any(|name| covers(version.attribute(name), self.id, path))
+            let has_own_list =
+                version.attribute(SOURCE).starts_with("muster:/") && !version.files.is_empty();
+            let covers_it = |name: &&str| covers(version.attribute(name), self.id, path);
+            [SOURCE, STORAGE].iter().any(covers_it)
+                && (!has_own_list || version.files.contains_key(path))
         };
         self.versions.iter().find(names_it).map(title)
     }

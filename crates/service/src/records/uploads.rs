@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use ::tracking::query::{Field, Query};
 use ::tracking::{Entity, Kind, Part};
 use api::OutputView;
+use state_machine::Experiment;
 use types::{MediaContent, RecordBody, Source};
 
+use super::earlier_outputs::resumes;
 use super::outputs::file_view;
 use super::run::Selection;
 use crate::error::ServiceError;
@@ -24,8 +26,8 @@ pub(crate) fn replaced_upload(path: &str) -> Option<(u32, &str)> {
 }
 
 impl Handle {
-    /// The uploads that the run has now: all, or those of one attempt. What no record attributes belongs to the last.
-    /// The subject must be loaded with its files and events.
+    /// The uploads that the run has now: those of one attempt, or all, where those that only an earlier attempt made are marked.
+    /// What no record attributes belongs to the last. The subject must be loaded with its files and events.
     pub(super) async fn uploads(
         &self,
         caller: &Caller,
@@ -35,17 +37,14 @@ impl Handle {
         let Some(entity) = subject.entity.clone() else {
             return Ok(Vec::new());
         };
-        let mut files = self.uploaded_files(caller, entity).await?;
+        let job = subject.experiment.as_ref();
+        let mut files = self.uploaded_files(caller, entity, job).await?;
         let replaced: Vec<_> = files
             .extract_if(.., |file| replaced_upload(&file.path).is_some())
             .collect();
-        let job = subject.experiment.as_ref();
         let last = job
             .and_then(|job| Some(job.attempts.last()?.token.attempt))
             .unwrap_or(1);
-        let Some(attempt) = attempt else {
-            return Ok(files);
-        };
         let mut attempts = BTreeMap::new();
         if last > 1 && !files.is_empty() {
             let selection = Selection {
@@ -68,10 +67,23 @@ impl Handle {
             })
             .await?;
         }
-        files.retain(|file| {
+        // The attempts that uploaded a file.
+        let uploaders = |file: &mut OutputView| {
+            let of_model = file.earlier_attempt.take();
             let recorded = attempts.get(&(file.path.clone(), file.hash.clone()));
-            recorded.map_or(attempt == last, |attempts| attempts.contains(&attempt))
-        });
+            recorded
+                .cloned()
+                .unwrap_or_else(|| vec![of_model.unwrap_or(last)])
+        };
+        let Some(attempt) = attempt else {
+            for file in &mut files {
+                let newest = uploaders(file).into_iter().max();
+                file.earlier_attempt =
+                    newest.filter(|newest| *newest < last && !job.is_some_and(resumes));
+            }
+            return Ok(files);
+        };
+        files.retain_mut(|file| uploaders(file).contains(&attempt));
         for mut file in replaced {
             let Some((_, path)) = replaced_upload(&file.path).filter(|(by, _)| *by > attempt)
             else {
@@ -88,33 +100,34 @@ impl Handle {
         Ok(files)
     }
 
-    /// The files that tracking clients uploaded for a run, with those of its models below `models/<id>/`.
+    /// The files that tracking clients uploaded for a run, with those of its models below `models/<id>/`. These have no records, so
+    /// each is marked with the attempt in which its model was created.
     async fn uploaded_files(
         &self,
         caller: &Caller,
         run: Entity,
+        job: Option<&Experiment>,
     ) -> Result<Vec<OutputView>, ServiceError> {
         let query = Query::all(Kind::Model, vec![Field::Parent.equals(run.id)])
             .with(vec![Part::Files(String::new())]);
         let models = self.search_pages(caller, query).await?.entities;
         let of_models = models.into_iter().flat_map(|model| {
-            let files = model.files.into_iter();
-            files.map(move |(path, file)| {
-                (
-                    format!(
-                        "models/{}/{}",
-                        model.id,
-                        path.strip_prefix("artifacts/").unwrap_or(&path)
-                    ),
-                    file,
-                )
+            let mut attempts = job.iter().flat_map(|job| &job.attempts);
+            let creator = attempts.rfind(|attempt| attempt.placed_at <= model.created);
+            let earlier_attempt = creator.map(|attempt| attempt.token.attempt);
+            model.files.into_iter().map(move |(path, file)| {
+                let path = path.strip_prefix("artifacts/").unwrap_or(&path);
+                OutputView {
+                    earlier_attempt,
+                    ..file_view((format!("models/{}/{path}", model.id), file))
+                }
             })
         });
         Ok(run
             .files
             .into_iter()
-            .chain(of_models)
             .map(file_view)
+            .chain(of_models)
             .collect())
     }
 }

@@ -482,6 +482,11 @@ impl Results {
     fn add_outputs(&mut self, view: OutputsView, prefix: &str) {
         self.left_out.extend(view.left_out);
         for entry in view.entries {
+            if let Some(attempt) = entry.earlier_attempt {
+                self.left_out
+                    .push(format!("{} (of attempt {attempt})", entry.path));
+                continue;
+            }
             let what = match entry.kind.as_str() {
                 "link" => format!("-> {}", entry.target),
                 "file" => entry.hash,
