@@ -233,3 +233,29 @@ fn links_that_are_given_by_old_ids_lead_to_the_imported_items() {
         id
     );
 }
+
+#[test]
+fn importing_a_model_again_does_not_count_as_a_change_of_its_task() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let step = |kind: &str, step: &str, revision: &str, document: &Value| {
+        let request = json!({
+            "format": "clearml", "server": "http://source", "kind": kind, "step": step, "revision": revision,
+            "events_revision": revision, "source_events": 1, "document": document,
+        });
+        post(&node, "/api/v1/imports", &request)
+    };
+    let task = json!({"id": RUN, "name": "train", "status": "completed"});
+    step("run", "begin", "1", &task);
+    step("run", "finish", "1", &task);
+    for revision in ["1", "2"] {
+        let model = json!({"id": "f".repeat(32), "name": "net", "task": RUN, "ready": true, "design": {"v": revision}});
+        let id = step("model", "begin", revision, &model)["id"].take();
+        let point = json!({"type": "training_stats_scalar", "metric": "a", "variant": "b", "iter": 1, "value": 1, "timestamp": 1});
+        let batch = json!({"format": "clearml", "kind": "model", "events": [point]});
+        let route = format!("/api/v1/imports/{}/events", id.as_str().unwrap());
+        assert_eq!(post(&node, &route, &batch), json!([]));
+        step("model", "finish", revision, &model);
+    }
+    assert_eq!(step("run", "begin", "2", &task)["state"], "outdated");
+}

@@ -195,7 +195,8 @@ impl Handle {
             ..
         } = &model.entity;
         let is_being_imported = attributes.contains_key(Entity::SOURCE_ID)
-            && !attributes.contains_key(Entity::SOURCE_REVISION);
+            && !attributes.contains_key(Entity::SOURCE_REVISION)
+            || edits.iter().any(|edit| matches!(edit, Edit::Set(Section::Attribute, name, _) if name == Entity::SOURCE_REVISION));
         let mut changes = BTreeMap::<Id, Vec<String>>::new();
         for edit in edits
             .iter()

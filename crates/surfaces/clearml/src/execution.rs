@@ -127,6 +127,7 @@ pub async fn adapt_parameters(
         hyperparameters::adapt(&task, name, value).map_err(|why| unrunnable(&task, &why))?;
     }
     let mut warnings = hyperparameters::unchanged_copies(&task, &changes.parameters);
+    warnings.extend(hyperparameters::integer_keys(&task, &changes.parameters));
     warnings.extend(hyperparameters::textual_nulls(&task, &changes.parameters));
     let script = Value::from(read_map(&task, SCRIPT));
     warnings.extend(

@@ -21,8 +21,18 @@ impl Tracker {
             return Ok(());
         };
         let before = self
-            .get(Kind::Model, &model.id.to_string(), vec![Part::Metrics])
+            .get(
+                Kind::Model,
+                &model.id.to_string(),
+                vec![Part::Metrics, Part::Attributes(Entity::IMPORTED.to_owned())],
+            )
             .await?;
+        // What an import copies is no change that was made here.
+        if before.attributes.contains_key(Entity::SOURCE_ID)
+            && !before.attributes.contains_key(Entity::SOURCE_REVISION)
+        {
+            return Ok(());
+        }
         let has_known_metric = events.iter().any(
             |event| matches!(event, Event::Point(name, _) if before.metrics.contains_key(name)),
         );

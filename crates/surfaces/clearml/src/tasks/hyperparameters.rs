@@ -129,6 +129,16 @@ pub(crate) fn textual_nulls(task: &Entity, changes: &[(String, String)]) -> Vec<
         .collect()
 }
 
+/// Warns of changes below a key that may be an integer. The SDK stores them under that key's text, beside the old value.
+pub(crate) fn integer_keys(task: &Entity, changes: &[(String, String)]) -> Vec<String> {
+    let has_integer = |(key, _): &&(String, String)| {
+        task.parameters.contains_key(key) && key.split('/').any(|part| part.parse::<i64>().is_ok())
+    };
+    (changes.iter().filter(has_integer))
+        .map(|(key, _)| format!("{key} keeps its old value if the script's dict has integer keys: ClearML changes only text keys"))
+        .collect()
+}
+
 /// Gives a changed parameter the name and form in which the task's script reads it.
 ///
 /// # Errors
