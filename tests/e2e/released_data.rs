@@ -50,6 +50,13 @@ fn assert_contains(now: &Value, released: &Value, at: &str) {
                 assert_contains(now, released, at);
             }
         }
+        // Release 0.2 also moved this time for tags and aliases, which MLflow's server does not.
+        _ if at.ends_with("registered_model.last_updated_timestamp") => {
+            assert!(
+                (1..=released.as_u64().unwrap()).contains(&now.as_u64().unwrap()),
+                "{at}"
+            );
+        }
         _ => assert_eq!(now, released, "{at}"),
     }
 }
