@@ -10,10 +10,12 @@ mod malformed;
 mod media;
 mod model;
 mod models;
+mod registry;
 mod resumes;
 mod runs;
 mod search;
 mod space;
+mod status;
 mod unseen;
 mod verdicts;
 

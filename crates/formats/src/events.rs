@@ -149,6 +149,31 @@ pub struct Scalar {
     pub step: i64,
     /// The value.
     pub value: f64,
+    /// When it was logged, in milliseconds since 1970, if its file says so.
+    pub logged_ms: Option<u64>,
+}
+
+impl Scalar {
+    /// A value without a time of its own.
+    #[must_use]
+    pub const fn new(tag: String, step: i64, value: f64) -> Self {
+        Self {
+            tag,
+            step,
+            value,
+            logged_ms: None,
+        }
+    }
+}
+
+/// An event's time, unless it is missing or beyond the year 9999.
+fn milliseconds(wall_time: f64) -> Option<u64> {
+    let time = Duration::try_from_secs_f64(wall_time).ok()?; // Negative, or no number.
+    // Rounded to microseconds first, because 0.001 s may be stored as 0.00099999.
+    let milliseconds = u64::try_from((time.as_nanos() + 500) / 1_000_000).ok()?; // Too large.
+    (1..253_402_000_000_000)
+        .contains(&milliseconds)
+        .then_some(milliseconds)
 }
 
 /// Whether `TensorBoard` would read a file at this path.
@@ -314,6 +339,7 @@ impl EventReader {
         batch
             .unread
             .extend(event.graph.map(|()| "graph".to_owned()));
+        let logged_ms = milliseconds(event.wall_time);
         let values = event.summary.into_iter().flat_map(|summary| summary.values);
         for (number, mut value) in (0..).zip(values) {
             if let Some(plugin) = value.metadata.take().and_then(|metadata| metadata.plugin) {
@@ -326,6 +352,7 @@ impl EventReader {
                 batch.items.extend(contents.map(|(item, content)| Item {
                     tag: tag.clone(),
                     step: event.step,
+                    logged_ms,
                     kind,
                     offset: self.offset,
                     place: (number, item),
@@ -348,6 +375,7 @@ impl EventReader {
                 tag: value.tag,
                 step: event.step,
                 value: number,
+                logged_ms,
             }));
         }
     }

@@ -53,7 +53,7 @@ pub use storage::packages::{PackageLine, normal_project};
 pub use tracking::client::Tracker;
 pub use tracking::execution::TaskCode;
 pub use tracking::import::Imported;
-pub use tracking::json::parse_json;
+pub use tracking::json::{check_fields, parse_json};
 pub use tracking::{TrackingConfig, registry};
 pub use worker::attempt_facts::RECORDED_VARIABLES;
 pub use worker::sessions::Entered;

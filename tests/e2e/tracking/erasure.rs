@@ -175,7 +175,7 @@ fn a_deleted_version_stays_in_the_audit_log_until_its_run_is_erased() {
     client.mlflow("registered-models/create", &json!({"name": "net"}));
     client.mlflow(
         "model-versions/create",
-        &version(json!({"source": format!("runs:/{job}/model"), "description": MARK})),
+        &json!({"name": "net", "source": format!("runs:/{job}/model"), "description": MARK}),
     );
     client.mlflow(
         "model-versions/transition-stage",

@@ -17,10 +17,10 @@ def with_checksum(data):
     return data + struct.pack("<I", ((crc >> 15 | crc << 17) + 0xA282EAD8) & 0xFFFFFFFF)
 
 
-def record(step, tag, value):
-    event = bytes([0x10, step]) + field(5, field(1, field(1, tag) + value))
+def record(step, tag, value, wall_time=0):
+    event = b"\x09" + struct.pack("<d", wall_time) + bytes([0x10, step]) + field(5, field(1, field(1, tag) + value))
     return with_checksum(struct.pack("<Q", len(event))) + with_checksum(event)
 
 
-def scalar(step, tag, value):
-    return record(step, tag, b"\x15" + struct.pack("<f", value))
+def scalar(step, tag, value, wall_time=0):
+    return record(step, tag, b"\x15" + struct.pack("<f", value), wall_time)

@@ -70,6 +70,9 @@ for kind, *given in attempts[number - 1]:
         mlflow("update", run_id=run, status="FINISHED")
     elif kind == "fail":
         mlflow("update", run_id=run, status="FAILED")
+    elif kind == "fail_in_repeat":
+        runs = mlflow("search", experiment_ids=["0"])["runs"]
+        mlflow("update", run_id=run, status="FAILED" if len(runs) > 1 else "FINISHED")
     elif kind == "tag":
         mlflow("set-tag", run_id=run, key=given[0], value=given[1])
     elif kind == "draft":

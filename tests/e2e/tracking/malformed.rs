@@ -60,6 +60,97 @@ fn fields(random: &mut StdRng, depth: u32, id: &str) -> Map<String, Value> {
     (0..count).map(field).collect()
 }
 
+/// Removes the fields that the call does not have, so that the others reach their handlers.
+fn send_known(
+    client: &Client<'_>,
+    (method, path): (&str, &str),
+    body: &mut Value,
+) -> (u16, String) {
+    loop {
+        let (status, answer) = client.send(method, path, &body.to_string());
+        let Some((_, names)) = answer.split_once("unknown or unsupported fields: ") else {
+            return (status, answer);
+        };
+        for name in names.split('"').next().unwrap().split(", ") {
+            let pointer = format!("/{}", name.replace('.', "/"));
+            let (parent, name) = pointer.rsplit_once('/').unwrap();
+            let parent = body.pointer_mut(parent).unwrap().as_object_mut().unwrap();
+            parent.remove(name).unwrap();
+        }
+    }
+}
+
+#[test]
+fn a_misspelled_or_unsupported_field_is_refused_by_name() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let id = client.start("train");
+    let task = client.post("/v2.23/tasks.create", &json!({"name": "draft"}))["data"]["id"].clone();
+    let point = json!({"key": "loss", "value": 1, "timestamp": 1, "stpe": 3});
+    for (call, body, name) in [
+        (
+            "runs/search",
+            json!({"experiment_ids": ["0"], "filter_string": "metrics.a > 1"}),
+            "filter_string",
+        ),
+        (
+            "runs/log-batch",
+            json!({"run_id": id, "metrics": [point]}),
+            "metrics.0.stpe",
+        ),
+        ("runs/update", json!({"run_id": id, "name": "new"}), "name"),
+        (
+            "logged-models/search",
+            json!({"order_by": [{"field_name": "name", "asc": false}]}),
+            "order_by.0.asc",
+        ),
+        ("tasks.edit", json!({"task": task, "coment": "x"}), "coment"),
+        (
+            "tasks.edit",
+            json!({"task": task, "script": {"brnch": "main"}}),
+            "script.brnch",
+        ),
+        (
+            "tasks.clone",
+            json!({"task": task, "new_task_nam": "copy"}),
+            "new_task_nam",
+        ),
+        (
+            "tasks.reset",
+            json!({"task": task, "clear_all": true}),
+            "clear_all",
+        ),
+        (
+            "tasks.get_all",
+            json!({"script.brnch": ["main"]}),
+            "script.brnch",
+        ),
+        (
+            "tasks.get_all",
+            json!({"order_by": ["execution.queu"]}),
+            "execution.queu",
+        ),
+        ("workers.get_all", json!({"tags": ["gpu"]}), "tags"),
+        (
+            "projects.create",
+            json!({"name": "new", "descripton": "x"}),
+            "descripton",
+        ),
+    ] {
+        let prefix = if call.contains('/') {
+            "/api/2.0/mlflow"
+        } else {
+            "/v2.23"
+        };
+        let (status, answer) = client.send("POST", &format!("{prefix}/{call}"), &body.to_string());
+        assert!(
+            status == 400 && answer.contains(&format!(": {name}")),
+            "{call} {body}: {answer}"
+        );
+    }
+}
+
 #[test]
 fn no_request_body_makes_a_node_panic_or_fail_internally() {
     let number =
@@ -107,7 +198,7 @@ fn no_request_body_makes_a_node_panic_or_fail_internally() {
             body.as_object_mut()
                 .unwrap()
                 .extend(fields(&mut random, 3, &id));
-            let (status, answer) = client.send(method, path, &body.to_string());
+            let (status, answer) = send_known(&client, (method, path), &mut body);
             assert!(
                 matches!(status, 200 | 400..500),
                 "{path} {body}: {status} {answer}"

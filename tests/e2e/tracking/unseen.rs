@@ -388,3 +388,41 @@ fn what_a_reopened_run_gains_is_audited() {
         "{audit}"
     );
 }
+
+#[test]
+fn a_tensorboard_point_has_the_time_at_which_it_was_logged() {
+    let lab = Lab::new();
+    let node = lab.one();
+    // The training loop's writer flushes last, after a later evaluation has logged the same step.
+    let script = concat!(
+        include_str!("event_file.py"),
+        "import time
+open('events.out.tfevents.2', 'wb').write(scalar(2, b'dice', 0.9, 1700000009.25))
+time.sleep(0.05)
+image = record(1, b'mask', field(4, field(4, b'png')), 1700000001.5)
+open('events.out.tfevents.1', 'wb').write(scalar(1, b'dice', 0.1, 1700000001.5) + image + scalar(2, b'dice', 0.3, 1700000004))"
+    );
+    let id = node.submit(&["--", "python3", "-c", script]);
+    node.wait_end(&id);
+
+    let client = Client::of(&node);
+    let get = |path: &str| {
+        let (_, text) = client.send("GET", &format!("/api/2.0/mlflow/{path}run_id={id}"), "");
+        serde_json::from_str::<Value>(&text).unwrap()
+    };
+    let history = get("metrics/get-history?metric_key=dice&");
+    let points = history["metrics"].as_array().unwrap().iter();
+    let points: Vec<_> = points
+        .map(|one| json!([one["timestamp"], one["value"]]))
+        .collect();
+    let logged = json!([
+        [1_700_000_001_500_u64, 0.1],
+        [1_700_000_004_000_u64, 0.3],
+        [1_700_000_009_250_u64, 0.9]
+    ]);
+    assert_eq!(json!(points), logged);
+    assert_eq!(get("runs/get?")["run"]["data"]["metrics"][0]["value"], 0.9);
+    assert!(node.muster(&["metrics", &id]).success().contains("0.9"));
+    let media = node.muster(&["media", &id, "--json"]).success();
+    assert!(media.contains("1700000001500"), "{media}");
+}

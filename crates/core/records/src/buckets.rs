@@ -194,6 +194,7 @@ mod tests {
             at,
             value,
             sequence: None,
+            is_from_file: false,
         }
     }
 

@@ -114,6 +114,7 @@ impl Survey {
             at: record.at.0,
             value: 0.0,
             sequence: (stream.source != Source::Client).then_some(record.sequence),
+            is_from_file: stream.source == Source::File,
         };
         self.add(metric, stream, point);
     }

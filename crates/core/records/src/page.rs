@@ -93,7 +93,7 @@ mod tests {
             pieces in prop::collection::vec(prop::collection::vec((-3..9_i64, 0..3_u64, -2..2_i8), 0..6), 0..6),
             limit in 1..5_usize,
         ) {
-            let point = |(step, at, value): &(i64, u64, i8)| Point { step: *step, at: *at, value: f64::from(*value), sequence: None };
+            let point = |(step, at, value): &(i64, u64, i8)| Point { step: *step, at: *at, value: f64::from(*value), sequence: None, is_from_file: false };
             let (mut read, mut cursor) = (Vec::new(), None::<String>);
             loop {
                 let mut page = Page::new(Axis::Step, Range::ALL, cursor.as_deref(), limit).unwrap();

@@ -14,6 +14,8 @@ pub struct Point {
     pub value: f64,
     /// Its place in a supervisor's records. A client's points have none, because its calls may arrive in any order.
     pub sequence: Option<u64>,
+    /// It is from a log file. Writers buffer, so its time orders it before its place does.
+    pub is_from_file: bool,
 }
 
 /// What points are ordered by.
@@ -61,6 +63,7 @@ impl Point {
             at: record.at.0,
             value: f64::from_bits(*value_bits),
             sequence: (record.origin.source != Source::Client).then_some(record.sequence),
+            is_from_file: record.origin.source == Source::File,
         };
         Some((name, point))
     }
@@ -75,12 +78,18 @@ impl Point {
         }
     }
 
-    /// Within a step, a supervisor's points keep their order. A client's go by time and then by value, as in `tracking::Summary`.
+    /// Within a step, printed points keep their order. A client's go by time and then by value, as in `tracking::Summary`.
     pub(crate) fn key(&self, axis: Axis) -> Key {
         // The order of `f64::total_cmp`.
         let bits = self.value.to_bits().cast_signed();
         let value = if bits < 0 { bits ^ i64::MAX } else { bits };
         match axis {
+            Axis::Step if self.is_from_file => [
+                self.step,
+                signed(self.at),
+                signed(self.sequence.unwrap_or(0)),
+                value,
+            ],
             Axis::Step => [
                 self.step,
                 signed(self.sequence.unwrap_or(self.at)),

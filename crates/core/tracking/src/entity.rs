@@ -287,7 +287,7 @@ pub struct Entity {
 
 impl Entity {
     /// Whether this run was started by its parent, which is `root` or a part of it. A clone or a pipeline's step has a parent too, but a
-    /// life of its own. It must be loaded with [`Self::origin_parts`].
+    /// life of its own. Both must be loaded with [`Self::origin_parts`].
     #[must_use]
     pub fn is_part_of(&self, root: &Self) -> bool {
         // ClearML's parents mostly say what a task was cloned or derived from.
@@ -295,10 +295,11 @@ impl Entity {
             || self
                 .parent
                 .is_some_and(|parent| parent.to_string() == self.attribute(Self::CREATED_BY));
-        // MLflow lets a later run name a job as its parent.
+        // MLflow lets a later run name a job as its parent. The end of a run with its own status is not that of its job.
         let is_later = self.attribute(Self::CLIENT) == "mlflow"
             && root.execution.is_some()
-            && root.ended.is_some_and(|end| self.created > end)
+            && (root.attributes.contains_key(Self::OWN_STATUS)
+                || root.ended.is_some_and(|end| self.created > end))
             && self.attribute(Self::CREATED_BY) != root.id.to_string();
         is_started_by_parent
             && !is_later
@@ -311,9 +312,14 @@ impl Entity {
     /// The attributes that say how a run came to be.
     #[must_use]
     pub fn origin_parts() -> Vec<Part> {
-        [Self::QUEUE, Self::CLIENT, Self::CREATED_BY]
-            .map(|name| Part::Attributes(name.to_owned()))
-            .into()
+        [
+            Self::QUEUE,
+            Self::CLIENT,
+            Self::CREATED_BY,
+            Self::OWN_STATUS,
+        ]
+        .map(|name| Part::Attributes(name.to_owned()))
+        .into()
     }
 
     /// Attribute: the tracking client that reports for it, `mlflow` or `clearml`.
@@ -332,6 +338,8 @@ impl Entity {
     pub const REPLACED: &str = "replaced";
     /// Attribute: present once a result was changed after the run's end.
     pub const EDITED: &str = "edited";
+    /// Attribute: present while a job's own run has the status that its client gave it, and does not follow the job's.
+    pub const OWN_STATUS: &str = "own_status";
     /// Prefix of a job's attributes that name the runs to which it logged, other than its own and its children.
     pub const LOGGED_TO: &str = "logged_to/";
     /// Attribute: the job that created it.
@@ -364,6 +372,13 @@ impl Entity {
     #[must_use]
     pub fn last_update(&self) -> Timestamp {
         self.content_updated.unwrap_or(self.updated)
+    }
+
+    /// Whether an import has begun to copy it and is not done. It must be loaded with [`Self::IMPORTED`].
+    #[must_use]
+    pub fn is_being_imported(&self) -> bool {
+        self.attributes.contains_key(Self::SOURCE_ID)
+            && !self.attributes.contains_key(Self::SOURCE_REVISION)
     }
 
     /// An attribute, or the empty text.

@@ -101,7 +101,7 @@ pub struct RecordOrigin {
 pub struct Record {
     /// Number in the attempt, from 0, without holes. 0 in the records of clients.
     pub sequence: u64,
-    /// Wall clock of the node, or of the client.
+    /// Wall clock of the node or of the client, or the time that a log file gives.
     pub at: Timestamp,
     /// What.
     pub body: RecordBody,

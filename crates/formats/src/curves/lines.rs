@@ -244,7 +244,7 @@ impl LineMetrics {
         self.found.extend(
             values
                 .into_iter()
-                .map(|(tag, value)| (Scalar { tag, step, value }, form)),
+                .map(|(tag, value)| (Scalar::new(tag, step, value), form)),
         );
     }
 
@@ -257,7 +257,7 @@ impl LineMetrics {
         };
         for (tag, value) in values {
             let step = step.unwrap_or_else(|| self.next_step(&tag));
-            self.found.push((Scalar { tag, step, value }, form));
+            self.found.push((Scalar::new(tag, step, value), form));
         }
     }
 

@@ -176,11 +176,7 @@ impl Curves {
         }
         let curve = self.curves.get_mut(&key)?;
         curve.last_step = step;
-        Some(Scalar {
-            tag: curve.tag.clone(),
-            step,
-            value,
-        })
+        Some(Scalar::new(curve.tag.clone(), step, value))
     }
 
     /// The name itself, or else with the words that its first curve lacks, or else with a number.

@@ -93,11 +93,9 @@ impl Content {
 
     /// All points with their names.
     pub fn scalars(&self) -> impl Iterator<Item = Scalar> {
-        self.points.iter().map(|point| Scalar {
-            tag: self.names[point.curve].clone(),
-            step: point.step,
-            value: point.value,
-        })
+        self.points
+            .iter()
+            .map(|point| Scalar::new(self.names[point.curve].clone(), point.step, point.value))
     }
 
     fn add(&mut self, name: String, step: i64, value: f64) {

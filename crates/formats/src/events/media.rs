@@ -125,6 +125,8 @@ pub struct Item {
     pub tag: String,
     /// The global step.
     pub step: i64,
+    /// When it was logged, in milliseconds since 1970.
+    pub logged_ms: Option<u64>,
     /// What it is.
     pub kind: ItemKind,
     /// Where its record starts in the file.

@@ -19,7 +19,7 @@ use crate::replica::index::index_error;
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
 use crate::views::experiment::{first_facts, reason, state_word};
-use crate::views::tracking::{end_time, placeholder, reason_of};
+use crate::views::tracking::{add_remarks, end_time, placeholder, reason_of};
 
 /// Most experiments in one comparison: as many columns as a wide screen has room for.
 const MAX_COMPARED: usize = 8;
@@ -213,9 +213,7 @@ fn add_tracked(view: &mut ComparedView, entity: Entity) {
         view.environment.clear();
         view.resources.clear();
     }
-    if entity.attributes.contains_key(Entity::EDITED) {
-        view.reason.push_str(" (edited)");
-    }
+    add_remarks(&mut view.reason, &view.state, &entity);
     (view.id, view.name) = (entity.id.to_string(), entity.name);
     view.parameters = Vec::from_iter(entity.parameters);
 }

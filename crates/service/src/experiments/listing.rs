@@ -65,6 +65,7 @@ pub(super) fn summary_parts() -> Vec<Part> {
         Entity::QUEUE,
         Entity::REASON,
         Entity::EDITED,
+        Entity::OWN_STATUS,
         Entity::IMPORTED,
     ]
     .map(|name| Part::Attributes(name.to_owned()));

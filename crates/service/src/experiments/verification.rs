@@ -161,7 +161,6 @@ impl Handle {
         one.left_out
             .extend(renamed.map(|(_, pattern)| format!("the name of {pattern}")));
         pair_metrics(&mut one.points, &mut other.points);
-        files::pair_first_directories(&mut one, &mut other);
         let mut metrics = metrics(&one.points, &other.points, limits);
         metrics.extend(hidden_metrics(&one.hidden, &other.hidden, limits));
         let statuses = outputs(&one.statuses, &other.statuses, limits);

@@ -88,13 +88,23 @@ impl Tracker {
                             .map(|name| Edit::unset(Section::Attribute, name)),
                     ),
                 );
+                if own.attributes.contains_key(Entity::OWN_STATUS) {
+                    all.extend([Edit::Status(Status::Running), Edit::Ended(None)]);
+                }
             } else if !is_nested && own.attributes.contains_key(BOUND_FAILED) {
                 // The job has survived that failure, and goes on to its next run.
                 all.push(Edit::attribute(BOUND_FINISHED, now().0.to_string()));
+            } else if !is_nested
+                && own.status == Status::Finished
+                && can_keep_status(self.handle.data_level(), own)
+            {
+                // Whatever ends the job from now on belongs to a later run.
+                all.push(Edit::attribute(Entity::OWN_STATUS, ""));
             }
             Ok::<_, ServiceError>(all)
         };
-        let parts = [BOUND, Entity::QUEUE].map(|name| Part::Attributes(name.to_owned()));
+        let parts = [BOUND, Entity::QUEUE, Entity::OWN_STATUS]
+            .map(|name| Part::Attributes(name.to_owned()));
         self.update(Kind::Run, &id.to_string(), parts.into(), decide)
             .await?;
         Ok(is_bound.then_some(id))
@@ -191,6 +201,25 @@ impl Tracker {
             Some(Status::Failed | Status::Stopped) => edits.push(Edit::attribute(BOUND_FAILED, "")),
             _ => {}
         }
+    }
+}
+
+/// A task of a ClearML queue always follows its job, because its launcher ends the job by the task's status.
+fn can_keep_status(data_level: u32, run: &Entity) -> bool {
+    data_level >= 9 && run.execution == Some(run.id) && run.attribute(Entity::QUEUE).is_empty()
+}
+
+/// A live job's own run keeps a failure that its client reports, also if the job then succeeds. Any other status undoes that.
+pub(super) fn own_status_edit(data_level: u32, run: &Entity, edits: &[Edit]) -> Option<Edit> {
+    let status = edits.iter().rev().find_map(|edit| match edit {
+        Edit::Status(status) if can_keep_status(data_level, run) => Some(*status),
+        _ => None,
+    })?;
+    let is_kept = run.attributes.contains_key(Entity::OWN_STATUS);
+    match status {
+        Status::Failed | Status::Stopped => Some(Edit::attribute(Entity::OWN_STATUS, "")),
+        _ => (is_kept && status != run.status)
+            .then(|| Edit::unset(Section::Attribute, Entity::OWN_STATUS)),
     }
 }
 

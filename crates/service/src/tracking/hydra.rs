@@ -43,7 +43,12 @@ impl Curves {
     fn add(
         &mut self,
         (source, file): (Source, &str),
-        Scalar { tag, step, value }: Scalar,
+        Scalar {
+            tag,
+            step,
+            value,
+            logged_ms,
+        }: Scalar,
         at: Timestamp,
     ) {
         let is_other_file = self
@@ -65,6 +70,7 @@ impl Curves {
         if *known == source {
             // Within a step, the last value is that with the latest time.
             let earlier = points.last().filter(|last| last.step == step);
+            let at = logged_ms.map_or(at, Timestamp);
             let at = earlier.map_or(at, |earlier| at.max(Timestamp(earlier.at.0 + 1)));
             points.push(Sample {
                 step,

@@ -38,6 +38,53 @@ pub fn parse_json(body: &[u8]) -> Result<Value, ServiceError> {
     serde_json::from_slice(body).map_err(|error| invalid(&format!("the body is not JSON: {error}")))
 }
 
+/// Refuses the fields of a request that are not among the words of `known`. `inner` gives the fields of the objects in a field, if
+/// they are fixed. A null counts as absent.
+///
+/// # Errors
+/// It names the first such fields.
+pub fn check_fields(
+    input: &Value,
+    known: &[&str],
+    inner: fn(&str) -> Option<&'static str>,
+) -> Result<(), ServiceError> {
+    let mut unknown = Vec::new();
+    collect_unknown((input, ""), known, inner, &mut unknown);
+    if unknown.is_empty() {
+        return Ok(());
+    }
+    Err(invalid(&format!(
+        "unknown or unsupported fields: {}",
+        unknown.join(", ")
+    )))
+}
+
+fn collect_unknown(
+    (value, prefix): (&Value, &str),
+    known: &[&str],
+    inner: fn(&str) -> Option<&'static str>,
+    unknown: &mut Vec<String>,
+) {
+    const MAX_NAMED: usize = 20;
+    for (number, item) in value.as_array().into_iter().flatten().enumerate() {
+        collect_unknown((item, &format!("{prefix}{number}.")), known, inner, unknown);
+    }
+    let fields = value.as_object().into_iter().flatten();
+    for (name, field) in fields.filter(|(_, field)| !field.is_null()) {
+        let mut words = known.iter().flat_map(|words| words.split_whitespace());
+        if !words.any(|word| word == name) {
+            unknown.extend((unknown.len() < MAX_NAMED).then(|| format!("{prefix}{name}")));
+        } else if let Some(known) = inner(name) {
+            collect_unknown(
+                (field, &format!("{prefix}{name}.")),
+                &[known],
+                inner,
+                unknown,
+            );
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

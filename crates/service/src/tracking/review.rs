@@ -13,6 +13,7 @@ pub(super) use self::describe::{joined, quoted};
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::handle::Handle;
 use crate::replica::index::experiment_in;
+use crate::tracking::binding::own_status_edit;
 use crate::tracking::leader::unknown_entity;
 use crate::tracking::registry::ALIAS;
 
@@ -71,8 +72,13 @@ impl Handle {
         mut parts: Vec<Part>,
     ) -> Result<Before, ServiceError> {
         parts.extend(
-            [Entity::EDITED, Entity::QUEUE, Entity::IMPORTED]
-                .map(|name| Part::Attributes(name.to_owned())),
+            [
+                Entity::EDITED,
+                Entity::QUEUE,
+                Entity::IMPORTED,
+                Entity::OWN_STATUS,
+            ]
+            .map(|name| Part::Attributes(name.to_owned())),
         );
         let found = self.with_index(move |index, state| {
             let entity = index.entity(id, &parts)?;
@@ -97,6 +103,10 @@ impl Handle {
         let (id, kind) = (before.entity.id, before.entity.kind);
         if let Some(job) = before.execution.as_ref().filter(|_| !is_submitted) {
             keep_record_of_job(&before.entity, job, &mut edits)?;
+            edits.extend(
+                own_status_edit(self.data_level(), &before.entity, &edits)
+                    .filter(|_| job.is_live()),
+            );
         }
         let has_files = edits.iter().any(|edit| matches!(edit, Edit::File(..)));
         let is_registry = matches!(kind, Kind::RegisteredModel | Kind::ModelVersion)
@@ -188,14 +198,9 @@ impl Handle {
         edits: &[Edit],
     ) -> Result<Vec<(Id, Vec<Edit>)>, ServiceError> {
         let Entity {
-            id,
-            kind,
-            parent,
-            attributes,
-            ..
+            id, kind, parent, ..
         } = &model.entity;
-        let is_being_imported = attributes.contains_key(Entity::SOURCE_ID)
-            && !attributes.contains_key(Entity::SOURCE_REVISION)
+        let is_being_imported = model.entity.is_being_imported()
             || edits.iter().any(|edit| matches!(edit, Edit::Set(Section::Attribute, name, _) if name == Entity::SOURCE_REVISION));
         let mut changes = BTreeMap::<Id, Vec<String>>::new();
         for edit in edits
@@ -327,6 +332,7 @@ fn keep_record_of_job(
         ExperimentPhase::Ended { at, .. } => Some(*at).filter(|_| !detaches),
         ExperimentPhase::Queued { .. } | ExperimentPhase::Active => None,
     };
+    let follows_job = !run.attributes.contains_key(Entity::OWN_STATUS);
     for edit in edits {
         match edit {
             Edit::Set(Section::Parameter, name, value) => {
@@ -339,10 +345,12 @@ fn keep_record_of_job(
                 }
             }
             // A client may reopen the run to add to it. It then ends as the job did.
-            Edit::Status(status) if ended_at.is_some() && *status != Status::Running => {
+            Edit::Status(status)
+                if follows_job && ended_at.is_some() && *status != Status::Running =>
+            {
                 *status = job.status()
             }
-            Edit::Ended(Some(at)) => *at = ended_at.unwrap_or(*at),
+            Edit::Ended(Some(at)) if follows_job => *at = ended_at.unwrap_or(*at),
             _ => {}
         }
     }

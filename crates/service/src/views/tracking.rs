@@ -91,6 +91,20 @@ pub(crate) fn end_time(entity: &Entity) -> Option<types::Timestamp> {
         .or(entity.status.is_final().then_some(entity.last_update()))
 }
 
+/// Adds to the reason of a run in `state` what that state does not tell.
+pub(crate) fn add_remarks(reason: &mut String, state: &str, entity: &Entity) {
+    let status = entity.status.word();
+    if entity.attributes.contains_key(Entity::OWN_STATUS)
+        && entity.status.is_final()
+        && status != state
+    {
+        *reason = format!("{reason} (its first run {status})");
+    }
+    if entity.attributes.contains_key(Entity::EDITED) {
+        reason.push_str(" (edited)");
+    }
+}
+
 /// Adds what is tracked to the summary of the run's execution or [`placeholder`].
 pub(crate) fn add_tracked(summary: &mut ExperimentSummary, entity: &Entity, project: String) {
     summary.id = entity.id.to_string();
@@ -110,9 +124,7 @@ pub(crate) fn add_tracked(summary: &mut ExperimentSummary, entity: &Entity, proj
         summary.resources.clear();
     }
     summary.edited = entity.attributes.contains_key(Entity::EDITED);
-    if summary.edited {
-        summary.reason.push_str(" (edited)");
-    }
+    add_remarks(&mut summary.reason, &summary.state, entity);
 }
 
 /// The last value of each metric.

@@ -7,6 +7,7 @@ mod documents;
 mod envelope;
 mod events;
 mod execution;
+mod fields;
 pub mod files;
 #[cfg(fuzzing)]
 pub mod fuzzing;
@@ -59,6 +60,7 @@ pub async fn call(
         "" => Value::Null,
         text => service::parse_json(text.as_bytes())?,
     };
+    fields::check(service, action, &input)?;
     import::resolve_ids(tracker, &mut input).await?;
     let is_extended = action == "get_all_ex" && matches!(service, "tasks" | "models");
     let action = if is_extended { "get_all" } else { action };

@@ -188,8 +188,10 @@ async fn make_clone(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
     // An empty value leaves the original's.
     let is_empty = |value: &Value| [Value::Null, json!(""), json!([]), json!({})].contains(value);
     for (name, value) in entries(input).filter(|(_, value)| !is_empty(value)) {
-        if let Some(field) = name.strip_prefix("new_task_") {
-            copy[field] = value.clone();
+        match name.strip_prefix("new_task_") {
+            Some("input_models") => copy["models"]["input"] = value.clone(),
+            Some(field) => copy[field] = value.clone(),
+            None => {}
         }
     }
     for (name, value) in entries(&input["execution_overrides"]) {

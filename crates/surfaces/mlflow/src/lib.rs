@@ -6,6 +6,7 @@ pub mod artifacts;
 mod error;
 mod evaluations;
 mod experiments;
+mod fields;
 #[cfg(fuzzing)]
 pub mod fuzzing;
 pub mod import;
@@ -43,6 +44,7 @@ pub async fn call(
     let input = respelled.as_ref().unwrap_or(input);
     let endpoint = path.strip_prefix("/api/2.0/mlflow/").unwrap_or_default();
     let (group, action) = endpoint.split_once('/').unwrap_or((endpoint, ""));
+    fields::check(group, action, input)?;
     let resolved = Box::pin(source_ids::with_own_ids(tracker, group, input)).await?;
     let input = Input(resolved.as_ref().unwrap_or(input));
     let call = (method, action);

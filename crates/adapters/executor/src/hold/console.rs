@@ -19,7 +19,7 @@ use self::flood::{Allowance, Verdict};
 use self::sources::Sources;
 use self::tail::{Tail, place};
 use super::keeper::Keeper;
-use super::metric::files::{Logged, MetricFiles};
+use super::metric::files::{Logged, MetricFiles, Timed};
 use super::metric::{RecordLines, Told};
 use super::points::{self, PointQuota};
 use super::recorder::Recorder;
@@ -173,13 +173,13 @@ impl Console {
         for told in all {
             match told {
                 Told::Scalar(scalar, Form::Stated) => {
-                    self.take_scalar(Source::Printed, scalar, recorder)
+                    self.take_scalar(Source::Printed, (scalar, None), recorder)
                 }
                 Told::Scalar(scalar, Form::Counted) => {
-                    self.take_scalar(Source::Counted, scalar, recorder)
+                    self.take_scalar(Source::Counted, (scalar, None), recorder)
                 }
                 Told::Scalar(scalar, Form::Text) => {
-                    self.take_scalar(Source::Text, scalar, recorder)
+                    self.take_scalar(Source::Text, (scalar, None), recorder)
                 }
                 Told::Unread(line) if self.warned.insert("unread") => {
                     let line: String = line.chars().take(100).collect();
@@ -222,9 +222,9 @@ impl Console {
         if batch.is_history {
             self.sources.keep_covering(&mut points);
         }
-        for point in points {
+        for (point, at) in points {
             if let Some(scalar) = self.scalar_of(point, recorder) {
-                self.take_scalar(batch.source, scalar, recorder);
+                self.take_scalar(batch.source, (scalar, at), recorder);
             }
         }
     }
@@ -250,12 +250,17 @@ impl Console {
 
     fn take_artifact(&mut self, outcome: Result<Media, String>, recorder: &mut Recorder) {
         match outcome {
-            Ok(media) => self.take_media(Source::Printed, media, recorder),
+            Ok(media) => self.take_media(Source::Printed, (media, None), recorder),
             Err(line) => say(recorder, &line),
         }
     }
 
-    pub(super) fn take_media(&mut self, source: Source, mut media: Media, recorder: &mut Recorder) {
+    pub(super) fn take_media(
+        &mut self,
+        source: Source,
+        (mut media, at): Timed<Media>,
+        recorder: &mut Recorder,
+    ) {
         if !self.records_sources || self.media_count > MAX_MEDIA {
             return;
         }
@@ -270,14 +275,14 @@ impl Console {
             media.title = hidden.hide(&media.title).into_owned();
             media.caption = hidden.hide(&media.caption).into_owned();
         }
-        recorder.append_from(source, RecordBody::Media(Requires, Box::new(media)));
+        recorder.append_from(source, RecordBody::Media(Requires, Box::new(media)), at);
     }
 
     /// Takes points that came by a request.
     pub(super) fn take_points(&mut self, points: Vec<MetricPoint>, recorder: &mut Recorder) {
         for point in points {
             if let Some(scalar) = self.scalar_of(point, recorder) {
-                self.take_scalar(Source::Api, scalar, recorder);
+                self.take_scalar(Source::Api, (scalar, None), recorder);
             }
         }
     }
@@ -318,7 +323,12 @@ impl Console {
     }
 
     /// Takes a point of a metric, wherever it came from.
-    fn take_scalar(&mut self, source: Source, scalar: RecordBody, recorder: &mut Recorder) {
+    fn take_scalar(
+        &mut self,
+        source: Source,
+        (scalar, at): Timed<RecordBody>,
+        recorder: &mut Recorder,
+    ) {
         // Without a source in its record, such a point would mix with better ones.
         if !self.records_sources && matches!(source, Source::Text | Source::Table) {
             return;
@@ -360,7 +370,7 @@ impl Console {
             } else {
                 Source::Printed
             };
-            recorder.append_from(source, scalar);
+            recorder.append_from(source, scalar, at);
         }
     }
 

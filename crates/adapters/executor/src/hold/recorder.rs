@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 
 use types::codec::Since;
-use types::{Record, RecordBody, RecordOrigin, Source, encode_frame};
+use types::{Record, RecordBody, RecordOrigin, Source, Timestamp, encode_frame};
 
 use self::desk::Desk;
 use self::writing::Writing;
@@ -74,17 +74,17 @@ impl Recorder {
 
     /// Numbers and frames a record and leaves it to be written. Dropped after a failure.
     pub(super) fn append(&mut self, body: RecordBody) {
-        self.append_from(Source::Printed, body);
+        self.append_from(Source::Printed, body, None);
     }
 
-    /// Any other source than the console needs data level 9.
-    pub(super) fn append_from(&mut self, source: Source, body: RecordBody) {
+    /// Any other source than the console needs data level 9. Without `at`, the record has the current time.
+    pub(super) fn append_from(&mut self, source: Source, body: RecordBody, at: Option<Timestamp>) {
         if self.failed {
             return;
         }
         let record = Record {
             sequence: self.next_sequence,
-            at: wall_clock(),
+            at: at.unwrap_or_else(wall_clock),
             body,
             origin: Since(RecordOrigin {
                 source,

@@ -281,7 +281,7 @@ impl Supervisor {
                 }
                 Request::Media(_, media) => {
                     self.console
-                        .take_media(types::Source::Api, *media, &mut self.recorder)
+                        .take_media(types::Source::Api, (*media, None), &mut self.recorder)
                 }
                 Request::Say(line) => say(&mut self.recorder, &line),
             }

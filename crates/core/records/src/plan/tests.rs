@@ -37,6 +37,7 @@ fn result(restored: &[Option<u32>], logged: &[Logged]) -> String {
                 at,
                 value: 0.0,
                 sequence: None,
+                is_from_file: false,
             },
         );
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ::tracking::{Edit, Id, Kind};
+use ::tracking::{Edit, Entity, Id, Kind, Section};
 use ledger::{Action, Message, messages};
 use serde::{Deserialize, Serialize};
 use types::ExperimentSpec;
@@ -168,7 +168,14 @@ fn update_lookups(state: &mut ClusterState, id: Id, kind: Kind, edit: &Edit) {
             tracking.names.insert((kind, name.clone()), id);
         }
     }
-    if let Edit::Execution(execution) = edit {
+    let followed = match edit {
+        Edit::Execution(execution) => Some(*execution),
+        Edit::Set(Section::Attribute, name, value) if name == Entity::OWN_STATUS => {
+            Some(value.is_none().then_some(id))
+        }
+        _ => None,
+    };
+    if let Some(execution) = followed {
         let old = tracking.executions.iter().find(|(_, run)| **run == id);
         if let Some(old) = old.map(|(execution, _)| *execution) {
             tracking.executions.remove(&old);

@@ -104,7 +104,7 @@ impl Handle {
     /// The run, the runs that it started, their logged models and their registered versions; and what is derived from them and stays.
     async fn related(&self, id: Id) -> Result<(Vec<Id>, Vec<String>), ServiceError> {
         let found = self.with_index(move |index, _| {
-            let root = index.entity(id, &[])?;
+            let root = index.entity(id, &Entity::origin_parts())?;
             let (mut ids, mut others, mut done) = (vec![id], BTreeSet::new(), 0);
             while let Some(parent) = ids.get(done).copied() {
                 done += 1;

@@ -263,40 +263,6 @@ pub(super) fn pair_metrics(
     }
 }
 
-/// The directory that logs a tag first gets the plain name, and with parallel folds that may be another in each run. Each run then
-/// lacks one name that the other has, which is the directory of its plain name.
-pub(super) fn pair_first_directories(original: &mut Results, repeat: &mut Results) {
-    for plain in Vec::from_iter(
-        original
-            .from_files
-            .intersection(&repeat.from_files)
-            .cloned(),
-    ) {
-        let suffix = format!("/{}", plain.1);
-        let only_in = |own: &Results, other: &Results| {
-            let keys = own
-                .points
-                .keys()
-                .filter(|key| !other.points.contains_key(key));
-            Vec::from_iter(
-                keys.filter(|(rank, name)| *rank == plain.0 && name.ends_with(&suffix))
-                    .cloned(),
-            )
-        };
-        if let ([of_repeat], [of_original]) = (
-            &only_in(original, repeat)[..],
-            &only_in(repeat, original)[..],
-        ) {
-            for (results, key) in [(&mut *original, of_original), (&mut *repeat, of_repeat)] {
-                let points = results.points.remove(&plain);
-                results
-                    .points
-                    .extend(points.map(|points| (key.clone(), points)));
-            }
-        }
-    }
-}
-
 /// Each attempt of a retried job may write to a directory of its own, named by time. If `other` has fewer files of a pattern, the
 /// newest are compared.
 pub(super) fn leave_out_abandoned(own: &mut Results, other: &Files, job: &Experiment) {

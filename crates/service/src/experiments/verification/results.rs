@@ -46,7 +46,7 @@ pub(super) struct Results {
     pub(super) parameters: Vec<Parameters>,
     /// The tags, configuration objects and data sets of the same runs.
     details: Vec<Parameters>,
-    /// How each further run ended.
+    /// How each run ended.
     pub(super) statuses: BTreeMap<Key, String>,
     /// The metrics that a client logged to the job's own run.
     logged: BTreeSet<Key>,
@@ -128,6 +128,7 @@ impl Handle {
             Err(_) => Parameters::new(),
         };
         results.details.push(details);
+        results.add_own_status(own);
         self.with_paired_runs(caller, (job, runs), results, other)
             .await
     }
@@ -160,10 +161,9 @@ impl Handle {
             } else {
                 run.status
             };
-            results.statuses.insert(
-                (0, format!("the status of run {number}")),
-                status.word().to_owned(),
-            );
+            results
+                .statuses
+                .insert(pairing::status_key(number), status.word().to_owned());
             self.add_points_of((run.id, Some(&run), None), (0, &prefix), results)
                 .await?;
             self.add_media_of(caller, run.id, (0, &prefix), results)
@@ -397,7 +397,7 @@ fn refuse_if_replaced(subject: &Subject, job: &Experiment) -> Result<(), Service
 }
 
 fn parts() -> Vec<Part> {
-    let attributes = [Entity::EDITED, Entity::LOGGED_TO]
+    let attributes = [Entity::EDITED, Entity::LOGGED_TO, Entity::OWN_STATUS]
         .into_iter()
         .chain(external::ATTRIBUTES)
         .chain(DETAILS.map(|(prefix, _)| prefix));

@@ -28,9 +28,7 @@ impl Tracker {
             )
             .await?;
         // What an import copies is no change that was made here.
-        if before.attributes.contains_key(Entity::SOURCE_ID)
-            && !before.attributes.contains_key(Entity::SOURCE_REVISION)
-        {
+        if before.is_being_imported() {
             return Ok(());
         }
         let has_known_metric = events.iter().any(

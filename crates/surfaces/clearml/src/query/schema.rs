@@ -59,6 +59,21 @@ pub(super) fn top(path: &str) -> &str {
         .unwrap_or_default()
 }
 
+/// The fields inside a field of a task, if they are fixed.
+pub(crate) fn inner_fields(name: &str) -> Option<&'static str> {
+    Some(match name {
+        "script" => {
+            "binary repository tag branch version_num entry_point working_dir requirements diff"
+        }
+        "execution" => {
+            "queue parameters model model_desc model_labels framework docker_cmd artifacts test_split dataviews"
+        }
+        "output" => "destination model result error view",
+        "models" => "input output",
+        _ => return None,
+    })
+}
+
 pub(super) fn is_option(name: &str) -> bool {
     has(OPTIONS, name)
 }
@@ -67,7 +82,9 @@ impl Schema {
     /// An error for a field that these documents cannot have.
     pub(super) fn test_of(self, path: &str) -> Result<Test, Error> {
         let name = top(path);
-        if !has(COMMON, name) && !has(self.fields, name) {
+        let inner = inner_fields(name).zip(path.split('.').nth(1));
+        let is_inner_known = inner.is_none_or(|(known, part)| part == "*" || has(known, part));
+        if !is_inner_known || !has(COMMON, name) && !has(self.fields, name) {
             return Err(Error::invalid(format!("unknown field or option: {path}")));
         }
         if name == "last_metrics"

@@ -67,7 +67,7 @@ fn publishes(action: &str, input: &Value) -> bool {
 
 pub(super) async fn change(tracker: &Tracker, action: &str, input: &Value) -> Result<Value, Error> {
     let (task, answer) = change_task(tracker, action, input).await?;
-    if publishes(action, input) {
+    if publishes(action, input) && input["publish_model"] != false {
         models::publish_last_output(tracker, &task).await?;
     }
     Ok(answer)

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use types::{MetricPoint, Source};
 
+use crate::hold::metric::files::Timed;
+
 #[derive(Debug)]
 struct Best {
     source: Source,
@@ -55,9 +57,9 @@ impl Sources {
     }
 
     /// Drops the curves of a saved history that end before their printed ones, which they would hide.
-    pub(super) fn keep_covering(&self, points: &mut Vec<MetricPoint>) {
+    pub(super) fn keep_covering(&self, points: &mut Vec<Timed<MetricPoint>>) {
         let mut saved: BTreeMap<String, (usize, f64)> = BTreeMap::new();
-        for point in points.iter() {
+        for (point, _) in points.iter() {
             let (count, last) = saved.entry(point.name.clone()).or_default();
             (*count, *last) = (*count + 1, f64::from_bits(point.value_bits));
         }
@@ -71,6 +73,6 @@ impl Sources {
                 *count >= best.count && (best.last - *last).abs() <= 1e-4 + last.abs() * 1e-2
             })
         });
-        points.retain(|point| saved.contains_key(&point.name));
+        points.retain(|(point, _)| saved.contains_key(&point.name));
     }
 }

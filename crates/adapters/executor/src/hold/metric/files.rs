@@ -14,7 +14,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant, SystemTime};
 
 use formats::events::{Batch, EventReader, Item, ItemKind, MAX_RECORD_BYTES, is_event_file};
-use types::{BlobHash, Media, MediaContent, MediaKind, MetricPoint, Source};
+use types::{BlobHash, Media, MediaContent, MediaKind, MetricPoint, Source, Timestamp};
 
 use self::names::Names;
 use self::open_logs::OpenLogs;
@@ -37,11 +37,14 @@ const BATCH_POINTS: usize = 10_000;
 const WAITING_BATCHES: usize = 8;
 const MAX_FILES: usize = 4_096;
 
+/// An item of a log file, with the time at which it was logged if the file has that.
+pub(in crate::hold) type Timed<T> = (T, Option<Timestamp>);
+
 /// What the thread has read.
 #[derive(Debug, Default)]
 pub(in crate::hold) struct Logged {
-    pub(in crate::hold) points: Vec<MetricPoint>,
-    pub(in crate::hold) media: Vec<Media>,
+    pub(in crate::hold) points: Vec<Timed<MetricPoint>>,
+    pub(in crate::hold) media: Vec<Timed<Media>>,
     pub(in crate::hold) warning: Option<String>,
     pub(in crate::hold) source: Source,
     /// The points are a whole history, saved at some moment of the job.
@@ -304,12 +307,17 @@ impl Follower {
                 points: batch
                     .scalars
                     .iter()
-                    .filter_map(|scalar| self.names.point(path, scalar))
+                    .filter_map(|scalar| {
+                        Some((
+                            self.names.point(path, scalar)?,
+                            scalar.logged_ms.map(Timestamp),
+                        ))
+                    })
                     .collect(),
                 media: batch
                     .items
                     .iter()
-                    .map(|item| self.media(path, item))
+                    .map(|item| (self.media(path, item), item.logged_ms.map(Timestamp)))
                     .collect(),
                 warning: self
                     .warning(path, &batch)

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ::tracking::Entity;
+use ::tracking::{Entity, Status};
 use state_machine::Experiment;
 
 use super::{Parameters, Results};
@@ -25,6 +25,10 @@ fn in_places(mut runs: Vec<Entity>, places: &[Parameters]) -> Vec<Entity> {
         .collect();
     placed.extend(rest);
     placed
+}
+
+pub(super) fn status_key(number: usize) -> Key {
+    (0, format!("the status of run {number}"))
 }
 
 impl Handle {
@@ -78,6 +82,14 @@ impl Handle {
 }
 
 impl Results {
+    /// Only a failure that its client reported counts here; the job's exit is compared by itself.
+    pub(super) fn add_own_status(&mut self, own: Option<&Entity>) {
+        let kept = own.filter(|own| own.attributes.contains_key(Entity::OWN_STATUS));
+        let status = kept.map_or(Status::Finished, |own| own.status);
+        self.statuses
+            .insert(status_key(1), status.word().to_owned());
+    }
+
     /// The parameters and details that differ. They are inputs or results, so they are named but do not decide the verdict.
     pub(in super::super) fn other_parameters(&self, other: &Self) -> Vec<String> {
         let mut names = Vec::new();
@@ -121,6 +133,11 @@ impl Results {
             name.starts_with("plot ")
         });
         if place < self.parameters.len() {
+            let keys = [status_key(1), status_key(place + 1)];
+            let [own, further] = keys.each_ref().map(|key| self.statuses.remove(key));
+            let swapped = keys.into_iter().zip([further, own]);
+            self.statuses
+                .extend(swapped.filter_map(|(key, status)| Some((key, status?))));
             self.parameters.swap(0, place);
             self.details.swap(0, place);
         }
@@ -157,11 +174,24 @@ impl Results {
                         .filter(|key| key.0 == plain.0 && key.1.ends_with(&suffix)),
                 )
             });
-            if let ([ours], [theirs]) = (&ours[..], &theirs[..]) {
+            // The outputs show if a job lacks the other's fold.
+            let lacks = |own: &Self, other: &Self, (_, name): &Key| {
+                let directory = name.strip_suffix(&suffix).unwrap_or_default();
+                other.has_directory(directory) && !own.has_directory(directory)
+            };
+            if let ([ours], [theirs]) = (&ours[..], &theirs[..])
+                && !lacks(self, other, theirs)
+                && !lacks(other, self, ours)
+            {
                 self.rename(&plain, theirs);
                 other.rename(&plain, ours);
             }
         }
+    }
+
+    fn has_directory(&self, directory: &str) -> bool {
+        let wanted = pattern_of(&format!("/{directory}/"));
+        (self.files.keys()).any(|(_, path)| pattern_of(&format!("/{path}")).contains(&wanted))
     }
 
     fn rename(&mut self, from: &Key, to: &Key) {

@@ -231,11 +231,7 @@ mod tests {
     fn curves_of_different_directories_get_different_names() {
         let mut names = Names::default();
         names.note_file("runs/today/x.tfevents");
-        let scalar = Scalar {
-            tag: "loss".to_owned(),
-            step: 0,
-            value: 0.0,
-        };
+        let scalar = Scalar::new("loss".to_owned(), 0, 0.0);
         for (path, name) in [
             ("runs/today/fold0/x.tfevents", Some("loss")),
             ("runs/today/fold1/x.tfevents", Some("fold1/loss")),
@@ -272,7 +268,7 @@ mod tests {
         let given = ["loss", "train/loss", "loss"].map(|tag| {
             let (tag, step, value) = (tag.to_owned(), 0, 0.0);
             names
-                .point("train/x.tfevents", &Scalar { tag, step, value })
+                .point("train/x.tfevents", &Scalar::new(tag, step, value))
                 .unwrap()
                 .name
         });
@@ -281,11 +277,7 @@ mod tests {
 
     #[test]
     fn a_resumed_attempt_takes_the_plain_name_only_to_continue_its_curve() {
-        let scalar = |step| Scalar {
-            tag: "loss".to_owned(),
-            step,
-            value: 0.0,
-        };
+        let scalar = |step| Scalar::new("loss".to_owned(), step, 0.0);
         for (before, after, step, name) in [
             ("fold0", "fold1", 0, "fold1/loss"),
             ("fold0", "fold0", 0, "loss"),
@@ -321,11 +313,7 @@ mod tests {
 
     #[test]
     fn one_directory_at_most_continues_an_earlier_name_and_only_with_later_steps() {
-        let scalar = |step| Scalar {
-            tag: "loss".to_owned(),
-            step,
-            value: 0.0,
-        };
+        let scalar = |step| Scalar::new("loss".to_owned(), step, 0.0);
         for (step, first) in [(50, "version_1/loss"), (5, "version_2/loss")] {
             let mut names = Names::new(["loss", "version_1/loss"].map(str::to_owned).into());
             names.note_restored("version_1/a.tfevents", &scalar(5));

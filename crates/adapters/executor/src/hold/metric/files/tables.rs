@@ -259,7 +259,7 @@ impl Tables {
         let (names, place) = names_of(&content, path, &mut self.names, file_names);
         let news = followed.recorded.news(&content, job != Job::Running);
         let mut points = news
-            .filter_map(|scalar| names.point(&place, &scalar))
+            .filter_map(|scalar| Some((names.point(&place, &scalar)?, None)))
             .peekable();
         let is_history = path.ends_with(TRAINER_STATE);
         while points.peek().is_some() {

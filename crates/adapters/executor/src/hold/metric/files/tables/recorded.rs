@@ -96,11 +96,9 @@ impl Recorded {
         }
         content.points.iter().filter_map(move |point| {
             let (tag, is_new) = &mut flags[point.curve];
-            is_new.next()?.then(|| Scalar {
-                tag: tag.clone(),
-                step: point.step,
-                value: point.value,
-            })
+            is_new
+                .next()?
+                .then(|| Scalar::new(tag.clone(), point.step, point.value))
         })
     }
 

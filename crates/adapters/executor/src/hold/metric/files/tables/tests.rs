@@ -44,8 +44,9 @@ impl Attempt {
         let before = self.points.len();
         let mut take = |logged: Logged| {
             let points = logged.points.into_iter();
-            self.points
-                .extend(points.map(|one| (one.name, one.step, f64::from_bits(one.value_bits))));
+            self.points.extend(
+                points.map(|(one, _)| (one.name, one.step, f64::from_bits(one.value_bits))),
+            );
             self.warnings.extend(logged.warning);
         };
         let changed = [(self.path.to_owned(), 0)].into_iter();

@@ -1,0 +1,105 @@
+//! The fields of each call, except for searches and reads of events, which check their own. ClearML's server ignores any other.
+
+use serde_json::Value;
+
+use crate::Error;
+use crate::query::schema::inner_fields;
+
+/// The agent sends these with many calls that do not have them.
+const OF_TASKS: &str = "task force status_reason status_message";
+
+fn of_task_call(action: &str) -> Option<&'static str> {
+    Some(match action {
+        "create" | "validate" | "edit" | "update" => {
+            "name comment project parent type tags system_tags script execution container hyperparams configuration models runtime \
+             output_dest input"
+        }
+        "clone" => {
+            "new_task_name new_task_comment new_task_project new_project_name new_task_parent new_task_tags new_task_system_tags \
+             new_task_hyperparams new_task_configuration new_task_container new_task_script new_task_execution new_task_input_models \
+             execution_overrides validate_references"
+        }
+        "get_by_id" => "only_fields",
+        "get_hyper_params" => "tasks",
+        "ping" | "started" | "stop" | "stopped" | "failed" => "",
+        "completed" => "publish",
+        "publish" => "publish_model",
+        "reset" | "delete" => {
+            "delete_output_models delete_external_artifacts return_file_urls move_to_trash"
+        }
+        "enqueue" => "queue queue_name verify_watched_queue",
+        "dequeue" => "new_status remove_from_all_queues",
+        "set_requirements" => "requirements",
+        "edit_hyper_params" => "hyperparams replace_hyperparams",
+        "delete_hyper_params" => "hyperparams",
+        "edit_configuration" => "configuration replace_configuration",
+        "delete_configuration" => "configuration",
+        "add_or_update_artifacts" | "delete_artifacts" => "artifacts",
+        "add_or_update_model" => "name model type iteration",
+        "delete_models" => "models",
+        _ => return None,
+    })
+}
+
+fn of_call(service: &str, action: &str) -> Option<&'static str> {
+    Some(match (service, action) {
+        ("tasks", _) => return of_task_call(action),
+        ("models", "create" | "edit" | "update") => {
+            "model name comment project parent task tags system_tags uri framework design labels metadata ready iteration"
+        }
+        ("models", "get_by_id") => "model",
+        ("models", "delete") => "model force delete_external_artifacts",
+        ("models", "set_ready") => "model publish_task force_publish_task",
+        ("models", "archive_many" | "unarchive_many") => "ids",
+        ("models", "add_or_update_metadata") => "model metadata replace_metadata",
+        ("models", "delete_metadata") => "model keys",
+        ("projects", "create" | "update") => {
+            "project name description tags system_tags default_output_destination"
+        }
+        ("projects", "get_by_id") => "project",
+        ("queues", "create") => "name system_tags",
+        ("queues", "get_by_id" | "get_num_entries") => "queue",
+        ("queues", "get_next_task") => "queue get_task_info",
+        ("workers", "get_all") => "last_seen",
+        ("workers", "register" | "unregister" | "status_report") => {
+            "worker queue queues task tags system_tags timeout timestamp resources machine_stats"
+        }
+        _ => return None,
+    })
+}
+
+/// Whether muster does what this value of an option asks, although it does not read the option.
+fn is_default(name: &str, value: &Value) -> bool {
+    match name {
+        "clear_all" | "public" | "include_pipeline_steps" => value == false,
+        "update_execution_queue" => value == true,
+        "tags" | "system_tags" => value.as_array().is_some_and(Vec::is_empty),
+        _ => false,
+    }
+}
+
+/// An unknown call passes, and is refused as such later.
+pub(crate) fn check(service: &str, action: &str, input: &Value) -> Result<(), Error> {
+    let Some(own) = of_call(service, action) else {
+        return Ok(());
+    };
+    let defaults = crate::documents::entries(input).filter(|(name, value)| is_default(name, value));
+    let common = if service == "tasks" { OF_TASKS } else { "" };
+    let known = [own, common, "method"]
+        .into_iter()
+        .chain(defaults.map(|(name, _)| name.as_str()));
+    Ok(service::check_fields(
+        input,
+        &Vec::from_iter(known),
+        of_object,
+    )?)
+}
+
+fn of_object(name: &str) -> Option<&'static str> {
+    match name {
+        "script" | "new_task_script" => inner_fields("script"),
+        "execution" | "new_task_execution" | "execution_overrides" => inner_fields("execution"),
+        "models" => Some("input output name type"),
+        _ => None,
+    }
+}
