@@ -1,6 +1,7 @@
 //! Tracking: the search index, runs that muster did not start, erasure, and the real MLflow and ClearML clients.
 
 mod clearml;
+mod clearml_edits;
 mod clients;
 pub(crate) mod erasure;
 mod imports;

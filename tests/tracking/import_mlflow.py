@@ -239,6 +239,11 @@ def main(url):
     compare(source, cluster, ids)
     assert copied(url) == {}
 
+    # Below the last step, so the run itself reads the same.
+    source.log_metric(ids["running"], "val loss", 0.25, step=8)
+    assert copied(url)["run"] == 1
+    compare(source, cluster, ids)
+
     cluster.set_tag(ids["child"], "note", "ours")
     source.set_tag(ids["child"], "note", "theirs")
     source.create_model_version("segmenter", "s3://bucket/model")

@@ -239,6 +239,38 @@ fn a_member_cannot_give_a_model_to_the_run_of_another_user() {
 }
 
 #[test]
+fn a_member_evaluates_and_registers_the_model_of_another_user() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let created = Client::of(&node).mlflow(
+        "logged-models",
+        &json!({"experiment_id": "0", "name": "net"}),
+    );
+    let model = created["model"]["info"]["model_id"].as_str().unwrap();
+    let added: Value = node.ask(&["user", "add", "member1", "--role", "member"]);
+    let member = Client {
+        node: &node,
+        token: added["token"].as_str().unwrap().to_owned(),
+    };
+    let run = member.start("evaluation");
+    member.mlflow(
+        "runs/log-metric",
+        &json!({"run_id": run, "key": "acc", "value": 0.9, "timestamp": 1, "model_id": model}),
+    );
+    let found = member.mlflow(
+        "logged-models/search",
+        &json!({"experiment_ids": ["0"], "filter": "metrics.acc > 0.5"}),
+    );
+    assert_eq!(found["models"][0]["data"]["metrics"][0]["run_id"], run);
+
+    for (key, status) in [("mlflow.modelVersions", 200), ("approved", 403)] {
+        let tags = json!({"tags": [{"key": key, "value": "[]"}]}).to_string();
+        let path = format!("/api/2.0/mlflow/logged-models/{model}/tags");
+        assert_eq!(member.send("PATCH", &path, &tags).0, status);
+    }
+}
+
+#[test]
 fn a_model_without_a_type_is_not_of_the_excluded_type() {
     let lab = Lab::new();
     let node = lab.one();

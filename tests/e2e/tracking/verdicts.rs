@@ -185,7 +185,11 @@ fn the_order_in_which_folds_start_does_not_decide_the_verdict() {
         finished_job(&node, &[], &json!([steps]))
     };
     let original = job([(0, 10), (1, 11)]);
-    for (folds, code) in [([(1, 11), (0, 10)], 0), ([(1, 10), (0, 11)], 3)] {
+    for (folds, code) in [
+        ([(1, 11), (0, 10)], 0),
+        ([(1, 10), (0, 11)], 3),
+        ([(2, 11), (0, 10)], 3),
+    ] {
         let output = node.muster(&[
             "verify",
             &original,

@@ -240,6 +240,7 @@ struct Reader {
     /// Steps are whole, so rows are counted from the first fraction of an epoch on, and their epochs are a curve.
     is_counted: bool,
     next_count: i64,
+    first_group: Option<String>,
     /// For each column with a number, the group that has the plain name.
     first_groups: HashMap<String, Option<String>>,
     /// For each column with a cell that is no number, the first such cell and its line.
@@ -277,6 +278,9 @@ impl Reader {
         }
         let line = row.line;
         let (group, values) = grouped_values(row);
+        if !values.is_empty() {
+            self.first_group.get_or_insert_with(|| group.clone());
+        }
         for (mut name, value) in values {
             let first = self.first_groups.entry(name.clone()).or_default();
             let mut is_continued = || {
@@ -287,6 +291,19 @@ impl Reader {
                 || is_continued()
                 || *first.get_or_insert_with(|| group.clone()) != group
             {
+                // A user would take all plain names to be of the first group.
+                if let Some(owner) = first
+                    .as_ref()
+                    .filter(|owner| Some(*owner) != self.first_group.as_ref())
+                {
+                    let fault = || {
+                        format!(
+                            "the metric {name} is that of {}, and {group}{name} is another",
+                            owner.trim_end_matches('/')
+                        )
+                    };
+                    self.content.note_fault(&format!("owner {name}"), fault);
+                }
                 name.insert_str(0, &group);
             }
             if let Some(tag) = self.tag_of(name, step, line) {

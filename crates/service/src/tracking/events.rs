@@ -10,13 +10,14 @@ use ::records::{Axis, Bucket, Buckets, Page, Point, Range};
 use ::tracking::events::Event;
 use ::tracking::{Edit, Entity, File, Id, Kind, Part, Sample};
 use percent_encoding::percent_decode_str;
-use types::{AttemptToken, MetricPoint};
+use types::{AttemptToken, MetricPoint, Role};
 
-use crate::error::{ServiceError, invalid};
+use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::records::points::Job;
 use crate::records::run::{Run, Selection};
 use crate::records::uploads::{REPLACED_FILES, replaced_upload};
 use crate::rpc::call::ReadOptions;
+use crate::rpc::caller::Caller;
 use crate::tracking::client::Tracker;
 
 /// Statistics are an optional part of a run's document, which must be readable while a storage node is down.
@@ -56,6 +57,33 @@ impl Tracker {
         }
         self.alive(id);
         Ok(())
+    }
+
+    /// Stores the points that a run has measured of an MLflow model. Any member may evaluate one; an unknown one gets nothing.
+    pub async fn append_evaluation(&self, id: Id, events: &[Event]) -> Result<(), ServiceError> {
+        match self.append(id, events).await {
+            Err(error) if error.kind == ErrorKind::NotFound => Ok(()),
+            Err(error)
+                if error.kind == ErrorKind::Forbidden && self.caller.role == Role::Member =>
+            {
+                let parts = vec![Part::Attributes(Entity::CLIENT.to_owned())];
+                if self
+                    .get(Kind::Model, &id.to_string(), parts)
+                    .await?
+                    .attribute(Entity::CLIENT)
+                    != "mlflow"
+                {
+                    return Err(error);
+                }
+                Box::pin(
+                    self.handle
+                        .tracker(&Caller::node(Role::Admin))
+                        .append(id, events),
+                )
+                .await
+            }
+            stored => stored,
+        }
     }
 
     /// Whether the caller is the job that executes the run; none if its next call must be checked again.

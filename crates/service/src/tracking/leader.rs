@@ -1,7 +1,7 @@
 //! Answers tracking requests: reads on any replica, changes on the leader.
 
 use ::tracking::query::{Page, Query};
-use ::tracking::{Edit, Entity, Id, Kind, Part};
+use ::tracking::{Edit, Entity, Id, Kind, Part, Section};
 use api::SubmitRequest;
 use state_machine::{Command, Outcome, Target, Track};
 use types::codec::{Requires, Since};
@@ -133,7 +133,12 @@ pub(super) fn may_edit(
     let is_owner = user == entity.user;
     let is_allowed = match entity.kind {
         _ if role != Role::Member => role == Role::Admin,
-        Kind::Run | Kind::Model | Kind::Worker => is_owner,
+        Kind::Run | Kind::Worker => is_owner,
+        // MLflow's client sets this tag after it has registered a model.
+        Kind::Model => {
+            is_owner
+                || matches!(edits, [Edit::Set(Section::Tag, name, Some(_))] if name == "mlflow.modelVersions")
+        }
         Kind::Project | Kind::RegisteredModel => is_owner || !edits.iter().any(is_destructive),
         // A version is renamed with its model.
         Kind::ModelVersion => is_owner || !edits.contains(&Edit::Remove),

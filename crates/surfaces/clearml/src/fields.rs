@@ -1,6 +1,8 @@
 //! The fields of each call, except for searches and reads of events, which check their own. ClearML's server ignores any other.
 
 use serde_json::Value;
+use service::Tracker;
+use tracking::{Id, Kind};
 
 use crate::Error;
 use crate::query::schema::inner_fields;
@@ -93,6 +95,36 @@ pub(crate) fn check(service: &str, action: &str, input: &Value) -> Result<(), Er
         &Vec::from_iter(known),
         of_object,
     )?)
+}
+
+/// Refuses a project that does not exist, and a link to a task that is no id. Either would be stored as none.
+pub(crate) async fn check_references(
+    tracker: &Tracker,
+    call: (&str, &str),
+    input: &Value,
+) -> Result<(), Error> {
+    let links: &[&str] = match call {
+        ("tasks", "create" | "validate" | "edit" | "update" | "clone") => {
+            &["parent", "new_task_parent"]
+        }
+        ("models", "create" | "edit" | "update") => &["task"],
+        _ => return Ok(()),
+    };
+    let given = |name: &&str| input[*name].as_str().filter(|text| !text.is_empty());
+    for id in ["project", "new_task_project"].iter().filter_map(given) {
+        tracker.get(Kind::Project, id, Vec::new()).await?;
+    }
+    match links
+        .iter()
+        .filter_map(given)
+        .find(|text| text.parse::<Id>().is_err())
+    {
+        Some(text) => Err(Error::with_subcode(
+            101,
+            format!("there is no task with the id {text:?}"),
+        )),
+        None => Ok(()),
+    }
 }
 
 fn of_object(name: &str) -> Option<&'static str> {

@@ -62,6 +62,7 @@ pub async fn call(
     };
     fields::check(service, action, &input)?;
     import::resolve_ids(tracker, &mut input).await?;
+    fields::check_references(tracker, (service, action), &input).await?;
     let is_extended = action == "get_all_ex" && matches!(service, "tasks" | "models");
     let action = if is_extended { "get_all" } else { action };
     let answer = match service {

@@ -128,5 +128,9 @@ fn change(edits: &mut Edits<'_>, action: &str, input: &Value) -> Result<(), Erro
         }
         _ => edit(edits, input),
     }
+    // The SDK sends `ready: false` with every `models.update`.
+    edits
+        .list
+        .retain(|edit| action != "update" || *edit != Edit::Status(Status::Running));
     Ok(())
 }

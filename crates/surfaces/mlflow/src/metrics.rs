@@ -49,15 +49,7 @@ impl Points {
                     .map(|name| Event::Point(name, sample))
             });
             let events: Vec<_> = events.collect();
-            match tracker.append(model, &events).await {
-                // Anybody may evaluate a model; the points are then on the run only.
-                Err(error)
-                    if matches!(
-                        error.kind,
-                        service::ErrorKind::Forbidden | service::ErrorKind::NotFound
-                    ) => {}
-                stored => stored?,
-            }
+            tracker.append_evaluation(model, &events).await?;
         }
         Ok(())
     }

@@ -168,12 +168,14 @@ fn update_lookups(state: &mut ClusterState, id: Id, kind: Kind, edit: &Edit) {
             tracking.names.insert((kind, name.clone()), id);
         }
     }
-    let followed = match edit {
-        Edit::Execution(execution) => Some(*execution),
-        Edit::Set(Section::Attribute, name, value) if name == Entity::OWN_STATUS => {
-            Some(value.is_none().then_some(id))
-        }
-        _ => None,
+    let followed = if let Edit::Execution(execution) = edit {
+        Some(*execution)
+    } else if let Edit::Set(Section::Attribute, name, value) = edit
+        && name == Entity::OWN_STATUS
+    {
+        Some(value.is_none().then_some(id))
+    } else {
+        None
     };
     if let Some(execution) = followed {
         let old = tracking.executions.iter().find(|(_, run)| **run == id);

@@ -296,3 +296,14 @@ fn submitted_rows_that_count_are_named() {
         assert_eq!(content.faults.contains_key("continued"), is_named, "{text}");
     }
 }
+
+#[test]
+fn a_plain_name_of_another_split_than_the_first_is_named() {
+    let text = "step,split,loss,acc\n0,train,1,\n0,val,2,.5\n1,train,.5,.9\n";
+    let content = read("metrics.csv", text, &Earlier::default(), true).unwrap();
+    assert_eq!(content.names, ["loss", "val/loss", "acc", "train/acc"]);
+    assert_eq!(
+        Vec::from_iter(content.faults.values()),
+        ["the metric acc is that of val, and train/acc is another"]
+    );
+}

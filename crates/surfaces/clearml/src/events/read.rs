@@ -181,6 +181,14 @@ async fn log(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
             .map(|(at, _)| *at);
         let is_own = |event: &Event| matches!(event, Event::Console(at, _) if start.is_none_or(|start| *at < start));
         events = read(tracker, &id, input, is_own).await?;
+        // The batches of several processes overlap, and pages go by time.
+        events.sort_by_key(|event| {
+            if let Event::Console(at, _) = event {
+                at.0
+            } else {
+                0
+            }
+        });
     }
     let start = of_jobs.first().map(|(at, _)| *at);
     let before =

@@ -81,7 +81,14 @@ pub(crate) fn edit(edits: &mut Edits<'_>, input: &Value) {
         .filter(|parent| *parent != edits.before.and_then(|task| task.parent));
     edits.list.extend(parent.map(Edit::Parent));
     edits.merge(SCRIPT, &input["script"]);
-    edits.replace(CONFIGURATION, &input["configuration"]);
+    let configuration = |task: &Entity| read_map(task, CONFIGURATION).into();
+    let objects = with_legacy(
+        &input["configuration"],
+        edits.before.map(configuration),
+        &input["execution"]["model_desc"],
+        None,
+    );
+    edits.replace(CONFIGURATION, &objects);
     // Merged, because an agent and its task write different keys at the same time.
     edits.merge(RUNTIME, &input["runtime"]);
     if input["models"].is_object() {
@@ -96,12 +103,19 @@ pub(crate) fn edit(edits: &mut Edits<'_>, input: &Value) {
             &json!({"input": list("input"), "output": list("output")}),
         );
     }
-    if input["hyperparams"].is_object() {
-        hyperparameters::replace(edits, &input["hyperparams"]);
+    let sections = with_legacy(
+        &input["hyperparams"],
+        edits.before.map(hyperparameters::view),
+        &input["execution"]["parameters"],
+        Some("Args"),
+    );
+    if sections.is_object() {
+        hyperparameters::replace(edits, &sections);
     }
     for (name, value) in entries(&input["execution"]) {
         match name.as_str() {
             "queue" => {}
+            "parameters" | "model_desc" => edits.set(EXECUTION, name, &Value::Null),
             "artifacts" => {
                 let by_key = items(value)
                     .iter()
@@ -111,6 +125,41 @@ pub(crate) fn edit(edits: &mut Edits<'_>, input: &Value) {
             _ => edits.set(EXECUTION, name, value),
         }
     }
+}
+
+/// Adds the values of a field of `execution` that older clients use to the `given` items of its successor, or else to the `stored` ones.
+fn with_legacy(
+    given: &Value,
+    stored: Option<Value>,
+    legacy: &Value,
+    section: Option<&str>,
+) -> Value {
+    if entries(legacy).next().is_none() {
+        return given.clone();
+    }
+    let mut all = stored
+        .filter(|_| entries(given).next().is_none())
+        .unwrap_or_else(|| given.clone());
+    for (name, value) in entries(legacy) {
+        let (section, name) = match name.split_once('/') {
+            Some(("TF_DEFINE", name)) if section.is_some() => (Some("TF_DEFINE"), name),
+            _ => (section, name.as_str()),
+        };
+        let text = value
+            .as_str()
+            .map_or_else(|| value.to_string(), str::to_owned);
+        let item = section
+            .into_iter()
+            .chain([name])
+            .fold(&mut all, |object, key| {
+                if !object.is_object() {
+                    *object = json!({});
+                }
+                &mut object[key]
+            });
+        *item = json!({"name": name, "type": "legacy", "value": text});
+    }
+    all
 }
 
 pub(super) fn artifact_key(artifact: &Value) -> String {

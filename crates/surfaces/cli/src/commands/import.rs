@@ -258,12 +258,43 @@ impl<S: Source> Importer<'_, S> {
         Ok(None)
     }
 
+    /// Nothing in an MLflow run shows a point that was added below a metric's last step, so its points are counted. If there are
+    /// more or fewer than were copied, the node is told to drop its copy.
+    async fn recount(
+        &self,
+        item: &Item,
+        request: &ImportRequest,
+        begun: ImportReply,
+    ) -> Result<ImportReply, Failure> {
+        if S::FORMAT != ImportFormat::Mlflow || begun.source_events.is_none() {
+            return Ok(begun);
+        }
+        let mut counter = Transfer::new(self.session, request, &begun).dry();
+        self.source.copy_events(item, &mut counter).await?;
+        let source_events = Some(counter.events.source);
+        if source_events == begun.source_events || begun.state == ImportState::Kept {
+            return Ok(ImportReply {
+                source_events,
+                ..begun
+            });
+        }
+        self.step(&ImportRequest {
+            events_revision: "outdated".to_owned(),
+            ..request.clone()
+        })
+        .await
+    }
+
     /// Copies the events and files that a run or model lacks, and finishes it.
     async fn copy(
         &self,
         (mut item, mut request, begun): (Item, ImportRequest, ImportReply),
     ) -> Result<(), Failure> {
         let title = report::title(request.kind, &item);
+        let counted = self.recount(&item, &request, begun).await;
+        let Some(begun) = self.unless_skipped(&title, counted)? else {
+            return Ok(());
+        };
         let mut transfer = Transfer::new(self.session, &request, &begun);
         let finished = async {
             if begun.source_events.is_none() && begun.state != ImportState::Kept {

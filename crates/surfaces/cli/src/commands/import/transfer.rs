@@ -27,6 +27,8 @@ pub(super) struct Transfer<'a> {
     pub(super) begun: &'a ImportReply,
     /// The paths that were asked for.
     paths: BTreeSet<String>,
+    /// Events are only counted.
+    is_dry: bool,
     pub(super) events: Count,
     pub(super) files: Count,
     pub(super) bytes: Count,
@@ -49,6 +51,7 @@ impl<'a> Transfer<'a> {
             kind: request.kind,
             begun,
             paths: BTreeSet::new(),
+            is_dry: false,
             events: Count {
                 source,
                 ..Count::default()
@@ -59,8 +62,17 @@ impl<'a> Transfer<'a> {
         }
     }
 
+    /// One that counts the source's events anew, and sends none.
+    pub(super) fn dry(mut self) -> Self {
+        (self.is_dry, self.events.source) = (true, 0);
+        self
+    }
+
     pub(super) async fn add_events(&mut self, events: Vec<Value>) -> Result<(), Failure> {
         self.events.source += events.len() as u64;
+        if self.is_dry {
+            return Ok(());
+        }
         let path = format!("/imports/{}/events", self.begun.id);
         let mut events = events
             .into_iter()

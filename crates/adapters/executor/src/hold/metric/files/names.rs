@@ -1,7 +1,7 @@
 //! Names the curves of log files so that those of different directories do not mix, within an attempt or across attempts.
 
-use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use formats::events::{Scalar, is_event_file};
 use formats::log_directory::{is_later_sibling, pattern_of};
@@ -11,6 +11,10 @@ use super::{MAX_FILES, directory_of};
 
 /// Keras and many scripts log the same tags in directories of these names.
 const SPLITS: [&str; 5] = ["train", "validation", "val", "eval", "test"];
+
+const MAX_NAMED_OWNERS: usize = 10;
+/// Stands among the named owners for a log of the other format. No directory has this name.
+const OTHER_FORMAT: &str = "/";
 
 #[derive(Default)]
 pub(super) struct Names {
@@ -26,8 +30,11 @@ pub(super) struct Names {
     directories: BTreeSet<String>,
     /// The results of [`Self::earlier_name`].
     continued: BTreeMap<(String, String), Option<String>>,
-    /// Says which directory has the first name that two have logged.
-    collision: OnceCell<Option<String>>,
+    /// For each directory, the names that it has logged after another.
+    lost: BTreeMap<String, BTreeSet<String>>,
+    /// The directories that the job's log has named as owners, and its lines that are not sent yet.
+    named_owners: BTreeSet<String>,
+    collisions: Vec<String>,
 }
 
 impl Names {
@@ -46,9 +53,26 @@ impl Names {
         }
     }
 
-    /// The line for the job's log about the first collision of names, once.
+    /// The new lines for the job's log about names that two logs share.
     pub(super) fn take_collision(&mut self) -> Option<String> {
-        self.collision.get_mut()?.take()
+        (!self.collisions.is_empty()).then(|| std::mem::take(&mut self.collisions).join("\n"))
+    }
+
+    /// Whether the log has yet to name this owner.
+    fn is_unnamed(&mut self, owner: &str) -> bool {
+        self.named_owners.len() < MAX_NAMED_OWNERS && self.named_owners.insert(owner.to_owned())
+    }
+
+    /// The directory that logs the same as this one and has the plain names, as with two models that train side by side. It also
+    /// gets a name that this one logs first, or the plain names would mix the two.
+    fn leader_of(&self, directory: &str) -> Option<&String> {
+        let lost = self.lost.get(directory)?;
+        let (leader, _) = self.owners.get(lost.first()?)?;
+        let mut logged = (self.owners.iter())
+            .filter(|(name, (owner, _))| owner == leader && self.tags.contains_key(*name));
+        let depth = |directory: &str| Path::new(directory).iter().count();
+        (depth(leader) == depth(directory) && logged.all(|(name, _)| lost.contains(name)))
+            .then_some(leader)
     }
 
     /// A renamed directory keeps its names.
@@ -175,18 +199,34 @@ impl Names {
         {
             name = earlier;
         } else if self.owners.len() < MAX_FILES {
-            let (owner, from_events) = self
-                .owners
-                .entry(name.clone())
-                .or_insert_with(|| (directory.to_owned(), is_event_file(path)));
-            if *from_events != is_event_file(path) {
+            if !self.owners.contains_key(&name) {
+                let leader = self
+                    .leader_of(directory)
+                    .filter(|_| name == *tag && !self.is_of_hparams(path));
+                let owner = leader.map_or(directory, String::as_str).to_owned();
+                self.owners
+                    .insert(name.clone(), (owner, is_event_file(path)));
+            }
+            let (owner, from_events) = self.owners[&name].clone();
+            if from_events != is_event_file(path) {
+                if self.is_unnamed(OTHER_FORMAT) {
+                    self.collisions.push(format!(
+                        "the metric {name} is read from ./{owner}, which logged it first, and not from {path} (shown once)"
+                    ));
+                }
                 return None;
             }
             if owner != directory {
-                let plain = std::mem::replace(&mut name, name_beside(owner, directory, tag));
-                self.collision.get_or_init(|| {
-                    Some(format!("the metric {plain} is that of ./{owner}, which logged it first; that of ./{directory} is {name} (shown once)"))
-                });
+                let plain = std::mem::replace(&mut name, name_beside(&owner, directory, tag));
+                if self.is_unnamed(&owner) {
+                    self.collisions.push(format!(
+                        "the metric {plain} is that of ./{owner}, which logged it first; that of ./{directory} is {name} (shown once)"
+                    ));
+                }
+                self.lost
+                    .entry(directory.to_owned())
+                    .or_default()
+                    .insert(plain);
                 let own = (directory.to_owned(), is_event_file(path));
                 if self.owners.entry(name.clone()).or_insert(own).0 != directory {
                     name = format!("./{directory}/{tag}").replace("//", "/");
@@ -226,6 +266,37 @@ fn name_beside(owner: &str, directory: &str, tag: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_plain_names_are_those_of_one_model_or_the_log_says_whose_they_are() {
+        let named = |logged: &[(&str, &str)]| {
+            let mut names = Names::default();
+            let name = |(directory, tag): &(&str, &str)| {
+                let scalar = Scalar::new((*tag).to_owned(), 0, 0.0);
+                names
+                    .point(&format!("{directory}/x.tfevents"), &scalar)
+                    .unwrap()
+                    .name
+            };
+            let all = Vec::from_iter(logged.iter().map(name)).join(" ");
+            (all, names.take_collision().unwrap())
+        };
+        let (side_by_side, _) = named(&[
+            ("a", "loss"),
+            ("b", "loss"),
+            ("b", "acc"),
+            ("a", "acc"),
+            ("b", "acc"),
+        ]);
+        assert_eq!(side_by_side, "loss b/loss b/acc acc b/acc");
+        let (evaluation, _) = named(&[("a", "loss"), ("a", "lr"), ("b", "loss"), ("b", "acc")]);
+        assert_eq!(evaluation, "loss lr b/loss acc");
+        let (_, log) = named(&[("a", "loss"), ("b", "acc"), ("b", "loss"), ("a", "acc")]);
+        assert!(
+            log.contains("loss is that of ./a") && log.contains("acc is that of ./b"),
+            "{log}"
+        );
+    }
 
     #[test]
     fn curves_of_different_directories_get_different_names() {
