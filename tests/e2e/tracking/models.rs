@@ -271,6 +271,33 @@ fn a_member_evaluates_and_registers_the_model_of_another_user() {
 }
 
 #[test]
+fn a_failed_model_is_found_by_the_status_that_its_client_shows() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let created = client.mlflow(
+        "logged-models",
+        &json!({"experiment_id": "0", "name": "net"}),
+    );
+    let model = created["model"]["info"]["model_id"].as_str().unwrap();
+    let failed = json!({"status": "LOGGED_MODEL_UPLOAD_FAILED"}).to_string();
+    client.send(
+        "PATCH",
+        &format!("/api/2.0/mlflow/logged-models/{model}"),
+        &failed,
+    );
+    for (filter, expected) in [
+        ("status = 'FAILED'", (200, true)),
+        ("status != 'FAILED'", (200, false)),
+        ("status = 'DONE'", (400, false)),
+    ] {
+        let body = json!({"experiment_ids": ["0"], "filter": filter}).to_string();
+        let (status, answer) = client.send("POST", "/api/2.0/mlflow/logged-models/search", &body);
+        assert_eq!((status, answer.contains(model)), expected, "{filter}");
+    }
+}
+
+#[test]
 fn a_model_without_a_type_is_not_of_the_excluded_type() {
     let lab = Lab::new();
     let node = lab.one();

@@ -62,10 +62,8 @@ fn of_call(service: &str, action: &str) -> Option<&'static str> {
         ("queues", "create") => "name system_tags",
         ("queues", "get_by_id" | "get_num_entries") => "queue",
         ("queues", "get_next_task") => "queue get_task_info",
-        ("workers", "get_all") => "last_seen",
-        ("workers", "register" | "unregister" | "status_report") => {
-            "worker queue queues task tags system_tags timeout timestamp resources machine_stats"
-        }
+        // An agent's reports are not checked: its versions add measurements that no schema lists.
+        ("workers", "get_all") => "last_seen worker_pattern",
         _ => return None,
     })
 }

@@ -45,8 +45,20 @@ fn view(worker: &Entity) -> Value {
 pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Result<Value, Error> {
     match action {
         "get_all" => {
+            let pattern = input["worker_pattern"].as_str().unwrap_or("*");
+            let prefix = pattern.strip_suffix('*');
+            if prefix.unwrap_or(pattern).contains(['*', '?', '[']) {
+                return Err(Error::invalid(
+                    "worker_pattern supports only a `*` at its end",
+                ));
+            }
+            let matches = |view: &Value| {
+                let id = view["id"].as_str().unwrap_or_default();
+                prefix.map_or(id == pattern, |prefix| id.starts_with(prefix))
+            };
+            let workers = running(tracker).await?;
             return Ok(
-                json!({"workers": running(tracker).await?.iter().map(view).collect::<Value>()}),
+                json!({"workers": workers.iter().map(view).filter(matches).collect::<Value>()}),
             );
         }
         "register"

@@ -87,16 +87,25 @@ fn translate(kind: Kind, filter: Filter) -> Result<Filter, Error> {
     };
     let matching = match &field {
         Field::Status => {
-            let word = |status: Status| {
-                if kind == Kind::Run {
-                    status_word(status)
-                } else {
-                    crate::logged_models::status_word(status)
+            // A search calls a failed model as the client does, without `UPLOAD_`.
+            let is_named = |status: Status, text: &str| match kind {
+                Kind::Run => text == status_word(status),
+                _ => {
+                    text == crate::logged_models::status_word(status)
+                        || (text, status) == ("FAILED", Status::Failed)
                 }
             };
+            let is_unknown = |text: &&str| {
+                kind != Kind::Run && !Status::ALL.into_iter().any(|status| is_named(status, text))
+            };
+            if let Some(text) = texts().find(is_unknown) {
+                return Err(Error::invalid(format!(
+                    "the status of a model is PENDING, READY or FAILED, not {text:?}"
+                )));
+            }
             let statuses = Status::ALL
                 .into_iter()
-                .filter(|status| texts().any(|text| text == word(*status)));
+                .filter(|status| texts().any(|text| is_named(*status, text)));
             Field::Status.among(statuses.map(Status::word))
         }
         Field::Id if kind == Kind::Model => {
