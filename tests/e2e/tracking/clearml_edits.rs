@@ -96,7 +96,7 @@ fn a_link_to_an_unknown_project_or_task_is_refused() {
 }
 
 #[test]
-fn console_lines_of_overlapping_batches_are_paged_by_time() {
+fn console_lines_of_overlapping_batches_are_paged_by_time_and_keep_their_levels() {
     let lab = Lab::new();
     let node = lab.one();
     let client = Client::of(&node);
@@ -105,7 +105,7 @@ fn console_lines_of_overlapping_batches_are_paged_by_time() {
         call(
             &client,
             "events.add",
-            &json!({"task": task, "type": "log", "timestamp": at, "msg": at.to_string()}),
+            &json!({"task": task, "type": "log", "level": if at == 4 { "error" } else { "info" }, "timestamp": at, "msg": at.to_string()}),
         );
     }
     let page = call(
@@ -116,5 +116,9 @@ fn console_lines_of_overlapping_batches_are_paged_by_time() {
     assert_eq!(
         [&page["events"][0]["msg"], &page["events"][1]["msg"]],
         ["4", "3"]
+    );
+    assert_eq!(
+        [&page["events"][0]["level"], &page["events"][1]["level"]],
+        ["error", "info"]
     );
 }

@@ -8,8 +8,8 @@ use tracking::events::{self, Event, Figure};
 use tracking::{Sample, Summary};
 use types::codec::{self, Requires, Since};
 use types::{
-    AttemptToken, BlobHash, ConsoleStream, Media, MediaContent, MediaKind, Record, RecordBody,
-    RecordOrigin, Source, Timestamp,
+    AttemptToken, BlobHash, ConsoleStream, LogLevel, Media, MediaContent, MediaKind, Record,
+    RecordBody, RecordOrigin, Source, Timestamp,
 };
 
 use crate::{Point, Timeline};
@@ -93,10 +93,14 @@ fn record_of(event: Event, attempt: Option<AttemptToken>) -> Record {
                 value_bits: bits,
             },
         ),
-        Event::Console(at, text) => (
+        Event::Console(at, text, level) => (
             at,
             RecordBody::Console {
-                stream: ConsoleStream::Stdout,
+                stream: if level == LogLevel::Info {
+                    ConsoleStream::Stdout
+                } else {
+                    ConsoleStream::Logged(Requires, level)
+                },
                 bytes: Bytes::from(text),
             },
         ),
@@ -150,8 +154,13 @@ pub fn event_of(Record { at, body, .. }: Record) -> Option<Event> {
                 bits: value_bits,
             },
         ),
-        RecordBody::Console { bytes, .. } => {
-            Event::Console(at, String::from_utf8_lossy(&bytes).into_owned())
+        RecordBody::Console { stream, bytes } => {
+            let level = if let ConsoleStream::Logged(_, level) = stream {
+                level
+            } else {
+                LogLevel::Info
+            };
+            Event::Console(at, String::from_utf8_lossy(&bytes).into_owned(), level)
         }
         RecordBody::Media(_, media) => {
             let media = *media;
@@ -223,7 +232,7 @@ mod tests {
                     bits: f64::NAN.to_bits(),
                 },
             ),
-            Event::Console(at, "é".into()),
+            Event::Console(at, "é".into(), LogLevel::Info),
             Event::Plot(figure.clone()),
             Event::Image(figure),
         ];

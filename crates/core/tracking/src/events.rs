@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use types::{Timestamp, codec};
+use types::{LogLevel, Timestamp, codec};
 
 use crate::change::check_name;
 use crate::{EditError, Sample, Summary};
@@ -20,8 +20,8 @@ const FRAME_BYTES: usize = 1 << 20;
 pub enum Event {
     /// A value of the named metric.
     Point(String, Sample),
-    /// Console output.
-    Console(Timestamp, String),
+    /// Console output. Data level 8 does not store its level.
+    Console(Timestamp, String, #[serde(skip)] LogLevel),
     /// A Plotly figure as JSON.
     Plot(Figure),
     /// The URL of an image or other sample.
@@ -46,7 +46,7 @@ pub struct Figure {
 impl Event {
     fn size(&self) -> usize {
         48 + match self {
-            Self::Point(text, _) | Self::Console(_, text) => text.len(),
+            Self::Point(text, _) | Self::Console(_, text, _) => text.len(),
             Self::Plot(figure) | Self::Image(figure) => {
                 figure.title.len() + figure.series.len() + figure.content.len()
             }
@@ -148,7 +148,7 @@ mod tests {
     #[test]
     fn a_torn_write_costs_only_its_own_frame() {
         let lines: Vec<_> = (0..5)
-            .map(|at| Event::Console(Timestamp(at), "x".repeat(600_000)))
+            .map(|at| Event::Console(Timestamp(at), "x".repeat(600_000), LogLevel::Info))
             .collect();
         let bytes = encode(&lines);
         assert_eq!(frames(&bytes).count(), 3);

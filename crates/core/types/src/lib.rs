@@ -74,8 +74,8 @@ pub use placement::{RankPlacement, WantedAttempt, WantedSet};
 pub use points::MetricPoint;
 pub use price::{Dollars, ParsePriceError, parse_dollars};
 pub use records::{
-    ConsoleStream, FrameError, MAX_FRAME_BYTES, Record, RecordBody, RecordOrigin, SegmentRef,
-    SegmentSummary, Source, decode_frames, encode_frame,
+    ConsoleStream, FrameError, LogLevel, MAX_FRAME_BYTES, Record, RecordBody, RecordOrigin,
+    SegmentRef, SegmentSummary, Source, decode_frames, encode_frame,
 };
 pub use report::{GpuReport, NodeFacts, NodeReport};
 pub use resources::{

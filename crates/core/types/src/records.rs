@@ -20,6 +20,25 @@ pub enum ConsoleStream {
     Muster,
     /// Output of the build of its environment, before the command ran.
     Build,
+    /// A client's line with another level than [`LogLevel::Info`].
+    Logged(Requires<9>, LogLevel),
+}
+
+/// The severity that a tracking client gives a line. Stored: append only.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[expect(missing_docs, reason = "the levels of ClearML's API")]
+pub enum LogLevel {
+    #[default]
+    Info,
+    NotSet,
+    Debug,
+    Verbose,
+    Warn,
+    Warning,
+    Error,
+    Fatal,
+    Critical,
 }
 
 /// The content of a record.

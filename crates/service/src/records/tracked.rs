@@ -186,7 +186,7 @@ impl Handle {
         loop {
             let mut lines = Vec::new();
             self.each_event(&entity, &mut seen, |event| {
-                if let Event::Console(at, text) = event {
+                if let Event::Console(at, text, _) = event {
                     lines.extend(text.lines().map(|line| (at, format!("{line}\n"))));
                 }
             })

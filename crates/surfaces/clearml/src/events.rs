@@ -182,7 +182,10 @@ pub(crate) fn event_of(event: &Value) -> Option<Event> {
                 Sample { step, at, bits },
             )
         }
-        "log" => Event::Console(at, text("msg").to_owned()),
+        "log" => {
+            let level = serde_json::from_value(text("level").to_lowercase().into());
+            Event::Console(at, text("msg").to_owned(), level.unwrap_or_default())
+        }
         "plot" => Event::Plot(figure("plot_str")),
         "training_debug_image" => Event::Image(figure("url")),
         _ => return None,

@@ -16,7 +16,7 @@ impl Texts {
         match record.body {
             RecordBody::Console { stream, bytes } => {
                 let (stream, slot) = match stream {
-                    ConsoleStream::Stdout => ("stdout", 0),
+                    ConsoleStream::Stdout | ConsoleStream::Logged(..) => ("stdout", 0),
                     ConsoleStream::Stderr => ("stderr", 1),
                     ConsoleStream::Muster => ("muster", 2),
                     ConsoleStream::Build => ("build", 3),

@@ -187,7 +187,7 @@ fn describe_events(
             ]);
             Some(format!("{place}: {old} -> {new}"))
         }
-        Event::Console(_, text) => Some(format!("console: {} bytes added", text.len())),
+        Event::Console(_, text, _) => Some(format!("console: {} bytes added", text.len())),
     });
     joined(metrics.chain(others))
 }

@@ -29,7 +29,7 @@ fn view(task: &str, event: &Event) -> Value {
                 json!({"metric": title, "variant": series, "iter": sample.step, "value": number(sample.value())}),
             )
         }
-        Event::Console(at, text) => ("log", *at, json!({"level": "info", "msg": text})),
+        Event::Console(at, text, level) => ("log", *at, json!({"level": level, "msg": text})),
         Event::Plot(plot) => (
             "plot",
             plot.at,
@@ -179,11 +179,11 @@ async fn log(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
             .first()
             .filter(|_| task.execution.is_some())
             .map(|(at, _)| *at);
-        let is_own = |event: &Event| matches!(event, Event::Console(at, _) if start.is_none_or(|start| *at < start));
+        let is_own = |event: &Event| matches!(event, Event::Console(at, ..) if start.is_none_or(|start| *at < start));
         events = read(tracker, &id, input, is_own).await?;
         // The batches of several processes overlap, and pages go by time.
         events.sort_by_key(|event| {
-            if let Event::Console(at, _) = event {
+            if let Event::Console(at, ..) = event {
                 at.0
             } else {
                 0
@@ -191,13 +191,13 @@ async fn log(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
         });
     }
     let start = of_jobs.first().map(|(at, _)| *at);
-    let before =
-        events.partition_point(|event| matches!(event, Event::Console(at, _) if Some(*at) < start));
+    let before = events
+        .partition_point(|event| matches!(event, Event::Console(at, ..) if Some(*at) < start));
     events.splice(
         before..before,
         of_jobs
             .into_iter()
-            .map(|(at, text)| Event::Console(at, text)),
+            .map(|(at, text)| Event::Console(at, text, types::LogLevel::Info)),
     );
     events.retain(|event| is_event_selected(items(&input["metrics"]), event));
     let (total, from_end) = (events.len(), input["navigate_earlier"] != false);
@@ -205,7 +205,7 @@ async fn log(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
         events.reverse();
     }
     if let Some(from) = input["from_timestamp"].as_u64() {
-        events.retain(|event| matches!(event, Event::Console(at, _) if at.0 != from && (at.0 < from) == from_end));
+        events.retain(|event| matches!(event, Event::Console(at, ..) if at.0 != from && (at.0 < from) == from_end));
     }
     events.truncate(limit);
     if input["order"] == if from_end { "asc" } else { "desc" } {

@@ -64,10 +64,13 @@ pub(crate) fn experiment_page(
         detail.stop_requested_by.as_deref().unwrap_or_default(),
     );
     if let Some(cause) = &detail.cause {
-        page.field(
-            "ended",
-            &format!("{}, exit code {}", cause.text, cause.exit_code),
-        );
+        let code = format!("exit code {}", cause.exit_code);
+        let text = if cause.text == code {
+            code
+        } else {
+            format!("{}, {code}", cause.text)
+        };
+        page.field("ended", &text);
     }
     for attempt in &detail.attempts {
         page.heading(&format!("Attempt {}", attempt.number), look);

@@ -32,7 +32,10 @@ struct Piece {
 /// Standard output comes first, standard error second.
 pub(super) fn place(stream: ConsoleStream) -> usize {
     match stream {
-        ConsoleStream::Stdout | ConsoleStream::Muster | ConsoleStream::Build => 0,
+        ConsoleStream::Stdout
+        | ConsoleStream::Muster
+        | ConsoleStream::Build
+        | ConsoleStream::Logged(..) => 0,
         ConsoleStream::Stderr => 1,
     }
 }
