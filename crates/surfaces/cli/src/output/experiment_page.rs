@@ -64,13 +64,7 @@ pub(crate) fn experiment_page(
         detail.stop_requested_by.as_deref().unwrap_or_default(),
     );
     if let Some(cause) = &detail.cause {
-        let code = format!("exit code {}", cause.exit_code);
-        let text = if cause.text == code {
-            code
-        } else {
-            format!("{}, {code}", cause.text)
-        };
-        page.field("ended", &text);
+        page.field("ended", &with_exit_code(cause));
     }
     for attempt in &detail.attempts {
         page.heading(&format!("Attempt {}", attempt.number), look);
@@ -87,6 +81,15 @@ pub(crate) fn experiment_page(
     }
     page.history(detail, look);
     page.text
+}
+
+fn with_exit_code(cause: &CauseView) -> String {
+    let code = format!("exit code {}", cause.exit_code);
+    if cause.text == code {
+        code
+    } else {
+        format!("{}, {code}", cause.text)
+    }
 }
 
 /// Lines of `  name  value`.
