@@ -1,5 +1,7 @@
 //! Curves in tables with a row for each epoch or step: CSV, JSON lines, and the history of the Hugging Face Trainer.
 
+mod gaps;
+mod groups;
 mod numbers;
 mod rows;
 
@@ -8,6 +10,8 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use self::gaps::Gaps;
+use self::groups::{Repeats, grouped_values};
 use self::rows::{Format, Row};
 use super::json;
 use super::names::{is_among, is_result, parts};
@@ -37,10 +41,6 @@ const STEP_COLUMNS: [&str; 13] = [
     "round",
 ];
 const GLOBAL_COLUMNS: usize = 6;
-/// Columns that say which curve a row belongs to.
-const GROUP_COLUMNS: &str = "split phase mode stage set subset fold seed trial run model";
-/// In a table with one value per row, the columns that name it.
-const NAME_COLUMNS: &str = "metric name tag key";
 const MAX_FAULTS: usize = 10;
 const MAX_CURVES: usize = 1_000;
 
@@ -106,6 +106,16 @@ impl Content {
         self.points.push(Point { curve, step, value });
     }
 
+    /// Whether it can take another curve. If not, that is a fault.
+    fn has_room(&mut self) -> bool {
+        let has_room = self.names.len() < MAX_CURVES;
+        if !has_room {
+            let fault = || "it has too many curves, so further ones are skipped".to_owned();
+            self.note_fault("curves", fault);
+        }
+        has_room
+    }
+
     fn note_fault(&mut self, kind: &str, text: impl FnOnce() -> String) {
         if !self.faults.contains_key(kind) && self.faults.len() < MAX_FAULTS {
             self.faults.insert(kind.to_owned(), text());
@@ -169,6 +179,7 @@ pub fn read(
     let old_rows = earlier.rows;
     let mut reader = Reader {
         earlier: Arc::clone(&earlier.metrics),
+        gaps: is_final.then(Gaps::default),
         ..Reader::default()
     };
     reader.content.is_step_log = format.is_step_log();
@@ -247,6 +258,9 @@ struct Reader {
     texts: BTreeMap<String, (String, u64)>,
     /// The first row without a step that had each column.
     stepless: BTreeMap<String, u64>,
+    repeats: Repeats,
+    /// Only for a file that will not grow.
+    gaps: Option<Gaps>,
 }
 
 impl Reader {
@@ -265,16 +279,18 @@ impl Reader {
                 self.texts.insert(name.clone(), (text.clone(), row.line));
             }
         }
+        if let Some(gaps) = &mut self.gaps {
+            gaps.add(&row);
+        }
 
         // Release 0.2 named these curves after their columns alone, so the first group of each column keeps that name.
         let has_plain_names = self.is_metrics_csv && column == "step";
         row.numbers
             .retain(|(name, _)| !name.eq_ignore_ascii_case(column));
         if self.content.is_step_log {
-            for (name, value) in row.numbers {
-                self.content.add(name, step, value);
-            }
-            return;
+            return self
+                .repeats
+                .add(row, step, &self.earlier, &mut self.content);
         }
         let line = row.line;
         let (group, values) = grouped_values(row);
@@ -314,9 +330,7 @@ impl Reader {
 
     /// The curve of a column. Rows may be in any order, so another curve starts only where a row repeats the first step.
     fn tag_of(&mut self, name: String, step: i64, line: u64) -> Option<String> {
-        if self.curves.len() >= MAX_CURVES && !self.curves.contains_key(&name) {
-            let fault = || "it has too many curves, so further ones are skipped".to_owned();
-            self.content.note_fault("curves", fault);
+        if !self.curves.contains_key(&name) && !self.content.has_room() {
             return None;
         }
         let curve = self.curves.entry(name.clone()).or_insert(Curve {
@@ -390,6 +404,21 @@ impl Reader {
                 self.content.note_fault(&format!("cell {name}"), fault);
             }
         }
+        let ended = self.gaps.as_ref().map(Gaps::ended).unwrap_or_default();
+        let ended = ended
+            .into_iter()
+            .filter(|(name, _)| !self.texts.contains_key(*name));
+        let ended =
+            Vec::from_iter(ended.map(|(name, line)| format!("{name:?} from line {line} on")));
+        if !ended.is_empty() {
+            let fault = || {
+                format!(
+                    "it has no value for {}, so the last value shown is an earlier one. The run may have diverged: pandas writes NaN as an empty cell, unless it gets `na_rep=\"nan\"`",
+                    ended.join(", ")
+                )
+            };
+            self.content.note_fault("ended", fault);
+        }
         let stepless = self
             .stepless
             .iter()
@@ -420,32 +449,6 @@ pub(super) fn position(numbers: &[(String, f64)]) -> (Position, &'static str) {
         total: None,
     };
     (position, step.map_or("epoch", |(_, column, _)| column))
-}
-
-/// The group of a row, as a prefix such as `fold1/val/`, and its values by name.
-fn grouped_values(
-    Row {
-        mut numbers, texts, ..
-    }: Row,
-) -> (String, Vec<(String, f64)>) {
-    let is_in = |name: &str, list: &str| is_among(&name.to_ascii_lowercase(), list);
-    let numbered = numbers.extract_if(.., |(name, _)| is_in(name, GROUP_COLUMNS));
-    let mut prefix: String = numbered
-        .map(|(name, number)| format!("{name}{number}/"))
-        .collect();
-    for (_, text) in texts
-        .iter()
-        .filter(|(name, text)| is_in(name, GROUP_COLUMNS) && !text.is_empty())
-    {
-        prefix.extend([text, "/"]);
-    }
-    let given = texts.iter().find(|(name, _)| is_in(name, NAME_COLUMNS));
-    if let Some((_, given)) = given.filter(|_| numbers.iter().any(|(name, _)| is_in(name, "value")))
-    {
-        numbers.retain(|(name, _)| is_in(name, "value"));
-        numbers[0].0.clone_from(given);
-    }
-    (prefix, numbers)
 }
 
 #[cfg(test)]

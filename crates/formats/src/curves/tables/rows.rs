@@ -5,8 +5,9 @@ use std::collections::HashSet;
 
 use serde_json::{Map, Value};
 
+use super::groups::NAME_COLUMNS;
 use super::numbers::{Numbers, wrapped_number};
-use super::{NAME_COLUMNS, STEP_COLUMNS, TRAINER_STATE, stem_and_extension};
+use super::{STEP_COLUMNS, TRAINER_STATE, stem_and_extension};
 use crate::curves::json;
 use crate::curves::names::{is_among, is_result};
 use crate::table;

@@ -108,7 +108,19 @@ fn a_step_log_has_its_steps_and_names_as_they_stand() {
         ),
         (
             "step,seed,loss\n5,1,2\n0,2,3\n",
-            "seed@5=1 loss@5=2 seed@0=2 loss@0=3",
+            "seed@5=1 loss@5=2 seed2/loss@0=3",
+        ),
+        (
+            "step,model,loss\n0,a,1\n0,b,2\n1,b,3\n1,a,4\n",
+            "loss@0=1 b/loss@0=2 b/loss@1=3 loss@1=4",
+        ),
+        (
+            "step,stage,loss\n0,1,5\n1,2,4\n",
+            "stage@0=1 loss@0=5 stage@1=2 loss@1=4",
+        ),
+        (
+            "step,mode,loss,dice\n0,train,5,\n0,val,,0.5\n",
+            "loss@0=5 dice@0=0.5",
         ),
         (
             "step,loss\n0,1\nstep,acc,loss\n1,3,4\n",
@@ -126,10 +138,10 @@ fn a_step_log_has_its_steps_and_names_as_they_stand() {
 #[test]
 fn numbers_are_read_as_python_writes_them_and_equal_names_stay_apart() {
     for path in ["metrics.csv", "log.csv"] {
-        let text = "step,loss,acc,loss\n1,tensor(0.7),95.5%,1\n2,\"tensor(2.5e-05, device='cuda:0')\",np.float32(0.5),[2]\n3,None,n/a,\n";
+        let text = "step,loss,acc,loss\n1,tensor(0.7),95.5%,1\n2,\"tensor(2.5e-05, device='cuda:0')\",np.float32(0.5),[2]\n3,None,n/a,\n4,1,1,1\n";
         assert_eq!(
             points(path, text, 0),
-            "loss@1=0.7 acc@1=95.5 loss.1@1=1 loss@2=0.000025 acc@2=0.5 loss.1@2=2"
+            "loss@1=0.7 acc@1=95.5 loss.1@1=1 loss@2=0.000025 acc@2=0.5 loss.1@2=2 loss@4=1 acc@4=1 loss.1@4=1"
         );
         assert_eq!(
             read(path, text, &Earlier::default(), true).unwrap().faults,
@@ -184,6 +196,53 @@ fn whatever_is_skipped_in_a_curve_is_a_fault() {
             matches!(&faults[..], [fault] if fault.contains(expected)),
             "{text}: {faults:?}"
         );
+    }
+}
+
+#[test]
+fn a_result_that_turns_empty_is_named_unless_the_table_is_sparse() {
+    let ended = |path, text| {
+        let mut content = read(path, text, &Earlier::default(), true).unwrap();
+        content.faults.remove("ended")
+    };
+    for (path, text, expected) in [
+        (
+            "history.csv",
+            "epoch,loss,acc\n0,2,.1\n1,,.1\n2,,.1\n",
+            "\"loss\" from line 3 on,",
+        ),
+        (
+            "metrics.csv",
+            "step,loss\n0,2\n1,3\n2,\n",
+            "\"loss\" from line 4 on,",
+        ),
+        (
+            "log.csv",
+            "epoch,split,loss\n0,train,2\n0,val,3\n1,train,\n1,val,3\n",
+            "\"loss\" from line 4 on,",
+        ),
+        (
+            "log.csv",
+            "epoch,metric,value\n0,loss,2\n0,acc,1\n1,loss,\n1,acc,1\n",
+            "\"value\" from line 4 on,",
+        ),
+        (
+            "log.jsonl",
+            "{\"step\":0,\"loss\":2}\n{\"step\":1,\"loss\":null}\n",
+            "\"loss\" from line 2 on,",
+        ),
+    ] {
+        assert!(
+            ended(path, text).is_some_and(|fault| fault.contains(expected)),
+            "{text}"
+        );
+    }
+    for text in [
+        "epoch,step,loss,val_loss\n0,1,2,\n0,2,1,\n0,2,,3\n",
+        "step,loss,val_loss\n1,2,\n2,1,3\n3,1,\n",
+        "step,split,loss,dice\n1,val,2,.5\n2,train,1,\n",
+    ] {
+        assert_eq!(ended("metrics.csv", text), None, "{text}");
     }
 }
 

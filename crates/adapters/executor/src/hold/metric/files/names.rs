@@ -190,7 +190,7 @@ impl Names {
         let series = self.series_of(directory, tag);
         let mut name = match series {
             Some(series) => format!("{tag}/{series}"),
-            None if SPLITS.contains(&run) && !tag.starts_with(run) => format!("{run}/{tag}"),
+            None if SPLITS.contains(&run) && !starts_with_word(tag, run) => format!("{run}/{tag}"),
             None => tag.clone(),
         };
         if let Some(earlier) = self
@@ -246,6 +246,15 @@ impl Names {
             value_bits: scalar.value.to_bits(),
         })
     }
+}
+
+/// `val_loss` and `validation/loss` start with the word `val`, but `value_loss` does not.
+fn starts_with_word(tag: &str, split: &str) -> bool {
+    const ENDINGS: [&str; 5] = ["", "id", "idation", "uation", "ing"];
+    tag.strip_prefix(split).is_some_and(|rest| {
+        let mut word = rest.split(|c: char| !c.is_ascii_lowercase());
+        word.next().is_some_and(|end| ENDINGS.contains(&end))
+    })
 }
 
 /// The tag, below the part of `directory` that differs from `owner`.
@@ -331,6 +340,19 @@ mod tests {
                 name
             );
         }
+    }
+
+    #[test]
+    fn a_tag_gets_the_name_of_its_split_unless_it_starts_with_that_word() {
+        let mut names = Names::default();
+        let given = ["value_loss", "val_acc", "validation/f1", "valDice"].map(|tag| {
+            let scalar = Scalar::new(tag.to_owned(), 0, 0.0);
+            names.point("val/x.tfevents", &scalar).unwrap().name
+        });
+        assert_eq!(
+            given,
+            ["val/value_loss", "val_acc", "validation/f1", "valDice"]
+        );
     }
 
     #[test]

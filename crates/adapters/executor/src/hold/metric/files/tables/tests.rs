@@ -111,7 +111,9 @@ proptest! {
         }
         attempt.write(text.trim_end(), Job::Exited);
         prop_assert_eq!(attempt.points, points_of(&rows, 0));
-        prop_assert_eq!(attempt.warnings, Vec::<String>::new());
+        let filled = rows.iter().take_while(|(_, acc)| acc.is_some()).count();
+        let has_ended = (1..rows.len()).contains(&filled) && rows[filled..].iter().all(|(_, acc)| acc.is_none());
+        prop_assert_eq!(attempt.warnings.len(), usize::from(has_ended), "{:?}", attempt.warnings);
     }
 
     #[test]

@@ -1,0 +1,94 @@
+//! Columns that say which curve a row belongs to, such as `split` and `seed`.
+
+use std::collections::{BTreeSet, HashMap};
+
+use super::Content;
+use super::rows::Row;
+use crate::curves::names::is_among;
+use crate::curves::steps::continues;
+
+const GROUP_COLUMNS: &str = "split phase mode stage set subset fold seed trial run model";
+/// In a table with one value per row, the columns that name it.
+pub(super) const NAME_COLUMNS: &str = "metric name tag key";
+
+fn is_in(name: &str, list: &str) -> bool {
+    is_among(&name.to_ascii_lowercase(), list)
+}
+
+/// The group of a row, as a prefix such as `fold1/val/`.
+pub(super) fn group_of(row: &Row) -> String {
+    let numbers = row
+        .numbers
+        .iter()
+        .filter(|(name, _)| is_in(name, GROUP_COLUMNS));
+    let texts =
+        (row.texts.iter()).filter(|(name, text)| is_in(name, GROUP_COLUMNS) && !text.is_empty());
+    numbers
+        .map(|(name, number)| format!("{name}{number}/"))
+        .chain(texts.map(|(_, text)| format!("{text}/")))
+        .collect()
+}
+
+/// The group of a row, and its values by name.
+pub(super) fn grouped_values(row: Row) -> (String, Vec<(String, f64)>) {
+    let group = group_of(&row);
+    let mut numbers = row.numbers;
+    numbers.retain(|(name, _)| !is_in(name, GROUP_COLUMNS));
+    let given = row.texts.iter().find(|(name, _)| is_in(name, NAME_COLUMNS));
+    if let Some((_, given)) = given.filter(|_| numbers.iter().any(|(name, _)| is_in(name, "value")))
+    {
+        numbers.retain(|(name, _)| is_in(name, "value"));
+        numbers[0].0.clone_from(given);
+    }
+    (group, numbers)
+}
+
+/// Names the curves of a step log. Its columns keep their names, except for a group that repeats the steps of another: a `stage`
+/// that changes while the steps go on is one curve, and a second `seed` is another.
+#[derive(Default)]
+pub(super) struct Repeats {
+    /// The highest step of each plain name.
+    highest: HashMap<String, i64>,
+    /// By group and column: whether it is a curve of its own.
+    is_apart: HashMap<String, bool>,
+}
+
+impl Repeats {
+    pub(super) fn add(
+        &mut self,
+        row: Row,
+        step: i64,
+        earlier: &BTreeSet<String>,
+        content: &mut Content,
+    ) {
+        let group = group_of(&row);
+        for (name, value) in row.numbers {
+            if group.is_empty() {
+                content.add(name, step, value);
+                continue;
+            }
+            let own = format!("{group}{name}");
+            let is_repeat = self
+                .highest
+                .get(&name)
+                .is_some_and(|highest| step <= *highest);
+            let is_apart = self.is_apart.entry(own.clone());
+            if !*is_apart.or_insert_with(|| is_repeat || continues(earlier, &own)) {
+                let highest = self.highest.entry(name.clone()).or_insert(step);
+                *highest = step.max(*highest);
+                content.add(name, step, value);
+            } else if !is_in(&name, GROUP_COLUMNS) {
+                let fault = || {
+                    format!(
+                        "line {} repeats a step for another group, so its values are named like {own:?}",
+                        row.line
+                    )
+                };
+                content.note_fault("group", fault);
+                if content.indexes.contains_key(&own) || content.has_room() {
+                    content.add(own, step, value);
+                }
+            }
+        }
+    }
+}
