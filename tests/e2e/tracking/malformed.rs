@@ -152,6 +152,86 @@ fn a_misspelled_or_unsupported_field_is_refused_by_name() {
 }
 
 #[test]
+fn a_value_that_would_have_no_effect_is_an_error() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let task = client.post("/v2.23/tasks.create", &json!({"name": "draft"}))["data"]["id"].clone();
+    let gone = json!([{"name": "weights", "model": task}]);
+    for (call, body, named) in [
+        (
+            "tasks.get_all",
+            json!({"hyperparams.Args.lr.valeu": ["1"]}),
+            "lr.valeu",
+        ),
+        (
+            "tasks.get_all",
+            json!({"order_by": ["last_metrics.a.b.max"]}),
+            "max_value",
+        ),
+        (
+            "models.get_all",
+            json!({"metadata.site.val": ["a"]}),
+            "site.val",
+        ),
+        (
+            "tasks.edit",
+            json!({"task": task, "input": {"view": {"entries": [1]}}}),
+            "input",
+        ),
+        (
+            "tasks.delete",
+            json!({"task": task, "return_file_urls": true}),
+            "return_file_urls",
+        ),
+        (
+            "tasks.clone",
+            json!({"task": task, "new_task_input_models": gone}),
+            "no model",
+        ),
+        (
+            "queues.create",
+            json!({"name": "q", "system_tags": ["a"]}),
+            "system_tags",
+        ),
+        ("workers.get_all", json!({"last_seen": 1}), "last_seen"),
+    ] {
+        let (status, answer) = client.send("POST", &format!("/v2.23/{call}"), &body.to_string());
+        assert!(
+            status == 400 && answer.contains(named),
+            "{call} {body}: {answer}"
+        );
+    }
+    let line = json!({"task": task, "type": "log", "level": "eror", "msg": "x"});
+    assert_eq!(
+        client.post("/v2.23/events.add_batch", &line)["data"]["errors"],
+        1
+    );
+
+    client.post(
+        "/v2.23/tasks.update",
+        &json!({"task": task, "status_message": "soon"}),
+    );
+    let read = json!({"task": task, "only_fields": ["status_message"]});
+    assert_eq!(
+        client.post("/v2.23/tasks.get_by_id", &read)["data"]["task"],
+        json!({"id": task, "status_message": "soon"})
+    );
+
+    let run = client.start("train");
+    for model in ["m-0123456789abcdef", &format!("m-{run}")] {
+        let point =
+            json!({"run_id": run, "key": "dice", "value": 1, "timestamp": 1, "model_id": model});
+        let (status, answer) = client.send(
+            "POST",
+            "/api/2.0/mlflow/runs/log-metric",
+            &point.to_string(),
+        );
+        assert!(status == 404 && answer.contains("no model"), "{answer}");
+    }
+}
+
+#[test]
 fn no_request_body_makes_a_node_panic_or_fail_internally() {
     let number =
         |name: &str, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());

@@ -47,6 +47,12 @@ impl Tracker {
         self.caller.role == Role::Admin
     }
 
+    /// How long a ClearML task or agent may be silent before it is lost.
+    #[must_use]
+    pub fn heartbeat_timeout(&self) -> std::time::Duration {
+        self.handle.inner.config.tracking.heartbeat_timeout
+    }
+
     /// The experiment, if the caller is one of its jobs.
     #[must_use]
     pub fn job(&self) -> Option<Id> {

@@ -59,10 +59,9 @@ impl Tracker {
         Ok(())
     }
 
-    /// Stores the points that a run has measured of an MLflow model. Any member may evaluate one; an unknown one gets nothing.
+    /// Stores the points that a run has measured of an MLflow model. Any member may evaluate one.
     pub async fn append_evaluation(&self, id: Id, events: &[Event]) -> Result<(), ServiceError> {
         match self.append(id, events).await {
-            Err(error) if error.kind == ErrorKind::NotFound => Ok(()),
             Err(error)
                 if error.kind == ErrorKind::Forbidden && self.caller.role == Role::Member =>
             {

@@ -7,6 +7,8 @@ use types::Timestamp;
 
 use crate::Error;
 
+/// A cluster is one company.
+pub(crate) const COMPANY: &str = "muster";
 /// Prefix of small top-level fields.
 pub(crate) const FIELDS: &str = "clearml/fields/";
 /// A field: the client has deleted it. Its data stays until an administrator erases it.
@@ -107,7 +109,7 @@ pub(crate) fn document(entity: &Entity, defaults: Value) -> Value {
         "id": entity.id,
         "name": entity.name,
         "user": entity.user,
-        "company": "muster",
+        "company": COMPANY,
         "project": entity.project,
         "comment": entity.notes,
         "created": time(entity.created),

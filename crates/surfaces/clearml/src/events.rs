@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use service::{ErrorKind, Tracker};
 use tracking::events::{Event, Figure};
 use tracking::{Entity, Id, Kind, Part, Sample};
-use types::Timestamp;
+use types::{LogLevel, Timestamp};
 
 pub(crate) use self::read::call;
 use crate::documents;
@@ -154,7 +154,14 @@ pub(crate) fn parse(line: &str) -> Option<(String, bool, Event)> {
         )
     })?;
     let id = event["task"].as_str()?.to_owned();
+    level_of(&event)?;
     Some((id, event["allow_locked"] == true, event_of(&event)?))
+}
+
+/// `None` if it has a level that ClearML's API does not list.
+fn level_of(event: &Value) -> Option<LogLevel> {
+    let name = event["level"].as_str().unwrap_or("info").to_lowercase();
+    serde_json::from_value(name.into()).into_iter().next()
 }
 
 /// `None` if its type is not stored or it is over a limit.
@@ -182,10 +189,12 @@ pub(crate) fn event_of(event: &Value) -> Option<Event> {
                 Sample { step, at, bits },
             )
         }
-        "log" => {
-            let level = serde_json::from_value(text("level").to_lowercase().into());
-            Event::Console(at, text("msg").to_owned(), level.unwrap_or_default())
-        }
+        // An import keeps a line whatever its level.
+        "log" => Event::Console(
+            at,
+            text("msg").to_owned(),
+            level_of(event).unwrap_or_default(),
+        ),
         "plot" => Event::Plot(figure("plot_str")),
         "training_debug_image" => Event::Image(figure("url")),
         _ => return None,
@@ -240,7 +249,7 @@ pub(crate) async fn add(
         }
     }
     let info = if errors > 0 {
-        json!({"unknown or published task, unsupported type, or over a size limit": errors})
+        json!({"unknown or published task, unsupported type or level, or over a size limit": errors})
     } else {
         json!({})
     };

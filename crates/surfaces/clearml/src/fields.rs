@@ -15,7 +15,7 @@ fn of_task_call(action: &str) -> Option<&'static str> {
         // `validate` is not listed: it changes nothing, and gets whole documents.
         "create" | "edit" | "update" => {
             "name comment project parent type tags system_tags script execution container hyperparams configuration models runtime \
-             output_dest input"
+             output_dest"
         }
         "clone" => {
             "new_task_name new_task_comment new_task_project new_project_name new_task_parent new_task_tags new_task_system_tags \
@@ -27,9 +27,9 @@ fn of_task_call(action: &str) -> Option<&'static str> {
         "ping" | "started" | "stop" | "stopped" | "failed" => "",
         "completed" => "publish",
         "publish" => "publish_model",
-        "reset" | "delete" => {
-            "delete_output_models delete_external_artifacts return_file_urls move_to_trash"
-        }
+        // Whatever the last two say, a deletion only hides the task and its files. The SDK sends them with every call.
+        "reset" | "delete" => "delete_output_models delete_external_artifacts move_to_trash",
+        // Every queue is watched, and a task is in one queue at most.
         "enqueue" => "queue queue_name verify_watched_queue",
         "dequeue" => "new_status remove_from_all_queues",
         "set_requirements" => "requirements",
@@ -60,7 +60,7 @@ fn of_call(service: &str, action: &str) -> Option<&'static str> {
             "project name description tags system_tags default_output_destination"
         }
         ("projects", "get_by_id") => "project",
-        ("queues", "create") => "name system_tags",
+        ("queues", "create") => "name",
         ("queues", "get_by_id" | "get_num_entries") => "queue",
         ("queues", "get_next_task") => "queue get_task_info",
         // An agent's reports are not checked: its versions add measurements that no schema lists.
@@ -72,12 +72,22 @@ fn of_call(service: &str, action: &str) -> Option<&'static str> {
 /// Whether muster does what this value of an option asks, although it does not read the option.
 fn is_default(name: &str, value: &Value) -> bool {
     match name {
-        "clear_all" | "public" | "include_pipeline_steps" => value == false,
+        "clear_all" | "public" | "include_pipeline_steps" | "return_file_urls" => value == false,
+        // The data views of HyperDatasets. The SDK sends an empty one with each new task.
+        "input" => is_blank(value),
         // A typing error in the tests of ClearML's server, which muster must pass. It asks nothing of a server.
         "delete_paramse" => true,
         "update_execution_queue" => value == true,
         "tags" | "system_tags" => value.as_array().is_some_and(Vec::is_empty),
         _ => false,
+    }
+}
+
+fn is_blank(value: &Value) -> bool {
+    match value {
+        Value::Object(fields) => fields.values().all(is_blank),
+        Value::Array(items) => items.is_empty(),
+        other => other.is_null(),
     }
 }
 

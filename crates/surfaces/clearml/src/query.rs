@@ -31,6 +31,11 @@ fn projection(input: &Value) -> Vec<&str> {
     texts(&input[name]).collect()
 }
 
+/// The fields of a document that the call asks for.
+pub(crate) fn requested(input: &Value, document: Value) -> Value {
+    project(document, &projection(input))
+}
+
 /// Whether the call returns, tests or sorts by one of these top-level fields.
 pub(crate) fn uses(input: &Value, fields: &[&str]) -> bool {
     let returned = projection(input);
@@ -187,7 +192,8 @@ pub(crate) fn answer(
     let orders: Vec<_> = texts(&input["order_by"])
         .filter(|order| *order != "@text_score")
         .collect();
-    for path in returned.iter().chain(&orders) {
+    returned.iter().try_for_each(|path| schema.check(path))?;
+    for path in &orders {
         schema.test_of(path)?;
     }
     let shows_hidden =

@@ -99,19 +99,19 @@ pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Resu
         "get_num_entries" => {
             Ok(json!({"num": waiting(tracker, required(input, "queue")?).await?.len()}))
         }
-        "get_next_task" => take_next(tracker, required(input, "queue")?).await,
+        "get_next_task" => take_next(tracker, input).await,
         _ => Err(Error::unsupported()),
     }
 }
 
 /// Marks the task as running in the same step, so that it is requeued even if the agent dies before it starts it.
-async fn take_next(tracker: &Tracker, queue: &str) -> Result<Value, Error> {
+async fn take_next(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
     let is_available = |task: &Entity| {
         task.status == Status::Queued
             && task.execution.is_none()
             && (tracker.is_admin() || task.user == tracker.user())
     };
-    for candidate in waiting(tracker, queue).await? {
+    for candidate in waiting(tracker, required(input, "queue")?).await? {
         if !is_available(&candidate) {
             continue;
         }
@@ -127,7 +127,11 @@ async fn take_next(tracker: &Tracker, queue: &str) -> Result<Value, Error> {
         };
         let before = documents::update(tracker, Kind::Run, &candidate.id.to_string(), take).await?;
         if is_available(&before) {
-            return Ok(json!({"entry": entry(&before)}));
+            let mut answer = json!({"entry": entry(&before)});
+            if input["get_task_info"] == true {
+                answer["task_info"] = json!({"company": documents::COMPANY, "user": before.user});
+            }
+            return Ok(answer);
         }
     }
     Ok(json!({}))

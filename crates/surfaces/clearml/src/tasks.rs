@@ -32,7 +32,7 @@ pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Resu
             .await?;
             let mut document = view(&task);
             events::add_statistics(tracker, &task, &mut document["last_metrics"]).await;
-            return Ok(json!({"task": document}));
+            return Ok(json!({"task": query::requested(input, document)}));
         }
         "ping" => {
             let task =
@@ -137,6 +137,9 @@ fn change(task: &Entity, edits: &mut Edits<'_>, action: &str, input: &Value) -> 
         }
         _ => edit(edits, input),
     }
+    if action == "update" {
+        edits.copy_fields(input, &["status_message"]);
+    }
     Ok(())
 }
 
@@ -202,6 +205,11 @@ async fn make_clone(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
     }
     if let Some(name) = input["new_project_name"].as_str() {
         copy["project"] = json!(tracker.ensure(Kind::Project, name).await?);
+    }
+    if input["validate_references"] == true || !is_empty(&input["new_task_input_models"]) {
+        for model in items(&copy["models"]["input"]) {
+            documents::get(tracker, Kind::Model, required(model, "model")?, Vec::new()).await?;
+        }
     }
     let mut edits = Edits::new_entity();
     edit(&mut edits, &copy);

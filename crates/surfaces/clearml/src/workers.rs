@@ -56,6 +56,16 @@ pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Resu
                 let id = view["id"].as_str().unwrap_or_default();
                 prefix.map_or(id == pattern, |prefix| id.starts_with(prefix))
             };
+            // Heartbeats are not stored, so muster knows only who has sent one within the timeout.
+            let timeout = tracker.heartbeat_timeout().as_secs();
+            if input["last_seen"]
+                .as_u64()
+                .is_some_and(|seconds| (1..timeout).contains(&seconds))
+            {
+                return Err(Error::invalid(format!(
+                    "unsupported value: last_seen must be at least the heartbeat timeout, {timeout} seconds"
+                )));
+            }
             let workers = running(tracker).await?;
             return Ok(
                 json!({"workers": workers.iter().map(view).filter(matches).collect::<Value>()}),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use service::Tracker;
 use tracking::events::Event;
-use tracking::{Entity, Id, Sample};
+use tracking::{Entity, Id, Kind, Sample};
 
 use crate::evaluations::Evaluation;
 use crate::input::{Input, missing};
@@ -15,7 +15,7 @@ use crate::{Error, logged_models, search};
 #[derive(Default)]
 pub(crate) struct Points {
     run: Vec<Event>,
-    models: BTreeMap<Id, Vec<(Evaluation, Sample)>>,
+    models: BTreeMap<String, Vec<(Evaluation, Sample)>>,
 }
 
 impl Points {
@@ -27,11 +27,11 @@ impl Points {
             event
                 .check()
                 .map_err(|error| Error::invalid(error.to_string()))?;
-            if let Some(model) = item.text("model_id").and_then(logged_models::parse_id) {
+            if let Some(model) = item.text("model_id").filter(|id| !id.is_empty()) {
                 let evaluation = Evaluation::of(item)?;
                 points
                     .models
-                    .entry(model)
+                    .entry(model.to_owned())
                     .or_default()
                     .push((evaluation, sample));
             }
@@ -40,9 +40,20 @@ impl Points {
         Ok(points)
     }
 
+    /// An unknown model is an error, but the run keeps its points.
     pub(crate) async fn store(self, tracker: &Tracker, run: Id) -> Result<(), Error> {
         tracker.append(run, &self.run).await?;
         for (model, points) in self.models {
+            let receiving = logged_models::parse_id(&model).filter(|id| tracker.is_receiving(*id));
+            let model = match receiving.filter(|id| *id != run) {
+                Some(id) => id,
+                None => {
+                    tracker
+                        .get(Kind::Model, model.trim_start_matches("m-"), Vec::new())
+                        .await?
+                        .id
+                }
+            };
             let events = points.into_iter().flat_map(|(evaluation, sample)| {
                 evaluation
                     .names(Some(run))

@@ -80,7 +80,7 @@ pub(super) fn is_option(name: &str) -> bool {
 
 impl Schema {
     /// An error for a field that these documents cannot have.
-    pub(super) fn test_of(self, path: &str) -> Result<Test, Error> {
+    pub(super) fn check(self, path: &str) -> Result<(), Error> {
         let name = top(path);
         let inner = inner_fields(name).zip(path.split('.').nth(1));
         let is_inner_known = inner.is_none_or(|(known, part)| part == "*" || has(known, part));
@@ -95,6 +95,31 @@ impl Schema {
         {
             return Err(Error::invalid(format!(
                 "only tasks.get_by_id has the field {path}"
+            )));
+        }
+        Ok(())
+    }
+
+    /// The test of a path that a call filters or sorts by.
+    pub(super) fn test_of(self, path: &str) -> Result<Test, Error> {
+        self.check(path)?;
+        let name = top(path);
+        // The depth of the items, whose names users choose, and the fields of each.
+        let items = match name {
+            "hyperparams" => Some((3, "section name value type description")),
+            "configuration" => Some((2, "name value type description")),
+            "metadata" => Some((2, "key value type")),
+            "last_metrics" => Some((3, "metric variant value min_value max_value")),
+            _ => None,
+        };
+        if let Some((depth, fields)) = items
+            && let Some(last) = path.split('.').skip(depth).last()
+            && last != "*"
+            && !has(fields, last)
+        {
+            let fields = fields.replace(' ', ", ");
+            return Err(Error::invalid(format!(
+                "unknown field: {path} must end in one of {fields}"
             )));
         }
         Ok(match name {
