@@ -99,6 +99,11 @@ async fn show_experiment(arguments: &Arguments, session: &Session) -> Result<(),
     let path = format!("/experiments/{}", encode(&arguments.experiment));
     let get = async || session.client.get(&path).await;
     let bytes = while_unavailable(READ_WINDOW, &session.terminal, get).await?;
+    if !arguments.metrics.is_empty() {
+        let note =
+            "--metric applies only to a sweep; `muster metrics` shows the metrics of an experiment";
+        session.terminal.note(note);
+    }
     let used = match session.terminal.json {
         true => Vec::new(), // printed as it came
         false => used(&parse(&bytes, "an experiment")?, session).await,

@@ -84,6 +84,13 @@ pub(crate) fn group_page(group: &GroupView, wanted: &[String], look: &Look) -> S
     }
     sheet.squeeze(&[]);
     text.push_str(&sheet.text());
+    if let Some(unknown) = metrics.iter().find(|name| !names.contains(*name)) {
+        text.push_str(&format!(
+            "\nno trial has a metric named {}. For extremes: muster ls --group {} --columns metrics.NAME.max\n",
+            plain(unknown),
+            plain(&summary.id)
+        ));
+    }
     let hidden: Vec<&str> = names
         .into_iter()
         .filter(|name| !metrics.contains(name))
@@ -249,6 +256,11 @@ digits  g-0a1b2c3d
         assert_eq!(text, expected, "\n{text}");
         let text = group_page(&group(), &["loss".into()], &Look::plain_at(1_200_000));
         assert!(!text.contains("0.912346"), "{text}");
+        let unknown = group_page(&group(), &["loss.max".into()], &Look::plain_at(1_200_000));
+        assert!(
+            unknown.contains("no trial has a metric named loss.max"),
+            "{unknown}"
+        );
         assert!(
             text.ends_with("other metrics, shown by --metric NAME: accuracy\n"),
             "{text}"
