@@ -141,6 +141,38 @@ fn erasing_a_job_names_another_run_that_it_logged_to() {
 }
 
 #[test]
+fn erasing_a_job_names_what_it_submitted() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let post = |path: &str, body: serde_json::Value| {
+        let command = format!(
+            "curl -sf -H \"Authorization: Bearer $MUSTER_TOKEN\" -H 'Content-Type: application/json' -d '{body}' $MUSTER_API/{path}"
+        );
+        json!(["shell", command])
+    };
+    let steps = [
+        post("experiments", json!({"name": "inner", "command": ["true"]})),
+        post("experiments/inner/clone", json!({"name": "copy"})),
+        post(
+            "groups",
+            json!({"sweep": "lr=1,2", "experiment": {"command": ["true"]}}),
+        ),
+    ];
+    let job = finished_job(&node, &[], &json!([steps]));
+    let report = node.muster(&["delete", &job]).success();
+    let groups = node.muster(&["ls", "--groups", "--json"]).success();
+    let groups: serde_json::Value = serde_json::from_str(&groups).unwrap();
+    let id_of = |name| node.show(name).summary.id;
+    for id in [
+        &id_of("inner"),
+        &id_of("copy"),
+        groups[0]["id"].as_str().unwrap(),
+    ] {
+        assert!(report.contains(id), "{id}: {report}");
+    }
+}
+
+#[test]
 fn erasing_a_job_erases_a_model_that_it_logged_without_a_run() {
     let lab = Lab::new();
     let node = lab.one();

@@ -342,6 +342,8 @@ impl Entity {
     pub const OWN_STATUS: &str = "own_status";
     /// Prefix of a job's attributes that name the runs to which it logged, other than its own and its children.
     pub const LOGGED_TO: &str = "logged_to/";
+    /// Prefix of a job's attributes that name the experiments, sweeps and data sets that it submitted.
+    pub const SUBMITTED: &str = "submitted/";
     /// Attribute: the job that created it.
     pub const CREATED_BY: &str = "created_by";
     /// Attribute: the job that created it, once a later attempt of that job has logged to it. It is loaded with the events.

@@ -176,7 +176,12 @@ impl Tracker {
         let (Some(job), Some(run)) = (self.job().filter(is_other), run) else {
             return Ok(());
         };
-        let name = format!("{}{run}", Entity::LOGGED_TO);
+        self.note_on(job, format!("{}{run}", Entity::LOGGED_TO))
+            .await
+    }
+
+    /// Gives a job an empty attribute, unless it has it.
+    pub(super) async fn note_on(&self, job: Id, name: String) -> Result<(), ServiceError> {
         let note = |own: &Entity| {
             Ok::<_, ServiceError>(Vec::from_iter(
                 (!own.attributes.contains_key(&name)).then(|| Edit::attribute(&name, "")),

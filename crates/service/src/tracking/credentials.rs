@@ -78,6 +78,25 @@ impl Handle {
         Ok((caller, job))
     }
 
+    /// Notes what a job has submitted, so that its erasure and its verification can name it. `owner` is from [`Self::owner_of_job`].
+    ///
+    /// # Errors
+    /// There is no quorum.
+    pub async fn note_submission(
+        &self,
+        owner: &Caller,
+        job: &Job,
+        what: &str,
+    ) -> Result<(), ServiceError> {
+        if self.require_tracking().is_err() {
+            return Ok(());
+        }
+        let name = format!("{}{what}", ::tracking::Entity::SUBMITTED);
+        self.tracker(owner)
+            .note_on(job.token().experiment, name)
+            .await
+    }
+
     /// The variables with which a user of this node's socket reaches its HTTP port. Repeated calls return the same token.
     ///
     /// # Errors

@@ -98,10 +98,18 @@ pub(crate) fn reason(caller: &Caller) -> String {
     }
 }
 
-/// The caller of a request, known for sure.
-pub(crate) struct Authenticated(pub(crate) Arc<Caller>);
+/// The caller of a request, known for sure, and the job that acts for them, if any.
+pub(crate) struct Authenticated(pub(crate) Arc<Caller>, Option<Job>);
 
 impl Authenticated {
+    /// Links what was submitted to the job that submitted it.
+    pub(crate) async fn note_submission(&self, api: &Api, what: &str) -> Result<(), Refusal> {
+        if let Some(job) = &self.1 {
+            api.service.note_submission(&self.0, job, what).await?;
+        }
+        Ok(())
+    }
+
     /// Refuses those who may only read; `service` checks the finer rights.
     pub(crate) fn may_write(&self) -> Result<(), Refusal> {
         if self.0.role >= Role::Member {
@@ -119,11 +127,12 @@ impl FromRequestParts<Arc<Api>> for Authenticated {
         if let Some(value) = parts.headers.get(header::AUTHORIZATION) {
             let source = name_of(parts.extensions.get());
             let token = bearer(value)?;
-            let caller = match service::Handle::is_of_job(token) && is_open_to_jobs(parts) {
-                true => api.service.owner_of_job(token).await?.0,
-                false => api.service.authenticate(token, &source).await?,
-            };
-            return Ok(Self(Arc::new(caller)));
+            if service::Handle::is_of_job(token) && is_open_to_jobs(parts) {
+                let (owner, job) = api.service.owner_of_job(token).await?;
+                return Ok(Self(Arc::new(owner), Some(job)));
+            }
+            let caller = api.service.authenticate(token, &source).await?;
+            return Ok(Self(Arc::new(caller), None));
         }
         let door = parts.extensions.get();
         let caller = caller_of(door)?;
@@ -135,7 +144,7 @@ impl FromRequestParts<Arc<Api>> for Authenticated {
             })
         );
         let themselves = is_person && api.service.executor().people_run_as_themselves();
-        Ok(Self(submits(&caller, themselves)))
+        Ok(Self(submits(&caller, themselves), None))
     }
 }
 
@@ -309,7 +318,7 @@ mod tests {
         let status = |role| {
             let user = "ada".to_owned();
             let proof = CallerProof::Socket;
-            let caller = Authenticated(Arc::new(Caller { user, role, proof }));
+            let caller = Authenticated(Arc::new(Caller { user, role, proof }), None);
             caller
                 .may_write()
                 .map_err(|refusal| refusal.into_response().status().as_u16())

@@ -57,7 +57,7 @@ impl Handle {
         }
         let (mut ids, mut not_reached) = self.related(id).await?;
         not_reached.extend(self.evaluated_models(ids.clone()).await?);
-        not_reached.extend(self.runs_logged_to(ids.clone()).await?);
+        not_reached.extend(self.reached_by_jobs(ids.clone()).await?);
         // The points in journals become segments, which the plan then lists.
         let writers = self.with_index(|index, _| index.writers()).await?;
         let seals = writers
@@ -154,24 +154,31 @@ impl Handle {
         Ok((ids, Vec::from_iter(others)))
     }
 
-    /// Names the other runs that the jobs among these wrote to.
-    async fn runs_logged_to(&self, ids: Vec<Id>) -> Result<Option<String>, ServiceError> {
-        let found = self.with_index(move |index, _| {
-            let mut runs = BTreeSet::new();
-            for id in &ids {
-                let job = index.entity(*id, &[Part::Attributes(Entity::LOGGED_TO.to_owned())])?;
-                let others = job
-                    .iter()
-                    .flat_map(|job| job.attributes_under(Entity::LOGGED_TO));
-                runs.extend(others.map(|(run, _)| run.to_owned()));
+    /// Names the other runs that the jobs among these wrote to, and what they submitted.
+    async fn reached_by_jobs(&self, ids: Vec<Id>) -> Result<Vec<String>, ServiceError> {
+        const LINKS: [(&str, &str); 2] = [
+            (
+                Entity::LOGGED_TO,
+                "what it logged to other runs, which `muster delete` can erase too",
+            ),
+            (Entity::SUBMITTED, "what it submitted"),
+        ];
+        self.with_index(move |index, _| {
+            let mut lines = Vec::new();
+            for (prefix, description) in LINKS {
+                let mut linked = BTreeSet::new();
+                for id in &ids {
+                    let job = index.entity(*id, &[Part::Attributes(prefix.to_owned())])?;
+                    let others = job.iter().flat_map(|job| job.attributes_under(prefix));
+                    linked.extend(others.map(|(name, _)| name.to_owned()));
+                }
+                linked.retain(|name| ids.iter().all(|id| id.to_string() != *name));
+                let linked = Vec::from_iter(linked).join(", ");
+                lines.extend((!linked.is_empty()).then(|| format!("{description}: {linked}")));
             }
-            runs.retain(|run| ids.iter().all(|id| id.to_string() != *run));
-            Ok(Vec::from_iter(runs))
-        });
-        let runs = found.await?.join(", ");
-        Ok((!runs.is_empty()).then(|| {
-            format!("what it logged to other runs, which `muster delete` can erase too: {runs}")
-        }))
+            Ok(lines)
+        })
+        .await
     }
 
     /// Names the models of other runs that have metrics from these.

@@ -117,6 +117,12 @@ impl Handle {
         results
             .left_out
             .extend(others.map(|id| format!("what it logged to the run {id}")));
+        let submitted = own
+            .iter()
+            .flat_map(|own| own.attributes_under(Entity::SUBMITTED));
+        results
+            .left_out
+            .extend(submitted.map(|(what, _)| format!("{what}, which it submitted")));
         results
             .parameters
             .push(own.map(|own| own.parameters.clone()).unwrap_or_default());
@@ -397,10 +403,15 @@ fn refuse_if_replaced(subject: &Subject, job: &Experiment) -> Result<(), Service
 }
 
 fn parts() -> Vec<Part> {
-    let attributes = [Entity::EDITED, Entity::LOGGED_TO, Entity::OWN_STATUS]
-        .into_iter()
-        .chain(external::ATTRIBUTES)
-        .chain(DETAILS.map(|(prefix, _)| prefix));
+    let attributes = [
+        Entity::EDITED,
+        Entity::LOGGED_TO,
+        Entity::SUBMITTED,
+        Entity::OWN_STATUS,
+    ]
+    .into_iter()
+    .chain(external::ATTRIBUTES)
+    .chain(DETAILS.map(|(prefix, _)| prefix));
     let attributes = attributes.map(|name| Part::Attributes(name.to_owned()));
     [Part::Events, Part::Parameters, Part::Tags]
         .into_iter()

@@ -60,6 +60,7 @@ pub(super) async fn make_clone(
         reply => reply?,
     };
     reply.warnings.extend(warnings);
+    caller.note_submission(&api, &reply.id).await?;
     Ok(answer::with_index(StatusCode::CREATED, reply.index, &reply))
 }
 
@@ -77,6 +78,7 @@ pub(super) async fn rerun(
 ) -> Result<Response, Refusal> {
     let key = idempotency_key(&headers)?;
     let reply = api.service.rerun(&caller.0, &id, request, key).await?;
+    caller.note_submission(&api, &reply.id).await?;
     Ok(answer::with_index(StatusCode::CREATED, reply.index, &reply))
 }
 

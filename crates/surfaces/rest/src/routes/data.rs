@@ -58,7 +58,10 @@ pub(super) async fn put(
     caller: Authenticated,
     Json(request): Json<PutDataRequest>,
 ) -> Result<Response, Refusal> {
-    Ok(all(&api.service.put_data(&caller.0, request).await?))
+    let what = format!("the data set {}", request.name);
+    let versions = api.service.put_data(&caller.0, request).await?;
+    caller.note_submission(&api, &what).await?;
+    Ok(all(&versions))
 }
 
 /// Which version.

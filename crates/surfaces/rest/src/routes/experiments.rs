@@ -102,6 +102,7 @@ pub(super) async fn submit(
 ) -> Result<Response, Refusal> {
     let key = idempotency_key(&headers)?;
     let reply = api.service.submit(&caller.0, request, key).await?;
+    caller.note_submission(&api, &reply.id).await?;
     Ok(answer::with_index(StatusCode::CREATED, reply.index, &reply))
 }
 
