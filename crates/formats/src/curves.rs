@@ -1,5 +1,6 @@
 //! Finds training curves in what programs print, and in the tables that they write.
 
+mod boxes;
 mod fields;
 pub mod json;
 pub mod lines;

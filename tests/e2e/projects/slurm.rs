@@ -11,7 +11,7 @@ const SCRIPT: &str = "#!/bin/bash
 set -eu
 cd $SLURM_SUBMIT_DIR
 srun --unbuffered -n 1 --cpus-per-task=$SLURM_CPUS_PER_TASK cat name.txt
-echo $SLURM_ARRAY_TASK_ID of $SLURM_ARRAY_TASK_COUNT: $SLURM_CPUS_PER_TASK $SLURM_MEM_PER_NODE $((SLURM_JOB_ID < 1 << 31)) $SLURM_JOB_NAME
+echo $SLURM_ARRAY_TASK_ID of $SLURM_ARRAY_TASK_COUNT by $SLURM_ARRAY_TASK_STEP: $SLURM_CPUS_PER_TASK $SLURM_MEM_PER_NODE $((SLURM_JOB_ID < 1 << 31)) $SLURM_JOB_NAME
 ! srun -n4 true
 ";
 
@@ -27,7 +27,7 @@ fn a_job_array_is_a_sweep_whose_jobs_have_slurms_variables_and_srun() {
     for (id, index) in sweep.experiments.iter().zip([1, 5]) {
         let log = node.logs(id);
         assert!(
-            log.contains(&format!("fold {index} of 2: 2 200 1 folds\n")),
+            log.contains(&format!("fold {index} of 2 by 4: 2 200 1 folds\n")),
             "{log}"
         );
     }

@@ -49,6 +49,8 @@ pub struct LineMetrics {
     counts: BTreeMap<String, i64>,
     /// For dicts that have other counters than `step`.
     steps: Steps,
+    /// For each plain name, the first name with a split that it has had.
+    first_splits: BTreeMap<String, String>,
     text: TextCurves,
     /// For each stream, the previous line if it ended in a carriage return.
     redrawn: [String; 2],
@@ -93,7 +95,10 @@ impl LineMetrics {
     pub fn skips(&mut self, line: &[u8], is_stdout: bool, at_ms: u64) -> bool {
         let has_marks =
             line.is_empty() || line.iter().any(|byte| matches!(byte, b':' | b'|' | b'"'));
-        let is_plain = self.patterns.is_empty() && !has_marks && !names::may_have_result(line);
+        let is_plain = self.patterns.is_empty()
+            && !has_marks
+            && !self.text.boxes.is_open()
+            && !names::may_have_result(line);
         if is_plain {
             self.redrawn[usize::from(is_stdout)].clear();
             self.text.is_source = false;
@@ -173,7 +178,7 @@ impl LineMetrics {
             };
             if let Some(step) = object.get("step").and_then(whole) {
                 values.retain(|(name, _)| name != "step");
-                self.add(in_split(text, values), Some(step), Form::Stated);
+                self.add_stated(text, values, step);
                 return Some(true);
             }
             if self.patterns.is_empty()
@@ -225,10 +230,12 @@ impl LineMetrics {
             && values.iter().any(|(name, _)| names::is_result(name))
             && position_in(before) != Position::default();
 
+        if let Some(step) = step {
+            self.add_stated(text, values, step);
+            return Some(true);
+        }
         let values = in_split(text, values);
-        if step.is_some() {
-            self.add(values, step, Form::Stated);
-        } else if !is_result && !is_labelled {
+        if !is_result && !is_labelled {
             return None;
         } else if is_of_trainer && values.iter().any(|(name, _)| name == "epoch") {
             self.trainer.add_line(values, at_ms);
@@ -238,6 +245,22 @@ impl LineMetrics {
             self.add(values, None, Form::Counted);
         }
         Some(true)
+    }
+
+    /// Release 0.2 named these values without their split, and stop rules and filters use those names. So the first split with a name
+    /// also gives the plain one, in a form that yields to the lines of training.
+    fn add_stated(&mut self, text: &str, values: Vec<(String, f64)>, step: i64) {
+        let named = in_split(text, values.clone());
+        for ((plain, value), (name, _)) in values.into_iter().zip(&named) {
+            if plain != *name && self.first_splits.len() < MAX_COUNTED {
+                let first = self.first_splits.entry(plain.clone());
+                if first.or_insert_with(|| name.clone()) == name {
+                    self.found
+                        .push((Scalar::new(plain, step, value), Form::Counted));
+                }
+            }
+        }
+        self.add_at(named, step, Form::Stated);
     }
 
     fn add_at(&mut self, values: Vec<(String, f64)>, step: i64, form: Form) {
@@ -337,6 +360,12 @@ mod tests {
                 "val/loss",
                 Some(2),
             ),
+            (
+                r#"{"step": 2, "type": "eval", "loss": 0.5}"#,
+                "eval/loss",
+                Some(2),
+            ),
+            (r#"{"step": 2, "split": "val", "acc": 0.5}"#, "acc", Some(2)),
             (r#"{"step": "3", "mix": 0.5}"#, "mix", Some(3)),
             ("{'epoch': 100, 'dice': 0.5}", "dice", None),
         ] {

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex::bytes::Regex;
 
 const RESULTS: &str = "loss losses acc accuracy err error mse rmse mae mape nll ppl perplexity auc auroc auprc ap ar map f iou \
-    miou dice dsc precision prec recall psnr ssim fid bleu rouge wer cer reward return score r kl kld elbo top cost entropy \
+    miou dice dsc precision prec recall psnr ssim fid bleu rouge wer cer reward rew return score r kl kld elbo top cost entropy \
     mrr ndcg bpc sensitivity specificity kappa";
 /// These are results only with a number, as in `f1`, `r2` and `top5`.
 const NUMBERED: [&str; 3] = ["f", "r", "top"];
@@ -69,9 +69,10 @@ pub(super) fn is_split(word: &str) -> bool {
 /// The part of the data that a line names in a field, as in `split=val` or `'phase': 'test'`. Training is what a plain name means.
 pub(super) fn split_field(line: &str) -> Option<&str> {
     static FIELD: LazyLock<regex::Regex> = LazyLock::new(|| {
-        regex::Regex::new(r#"(?-u)\b(?:split|phase|mode|stage)['"]? *[:=] *['"]?(\w+)"#)
+        regex::Regex::new(r#"(?-u)\b(?:split|phase|mode|stage|subset|set|type|kind|event)['"]? *[:=] *['"]?(\w+)"#)
             .expect("the tests compile it")
     });
-    let split = FIELD.captures(line)?.get(1)?.as_str();
-    (is_split(split) && !split.starts_with("train")).then_some(split)
+    let mut values = FIELD.captures_iter(line).filter_map(|found| found.get(1));
+    let split = values.find(|value| is_split(value.as_str()))?.as_str();
+    (!split.starts_with("train")).then_some(split)
 }

@@ -8,6 +8,7 @@ use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 
+use super::boxes::{Boxes, Read};
 use super::json;
 use super::names::{is_among, is_result, is_split, may_have_result, parts, split_field};
 use super::steps::{Curves, Position, Steps};
@@ -49,6 +50,9 @@ static RESTORED: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)\b(?:loaded|loading|resum\w+|restor\w+)(?: \w+){0,3}? (?:checkpoint|ckpt|model|weights|from)\b",
     )
 });
+/// `1,234.5`. Without the fraction it may be a list.
+static THOUSANDS: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)[ \t:=]-?\d{1,3}(?:,\d{3})+\.\d"));
 static INDEX: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
         r"(?-u)\b(top|fold|trial|seed|class|rank|run|split|task|client)[ :=#]+(\d+)(/\d+)?([ :,|\])])",
@@ -84,6 +88,7 @@ pub(super) struct TextCurves {
     summaries: (Option<i64>, BTreeMap<Vec<String>, Option<i64>>),
     /// A heading such as `Validation`, which describes the next results.
     heading: Option<String>,
+    pub(super) boxes: Boxes,
 }
 
 impl TextCurves {
@@ -109,6 +114,20 @@ impl TextCurves {
     }
 
     pub(super) fn read(&mut self, line: &str) -> Vec<Scalar> {
+        match self.boxes.read(line) {
+            Read::Other => self.read_line(line),
+            Read::Part => Vec::new(),
+            Read::Complete(step, values) => {
+                let words = ["table".to_owned()];
+                let add = |(name, value): (String, f64)| {
+                    self.curves.add(&name, &words, Some(step), value)
+                };
+                values.into_iter().filter_map(add).collect()
+            }
+        }
+    }
+
+    fn read_line(&mut self, line: &str) -> Vec<Scalar> {
         let is_source = std::mem::replace(
             &mut self.is_source,
             line.trim_start().starts_with("File \"") || line.contains("Warning: "),
@@ -253,6 +272,7 @@ fn simplified(line: &str) -> String {
     let line = THRESHOLDS.replace_all(&line, "$1-$2");
     let line = CORRECT.replace_all(&line, "% |");
     let line = TIME.replace_all(&line, "|");
+    let line = THOUSANDS.replace_all(&line, |found: &Captures<'_>| found[0].replace(',', ""));
     let line = INDEX.replace_all(&line, |found: &Captures<'_>| {
         let gap = if &found[1] == "top" { "" } else { " |" };
         format!("{}{}{gap}{}", &found[1], &found[2], &found[4])

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use super::Content;
 use super::rows::Row;
-use crate::curves::names::is_among;
+use crate::curves::names::{is_among, is_split};
 use crate::curves::steps::continues;
 
 const GROUP_COLUMNS: &str = "split phase mode stage set subset fold seed trial run model";
@@ -21,8 +21,11 @@ pub(super) fn group_of(row: &Row) -> String {
         .numbers
         .iter()
         .filter(|(name, _)| is_in(name, GROUP_COLUMNS));
-    let texts =
-        (row.texts.iter()).filter(|(name, text)| is_in(name, GROUP_COLUMNS) && !text.is_empty());
+    let is_group = |(name, text): &&(String, String)| {
+        is_in(name, GROUP_COLUMNS) && !text.is_empty()
+            || is_in(name, "type kind event") && is_split(text)
+    };
+    let texts = row.texts.iter().filter(is_group);
     numbers
         .map(|(name, number)| format!("{name}{number}/"))
         .chain(texts.map(|(_, text)| format!("{text}/")))

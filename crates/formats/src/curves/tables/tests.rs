@@ -33,6 +33,11 @@ fn each_column_is_a_curve_over_steps_or_epochs() {
             "train/loss@1=2 val/loss@1=3",
         ),
         (
+            "log.csv",
+            "step,type,loss\n1,train,2\n1,eval,3\n",
+            "train/loss@1=2 eval/loss@1=3",
+        ),
+        (
             "a.tsv",
             "fold\tepoch\tmetric\tvalue\n0\t1\tdice\t0.5\n",
             "fold0/dice@1=0.5",

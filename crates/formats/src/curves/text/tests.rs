@@ -18,6 +18,10 @@ fn results_get_the_counter_of_their_line() {
             "2026-03-01 10:00:01,123 INFO epoch 3 train_loss=2e-1 val/acc=91% lr=0.1",
             "train_loss@3=0.2 val/acc@3=91 lr@3=0.1",
         ),
+        (
+            "step 2 | ppl 12,345.67 | loss: 9.4",
+            "ppl@2=12345.67 loss@2=9.4",
+        ),
         ("20 | loss 5.5 | 12.1ms", "loss@20=5.5"),
         (
             "Step 4\tTrain ELBO estimate: -4.5 Vali Loss: 2",
@@ -56,6 +60,21 @@ fn results_get_the_counter_of_their_line() {
         ),
     ] {
         assert_eq!(read(lines), expected, "{lines}");
+    }
+}
+
+#[test]
+fn a_box_with_a_step_and_a_result_gives_all_its_numbers() {
+    for (rows, expected) in [
+        (
+            "| rollout/ | |\n|    ep_rew_mean | 25.5 |\n| time/ | |\n|    fps | 174 |\n|    total_timesteps | 64 |",
+            "rollout/ep_rew_mean@64=25.5 time/fps@64=174",
+        ),
+        ("| loss | 1e-05 |\n| step | 10 |", "loss@10=0.00001"),
+        ("| epoch | 100 |\n| loss | mse |\n| loss_weight | 2 |", ""),
+        ("| loss | 0.5 |", ""),
+    ] {
+        assert_eq!(read(&format!("------\n{rows}\n------")), expected, "{rows}");
     }
 }
 

@@ -198,12 +198,18 @@ fn set_array(arguments: &mut Arguments, value: &str) -> Option<()> {
         false => Vec::from_iter(indexes.iter().map(usize::to_string)).join(","),
     };
     arguments.sweep.sweep = Some(format!("{ARRAY_TASK}={values}"));
+    let stride = value
+        .split(['%', ','])
+        .next()?
+        .split_once(':')
+        .map_or("1", |(_, step)| step);
     let (id, ..) = uuid::Uuid::new_v4().as_fields();
     for (name, value) in [
         ("TASK_ID", format!("{{{ARRAY_TASK}}}")),
         ("TASK_COUNT", indexes.len().to_string()),
         ("TASK_MIN", min.to_string()),
         ("TASK_MAX", max.to_string()),
+        ("TASK_STEP", stride.to_string()),
         ("JOB_ID", (id >> 1).to_string()),
     ] {
         add_variable(
