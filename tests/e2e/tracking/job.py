@@ -89,6 +89,9 @@ for kind, *given in attempts[number - 1]:
         post("/v2.23/events.add", event)
     elif kind == "param":
         mlflow("log-parameter", run_id=run, key=given[0], value=given[1])
+    elif kind == "batch":
+        points = [{"key": "loss", "value": value, "step": 0, "timestamp": time_ms} for value, time_ms in given]
+        mlflow("log-batch", run_id=run, metrics=points)
     elif kind == "upload":
         path = f"/api/2.0/mlflow-artifacts/artifacts/0/{run}/artifacts/{urllib.parse.quote(given[0])}"
         post(path, given[1], "PUT")

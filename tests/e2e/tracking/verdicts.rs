@@ -34,6 +34,12 @@ fn verify_compares_or_names_everything_that_a_job_logged() {
     let with = |step: Value| json!([same, step]);
 
     for (first, second, code, text) in [
+        (
+            with(json!(["batch", [0.9, 1], [0.1, 1]])),
+            with(json!(["batch", [0.9, 1], [0.1, 2]])),
+            3,
+            "another order",
+        ),
         (hidden.clone(), hidden, 3, "acc (printed) is different"),
         (
             with(json!(["model"])),

@@ -44,7 +44,13 @@ impl Point {
     /// Whether it comes after `other` along the steps. The last point of a step is its value.
     #[must_use]
     pub fn is_after(&self, other: &Self) -> bool {
-        self.key(Axis::Step) > other.key(Axis::Step)
+        self.cmp_by_step(other).is_gt()
+    }
+
+    /// The order along the steps.
+    #[must_use]
+    pub fn cmp_by_step(&self, other: &Self) -> std::cmp::Ordering {
+        self.key(Axis::Step).cmp(&other.key(Axis::Step))
     }
 
     /// The name and point of a scalar record.

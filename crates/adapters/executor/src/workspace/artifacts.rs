@@ -1,5 +1,6 @@
 //! Artifacts: files that an attempt is given while it runs, beside its own directory, and kept with its outputs.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -103,10 +104,17 @@ pub(crate) fn add_to(left: Option<Left>, directory: &AttemptDirectory) -> Option
         return left;
     }
     let mut left = left.unwrap_or_default();
+    // A resumed attempt finds the artifacts of the one before in its own directory, and may report them again.
+    let described = left
+        .entries
+        .iter()
+        .filter_map(|known| known.path.strip_suffix(ARTIFACT_ABOUT));
+    let restored: BTreeSet<String> = described.map(str::to_owned).collect();
     for entry in found.entries {
+        let is_restored = restored.contains(entry.path.trim_end_matches(ARTIFACT_ABOUT));
         let before = left.entries.len();
         left.entries.retain(|known| known.path != entry.path);
-        if left.entries.len() < before {
+        if left.entries.len() < before && !is_restored {
             let line = format!("{} (there is an artifact of that name)", entry.path);
             left.left_out.push(line);
         }

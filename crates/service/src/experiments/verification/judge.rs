@@ -6,7 +6,7 @@ use api::{Difference, Tolerances, VerifiedMetric, VerifiedOutput};
 
 /// Rank and name of a metric, or rank and path of an output.
 pub(crate) type Key = (u32, String);
-/// Step and value of each point, as they came.
+/// Step and value of each point, in order.
 pub(crate) type Points = Vec<(i64, f64)>;
 
 /// The same bits.
@@ -98,6 +98,12 @@ fn without_source(name: &str) -> &str {
         .unwrap_or(name)
 }
 
+fn sorted(points: &Points) -> Vec<(i64, u64)> {
+    let mut all = Vec::from_iter(points.iter().map(|(step, value)| (*step, value.to_bits())));
+    all.sort_unstable();
+    all
+}
+
 fn metric((rank, name): &Key, first: &Points, second: &Points, limits: &Limits) -> VerifiedMetric {
     let last = |points: &Points| points.last().map_or(String::new(), |(_, v)| v.to_string());
     let mut seen = VerifiedMetric {
@@ -161,6 +167,10 @@ fn metric((rank, name): &Key, first: &Points, second: &Points, limits: &Limits) 
             (0, _) => "the original did not report it".to_owned(),
             (a, b) => format!("{a} points, then {b}"),
         };
+    }
+    if verdict == DIFFERENT && sorted(first) == sorted(second) {
+        "the same values, but their times put them in another order within a step"
+            .clone_into(&mut seen.note);
     }
     let has_own_tolerance = limits.metrics.iter().any(|(known, _)| known == name);
     if verdict == DIFFERENT && is_timing(name) && !has_own_tolerance {

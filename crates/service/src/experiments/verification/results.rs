@@ -433,9 +433,9 @@ fn details_of(run: &Entity) -> Parameters {
     tags.chain(others).chain(external::metadata(run)).collect()
 }
 
-/// Within a step, a client's points stay in the order of their arrival, because their times differ from run to run.
+/// The order in which every reader shows them.
 fn in_step_order(mut points: Vec<Point>) -> Points {
-    points.sort_by_key(|point| point.step);
+    points.sort_by(Point::cmp_by_step);
     points
         .iter()
         .map(|point| (point.step, point.value))
