@@ -14,7 +14,7 @@ fn download_uri(client: &Client<'_>, name: &str, version: u32) -> String {
 }
 
 #[test]
-fn a_version_of_a_logged_model_by_its_name_keeps_that_model() {
+fn a_version_by_a_path_of_its_run_keeps_its_files_through_later_models_and_a_purge() {
     let lab = Lab::new();
     let node = lab.one();
     let client = Client::of(&node);
@@ -41,20 +41,48 @@ fn a_version_of_a_logged_model_by_its_name_keeps_that_model() {
             200
         );
     };
-    log("first");
     client.mlflow("registered-models/create", &json!({"name": "seg"}));
-    client.mlflow(
-        "model-versions/create",
-        &json!({"name": "seg", "source": format!("runs:/{run}/net")}),
-    );
+    let register = |path: &str| {
+        let source = format!("runs:/{run}/{path}");
+        client.mlflow(
+            "model-versions/create",
+            &json!({"name": "seg", "source": source}),
+        );
+    };
+    assert_eq!(client.upload(run, "net/extra/notes.txt", "notes"), 200);
+    register("net/extra");
+    log("first");
+    register("net/model.pt");
+    register("net");
     log("second");
     client.mlflow("runs/update", &json!({"run_id": run, "status": "FINISHED"}));
     node.muster(&["purge", run, "--reason", "test"]).success();
-    assert_eq!(
-        node.muster(&["get", "seg@1", "model.pt", "--to", "-"])
-            .success(),
-        "first"
-    );
+    for (version, path, content) in [
+        (1, "notes.txt", "notes"),
+        (2, "model.pt", "first"),
+        (3, "extra/notes.txt", "notes"),
+        (3, "net/model.pt", "first"),
+    ] {
+        assert_eq!(
+            node.muster(&["get", &format!("seg@{version}"), path, "--to", "-"])
+                .success(),
+            content
+        );
+        let call =
+            format!("/api/2.0/mlflow/model-versions/get-download-uri?name=seg&version={version}");
+        let answer: Value = serde_json::from_str(&client.send("GET", &call, "").1).unwrap();
+        let root = answer["artifact_uri"]
+            .as_str()
+            .unwrap()
+            .strip_prefix("mlflow-artifacts:/")
+            .unwrap();
+        let file = client.send(
+            "GET",
+            &format!("/api/2.0/mlflow-artifacts/artifacts/{root}/{path}"),
+            "",
+        );
+        assert_eq!(file, (200, content.to_owned()), "{version} {path}");
+    }
 }
 
 #[test]

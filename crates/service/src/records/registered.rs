@@ -18,6 +18,15 @@ pub const STORAGE: &str = "mlflow/storage_location";
 /// Attribute of a version: the experiment that made it.
 pub const RUN: &str = "run_id";
 
+/// Where the files of a version are.
+#[must_use]
+pub fn storage_of(version: &Entity) -> &str {
+    version
+        .attributes
+        .get(STORAGE)
+        .map_or(version.attribute(SOURCE), String::as_str)
+}
+
 /// The versions whose files belong to this run or logged model, or that name it as their run.
 pub(crate) fn versions_of(id: Id) -> Query {
     let mentions = |name: &str| {
@@ -73,6 +82,13 @@ fn covers(uri: &str, id: Id, path: &str) -> bool {
     })
 }
 
+/// The files of a logged model that a URI such as `runs:/RUN/NAME` names. Release 0.2 stored no more than that of a version.
+fn by_name(uri: &str, run: Id, (model, name): (Id, &str)) -> Option<String> {
+    let path = normalized(uri.strip_prefix(&format!("runs:/{run}/"))?);
+    let inside = path.strip_prefix(name).into_iter().next()?;
+    Some(format!("muster:/{model}/artifacts/{}", inside.display()))
+}
+
 /// A path without `.` and `..`, which clients resolve before they ask for it.
 pub(crate) fn normalized(path: &str) -> PathBuf {
     let mut parts = PathBuf::new();
@@ -105,9 +121,23 @@ impl Handle {
 
     /// The versions of a run or logged model, from this replica's index.
     pub(crate) async fn versions_here(&self, id: Id) -> Result<Versions, ServiceError> {
-        let versions = self
-            .with_index(move |index, _| index.all(&versions_of(id)))
-            .await?;
+        let found = self.with_index(move |index, _| {
+            let mut versions = index.all(&versions_of(id))?;
+            let model = index
+                .entity(id, &[])?
+                .filter(|entity| entity.kind == Kind::Model);
+            if let Some((run, name)) = model.and_then(|model| Some((model.parent?, model.name))) {
+                let of_run = index.all(&versions_of(run))?.into_iter();
+                for mut version in of_run.filter(|version| version.files.is_empty()) {
+                    if let Some(storage) = by_name(storage_of(&version), run, (id, &name)) {
+                        version.attributes.insert(STORAGE.to_owned(), storage);
+                        versions.push(version);
+                    }
+                }
+            }
+            Ok(versions)
+        });
+        let versions = found.await?;
         Ok(Versions { id, versions })
     }
 }
@@ -145,5 +175,28 @@ impl Versions {
                 && (!has_own_list || version.files.contains_key(path))
         };
         self.versions.iter().find(names_it).map(title)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_version_from_before_sources_were_pinned_protects_the_logged_model_of_its_name() {
+        let [run, model] = [1, 2].map(Id::from_bits);
+        for (source, is_protected) in [
+            ("net", true),
+            ("net/w.pt", true),
+            ("net/other", false),
+            ("netz", false),
+        ] {
+            let storage = by_name(&format!("runs:/{run}/{source}"), run, (model, "net"));
+            assert_eq!(
+                storage.is_some_and(|uri| covers(&uri, model, "artifacts/w.pt")),
+                is_protected,
+                "{source}"
+            );
+        }
     }
 }

@@ -15,7 +15,7 @@ use crate::records::registered::normalized;
 use crate::tracking::client::Tracker;
 use crate::tracking::leader::unknown_entity;
 
-pub use crate::records::registered::{RUN, SOURCE, STORAGE, VERSION};
+pub use crate::records::registered::{RUN, SOURCE, STORAGE, VERSION, storage_of};
 
 /// Prefix of a model's attributes whose values are version numbers.
 pub const ALIAS: &str = Entity::ALIAS;
@@ -254,10 +254,7 @@ impl Tracker {
         let version = self.versions(&model).await?.into_iter().find(is_meant);
         let version = version
             .ok_or_else(|| unknown_entity(Kind::ModelVersion, &format!("{name}@{which}")))?;
-        let uri = version
-            .attributes
-            .get(STORAGE)
-            .map_or(version.attribute(SOURCE), String::as_str);
+        let uri = storage_of(&version);
         let mut files = self.files(version.id, "").await?;
         let mut root = uri.splitn(3, '/').nth(2).unwrap_or_default().to_owned();
         if let Some((id, path)) = uploaded_place(uri).filter(|_| files.is_empty()) {

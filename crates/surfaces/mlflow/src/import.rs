@@ -358,23 +358,19 @@ impl Translation<'_> {
                 "its files at {place}, which belong to no imported run or model"
             ));
         }
-        let mut storage = storage.unwrap_or_else(|| place.to_owned());
+        let storage = storage.unwrap_or_else(|| place.to_owned());
+        let mut pinned = Vec::new();
         if let Some((run, name)) = place
             .strip_prefix("runs:/")
             .and_then(|rest| rest.split_once('/'))
             && let Some(run) = self.resolve(Kind::Run, Some(run)).await?
         {
-            let name = name.trim_matches('/');
-            if registry::versions::newest_model_uri(self.tracker, run.id, name)
+            match registry::versions::of_logged_model(self.tracker, run.id, name.trim_matches('/'))
                 .await?
-                .is_some()
             {
-                // If the run also has files of that name, the client merges both.
-                let uri = registry::versions::logged_model_uri(self.tracker, run.id, name).await?;
-                storage = uri.unwrap_or_else(|| format!("runs:/{}/{name}", run.id));
-            } else {
+                Some(edits) => pinned = edits,
                 // A later import may bring a logged model of that name.
-                self.item.unresolved += 1;
+                None => self.item.unresolved += 1,
             }
         }
         let source = match source.split_once(":/") {
@@ -390,10 +386,11 @@ impl Translation<'_> {
             }
             _ => storage.clone(),
         };
-        self.item.edits.extend([
-            Edit::attribute(SOURCE, source),
-            Edit::attribute(STORAGE, storage),
-        ]);
+        if pinned.is_empty() {
+            pinned.push(Edit::attribute(STORAGE, storage));
+        }
+        self.item.edits.push(Edit::attribute(SOURCE, source));
+        self.item.edits.extend(pinned);
         Ok(())
     }
 

@@ -1,7 +1,7 @@
 //! The calls that create, read and change model versions.
 
 use serde_json::{Value, json};
-use service::registry::{ALIAS, RUN, SOURCE, STORAGE, VERSION, aliases_of};
+use service::registry::{ALIAS, RUN, SOURCE, STORAGE, VERSION, aliases_of, storage_of};
 use service::{ErrorKind, Tracker};
 use tracking::query::{Field, Order, Query};
 use tracking::{Edit, Entity, Id, Kind, Part, Section};
@@ -9,17 +9,9 @@ use tracking::{Edit, Entity, Id, Kind, Part, Section};
 use super::{MODEL_ID, RUN_LINK, STAGE, description, parse_stage, stage_of, version_view};
 use crate::artifacts::VERSIONS;
 use crate::input::Input;
-use crate::{Error, logged_models, search, source_ids};
+use crate::{Error, logged_models, runs, search, source_ids};
 
-/// Where the files are.
-fn storage_of(version: &Entity) -> &str {
-    version
-        .attributes
-        .get(STORAGE)
-        .map_or(version.attribute(SOURCE), String::as_str)
-}
-
-/// The directory of the files that `muster model register` gave a version.
+/// The directory of the files that a version holds itself.
 pub(crate) async fn own_directory(tracker: &Tracker, version: &Entity) -> Result<String, Error> {
     let named = storage_of(version)
         .splitn(3, '/')
@@ -270,38 +262,34 @@ async fn pinned(tracker: &Tracker, source: &str) -> Result<Vec<Edit>, Error> {
         return Ok(Vec::new());
     };
     let path = path.trim_matches('/');
-    let imported = tracker.imported(Kind::Run, run, Vec::new()).await?;
-    let id = imported.map_or_else(|| run.parse(), |run| Ok(run.id));
-    let (written, Ok(run)) = (tracker.written_files(run, path).await?, id) else {
-        return Ok(Vec::new());
+    let run = match tracker.get(Kind::Run, run, Part::metadata()).await {
+        Ok(run) if !path.is_empty() => run,
+        Err(error) if error.kind != ErrorKind::NotFound => return Err(error.into()),
+        _ => return Ok(Vec::new()), // MLflow takes any source.
     };
-    Ok(match logged_model_uri(tracker, run, path).await? {
-        Some(uri) if written.is_empty() => vec![Edit::attribute(STORAGE, uri)],
-        _ => written,
-    })
-}
-
-/// `runs:/RUN/NAME` means the run's newest model of that name, unless the run has such files itself.
-pub(crate) async fn logged_model_uri(
-    tracker: &Tracker,
-    run: Id,
-    name: &str,
-) -> Result<Option<String>, Error> {
-    if !tracker
-        .files(run, &format!("artifacts/{name}"))
-        .await?
-        .is_empty()
-    {
-        return Ok(None);
+    let written = tracker.written_files(&run.id.to_string(), path).await?;
+    if !written.is_empty() {
+        return Ok(written);
     }
-    newest_model_uri(tracker, run, name).await
+    let uploaded = || {
+        vec![Edit::attribute(
+            STORAGE,
+            format!("{}/{path}", runs::artifact_uri(&run)),
+        )]
+    };
+    Ok(of_logged_model(tracker, run.id, path)
+        .await?
+        .unwrap_or_else(uploaded))
 }
 
-pub(crate) async fn newest_model_uri(
+/// The edits that fix `runs:/RUN/NAME/…`, if the run has a logged model of that name. A client would look for the newest at each
+/// download, and add the run's own files at that path.
+pub(crate) async fn of_logged_model(
     tracker: &Tracker,
     run: Id,
-    name: &str,
-) -> Result<Option<String>, Error> {
+    path: &str,
+) -> Result<Option<Vec<Edit>>, Error> {
+    let (name, inside) = path.split_at(path.find('/').unwrap_or(path.len()));
     let mut query = Query::all(
         Kind::Model,
         vec![Field::Parent.equals(run), Field::Name.equals(name)],
@@ -309,10 +297,38 @@ pub(crate) async fn newest_model_uri(
     .with(Part::metadata());
     query.order = vec![Order::by(Field::Position, true)];
     let models = tracker.page(query).await?.entities;
-    Ok(models
+    let Some(model) = models.iter().find(|model| !model.archived) else {
+        return Ok(None);
+    };
+    let uploaded = tracker.files(run, &format!("artifacts/{path}")).await?;
+    let root = format!("artifacts{inside}");
+    let logged = tracker.files(model.id, &root).await?;
+    if uploaded.is_empty() && (inside.is_empty() || logged.is_empty()) {
+        let uri = format!("{}{inside}", logged_models::artifact_uri(model));
+        return Ok(Some(vec![Edit::attribute(STORAGE, uri)]));
+    }
+
+    // No URI has just these files, so the version holds them. Beside the run's files, a client puts the model's into a directory.
+    let is_file = uploaded
         .iter()
-        .find(|model| !model.archived)
-        .map(logged_models::artifact_uri))
+        .any(|(file, _)| file.strip_prefix("artifacts/") == Some(path));
+    let place = if uploaded.is_empty() {
+        path.to_owned()
+    } else {
+        format!("{path}/{name}")
+    };
+    let logged = logged
+        .into_iter()
+        .filter(|_| !is_file)
+        .map(|(file, content)| (file.replacen(&root, &place, 1), content));
+    let uploaded = uploaded
+        .into_iter()
+        .map(|(file, content)| (file.replacen("artifacts/", "", 1), content));
+    let files = uploaded
+        .chain(logged)
+        .map(|(file, content)| Edit::File(file, Some(content)));
+    let storage = Edit::attribute(STORAGE, format!("runs:/{run}/{path}"));
+    Ok(Some(files.chain([storage]).collect()))
 }
 
 /// Archives the versions that are in the new stage, if asked to, and returns the edit that enters it.
