@@ -110,6 +110,47 @@ fn a_silent_run_is_lost_until_it_reports_again_and_an_agents_task_is_requeued() 
 }
 
 #[test]
+fn every_reader_names_the_same_queue_of_a_task_and_its_clones() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    node.muster(&["queue", "create", "night"]).success();
+    for queue in ["night", "gpu"] {
+        node.muster(&["queue", "resources", queue, "--gpus", "9"])
+            .success();
+    }
+    let assert_in = |id: &str, queue: &str| {
+        assert_eq!(node.show(id).summary.queue, queue);
+        for listed in ["default", "night", "gpu"] {
+            let rows = node.muster(&["ls", "--all", "--queue", listed]).success();
+            assert_eq!(rows.contains(id), listed == queue, "{listed}: {rows}");
+            let entries = client
+                .post("/queues.get_by_id", &json!({"queue": listed}))
+                .to_string();
+            assert_eq!(entries.contains(id), listed == queue, "{listed}: {entries}");
+        }
+    };
+    let task = json!({"name": "task", "script": {"entry_point": "train.py", "diff": "pass"}});
+    let task = client.post("/tasks.create", &task)["data"]["id"].take();
+    let task = task.as_str().unwrap();
+    for queue in ["night", "gpu"] {
+        let clone: service::view::SubmitReply = node.ask(&["clone", task, "--queue", queue]);
+        assert_in(&clone.id, queue);
+    }
+
+    // The second time, it runs as a job with another id.
+    for _ in 0..2 {
+        client.post("/tasks.enqueue", &json!({"task": task, "queue": "gpu"}));
+        assert_in(task, "gpu");
+        for queue in ["night", "default"] {
+            node.muster(&["queue", "move", task, queue]).success();
+            assert_in(task, queue);
+        }
+        client.post("/tasks.dequeue", &json!({"task": task}));
+    }
+}
+
+#[test]
 fn roles_apply_to_tracking_clients() {
     let lab = Lab::new();
     let node = lab.one();

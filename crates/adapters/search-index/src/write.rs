@@ -72,7 +72,7 @@ fn time(at: Option<Timestamp>) -> Option<i64> {
 /// The column that an attribute also sets.
 fn column_of(attribute: &str) -> Option<&'static str> {
     Some(match attribute {
-        Entity::QUEUE => "queue",
+        Entity::QUEUE => "task_queue",
         Entity::SOURCE_ID => "source_id",
         Entity::SOURCE_USER => "user",
         Entity::SOURCE_CREATED => "created",
@@ -205,8 +205,8 @@ impl Writer<'_> {
             self.set_text(id, PARAMETERS, name, value)?;
         }
         self.run(
-            "UPDATE entities SET job_state = ?2, queue = ?3, changed_at = iif(?4, ?5, changed_at)
-             WHERE id = ?1 AND ((job_state, queue) IS NOT (?2, ?3) OR ?6)",
+            "UPDATE entities SET job_state = ?2, job_queue = ?3, changed_at = iif(?4, ?5, changed_at)
+             WHERE id = ?1 AND ((job_state, job_queue) IS NOT (?2, ?3) OR ?6)",
             (
                 id,
                 job.state,

@@ -1,6 +1,6 @@
 //! Submit, stop, move.
 
-use ::tracking::{Edit, Status};
+use ::tracking::{Edit, Entity, Part, Status};
 use api::{Answer, ExperimentSummary, SubmitReply, SubmitRequest};
 use state_machine::{
     Command, MoveExperiment, Outcome, StopExperiment, SubmitExperiment, Target, Track,
@@ -215,13 +215,28 @@ impl Handle {
             .parse()
             .map_err(|error: types::IdError| invalid(&error.to_string()))?;
         self.freshen(ReadOptions::default()).await?;
-        let id = self.resolve(text)?;
+        let parts = vec![Part::Attributes(Entity::QUEUE.to_owned())];
+        let task = match self.find_subject(text, parts).await {
+            Ok(subject) => subject
+                .entity
+                .filter(|task| task.attributes.contains_key(Entity::QUEUE)),
+            Err(error) if error.kind == ErrorKind::NotFound => None,
+            Err(error) => return Err(error),
+        };
+        let job = task.as_ref().and_then(|task| task.execution);
+        let id = job.map_or_else(|| self.resolve(text), Ok)?;
         self.refuse_foreign(author, id)?;
+        let edits = vec![Edit::attribute(Entity::QUEUE, queue.to_string())];
         let command = Command::MoveExperiment(MoveExperiment {
             experiment: id,
             queue,
         });
         let (index, _) = self.propose(author, Some(request_id), command).await?;
+        // ClearML's clients read the queue from the task.
+        if let Some(task) = task {
+            Box::pin(self.execute_change((author, None), Target::Any(task.id), edits, None))
+                .await?;
+        }
         self.summary_at(id, index)
     }
 

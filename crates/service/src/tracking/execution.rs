@@ -294,6 +294,16 @@ impl Tracker {
         Ok(items.take(ITEMS).any(has_it).await)
     }
 
+    /// The scheduler's queue in which a job waits or waited.
+    pub async fn queue_of(&self, job: Id) -> Result<String, ServiceError> {
+        let id = job.to_string();
+        let job = self
+            .handle
+            .record(&self.caller, &id, ReadOptions::default())
+            .await?;
+        Ok(job.queue.to_string())
+    }
+
     /// The names of the parameters that a job was submitted with.
     pub async fn submitted_parameters(&self, job: Id) -> Result<Vec<String>, ServiceError> {
         let parameters = self.submitted_values(job).await?;

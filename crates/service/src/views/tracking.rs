@@ -113,6 +113,16 @@ pub(crate) fn add_tracked(summary: &mut ExperimentSummary, entity: &Entity, proj
     summary.submitted_at = entity.created.0;
     summary.project = project;
     summary.tags.clone_from(&entity.tags);
+    // The scheduler holds the tasks of a queue that it does not know in its default queue. The search index has the same rule.
+    let is_in_named_queue =
+        entity.execution == Some(entity.id) && summary.queue != QueueName::default().to_string();
+    if let Some(queue) = entity
+        .attributes
+        .get(Entity::QUEUE)
+        .filter(|_| !is_in_named_queue)
+    {
+        summary.queue.clone_from(queue);
+    }
     if entity.execution.is_none() {
         entity.status.word().clone_into(&mut summary.state);
         entity

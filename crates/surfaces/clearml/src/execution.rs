@@ -77,13 +77,15 @@ pub async fn clone_run(
         return Err(error.hint("commit and push them, and run it once more"));
     }
     let (request, code) = job_of(&run)?;
-    let request = tracker
-        .in_queue(request, changes.queue.as_deref().unwrap_or(queues::DEFAULT))
-        .await?;
+    let queue = changes
+        .queue
+        .clone()
+        .unwrap_or_else(|| queues::DEFAULT.to_owned());
+    let request = tracker.in_queue(request, &queue).await?;
     // A queue that only tasks know gives its resources, and its jobs wait in the default queue.
-    if let Some(queue) = changes.queue.as_deref().filter(|_| request.queue.is_none())
+    if request.queue.is_none()
         && tracker
-            .named(Kind::Queue, queue, Vec::new())
+            .named(Kind::Queue, &queue, Vec::new())
             .await?
             .is_some()
     {
@@ -94,7 +96,7 @@ pub async fn clone_run(
         .await?;
     // The job does this too when it starts, so a failure only delays it.
     if let Ok(job) = reply.id.parse()
-        && Box::pin(crate::tasks::copy_into(tracker, &run, job))
+        && Box::pin(crate::tasks::copy_into(tracker, &run, job, &queue))
             .await
             .is_err()
     {
@@ -115,7 +117,7 @@ pub async fn adapt_parameters(
     id: &str,
     changes: &mut CloneRequest,
 ) -> Result<Vec<String>, ServiceError> {
-    if changes.parameters.is_empty() {
+    if changes.parameters.is_empty() && changes.queue.is_none() {
         return Ok(Vec::new());
     }
     let task = match tracker.find_run(id).await {
@@ -123,10 +125,24 @@ pub async fn adapt_parameters(
         Err(error) if error.kind == ErrorKind::Unavailable => return Err(error),
         Ok(_) | Err(_) => return Ok(Vec::new()), // It is no such task.
     };
+    let old = task.attribute(Entity::QUEUE);
+    let other = changes
+        .queue
+        .as_ref()
+        .filter(|new| task.execution.is_some() && *new != old);
+    let mut warnings = Vec::from_iter(other.map(|new| {
+        format!("it keeps the resources and inputs that it had in the queue {old}: options such as --gpus change them, and `Task.enqueue` gives a task those of {new}")
+    }));
+    if changes.parameters.is_empty() {
+        return Ok(warnings);
+    }
     for (name, value) in &mut changes.parameters {
         hyperparameters::adapt(&task, name, value).map_err(|why| unrunnable(&task, &why))?;
     }
-    let mut warnings = hyperparameters::unchanged_copies(&task, &changes.parameters);
+    warnings.extend(hyperparameters::unchanged_copies(
+        &task,
+        &changes.parameters,
+    ));
     warnings.extend(hyperparameters::integer_keys(&task, &changes.parameters));
     warnings.extend(hyperparameters::textual_nulls(&task, &changes.parameters));
     let script = Value::from(read_map(&task, SCRIPT));

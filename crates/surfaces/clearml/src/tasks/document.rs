@@ -42,6 +42,8 @@ pub(crate) fn view(task: &Entity) -> Value {
             .get(Entity::QUEUE)
             .map(|queue| ("queue".to_owned(), json!(queue))),
     );
+    let mut script = read_map(task, SCRIPT);
+    script.entry("requirements").or_insert(json!({}));
     let defaults = json!({
         "type": "training",
         "status": status::word(task),
@@ -54,7 +56,7 @@ pub(crate) fn view(task: &Entity) -> Value {
         "parent": task.parent,
         "output": {"destination": field(task, "output_dest")},
         "execution": execution,
-        "script": read_map(task, SCRIPT),
+        "script": script,
         "container": {},
         "hyperparams": hyperparameters::view(task),
         "configuration": read_map(task, CONFIGURATION),

@@ -33,7 +33,7 @@ pub(super) async fn adopt(tracker: &Tracker, input: &Value) -> Result<Value, Err
         job
     };
     if id == job && id != original.id {
-        copy_into(tracker, &original, job).await?;
+        copy_into(tracker, &original, job, original.attribute(Entity::QUEUE)).await?;
     }
 
     let record = |own: &Entity, edits: &mut Edits<'_>| {
@@ -95,12 +95,30 @@ pub(super) fn is_ended_by_launcher(task: &Entity, action: &str) -> bool {
             || matches!(action, "stop" | "stopped") && callback_seconds(task).is_some())
 }
 
-/// Makes a job a copy of `original` with its submitted parameters, unless it is one already.
-pub(crate) async fn copy_into(tracker: &Tracker, original: &Entity, job: Id) -> Result<(), Error> {
+/// Makes a job a copy of `original` with its submitted parameters, unless it is one already. `queue` gave it its resources.
+pub(crate) async fn copy_into(
+    tracker: &Tracker,
+    original: &Entity,
+    job: Id,
+    queue: &str,
+) -> Result<(), Error> {
     let parameters = tracker.submitted_values(job).await?;
+    let scheduled = tracker.queue_of(job).await?;
+    let is_only_of_tasks = !queue.is_empty()
+        && !tracker
+            .scheduler_queues()
+            .await?
+            .iter()
+            .any(|name| name == queue);
+    let queue = if is_only_of_tasks && scheduled == queues::DEFAULT {
+        queue
+    } else {
+        &scheduled
+    };
     let copy = |own: &Entity, edits: &mut Edits<'_>| {
         if own.attribute(Entity::QUEUE).is_empty() {
             copy_task(original, &parameters, edits);
+            edits.list.push(Edit::attribute(Entity::QUEUE, queue));
         }
         Ok(())
     };
@@ -124,14 +142,7 @@ fn copy_task(original: &Entity, parameters: &[(String, String)], edits: &mut Edi
     copy["parent"] = Value::Null;
     copy["hyperparams"] = hyperparameters::view_with(original, parameters);
     edit(edits, &copy);
-    let queue = original
-        .attributes
-        .get(Entity::QUEUE)
-        .map_or(queues::DEFAULT, String::as_str);
-    edits.list.extend([
-        Edit::attribute(Entity::CLIENT, "clearml"),
-        Edit::attribute(Entity::QUEUE, queue),
-    ]);
+    edits.list.push(Edit::attribute(Entity::CLIENT, "clearml"));
     let installed = original.attributes.get(Entity::INSTALLED);
     edits
         .list
