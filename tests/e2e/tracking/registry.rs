@@ -13,6 +13,30 @@ fn download_uri(client: &Client<'_>, name: &str, version: u32) -> String {
     answer["artifact_uri"].as_str().unwrap().to_owned()
 }
 
+/// Logs a model named `net`, and returns the path of its artifacts.
+fn log_net(client: &Client<'_>, run: &str, weights: &str) -> String {
+    let model = json!({"experiment_id": "0", "name": "net", "source_run_id": run});
+    let model = client.mlflow("logged-models", &model);
+    let root = model["model"]["info"]["artifact_uri"]
+        .as_str()
+        .unwrap()
+        .replace("mlflow-artifacts:/", "");
+    let file = format!("/api/2.0/mlflow-artifacts/artifacts/{root}/model.pt");
+    assert_eq!(client.send("PUT", &file, weights).0, 200);
+    root
+}
+
+/// Where MLflow's client downloads a version of `seg` from.
+fn download_root(client: &Client<'_>, version: u32) -> String {
+    let call =
+        format!("/api/2.0/mlflow/model-versions/get-download-uri?name=seg&version={version}");
+    let answer: Value = serde_json::from_str(&client.send("GET", &call, "").1).unwrap();
+    answer["artifact_uri"]
+        .as_str()
+        .unwrap()
+        .replace("mlflow-artifacts:/", "")
+}
+
 #[test]
 fn a_version_by_a_path_of_its_run_keeps_its_files_through_later_models_and_a_purge() {
     let lab = Lab::new();
@@ -21,26 +45,6 @@ fn a_version_by_a_path_of_its_run_keeps_its_files_through_later_models_and_a_pur
     let run = client.mlflow("runs/create", &json!({"experiment_id": "0"}))["run"]["info"]["run_id"]
         .take();
     let run = run.as_str().unwrap();
-    let log = |weights: &str| {
-        let model = client.mlflow(
-            "logged-models",
-            &json!({"experiment_id": "0", "name": "net", "source_run_id": run}),
-        );
-        let root = model["model"]["info"]["artifact_uri"]
-            .as_str()
-            .unwrap()
-            .replace("mlflow-artifacts:/", "");
-        assert_eq!(
-            client
-                .send(
-                    "PUT",
-                    &format!("/api/2.0/mlflow-artifacts/artifacts/{root}/model.pt"),
-                    weights
-                )
-                .0,
-            200
-        );
-    };
     client.mlflow("registered-models/create", &json!({"name": "seg"}));
     let register = |path: &str| {
         let source = format!("runs:/{run}/{path}");
@@ -51,10 +55,10 @@ fn a_version_by_a_path_of_its_run_keeps_its_files_through_later_models_and_a_pur
     };
     assert_eq!(client.upload(run, "net/extra/notes.txt", "notes"), 200);
     register("net/extra");
-    log("first");
+    log_net(&client, run, "first");
     register("net/model.pt");
     register("net");
-    log("second");
+    log_net(&client, run, "second");
     client.mlflow("runs/update", &json!({"run_id": run, "status": "FINISHED"}));
     node.muster(&["purge", run, "--reason", "test"]).success();
     for (version, path, content) in [
@@ -68,14 +72,7 @@ fn a_version_by_a_path_of_its_run_keeps_its_files_through_later_models_and_a_pur
                 .success(),
             content
         );
-        let call =
-            format!("/api/2.0/mlflow/model-versions/get-download-uri?name=seg&version={version}");
-        let answer: Value = serde_json::from_str(&client.send("GET", &call, "").1).unwrap();
-        let root = answer["artifact_uri"]
-            .as_str()
-            .unwrap()
-            .strip_prefix("mlflow-artifacts:/")
-            .unwrap();
+        let root = download_root(&client, version);
         let file = client.send(
             "GET",
             &format!("/api/2.0/mlflow-artifacts/artifacts/{root}/{path}"),
@@ -83,6 +80,30 @@ fn a_version_by_a_path_of_its_run_keeps_its_files_through_later_models_and_a_pur
         );
         assert_eq!(file, (200, content.to_owned()), "{version} {path}");
     }
+}
+
+#[test]
+fn a_version_that_precedes_its_logged_model_keeps_the_first() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let run = client.start("train");
+    client.mlflow("registered-models/create", &json!({"name": "seg"}));
+    let source = format!("runs:/{run}/net");
+    client.mlflow(
+        "model-versions/create",
+        &json!({"name": "seg", "source": source}),
+    );
+    let first = log_net(&client, &run, "first");
+    log_net(&client, &run, "second");
+    client.mlflow("runs/update", &json!({"run_id": run, "status": "FINISHED"}));
+    node.muster(&["purge", &run, "--reason", "test"]).success();
+    assert_eq!(
+        node.muster(&["get", "seg@1", "model.pt", "--to", "-"])
+            .success(),
+        "first"
+    );
+    assert_eq!(download_root(&client, 1), first);
 }
 
 #[test]

@@ -238,6 +238,40 @@ impl Tracker {
         }
     }
 
+    /// The models that a run has logged under a name, oldest first.
+    pub async fn logged_models(&self, run: Id, name: &str) -> Result<Vec<Entity>, ServiceError> {
+        let filters = vec![Field::Parent.equals(run), Field::Name.equals(name)];
+        let mut query = Query::all(Kind::Model, filters).with(Part::metadata());
+        query.order = vec![Order::by(Field::Position, false)];
+        let mut models = self.search(query).await?.entities;
+        models.retain(|model| !model.archived);
+        Ok(models)
+    }
+
+    /// The logged model, and the path in it, of a version that has only `runs:/RUN/NAME` for its files: one of release 0.2, or one that
+    /// was created before its model. That is the newest model at the version's creation, or else the first after it.
+    pub async fn model_by_name(
+        &self,
+        version: &Entity,
+    ) -> Result<Option<(Entity, String)>, ServiceError> {
+        let uri = storage_of(version);
+        let Some((run, path)) = uploaded_place(uri).filter(|_| uri.starts_with("runs:/")) else {
+            return Ok(None);
+        };
+        let Some(name) = path.split('/').nth(1) else {
+            return Ok(None);
+        };
+        if !self.files(run, &path).await?.is_empty() {
+            return Ok(None);
+        }
+        let models = self.logged_models(run, name).await?;
+        let before = models
+            .iter()
+            .rposition(|model| model.created <= version.created);
+        let model = models.into_iter().nth(before.unwrap_or(0));
+        Ok(model.map(|model| (model, path.replacen(&format!("/{name}"), "", 1))))
+    }
+
     /// The files of `NAME@ALIAS`, `NAME@NUMBER` or `NAME@latest`, relative to what was registered.
     pub async fn version_files(
         &self,
@@ -259,6 +293,11 @@ impl Tracker {
         let mut root = uri.splitn(3, '/').nth(2).unwrap_or_default().to_owned();
         if let Some((id, path)) = uploaded_place(uri).filter(|_| files.is_empty()) {
             (files, root) = (self.files(id, &path).await?, path);
+        }
+        if files.is_empty()
+            && let Some((model, path)) = self.model_by_name(&version).await?
+        {
+            (files, root) = (self.files(model.id, &path).await?, path);
         }
         let experiment = format!("{name}@{}", version.attribute(VERSION));
         if files.is_empty() {

@@ -27,9 +27,17 @@ pub(crate) async fn own_directory(tracker: &Tracker, version: &Entity) -> Result
 }
 
 async fn download_uri(tracker: &Tracker, version: &Entity) -> Result<String, Error> {
-    Ok(match tracker.files(version.id, "").await?.is_empty() {
-        true => storage_of(version).to_owned(),
-        false => format!("mlflow-artifacts:/{VERSIONS}{}/artifacts", version.id),
+    if !tracker.files(version.id, "").await?.is_empty() {
+        return Ok(format!(
+            "mlflow-artifacts:/{VERSIONS}{}/artifacts",
+            version.id
+        ));
+    }
+    Ok(match tracker.model_by_name(version).await? {
+        Some((model, path)) => {
+            logged_models::artifact_uri(&model) + path.trim_start_matches("artifacts")
+        }
+        None => storage_of(version).to_owned(),
     })
 }
 
@@ -271,15 +279,12 @@ async fn pinned(tracker: &Tracker, source: &str) -> Result<Vec<Edit>, Error> {
     if !written.is_empty() {
         return Ok(written);
     }
-    let uploaded = || {
-        vec![Edit::attribute(
-            STORAGE,
-            format!("{}/{path}", runs::artifact_uri(&run)),
-        )]
-    };
-    Ok(of_logged_model(tracker, run.id, path)
-        .await?
-        .unwrap_or_else(uploaded))
+    if let Some(edits) = of_logged_model(tracker, run.id, path).await? {
+        return Ok(edits);
+    }
+    let uploaded = tracker.files(run.id, &format!("artifacts/{path}")).await?;
+    let storage = Edit::attribute(STORAGE, format!("{}/{path}", runs::artifact_uri(&run)));
+    Ok(Vec::from_iter((!uploaded.is_empty()).then_some(storage)))
 }
 
 /// The edits that fix `runs:/RUN/NAME/…`, if the run has a logged model of that name. A client would look for the newest at each
@@ -290,21 +295,14 @@ pub(crate) async fn of_logged_model(
     path: &str,
 ) -> Result<Option<Vec<Edit>>, Error> {
     let (name, inside) = path.split_at(path.find('/').unwrap_or(path.len()));
-    let mut query = Query::all(
-        Kind::Model,
-        vec![Field::Parent.equals(run), Field::Name.equals(name)],
-    )
-    .with(Part::metadata());
-    query.order = vec![Order::by(Field::Position, true)];
-    let models = tracker.page(query).await?.entities;
-    let Some(model) = models.iter().find(|model| !model.archived) else {
+    let Some(model) = tracker.logged_models(run, name).await?.pop() else {
         return Ok(None);
     };
     let uploaded = tracker.files(run, &format!("artifacts/{path}")).await?;
     let root = format!("artifacts{inside}");
     let logged = tracker.files(model.id, &root).await?;
     if uploaded.is_empty() && (inside.is_empty() || logged.is_empty()) {
-        let uri = format!("{}{inside}", logged_models::artifact_uri(model));
+        let uri = format!("{}{inside}", logged_models::artifact_uri(&model));
         return Ok(Some(vec![Edit::attribute(STORAGE, uri)]));
     }
 
