@@ -53,6 +53,9 @@ static RESTORED: LazyLock<Regex> = LazyLock::new(|| {
 /// `1,234.5`. Without the fraction it may be a list.
 static THOUSANDS: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)[ \t:=]-?\d{1,3}(?:,\d{3})+\.\d"));
+/// `Accuracy of the network on the 10000 test images:`.
+static PHRASE: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)\b(accuracy|loss|error) (?:of|on) ((?:\w+ ){0,8}\w+) ?:"));
 static INDEX: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
         r"(?-u)\b(top|fold|trial|seed|class|rank|run|split|task|client)[ :=#]+(\d+)(/\d+)?([ :,|\])])",
@@ -69,7 +72,7 @@ static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
 });
 static VALUE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b(?<name>[a-z][\w@/.()'-]*(?: +[a-z][\w@/.()'-]*)*?)(?:[ \t]*[:=][ \t]*|[ \t]+)(?:tensor\(|np\.float\d+\(|\[)?(?:\d+/\d+ \()?(?<value>[-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan\b|inf\b))",
+        r"(?-u)\b(?<name>[a-z][\w@/.()'-]*(?: +[a-z][\w@/.()'-]*)*?)(?:[ \t]*[:=][ \t]*|[ \t]+)(?:tensor\(|np\.float\d+\(|\[)?(?:\d+/\d+ (?:\(|= ))?(?<value>[-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan\b|inf\b))",
     )
 });
 
@@ -273,6 +276,16 @@ fn simplified(line: &str) -> String {
     let line = CORRECT.replace_all(&line, "% |");
     let line = TIME.replace_all(&line, "|");
     let line = THOUSANDS.replace_all(&line, |found: &Captures<'_>| found[0].replace(',', ""));
+    let line = PHRASE.replace(&line, |found: &Captures<'_>| {
+        let words = Vec::from_iter(found[2].split(' ').filter(|word| {
+            !is_among(word, "the model network on of set data images samples")
+                && word.parse::<u64>().is_err()
+        }));
+        match words[..] {
+            [split] if is_split(split) => format!("{split} {}:", &found[1]),
+            _ => found[0].to_owned(),
+        }
+    });
     let line = INDEX.replace_all(&line, |found: &Captures<'_>| {
         let gap = if &found[1] == "top" { "" } else { " |" };
         format!("{}{}{gap}{}", &found[1], &found[2], &found[4])
@@ -391,7 +404,8 @@ fn values_in(line: &str, has_counter: bool) -> (Vec<(String, f64)>, Vec<String>)
         let written = found.name("name").map_or("", |name| name.as_str());
         split = written.split(' ').find(|word| is_split(word)).or(split);
         let text = &found["value"];
-        let is_whole = text.bytes().all(|byte| byte.is_ascii_digit()) && !after.starts_with('%');
+        let is_whole =
+            text.bytes().all(|byte| byte.is_ascii_digit()) && !after.trim_start().starts_with('%');
         let is_option = before.ends_with("--") || before.ends_with(['\'', '"', '/', '.']);
         let name = name_of(written, has_counter)
             .filter(|_| !is_option && stands_alone(after) && (has_counter || !is_whole));

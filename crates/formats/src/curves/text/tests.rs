@@ -22,6 +22,14 @@ fn results_get_the_counter_of_their_line() {
             "step 2 | ppl 12,345.67 | loss: 9.4",
             "ppl@2=12345.67 loss@2=9.4",
         ),
+        (
+            "Accuracy of the network on the 10000 test images: 55 %",
+            "test_accuracy@0=55",
+        ),
+        (
+            "test final score: 1/20 = 5.00% correct",
+            "test_final_score@0=5",
+        ),
         ("20 | loss 5.5 | 12.1ms", "loss@20=5.5"),
         (
             "Step 4\tTrain ELBO estimate: -4.5 Vali Loss: 2",
