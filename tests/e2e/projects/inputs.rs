@@ -209,10 +209,11 @@ print("USE_EMA" in os.environ, os.environ.get(
 }
 
 #[test]
-fn a_model_that_the_job_saves_beside_its_included_inputs_is_kept() {
+fn what_a_job_saves_beside_its_included_inputs_is_kept_or_named() {
     let lab = Lab::new();
     let node = lab.one();
-    let script = "cat models/base.pt > models/tuned.pt; echo c > models/labels.cache";
+    let script = "cat models/base.pt > models/tuned.pt; echo c > models/labels.cache; echo 1 > models/results.json; \
+        truncate -s 17M models/frames.raw";
     let root = checkout(
         &lab,
         &[
@@ -225,12 +226,14 @@ fn a_model_that_the_job_saves_beside_its_included_inputs_is_kept() {
     let listed = node.muster(&["get", &job.id, "--list"]).success();
     let kept = listed
         .split_whitespace()
-        .find(|word| word.starts_with("@data/"))
+        .find(|word| word.starts_with("@data/") && word.ends_with("/tuned.pt"))
         .expect(&listed);
     assert!(
-        kept.ends_with("/tuned.pt") && !listed.contains("labels"),
+        listed.contains("/results.json") && !listed.contains("labels"),
         "{listed}"
     );
+    let shown = node.muster(&["show", &job.id]).success();
+    assert!(shown.contains("frames.raw (added to a data set"), "{shown}");
     assert_eq!(
         node.muster(&["get", &job.id, kept, "--to", "-"]).success(),
         "w"

@@ -147,7 +147,9 @@ pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
             .get(&package.name)
             .is_some_and(|wanted| !fits(wanted, &package.version))
     });
-    let conflicts: Vec<_> = conflicts.collect();
+    let mut conflicts: Vec<_> = conflicts.collect();
+    // The warning names only the first few.
+    conflicts.sort_by_key(|package| (!needs.all.contains(&package.name), package.name.len()));
     let imported = left_out(&live, &needs, &requirements);
     let is_open = [EnvironmentKind::Requirements, EnvironmentKind::Project].contains(&spec.kind)
         && !declared.summary.contains("with hashes");
@@ -179,7 +181,7 @@ pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
         .keys()
         .all(|name| live.packages.iter().any(|package| package.name == *name));
     let summary = format!(
-        "{}, with the versions and further packages of your environment",
+        "{}, with the versions and further packages of your environment where they fit",
         declared.summary
     );
     let combined = match has_all && conflicts.is_empty() && is_plain_list(spec) {

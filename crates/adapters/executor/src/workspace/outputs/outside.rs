@@ -17,7 +17,9 @@ pub(crate) const TEMPORARY: &str = "@tmp/";
 /// Prefix of outputs that the job added to its data sets.
 pub(crate) const ADDED: &str = "@data/";
 /// Beside those that [`is_model`] knows.
-const MODEL_ENDINGS: [&str; 12] = [
+const MODEL_ENDINGS: [&str; 14] = [
+    "model.tar",
+    "checkpoint.tar",
     ".pth.tar",
     ".pt.tar",
     ".ckpt.tar",
@@ -48,6 +50,9 @@ const SCRATCH: [&str; 12] = [
     "hsperf",
     "tfhub",
 ];
+/// More files than this that a job adds to its data sets, or larger ones, are data that it has unpacked or converted.
+const MAX_ADDED_FILES: usize = 100;
+const MAX_ADDED_BYTES: u64 = 16 << 20;
 /// Entries of a real home that are looked at.
 const MAX_HOME_ENTRIES: usize = 5_000;
 
@@ -62,25 +67,21 @@ fn is_surely_model(path: &str) -> bool {
 }
 
 /// The files that are wanted, and neither empty nor hidden.
-fn files_in(directory: &Path, is_wanted: fn(&str) -> bool) -> Vec<(String, Found)> {
+fn files_in(directory: &Path, is_wanted: impl Fn(&str) -> bool) -> Vec<(String, Found)> {
     let mut files = Vec::new();
     let visit = |path: &str, seen| {
         if let Seen::Entry(found) = seen
             && matches!(found.kind, LeftKind::File { bytes: 1.., .. })
-            && is_wanted(path)
             && !path.starts_with('.')
             && !path.contains("/.")
             && files.len() < super::MAX_CANDIDATES
+            && is_wanted(path)
         {
             files.push((path.to_owned(), found));
         }
     };
     // It may not exist, or the job may have made it unreadable.
-    drop(open_start(directory, "").and_then(|root| {
-        Walk::without_caches(visit)
-            .only_files(is_wanted)
-            .tree(&root)
-    }));
+    drop(open_start(directory, "").and_then(|root| Walk::without_caches(visit).tree(&root)));
     files
 }
 
@@ -114,15 +115,36 @@ impl Selection {
         self.name_outside(&others, "in /tmp, ~ or .., which are deleted");
     }
 
-    /// Keeps the models that the job has added to its data sets. Other files there are caches.
-    pub(super) fn add_models_among_data(&mut self, added: &Path) {
-        for (path, found) in files_in(added, is_surely_model) {
+    /// Keeps the models and a few small files that the job has added to its data sets, and names the rest, except caches.
+    pub(super) fn add_among_data(&mut self, added: &Path) {
+        let is_added = |path: &str| {
             // Those of a data set are read-only copies, or links to the node's own.
-            let file = added.join(&path).symlink_metadata();
-            if file.is_ok_and(|file| file.nlink() == 1 && !file.permissions().readonly()) {
-                self.add(&format!("{ADDED}{path}"), Seen::Entry(found));
+            let is_own =
+                |file: std::fs::Metadata| file.nlink() == 1 && !file.permissions().readonly();
+            let name = path.split_once('/').map_or(path, |(_data_set, name)| name);
+            let is_cache =
+                name.contains("cache") && !is_surely_model(path) || name.ends_with(".lock");
+            !is_cache && added.join(path).symlink_metadata().is_ok_and(is_own)
+        };
+        let files = files_in(added, is_added);
+        let are_few = files.len() <= MAX_ADDED_FILES;
+        let mut others = Vec::new();
+        for (path, found) in files {
+            let is_small = matches!(
+                found.kind,
+                LeftKind::File {
+                    bytes: ..=MAX_ADDED_BYTES,
+                    ..
+                }
+            );
+            let path = format!("{ADDED}{path}");
+            if is_surely_model(&path) || are_few && is_small {
+                self.add(&path, Seen::Entry(found));
+            } else {
+                others.push(path);
             }
         }
+        self.name_outside(&others, "added to a data set, which does not keep them");
     }
 
     /// Names the models that appeared in the directories of a real home since `start`, in seconds since 1970.

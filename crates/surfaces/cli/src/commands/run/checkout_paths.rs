@@ -222,7 +222,7 @@ impl Checkout<'_> {
         let path = word.rsplit('=').next().unwrap_or(word);
         if !path.is_empty() && !path.starts_with('/') && self.is_left_out(&start.join(path)) {
             self.warnings.insert(format!(
-                "{path} is not submitted, because it is ignored or outside the checkout; if the job reads it, add `--include {path}`"
+                "{path} is not submitted, because it is ignored, empty or outside the checkout; if the job reads it, add `--include {path}`"
             ));
             self.warned.extend(start.join(path).canonicalize());
         }
