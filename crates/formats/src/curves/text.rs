@@ -3,11 +3,14 @@
 //! Only a number that directly follows the name of a result counts. The other words of a line tell its kind, so that the
 //! losses of a batch, an epoch and a test do not end up in one curve.
 
+mod simplify;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 
+use self::simplify::simplified;
 use super::boxes::{Boxes, Read};
 use super::json;
 use super::names::{is_among, is_result, is_split, may_have_result, parts, split_field};
@@ -31,34 +34,10 @@ fn compiled(pattern: &str) -> Regex {
     Regex::new(pattern).expect("the tests compile every pattern")
 }
 
-static TIME: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(r"(?-u)(\d{1,4}[-/]\d\d?([-/]\d{2,4})?[ T])?\d\d?:\d\d(:\d\d([.,]\d+)?)?")
-});
-/// A line of the COCO evaluation, which has its settings between the name and the value.
-static COCO: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(
-        r"(?-u)^ *average \w+ +\((a[pr])\) @\[ iou=([\d.:]+) *\| area= *(\w+) \| maxdets= *(\d+) \]",
-    )
-});
-/// The range of thresholds in `mAP@0.5:0.95`.
-static THRESHOLDS: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)(\.50?):(0?\.95)\b"));
-/// The samples behind a percentage, as in `90% (45/50)`, which are no progress.
-static CORRECT: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)% *\(\d+/\d+\)"));
 /// It repeats the results of an earlier run or epoch.
 static RESTORED: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
         r"(?-u)\b(?:loaded|loading|resum\w+|restor\w+)(?: \w+){0,3}? (?:checkpoint|ckpt|model|weights|from)\b",
-    )
-});
-/// `1,234.5`. Without the fraction it may be a list.
-static THOUSANDS: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)[ \t:=]-?\d{1,3}(?:,\d{3})+\.\d"));
-/// `Accuracy of the network on the 10000 test images:`.
-static PHRASE: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)\b(accuracy|loss|error) (?:of|on) ((?:\w+ ){0,8}\w+) ?:"));
-static INDEX: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(
-        r"(?-u)\b(top|fold|trial|seed|class|rank|run|split|task|client)[ :=#]+(\d+)(/\d+)?([ :,|\])])",
     )
 });
 static COUNTER: LazyLock<Regex> = LazyLock::new(|| {
@@ -269,30 +248,6 @@ impl TextCurves {
     }
 }
 
-/// Removes the time, and joins to their names the numbers that belong to those.
-fn simplified(line: &str) -> String {
-    let line = COCO.replace(line, "$1@$2/$3/$4");
-    let line = THRESHOLDS.replace_all(&line, "$1-$2");
-    let line = CORRECT.replace_all(&line, "% |");
-    let line = TIME.replace_all(&line, "|");
-    let line = THOUSANDS.replace_all(&line, |found: &Captures<'_>| found[0].replace(',', ""));
-    let line = PHRASE.replace(&line, |found: &Captures<'_>| {
-        let words = Vec::from_iter(found[2].split(' ').filter(|word| {
-            !is_among(word, "the model network on of set data images samples")
-                && word.parse::<u64>().is_err()
-        }));
-        match words[..] {
-            [split] if is_split(split) => format!("{split} {}:", &found[1]),
-            _ => found[0].to_owned(),
-        }
-    });
-    let line = INDEX.replace_all(&line, |found: &Captures<'_>| {
-        let gap = if &found[1] == "top" { "" } else { " |" };
-        format!("{}{}{gap}{}", &found[1], &found[2], &found[4])
-    });
-    line.into_owned()
-}
-
 struct Counters {
     own: Position,
     /// The epoch is written like a setting.
@@ -402,6 +357,11 @@ fn values_in(line: &str, has_counter: bool) -> (Vec<(String, f64)>, Vec<String>)
             words.extend(values.is_empty().then(|| word.to_owned()));
         }
         let written = found.name("name").map_or("", |name| name.as_str());
+        // In `0.8 (val) acc: 0.1`, the brackets belong to the value before.
+        let closed = written
+            .split_once(") ")
+            .filter(|(label, _)| !label.contains('('));
+        let written = closed.map_or(written, |(_, rest)| rest);
         split = written.split(' ').find(|word| is_split(word)).or(split);
         let text = &found["value"];
         let is_whole =

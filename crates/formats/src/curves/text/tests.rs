@@ -30,6 +30,20 @@ fn results_get_the_counter_of_their_line() {
             "test final score: 1/20 = 5.00% correct",
             "test_final_score@0=5",
         ),
+        (
+            "epoch 3 loss 1: 0.5 loss 2: 1.5",
+            "loss_1@3=0.5 loss_2@3=1.5",
+        ),
+        ("Average loss at step 100: 0.5", "average_loss@100=0.5"),
+        ("loss in epoch 1 iteration 4: 0.75", "loss@4=0.75"),
+        (
+            "epoch 1 IoU 0.5: 0.17 mAP 50: 0.18",
+            "iou_0.5@1=0.17 map_50@1=0.18",
+        ),
+        (
+            "epoch 1 loss: 0.8 (train), 1.8 (val) acc: 0.1",
+            "loss@1=0.8 acc@1=0.1",
+        ),
         ("20 | loss 5.5 | 12.1ms", "loss@20=5.5"),
         (
             "Step 4\tTrain ELBO estimate: -4.5 Vali Loss: 2",
