@@ -83,6 +83,54 @@ fn a_version_by_a_path_of_its_run_keeps_its_files_through_later_models_and_a_pur
 }
 
 #[test]
+fn a_version_of_an_earlier_attempt_is_never_taken_for_the_last_or_for_another_number() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let attempt = |number: &str| {
+        vec![
+            json!(["shell", format!("printf {number} > model.pt")]),
+            json!(["upload", format!("m/shard-{number}"), number]),
+        ]
+    };
+    let job = finished_job(&node, &[], &json!([attempt("1"), attempt("2")]));
+    let get = |from: &str, path: &str| node.muster(&["get", from, path, "--to", "-"]);
+    node.muster(&[
+        "model",
+        "register",
+        "seg",
+        &job,
+        "model.pt",
+        "--attempt",
+        "1",
+    ])
+    .success();
+    let source = format!("runs:/{job}/m");
+    Client::of(&node).mlflow(
+        "model-versions/create",
+        &json!({"name": "seg", "source": source}),
+    );
+    assert_eq!(get("seg@2", "shard-2").success(), r#""2""#);
+    get("seg@2", "shard-1").failure(1);
+
+    node.muster(&["model", "alias", "seg", "1", "2"]).success();
+    assert_eq!(get("seg@1", "model.pt").success(), "1");
+
+    node.muster(&["purge", &job]).success();
+    get(&job, "model.pt").failure(1);
+    assert_eq!(get(&job, "registered/seg/1/model.pt").success(), "1");
+    let refused = node
+        .muster(&[
+            "run",
+            "--no-source",
+            "--after",
+            &format!("{job}:in"),
+            "true",
+        ])
+        .failure(1);
+    assert!(refused.contains("outputs are gone"), "{refused}");
+}
+
+#[test]
 fn a_version_that_precedes_its_logged_model_keeps_the_first() {
     let lab = Lab::new();
     let node = lab.one();

@@ -402,7 +402,10 @@ fn files_that_only_a_failed_attempt_wrote_are_no_result_of_the_last() {
     ])
     .success();
     node.muster(&["purge", &id, "--reason", "test"]).success();
-    assert_eq!(files(&id, &[]), [own[0], own[1], "results.json None"]);
+    assert_eq!(
+        files(&id, &[]),
+        [own[0], own[1], "registered/net/2/results.json None"]
+    );
 }
 
 #[test]

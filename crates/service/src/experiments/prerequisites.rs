@@ -24,7 +24,7 @@ impl Handle {
             }
             let mut experiments = Vec::new();
             for name in names.split(',') {
-                experiments.extend(self.experiments_named(name).await?);
+                experiments.extend(self.experiments_named(name, !path.is_empty()).await?);
             }
             resolved.push(Prerequisite {
                 experiments,
@@ -34,7 +34,11 @@ impl Handle {
         Ok(resolved)
     }
 
-    async fn experiments_named(&self, name: &str) -> Result<Vec<ExperimentId>, ServiceError> {
+    async fn experiments_named(
+        &self,
+        name: &str,
+        needs_outputs: bool,
+    ) -> Result<Vec<ExperimentId>, ServiceError> {
         let state = self.inner.consensus.state();
         let sweep = match Box::pin(self.find_sweep(name)).await {
             _ if self.resolve(name).is_ok() => None,
@@ -58,6 +62,14 @@ impl Handle {
             if has_failed && state.experiment(found.id).is_none() {
                 return Err(invalid(&format!(
                     "--after {name}: that experiment did not succeed"
+                )));
+            }
+            if let Some(why) = state
+                .outputs_gone(&found, self.cluster_time())
+                .filter(|_| needs_outputs)
+            {
+                return Err(invalid(&format!(
+                    "--after {name}: its outputs are gone: {why}"
                 )));
             }
             ids.push(found.id);

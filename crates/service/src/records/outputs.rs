@@ -239,7 +239,7 @@ impl Handle {
             && self.require_tracking().is_ok()
         {
             let versions = self.search_pages(caller, versions_of(subject.id)).await?;
-            let files = files_of(versions.entities);
+            let files = files_of(versions.entities, options.attempt.or(last).unwrap_or(1));
             uploaded.retain(|entry| !files.contains_key(&entry.path));
             uploaded.extend(files.into_iter().map(file_view));
         }

@@ -17,6 +17,8 @@ pub const SOURCE: &str = "source";
 pub const STORAGE: &str = "mlflow/storage_location";
 /// Attribute of a version: the experiment that made it.
 pub const RUN: &str = "run_id";
+/// Attribute of a version: the attempt whose final outputs it holds.
+pub(crate) const ATTEMPT: &str = "attempt";
 
 /// Where the files of a version are.
 #[must_use]
@@ -43,15 +45,17 @@ pub(crate) fn versions_of(id: Id) -> Query {
     ])
 }
 
-/// The files that versions hold themselves, by path.
-pub(crate) fn files_of(versions: Vec<Entity>) -> BTreeMap<String, File> {
-    let mut files = BTreeMap::new();
-    for version in versions {
-        // Versions that were registered while the job ran may differ at one path.
-        let own = format!("registered/{}/{}", version.name, version.attribute(VERSION));
+/// The files that versions hold themselves. Only the final files of `attempt` have their paths among its outputs: a version may be of
+/// another attempt, or of a moment while the job ran.
+pub(crate) fn files_of(versions: Vec<Entity>, attempt: u32) -> BTreeMap<String, File> {
+    let is_of_attempt = |version: &Entity| version.attribute(ATTEMPT) == attempt.to_string();
+    let (own, others): (Vec<_>, Vec<_>) = versions.into_iter().partition(is_of_attempt);
+    let mut files = BTreeMap::from_iter(own.into_iter().flat_map(|version| version.files));
+    for version in others {
+        let directory = format!("registered/{}/{}", version.name, version.attribute(VERSION));
         for (path, file) in version.files {
-            if *files.entry(path.clone()).or_insert(file) != file {
-                files.insert(format!("{own}/{path}"), file);
+            if files.get(&path) != Some(&file) {
+                files.insert(format!("{directory}/{path}"), file);
             }
         }
     }

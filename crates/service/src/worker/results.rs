@@ -64,8 +64,14 @@ impl Handle {
             {
                 let experiment = self.own_record(*id).await?;
                 let last = experiment.attempts.last().map(|last| last.token.attempt);
+                let gone = self
+                    .inner
+                    .consensus
+                    .state()
+                    .outputs_gone(&experiment, self.cluster_time());
                 let kept = last_outputs(&experiment, 0, u32::MAX)
-                    .filter(|(attempt, _)| resumes(&experiment) || Some(*attempt) == last);
+                    .filter(|(attempt, _)| resumes(&experiment) || Some(*attempt) == last)
+                    .filter(|_| gone.is_none());
                 let hash = match kept {
                     Some((_, hash)) => hash,
                     None => self.list_left(Vec::new(), Vec::new()).await?.tree,
