@@ -82,7 +82,7 @@ fn the_status_of_a_task_decides_what_may_change() {
     let found = call(&client, "tasks.get_by_id", &json!({"task": task})).unwrap()["task"].take();
     assert_eq!(
         found["script"],
-        json!({"branch": "main", "entry_point": "train.py"})
+        json!({"branch": "main", "entry_point": "train.py", "requirements": {}})
     );
     assert_eq!(found["execution"]["artifacts"][0]["mode"], "output");
     assert_eq!(found["status_changed"], found["published"]);
@@ -327,6 +327,11 @@ fn events_are_selected_and_paged_as_asked() {
     assert_eq!(
         places(&rest["metrics"][0]["iterations"][0]["events"]),
         ["val 1"]
+    );
+    let all = ask("events.debug_images", json!({"metrics": [{"task": task}]})).unwrap();
+    assert_eq!(
+        places(&all["metrics"][0]["iterations"][0]["events"]),
+        ["train 4", "val 4"]
     );
 }
 

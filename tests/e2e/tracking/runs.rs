@@ -151,6 +151,36 @@ fn every_reader_names_the_same_queue_of_a_task_and_its_clones() {
 }
 
 #[test]
+fn a_clone_is_refused_a_value_that_its_script_would_ignore() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let item = |section: &str, name: &str, value: &str| json!({"section": section, "name": name, "value": value});
+    let flag = "_ignore_remote_overrides_";
+    let sections = json!({
+        "General": {"lr": item("General", "lr", "0.01"), flag: item("General", flag, "True")},
+        "Args": {"seed": item("Args", "seed", "1")},
+    });
+    let task = json!({"name": "task", "script": {"entry_point": "train.py", "diff": "pass"}, "hyperparams": sections});
+    Client::of(&node).post("/tasks.create", &task);
+    let clone = |parameters: &[&str]| {
+        node.muster(
+            &[
+                &["clone", "task", "--name", "copy", "--gpus", "9"],
+                parameters,
+            ]
+            .concat(),
+        )
+    };
+    assert!(
+        clone(&["--param", "lr=0.1"])
+            .failure(1)
+            .contains("ignores remote overrides")
+    );
+    clone(&["--param", "seed=2"]).success();
+    clone(&["--param", "lr=0.1", "--param", &format!("{flag}=false")]).success();
+}
+
+#[test]
 fn roles_apply_to_tracking_clients() {
     let lab = Lab::new();
     let node = lab.one();

@@ -139,6 +139,8 @@ pub async fn adapt_parameters(
     for (name, value) in &mut changes.parameters {
         hyperparameters::adapt(&task, name, value).map_err(|why| unrunnable(&task, &why))?;
     }
+    hyperparameters::check_overridable(&task, &changes.parameters)
+        .map_err(|why| unrunnable(&task, &why))?;
     warnings.extend(hyperparameters::unchanged_copies(
         &task,
         &changes.parameters,

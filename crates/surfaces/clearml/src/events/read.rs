@@ -152,7 +152,7 @@ pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Resu
                 matches!(event, Event::Plot(_))
                     && is_event_selected(items(&input["metrics"]), event)
             };
-            let plots = latest(read(tracker, task, input, is_asked).await?, 0, input);
+            let plots = latest(read(tracker, task, input, is_asked).await?, input);
             Ok(
                 json!({"returned": plots.len(), "total": plots.len(), "plots": plots.iter().map(|plot| view(task, plot)).collect::<Value>()}),
             )
@@ -392,8 +392,8 @@ async fn latest_values(tracker: &Tracker, input: &Value) -> Result<Value, Error>
     }))
 }
 
-/// The figures of `iters` steps of each series, newest first, after the `skipped` newest.
-fn latest(events: Vec<Event>, skipped: usize, input: &Value) -> Vec<Event> {
+/// The figures of `iters` steps of each series, newest first.
+fn latest(events: Vec<Event>, input: &Value) -> Vec<Event> {
     let mut series: BTreeMap<(String, String), BTreeMap<i64, Event>> = BTreeMap::new();
     for event in events {
         if let Event::Plot(figure) | Event::Image(figure) = &event {
@@ -406,7 +406,7 @@ fn latest(events: Vec<Event>, skipped: usize, input: &Value) -> Vec<Event> {
     let steps = count(input, "iters").unwrap_or(1);
     series
         .into_values()
-        .flat_map(|by_step| by_step.into_values().rev().skip(skipped).take(steps))
+        .flat_map(|by_step| by_step.into_values().rev().take(steps))
         .collect()
 }
 
@@ -424,13 +424,21 @@ async fn images(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
             matches!(event, Event::Image(_))
                 && is_event_selected(std::slice::from_ref(asked), event)
         };
-        let all = read(tracker, task, input, is_asked).await?;
-        has_more |= !latest(all.clone(), next, input).is_empty();
-        let images = latest(all, skipped, input);
-        let iterations = images
-            .iter()
-            .map(|image| view(task, image))
-            .map(|image| json!({"iter": image["iter"], "events": [image]}));
+        let mut by_step: BTreeMap<i64, BTreeMap<(String, String), Value>> = BTreeMap::new();
+        for event in read(tracker, task, input, is_asked).await? {
+            if let Event::Image(image) = &event {
+                let series = (image.title.clone(), image.series.clone());
+                by_step
+                    .entry(image.step)
+                    .or_default()
+                    .insert(series, view(task, &event));
+            }
+        }
+        has_more |= by_step.len() > next;
+        let page = by_step.into_iter().rev().take(next).skip(skipped);
+        let iterations = page.map(
+            |(step, images)| json!({"iter": step, "events": Vec::from_iter(images.into_values())}),
+        );
         metrics.push(json!({"task": task, "iterations": iterations.collect::<Value>()}));
     }
     let scroll_id = if has_more {

@@ -194,6 +194,46 @@ pub(crate) fn adapt(task: &Entity, name: &mut String, value: &mut String) -> Res
     ))
 }
 
+/// Refuses a change of a parameter that the script connects with `ignore_remote_overrides=True`, unless that flag is changed too.
+///
+/// # Errors
+/// The script would run with its own value.
+pub(crate) fn check_overridable(task: &Entity, changes: &[(String, String)]) -> Result<(), String> {
+    let details = read_map(task, DETAILS);
+    let is_flag = |item: &Value| item["name"] == "_ignore_remote_overrides_";
+    for (flag, item) in details.iter().filter(|(_, item)| is_flag(item)) {
+        let changed = changes
+            .iter()
+            .rfind(|(name, _)| name == flag)
+            .map(|(_, value)| value);
+        let value = changed.or(task.parameters.get(flag));
+        if !value.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+            continue;
+        }
+        // The flag of a connected argument parser is alone in the general section.
+        let is_alone = details
+            .values()
+            .all(|other| is_flag(other) || other["section"] != item["section"]);
+        let section = if is_alone && item["section"] == GENERAL {
+            &json!("Args")
+        } else {
+            &item["section"]
+        };
+        let is_ignored = |name: &str| {
+            name != flag
+                && details
+                    .get(name)
+                    .is_some_and(|own| own["section"] == *section)
+        };
+        if let Some((name, value)) = changes.iter().find(|(name, _)| is_ignored(name)) {
+            return Err(format!(
+                "its script would not use {name}={value}: it ignores remote overrides, unless you add --param {flag}=false"
+            ));
+        }
+    }
+    Ok(())
+}
+
 pub(super) fn replace(edits: &mut Edits<'_>, sections: &Value) {
     let mut by_key = BTreeMap::new();
     for (section, names) in entries(sections) {
