@@ -160,12 +160,15 @@ fn a_script_without_packages_gets_an_environment_and_an_edited_package_is_named(
             "import sys\nprint('apart', sys.prefix != sys.base_prefix)",
         )],
     );
-    let job = ran(&node, &root, "python train.py", &[("PATH", &path)]);
-    assert!(
-        job.said.contains("as in your environment") && job.log.contains("apart True"),
-        "{}",
-        job.said
-    );
+    std::fs::write(root.join("train.sh"), "python train.py").unwrap();
+    for command in ["python train.py", "sh train.sh"] {
+        let job = ran(&node, &root, command, &[("PATH", &path)]);
+        assert!(
+            job.said.contains("as in your environment") && job.log.contains("apart True"),
+            "{}",
+            job.said
+        );
+    }
 
     let edit = "import tiny; open(tiny.__file__, 'a').write('# edited')";
     run(

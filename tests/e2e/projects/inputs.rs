@@ -124,7 +124,7 @@ echo hush > token.json; echo p > plots/roc.png; echo b > best.pth.tar; echo z > 
     for name in [
         "@tmp/results/config.json",
         "@tmp/best.pth.tar",
-        "not kept: plots/roc.png and 1 more",
+        "not kept: plots/roc.png and 2 more",
         "study/home.pt",
     ] {
         assert!(listed.contains(name), "{listed}");
@@ -205,6 +205,52 @@ print("USE_EMA" in os.environ, os.environ.get(
         !job.said.contains("imports tool") && job.log.contains("False 0"),
         "{}",
         job.said
+    );
+}
+
+#[test]
+fn a_directory_that_is_partly_ignored_is_named_and_can_be_included() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(
+        &lab,
+        &[
+            (".gitignore", "*.csv\n__pycache__"),
+            ("data/labels.json", "{}"),
+            ("data/train.txt", ""),
+            ("data/val.txt", ""),
+            ("data/a.csv", "1"),
+            ("conf/a.yaml", ""),
+            (
+                "Makefile",
+                "LR ?= 0.1\nSEED = 1\nall:\n\techo $(LR) $(SEED)",
+            ),
+            ("conf/__pycache__/a.pyc", ""),
+            (
+                "count.py",
+                "import os\nos.listdir('conf')\nprint(len(os.listdir('data')), 'files')",
+            ),
+        ],
+    );
+    for command in ["python3 count.py", "ls data conf"] {
+        let said = ran(&node, &root, command, &[]).said;
+        assert!(
+            said.matches("--include").count() == 1 && said.contains("such as data/a.csv"),
+            "{said}"
+        );
+    }
+    for word in ["@data/a.csv", "conf/a.yaml,data/a.csv"] {
+        let said = ran(&node, &root, &format!("echo {word}"), &[]).said;
+        assert!(said.contains("`--include data/a.csv`"), "{said}");
+    }
+    let said = ran(&node, &root, "make", &[("LR", "1"), ("SEED", "2")]).said;
+    assert!(said.contains("add `--env LR`"), "{said}");
+    let job = ran(&node, &root, "--include data python3 count.py", &[]);
+    assert!(
+        job.log.contains("4 files") && !job.said.contains("warning"),
+        "{}{}",
+        job.said,
+        job.log
     );
 }
 

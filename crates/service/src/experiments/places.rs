@@ -9,12 +9,12 @@ const MAX_WARNINGS: usize = 3;
 pub(crate) fn surprises(spec: &ExperimentSpec) -> Vec<String> {
     let gpus = usize::try_from(spec.resources.gpu_milli.div_ceil(1_000)).unwrap_or(usize::MAX);
     let mut warnings = unknown_places(spec);
-    for (name, value) in spec
-        .parameters
-        .iter()
-        .filter(|(name, _)| !spec.has_placeholder(name))
-    {
-        let other = spec.argument(name).filter(|other| other != value);
+    for (name, value) in &spec.parameters {
+        let is_fixed =
+            |other: &String| other != value && !parameter_places(other).contains(&name.as_str());
+        // A sweep's parameter has no value yet.
+        let value = if value.is_empty() { "varied" } else { value };
+        let other = spec.argument(name).filter(is_fixed);
         warnings.extend(other.map(|other| format!("the parameter {name} is {value}, but the command passes {other}: write {{{name}}} there")));
     }
     warnings.extend(spec.names_other_gpus(gpus).then(|| {
@@ -69,4 +69,24 @@ pub(crate) fn useless_parameters(
         )
     };
     useless.take(MAX_WARNINGS).map(warning).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_argument_that_keeps_its_value_is_named_although_the_parameter_is_used_elsewhere() {
+        for (command, count) in [
+            ("t.py --lr 0.1 --out runs/{lr}", 1),
+            ("t.py --lr {lr} --out runs/{lr}", 0),
+        ] {
+            let spec = ExperimentSpec {
+                command: command.split(' ').map(str::to_owned).collect(),
+                parameters: vec![("lr".to_owned(), "0.5".to_owned())],
+                ..ExperimentSpec::default()
+            };
+            assert_eq!(surprises(&spec).len(), count, "{command}");
+        }
+    }
 }

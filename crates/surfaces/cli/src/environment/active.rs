@@ -20,6 +20,8 @@ pub(crate) struct Active {
     pub(super) python: PathBuf,
     /// It is inside the checkout, so it was made for this code.
     is_own: bool,
+    /// The command, or a shell script that it names, starts Python.
+    pub(super) is_started: bool,
     /// Its path from the root of the code, if the command or its script names it.
     pub(crate) link: Option<String>,
 }
@@ -35,6 +37,7 @@ impl Active {
             return None;
         }
 
+        let is_started = code.contains("python") || code.contains(".py");
         let words =
             code.split(|letter: char| letter.is_whitespace() || "\"';&|=()".contains(letter));
         let named = words
@@ -62,6 +65,7 @@ impl Active {
             return Some(Self {
                 python: root.join(&path).join("bin/python"),
                 is_own: true,
+                is_started,
                 link: Some(path),
             });
         }
@@ -80,6 +84,7 @@ impl Active {
         is_environment.then_some(Self {
             python,
             is_own,
+            is_started,
             link: None,
         })
     }

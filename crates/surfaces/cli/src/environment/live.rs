@@ -120,11 +120,10 @@ pub(super) fn capture_needed(root: &Path, code: &Code) -> Result<Found, Error> {
 
 /// The version of the active environment's Python, or else any, for a script that needs no package.
 fn python_alone(needs: &Needs, code: &Code) -> Option<Found> {
-    let is_python = |word: &String| word.starts_with("python") || word.ends_with(".py");
     let active = code
         .active
         .as_ref()
-        .filter(|_| code.interpreter.is_none() && code.command.iter().any(is_python))?;
+        .filter(|active| code.interpreter.is_none() && active.is_started)?;
     let mut live = ask(&needs.all, Some(&active.python)).ok()?; // It does not run here either.
     if live
         .missing

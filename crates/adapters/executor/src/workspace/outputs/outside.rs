@@ -98,9 +98,18 @@ impl Selection {
         for (path, found) in files {
             if is_surely_model(&path) || beside.contains(directory_of(&path)) {
                 self.add(&format!("{TEMPORARY}{path}"), Seen::Entry(found));
-            } else if ["/", "model", "weights", "checkpoint"]
-                .iter()
-                .any(|part| path.contains(part))
+            } else if [
+                "/",
+                "model",
+                "weights",
+                "checkpoint",
+                ".csv",
+                ".json",
+                ".png",
+                ".pdf",
+            ]
+            .iter()
+            .any(|part| path.contains(part))
                 || matches!(
                     found.kind,
                     LeftKind::File {

@@ -10,6 +10,10 @@ use super::included::{normalized, relative};
 use super::inputs;
 use crate::capture::Capture;
 
+/// Entries of a submitted directory among which an ignored file is looked for.
+const MAX_ENTRIES: usize = 2_000;
+/// Endings of what tools build from the code.
+const BUILT: [&str; 6] = [".pyc", ".so", ".o", ".egg-info", "build", "~"];
 const MAX_WARNINGS: usize = 5;
 const SEARCH_PATH: &str = "PYTHONPATH";
 /// In the name of an option, these mark a place for results, which an earlier run has left in the checkout.
@@ -98,6 +102,11 @@ pub(super) fn redirect(
         }
         *text = checkout.rewritten(text);
         before.clone_from(text);
+    }
+    for path in &named.paths {
+        if !checkout.warned.iter().any(|known| path.starts_with(known)) {
+            checkout.check_directory(path, &start);
+        }
     }
     let is_new = |path: &&PathBuf| {
         let is_warned = checkout
@@ -219,12 +228,54 @@ impl Checkout<'_> {
     }
 
     fn check_relative(&mut self, word: &str, start: &Path) {
-        let path = word.rsplit('=').next().unwrap_or(word);
+        let value = word.rsplit('=').next().unwrap_or(word);
+        // argparse reads more arguments from `@FILE`.
+        let listed = value.trim_start_matches('@').split(',');
+        for path in listed.chain([value]) {
+            self.check_path(path, start);
+        }
+    }
+
+    fn check_path(&mut self, path: &str, start: &Path) {
         if !path.is_empty() && !path.starts_with('/') && self.is_left_out(&start.join(path)) {
             self.warnings.insert(format!(
                 "{path} is not submitted, because it is ignored, empty or outside the checkout; if the job reads it, add `--include {path}`"
             ));
             self.warned.extend(start.join(path).canonicalize());
+        } else if !path.is_empty() && !path.starts_with('/') {
+            self.check_directory(&normalized(&start.join(path)), start);
+        }
+    }
+
+    /// Warns of a submitted directory that also has ignored files, such as data beside a `.gitkeep`.
+    fn check_directory(&mut self, directory: &Path, start: &Path) {
+        if start.starts_with(directory)
+            || !directory.starts_with(&self.code.root)
+            || self.is_left_out(directory)
+        {
+            return;
+        }
+        let (mut waiting, mut left) = (vec![directory.to_owned()], MAX_ENTRIES);
+        while let Some(next) = waiting.pop() {
+            // What cannot be read is not named.
+            for entry in next.read_dir().into_iter().flatten().flatten().take(left) {
+                left -= 1;
+                let name = entry.file_name().to_string_lossy().into_owned();
+                let is_built = BUILT.iter().any(|ending| name.ends_with(ending));
+                if name.starts_with('.') || is_built || inputs::has_output_word(&name) {
+                    continue;
+                }
+                if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                    waiting.push(entry.path());
+                } else if self.is_left_out(&entry.path()) {
+                    let (path, file) = (relative(start, directory), relative(start, &entry.path()));
+                    self.warnings.insert(format!(
+                        "{path} has files that are not submitted, such as {file}; if the job reads them, add `--include {path}`"
+                    ));
+                    self.warned.push(directory.to_owned());
+                    return;
+                }
+            }
         }
     }
 

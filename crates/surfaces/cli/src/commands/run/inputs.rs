@@ -81,6 +81,13 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture) -> Named {
             scan.shell_line(word);
         }
     }
+    if request
+        .command
+        .first()
+        .is_some_and(|program| program == "make")
+    {
+        scan.files.push(start.join("Makefile"));
+    }
     let mut next = 0;
     while let Some(file) = scan.files.get(next).cloned() {
         scan.file(&file);
@@ -186,7 +193,7 @@ fn joined_paths(line: &str, parts: &[&str]) -> Vec<String> {
     paths
 }
 
-fn has_output_word(text: &str) -> bool {
+pub(super) fn has_output_word(text: &str) -> bool {
     let mut words = text.split(|letter: char| !letter.is_ascii_alphabetic());
     text.contains(".to_")
         || words.any(|word| {
@@ -285,7 +292,7 @@ impl Scan<'_> {
                 .any(|word| text.contains(word))
         {
             let is_name = |word: &&str| {
-                word.len() > 2 && !word.contains(|letter: char| letter.is_ascii_lowercase())
+                word.len() > 1 && !word.contains(|letter: char| letter.is_ascii_lowercase())
             };
             let literals = text
                 .split(['"', '\''])
@@ -387,7 +394,7 @@ impl Scan<'_> {
 
     fn shell_line(&mut self, line: &str) {
         for (at, _) in line.match_indices('$') {
-            let rest = line[at + 1..].trim_start_matches('{');
+            let rest = line[at + 1..].trim_start_matches(['{', '(']);
             let name = identifier(rest);
             let is_own = line
                 .trim_start_matches("export ")
@@ -399,6 +406,7 @@ impl Scan<'_> {
         }
         // `RATE=${RATE:-1}` still reads the variable.
         let assignment = line.trim_start_matches("export ").split_once('=');
+        let assignment = assignment.map(|(name, value)| (name.trim_end_matches([' ', ':']), value));
         let assigned =
             assignment.filter(|(name, value)| identifier(name) == *name && !value.contains(name));
         self.assigned
@@ -468,6 +476,9 @@ impl Scan<'_> {
                 && ignored
                     .iter()
                     .any(|entry| !has_output_word(&relative(&path, entry)));
+            // Otherwise the caller looks for an ignored file in it.
+            self.read
+                .extend((!is_ignored_data && path.is_dir()).then(|| path.clone()));
             self.read.extend(
                 ignored
                     .into_iter()
