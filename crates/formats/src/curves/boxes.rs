@@ -1,4 +1,4 @@
-//! Results in a printed box of names and values, as the loggers of Stable-Baselines3 and OpenAI Baselines write:
+//! Results in a printed box of names and values, as the loggers of Stable-Baselines3 and its predecessors write:
 //!
 //! ```text
 //! -----------------------------

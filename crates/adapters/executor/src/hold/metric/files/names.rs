@@ -163,8 +163,8 @@ impl Names {
         is_time && self.directories.contains(directory_of(directory))
     }
 
-    /// `add_scalars("loss", {"train": …})` logs the tag `loss` in `loss_train`, or with tensorboardX in `loss/train`. A series with a
-    /// slash lies deeper, and is told from an experiment named `loss` by the writer's own file above it.
+    /// `add_scalars("loss", {"train": …})` logs the tag `loss` in `loss_train`, or with tensorboardX in `loss/train`. The writer's own file
+    /// above it tells that from an experiment named `loss_focal`.
     fn series_of<'a>(&self, directory: &'a str, tag: &str) -> Option<&'a str> {
         let prefixes = [format!("{}_", tag.replace('/', "_")), format!("{tag}/")];
         let starts = directory
@@ -178,7 +178,7 @@ impl Names {
             let has_writer = self
                 .directories
                 .contains(directory[..at].trim_end_matches('/'));
-            (has_writer || !series.contains('/')).then_some(series)
+            has_writer.then_some(series)
         })
     }
 
@@ -187,7 +187,9 @@ impl Names {
         let directory = directory_of(path);
         let run = directory.rsplit('/').next().unwrap_or_default();
         let tag = &scalar.tag;
-        let series = self.series_of(directory, tag);
+        let series = self
+            .series_of(directory, tag)
+            .filter(|_| is_event_file(path));
         let mut name = match series {
             Some(series) => format!("{tag}/{series}"),
             None if SPLITS.contains(&run) && !starts_with_word(tag, run) => format!("{run}/{tag}"),
@@ -353,6 +355,21 @@ mod tests {
             given,
             ["val/value_loss", "val_acc", "validation/f1", "valDice"]
         );
+    }
+
+    #[test]
+    fn a_directory_that_is_named_after_a_metric_does_not_rename_it() {
+        for path in [
+            "runs/loss_focal/x.tfevents",
+            "out/loss_focal/metrics.csv",
+            "loss_history/table",
+        ] {
+            let mut names = Names::default();
+            names.note_file("out/x.tfevents");
+            names.note_file(path);
+            let point = names.point(path, &Scalar::new("loss".to_owned(), 0, 0.0));
+            assert_eq!(point.unwrap().name, "loss", "{path}");
+        }
     }
 
     #[test]
