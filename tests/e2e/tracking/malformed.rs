@@ -195,6 +195,17 @@ fn a_value_that_would_have_no_effect_is_an_error() {
             "system_tags",
         ),
         ("workers.get_all", json!({"last_seen": 1}), "last_seen"),
+        (
+            "tasks.edit_hyper_params",
+            json!({"task": task, "replace_hyperparams": "ALL"}),
+            "ALL",
+        ),
+        ("tasks.create", json!({"name": "a", "type": "nope"}), "nope"),
+        (
+            "events.get_task_events",
+            json!({"task": task, "event_type": "nope"}),
+            "nope",
+        ),
     ] {
         let (status, answer) = client.send("POST", &format!("/v2.23/{call}"), &body.to_string());
         assert!(
@@ -202,6 +213,14 @@ fn a_value_that_would_have_no_effect_is_an_error() {
             "{call} {body}: {answer}"
         );
     }
+}
+
+#[test]
+fn levels_messages_projections_and_model_ids_are_not_ignored() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let task = client.post("/v2.23/tasks.create", &json!({"name": "draft"}))["data"]["id"].clone();
     let line = json!({"task": task, "type": "log", "level": "eror", "msg": "x"});
     assert_eq!(
         client.post("/v2.23/events.add_batch", &line)["data"]["errors"],

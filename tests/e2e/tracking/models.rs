@@ -298,6 +298,48 @@ fn a_failed_model_is_found_by_the_status_that_its_client_shows() {
 }
 
 #[test]
+fn a_model_or_version_without_a_run_has_the_empty_run_id() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let run = client.start("train");
+    client.mlflow("registered-models/create", &json!({"name": "net"}));
+    for (name, run) in [("1", None), ("2", Some(&run))] {
+        client.mlflow(
+            "logged-models",
+            &json!({"experiment_id": "0", "name": name, "source_run_id": run}),
+        );
+        client.mlflow(
+            "model-versions/create",
+            &json!({"name": "net", "source": "s3://b/k", "run_id": run}),
+        );
+    }
+    for (test, expected) in [
+        (format!("!='{run}'"), "1"),
+        ("=''".to_owned(), "1"),
+        ("!=''".to_owned(), "2"),
+        (format!("='{run}'"), "2"),
+    ] {
+        let search = json!({"experiment_ids": ["0"], "filter": format!("source_run_id {test}")});
+        let models = client.mlflow("logged-models/search", &search)["models"].take();
+        assert!(
+            models[0]["info"]["name"] == expected && models[1].is_null(),
+            "{test}: {models}"
+        );
+        let call = format!(
+            "/api/2.0/mlflow/model-versions/search?filter=run_id{}",
+            test.replace('=', "%3D").replace('\'', "%27")
+        );
+        let found: Value = serde_json::from_str(&client.send("GET", &call, "").1).unwrap();
+        let versions = &found["model_versions"];
+        assert!(
+            versions[0]["version"] == expected && versions[1].is_null(),
+            "{test}: {found}"
+        );
+    }
+}
+
+#[test]
 fn a_model_without_a_type_is_not_of_the_excluded_type() {
     let lab = Lab::new();
     let node = lab.one();

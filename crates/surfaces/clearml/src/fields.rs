@@ -91,11 +91,38 @@ fn is_blank(value: &Value) -> bool {
     }
 }
 
+/// Refuses a value that is not among those of its field.
+fn check_choices(service: &str, action: &str, input: &Value) -> Result<(), Error> {
+    const TASK_TYPES: &str = "training testing inference data_processing application monitor controller report optimizer service qc \
+        custom streaming";
+    let artifacts =
+        [&input["artifacts"], &input["execution"]["artifacts"]].map(crate::documents::items);
+    let modes = artifacts
+        .into_iter()
+        .flatten()
+        .map(|artifact| (artifact, "mode", "input output"));
+    let is_task = service == "tasks" && action != "add_or_update_model";
+    let own = [(input, "replace_hyperparams", "none section all")]
+        .into_iter()
+        .chain(is_task.then_some((input, "type", TASK_TYPES)));
+    for (object, name, choices) in own.chain(modes) {
+        let value = &object[name];
+        if !value.is_null() && !choices.split_whitespace().any(|choice| value == choice) {
+            let choices = choices.replace(' ', ", ");
+            return Err(Error::invalid(format!(
+                "{name} is one of {choices}, not {value}"
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// An unknown call passes, and is refused as such later.
 pub(crate) fn check(service: &str, action: &str, input: &Value) -> Result<(), Error> {
     let Some(own) = of_call(service, action) else {
         return Ok(());
     };
+    check_choices(service, action, input)?;
     let defaults = crate::documents::entries(input).filter(|(name, value)| is_default(name, value));
     let common = if service == "tasks" { OF_TASKS } else { "" };
     let known = [own, common, "method"]

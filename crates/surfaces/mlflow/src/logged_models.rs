@@ -11,7 +11,7 @@ use crate::{Error, artifacts, evaluations, runs, search};
 
 pub(crate) const MODEL_TYPE: &str = "mlflow/model_type";
 /// Attribute: a source run that this cluster does not have.
-const UNKNOWN_RUN: &str = "mlflow/source_run_id";
+pub(crate) const UNKNOWN_RUN: &str = "mlflow/source_run_id";
 
 pub(crate) fn parse_id(text: &str) -> Option<Id> {
     text.strip_prefix("m-")?.parse().into_iter().next()

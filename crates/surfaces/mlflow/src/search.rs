@@ -66,6 +66,45 @@ fn attribute(kind: Kind, key: &str) -> Option<Field> {
     })
 }
 
+/// A model or version without a run has the empty id. A model may also name a run that this cluster does not have.
+fn of_source_runs(field: &Field, ids: &[&str]) -> Filter {
+    let fields = [
+        field.clone(),
+        Field::Attribute(crate::logged_models::UNKNOWN_RUN.to_owned()),
+    ];
+    let has_run = fields
+        .clone()
+        .map(|field| Filter::Test(field, Operator::Exists, Vec::new()));
+    let without = ids
+        .contains(&"")
+        .then(|| Filter::Not(Box::new(Filter::Any(has_run.into()))));
+    let named = fields.map(|field| field.among(ids.iter().copied().filter(|id| !id.is_empty())));
+    Filter::Any(named.into_iter().chain(without).collect())
+}
+
+fn of_statuses(kind: Kind, texts: &[&str]) -> Result<Filter, Error> {
+    // A search calls a failed model as the client does, without `UPLOAD_`.
+    let is_named = |status: Status, text: &str| match kind {
+        Kind::Run => text == status_word(status),
+        _ => {
+            text == crate::logged_models::status_word(status)
+                || (text, status) == ("FAILED", Status::Failed)
+        }
+    };
+    let is_unknown = |text: &&str| {
+        kind != Kind::Run && !Status::ALL.into_iter().any(|status| is_named(status, text))
+    };
+    if let Some(text) = texts.iter().copied().find(is_unknown) {
+        return Err(Error::invalid(format!(
+            "the status of a model is PENDING, READY or FAILED, not {text:?}"
+        )));
+    }
+    let statuses = Status::ALL
+        .into_iter()
+        .filter(|status| texts.iter().copied().any(|text| is_named(*status, text)));
+    Ok(Field::Status.among(statuses.map(Status::word)))
+}
+
 /// Rewrites the conditions whose values are not stored as MLflow writes them.
 fn translate(kind: Kind, filter: Filter) -> Result<Filter, Error> {
     let each = |filters: Vec<Filter>| {
@@ -85,29 +124,10 @@ fn translate(kind: Kind, filter: Filter) -> Result<Filter, Error> {
             .iter()
             .map(|(Literal::Number(text) | Literal::Text(text))| text.as_str())
     };
+    let is_source_run = Some(&field) == attribute(kind, "source_run_id").as_ref()
+        || kind == Kind::ModelVersion && Some(&field) == attribute(kind, "run_id").as_ref();
     let matching = match &field {
-        Field::Status => {
-            // A search calls a failed model as the client does, without `UPLOAD_`.
-            let is_named = |status: Status, text: &str| match kind {
-                Kind::Run => text == status_word(status),
-                _ => {
-                    text == crate::logged_models::status_word(status)
-                        || (text, status) == ("FAILED", Status::Failed)
-                }
-            };
-            let is_unknown = |text: &&str| {
-                kind != Kind::Run && !Status::ALL.into_iter().any(|status| is_named(status, text))
-            };
-            if let Some(text) = texts().find(is_unknown) {
-                return Err(Error::invalid(format!(
-                    "the status of a model is PENDING, READY or FAILED, not {text:?}"
-                )));
-            }
-            let statuses = Status::ALL
-                .into_iter()
-                .filter(|status| texts().any(|text| is_named(*status, text)));
-            Field::Status.among(statuses.map(Status::word))
-        }
+        Field::Status => of_statuses(kind, &Vec::from_iter(texts()))?,
         Field::Id if kind == Kind::Model => {
             Field::Id.among(texts().map(|text| text.trim_start_matches("m-")))
         }
@@ -118,6 +138,9 @@ fn translate(kind: Kind, filter: Filter) -> Result<Filter, Error> {
             if name == crate::logged_models::MODEL_TYPE && operator == Operator::NotIn =>
         {
             field.clone().among(texts())
+        }
+        _ if is_source_run && matches!(operator, Operator::In | Operator::NotIn) => {
+            of_source_runs(&field, &Vec::from_iter(texts()))
         }
         Field::Notes if operator == Operator::Exists => {
             return Ok(Filter::Not(Box::new(Field::Notes.equals(""))));

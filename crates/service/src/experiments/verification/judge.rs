@@ -104,6 +104,17 @@ fn sorted(points: &Points) -> Vec<(i64, u64)> {
     all
 }
 
+fn note_lengths(seen: &mut VerifiedMetric, first: &Points, second: &Points) {
+    let at = first.len().min(second.len());
+    let longer = if first.len() > at { first } else { second };
+    seen.first_different_step = seen.first_different_step.or(Some(longer[at].0));
+    seen.note = match (first.len(), second.len()) {
+        (_, 0) => "the repetition did not report it".to_owned(),
+        (0, _) => "the original did not report it".to_owned(),
+        (a, b) => format!("{a} points, then {b}"),
+    };
+}
+
 fn metric((rank, name): &Key, first: &Points, second: &Points, limits: &Limits) -> VerifiedMetric {
     let last = |points: &Points| points.last().map_or(String::new(), |(_, v)| v.to_string());
     let mut seen = VerifiedMetric {
@@ -159,14 +170,7 @@ fn metric((rank, name): &Key, first: &Points, second: &Points, limits: &Limits) 
     }
     if seen.note.is_empty() && first.len() != second.len() {
         verdict = DIFFERENT;
-        let at = first.len().min(second.len());
-        let longer = if first.len() > at { first } else { second };
-        seen.first_different_step = seen.first_different_step.or(Some(longer[at].0));
-        seen.note = match (first.len(), second.len()) {
-            (_, 0) => "the repetition did not report it".to_owned(),
-            (0, _) => "the original did not report it".to_owned(),
-            (a, b) => format!("{a} points, then {b}"),
-        };
+        note_lengths(&mut seen, first, second);
     }
     if verdict == DIFFERENT && sorted(first) == sorted(second) {
         "the same values, but their times put them in another order within a step"

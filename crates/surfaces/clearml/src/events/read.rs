@@ -120,6 +120,11 @@ fn check_options(action: &str, input: &Value) -> Result<(), Error> {
         _ if !own.split(' ').any(|known| known == name) => false,
         ("navigate_earlier", "debug_images") => value == true,
         ("refresh", _) => value == false,
+        ("event_type", _) => {
+            "* log plot training_stats_scalar training_stats_vector training_debug_image"
+                .split(' ')
+                .any(|kind| value == kind)
+        }
         ("order", _) => value == "asc" || value == "desc",
         ("key", _) => ["iter", "timestamp", "iso_time"]
             .iter()

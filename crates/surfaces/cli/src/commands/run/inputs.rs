@@ -48,7 +48,7 @@ struct Scan<'a> {
     imported: BTreeSet<String>,
 }
 
-pub(super) fn named_by(request: &SubmitRequest, code: &Capture) -> Named {
+fn nearest_directories(code: &Capture) -> Vec<PathBuf> {
     let parents = code
         .captured_paths()
         .filter(|path| !path.starts_with(".git/"))
@@ -56,14 +56,15 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture) -> Named {
     let nearest: BTreeSet<_> = parents
         .map(|path| (path.components().count(), path))
         .collect();
+    let nearest = nearest.into_iter().take(MAX_DIRECTORIES);
+    nearest.map(|(_, path)| code.root.join(path)).collect()
+}
+
+pub(super) fn named_by(request: &SubmitRequest, code: &Capture) -> Named {
     let mut scan = Scan {
         code,
         start: code.root.join(&code.working_directory),
-        directories: nearest
-            .into_iter()
-            .take(MAX_DIRECTORIES)
-            .map(|(_, path)| code.root.join(path))
-            .collect(),
+        directories: nearest_directories(code),
         files: Vec::new(),
         read: BTreeSet::new(),
         written: BTreeSet::new(),
