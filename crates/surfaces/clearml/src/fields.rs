@@ -94,7 +94,7 @@ fn is_blank(value: &Value) -> bool {
 /// Refuses a value that is not among those of its field.
 fn check_choices(service: &str, action: &str, input: &Value) -> Result<(), Error> {
     const TASK_TYPES: &str = "training testing inference data_processing application monitor controller report optimizer service qc \
-        custom streaming";
+        custom";
     let artifacts =
         [&input["artifacts"], &input["execution"]["artifacts"]].map(crate::documents::items);
     let modes = artifacts

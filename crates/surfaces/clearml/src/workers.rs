@@ -42,35 +42,35 @@ fn view(worker: &Entity) -> Value {
     view
 }
 
+async fn get_all(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
+    let pattern = input["worker_pattern"].as_str().unwrap_or("*");
+    let prefix = pattern.strip_suffix('*');
+    if prefix.unwrap_or(pattern).contains(['*', '?', '[']) {
+        return Err(Error::invalid(
+            "worker_pattern supports only a `*` at its end",
+        ));
+    }
+    let matches = |view: &Value| {
+        let id = view["id"].as_str().unwrap_or_default();
+        prefix.map_or(id == pattern, |prefix| id.starts_with(prefix))
+    };
+    // Heartbeats are not stored, so muster knows only who has sent one within the timeout.
+    let timeout = tracker.heartbeat_timeout().as_secs();
+    if input["last_seen"]
+        .as_u64()
+        .is_some_and(|seconds| (1..timeout).contains(&seconds))
+    {
+        return Err(Error::invalid(format!(
+            "unsupported value: last_seen must be at least the heartbeat timeout, {timeout} seconds"
+        )));
+    }
+    let workers = running(tracker).await?;
+    Ok(json!({"workers": workers.iter().map(view).filter(matches).collect::<Value>()}))
+}
+
 pub(crate) async fn call(tracker: &Tracker, action: &str, input: &Value) -> Result<Value, Error> {
     match action {
-        "get_all" => {
-            let pattern = input["worker_pattern"].as_str().unwrap_or("*");
-            let prefix = pattern.strip_suffix('*');
-            if prefix.unwrap_or(pattern).contains(['*', '?', '[']) {
-                return Err(Error::invalid(
-                    "worker_pattern supports only a `*` at its end",
-                ));
-            }
-            let matches = |view: &Value| {
-                let id = view["id"].as_str().unwrap_or_default();
-                prefix.map_or(id == pattern, |prefix| id.starts_with(prefix))
-            };
-            // Heartbeats are not stored, so muster knows only who has sent one within the timeout.
-            let timeout = tracker.heartbeat_timeout().as_secs();
-            if input["last_seen"]
-                .as_u64()
-                .is_some_and(|seconds| (1..timeout).contains(&seconds))
-            {
-                return Err(Error::invalid(format!(
-                    "unsupported value: last_seen must be at least the heartbeat timeout, {timeout} seconds"
-                )));
-            }
-            let workers = running(tracker).await?;
-            return Ok(
-                json!({"workers": workers.iter().map(view).filter(matches).collect::<Value>()}),
-            );
-        }
+        "get_all" => return get_all(tracker, input).await,
         "register"
         | "unregister"
         | "status_report"

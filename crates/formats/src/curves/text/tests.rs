@@ -18,32 +18,6 @@ fn results_get_the_counter_of_their_line() {
             "2026-03-01 10:00:01,123 INFO epoch 3 train_loss=2e-1 val/acc=91% lr=0.1",
             "train_loss@3=0.2 val/acc@3=91 lr@3=0.1",
         ),
-        (
-            "step 2 | ppl 12,345.67 | loss: 9.4",
-            "ppl@2=12345.67 loss@2=9.4",
-        ),
-        (
-            "Accuracy of the network on the 10000 test images: 55 %",
-            "test_accuracy@0=55",
-        ),
-        (
-            "test final score: 1/20 = 5.00% correct",
-            "test_final_score@0=5",
-        ),
-        (
-            "epoch 3 loss 1: 0.5 loss 2: 1.5",
-            "loss_1@3=0.5 loss_2@3=1.5",
-        ),
-        ("Average loss at step 100: 0.5", "average_loss@100=0.5"),
-        ("loss in epoch 1 iteration 4: 0.75", "loss@4=0.75"),
-        (
-            "epoch 1 IoU 0.5: 0.17 mAP 50: 0.18",
-            "iou_0.5@1=0.17 map_50@1=0.18",
-        ),
-        (
-            "epoch 1 loss: 0.8 (train), 1.8 (val) acc: 0.1",
-            "loss@1=0.8 acc@1=0.1",
-        ),
         ("20 | loss 5.5 | 12.1ms", "loss@20=5.5"),
         (
             "Step 4\tTrain ELBO estimate: -4.5 Vali Loss: 2",
@@ -82,6 +56,40 @@ fn results_get_the_counter_of_their_line() {
         ),
     ] {
         assert_eq!(read(lines), expected, "{lines}");
+    }
+}
+
+#[test]
+fn common_phrasings_give_their_values() {
+    for (line, expected) in [
+        (
+            "step 2 | ppl 12,345.67 | loss: 9.4",
+            "ppl@2=12345.67 loss@2=9.4",
+        ),
+        (
+            "Accuracy of the network on the 10000 test images: 55 %",
+            "test_accuracy@0=55",
+        ),
+        (
+            "test final score: 1/20 = 5.00% correct",
+            "test_final_score@0=5",
+        ),
+        (
+            "epoch 3 loss 1: 0.5 loss 2: 1.5",
+            "loss_1@3=0.5 loss_2@3=1.5",
+        ),
+        ("Average loss at step 100: 0.5", "average_loss@100=0.5"),
+        ("loss in epoch 1 iteration 4: 0.75", "loss@4=0.75"),
+        (
+            "epoch 1 IoU 0.5: 0.17 mAP 50: 0.18",
+            "iou_0.5@1=0.17 map_50@1=0.18",
+        ),
+        (
+            "epoch 1 loss: 0.8 (train), 1.8 (val) acc: 0.1",
+            "loss@1=0.8 acc@1=0.1",
+        ),
+    ] {
+        assert_eq!(read(line), expected, "{line}");
     }
 }
 
