@@ -234,7 +234,15 @@ impl Handle {
         let (index, _) = self.propose(author, Some(request_id), command).await?;
         // ClearML's clients read the queue from the task.
         if let Some(task) = task {
-            Box::pin(self.execute_change((author, None), Target::Any(task.id), edits, None))
+            let track = Track {
+                level: Requires,
+                target: Target::Any(task.id),
+                edits,
+                audited: false,
+                submit: None,
+                detail: types::codec::Since::default(),
+            };
+            self.propose(author, None, Command::Track(Box::new(track)))
                 .await?;
         }
         self.summary_at(id, index)

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ::records::Point;
 use api::{Difference, Tolerances, VerifiedMetric, VerifiedOutput};
 
 /// Rank and name of a metric, or rank and path of an output.
@@ -90,6 +91,15 @@ pub(crate) fn hidden_metrics(
         LEFT_OUT.clone_into(&mut metric.verdict);
     }
     all
+}
+
+/// The order in which every reader shows them.
+pub(crate) fn in_step_order(mut points: Vec<Point>) -> Points {
+    points.sort_by(Point::cmp_by_step);
+    points
+        .iter()
+        .map(|point| (point.step, point.value))
+        .collect()
 }
 
 fn without_source(name: &str) -> &str {

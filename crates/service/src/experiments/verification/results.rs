@@ -13,7 +13,7 @@ use state_machine::Experiment;
 use types::{MetricPoint, Source};
 
 use super::MAX_POINTS;
-use super::judge::{Key, PRINTED, Points};
+use super::judge::{Key, PRINTED, Points, in_step_order};
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::records::outputs::OutputOptions;
@@ -109,20 +109,9 @@ impl Handle {
         }
         let own = subject.entity.as_ref();
         let runs = self.further_runs(caller, (id, job)).await?;
-        let logged_to = own
-            .iter()
-            .flat_map(|own| own.attributes_under(Entity::LOGGED_TO))
-            .map(|(id, _)| id);
-        let others = logged_to.filter(|id| runs.iter().all(|run| run.id.to_string() != *id));
         results
             .left_out
-            .extend(others.map(|id| format!("what it logged to the run {id}")));
-        let submitted = own
-            .iter()
-            .flat_map(|own| own.attributes_under(Entity::SUBMITTED));
-        results
-            .left_out
-            .extend(submitted.map(|(what, _)| format!("{what}, which it submitted")));
+            .extend(own.iter().flat_map(|own| external::other_work(own, &runs)));
         results
             .parameters
             .push(own.map(|own| own.parameters.clone()).unwrap_or_default());
@@ -431,15 +420,6 @@ fn details_of(run: &Entity) -> Parameters {
             .map(move |(name, value)| (format!("{noun} {name}"), value.to_owned()))
     });
     tags.chain(others).chain(external::metadata(run)).collect()
-}
-
-/// The order in which every reader shows them.
-fn in_step_order(mut points: Vec<Point>) -> Points {
-    points.sort_by(Point::cmp_by_step);
-    points
-        .iter()
-        .map(|point| (point.step, point.value))
-        .collect()
 }
 
 fn is_edited(run: &Entity) -> bool {

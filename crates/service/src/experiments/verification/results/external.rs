@@ -1,4 +1,4 @@
-//! What clients record about files that muster does not hold.
+//! What a job records about files that muster does not hold, and about other experiments.
 
 use ::tracking::Entity;
 use api::ClientVariables;
@@ -45,4 +45,15 @@ pub(super) fn metadata(run: &Entity) -> impl Iterator<Item = (String, String)> {
             artifact["display_data"].to_string(),
         )
     })
+}
+
+/// What a job logged to other runs than `runs`, and what it submitted. Neither is compared.
+pub(super) fn other_work(job: &Entity, runs: &[Entity]) -> Vec<String> {
+    let logged = job.attributes_under(Entity::LOGGED_TO);
+    let logged = logged.filter(|(id, _)| runs.iter().all(|run| run.id.to_string() != *id));
+    let submitted = job.attributes_under(Entity::SUBMITTED);
+    logged
+        .map(|(id, _)| format!("what it logged to the run {id}"))
+        .chain(submitted.map(|(what, _)| format!("{what}, which it submitted")))
+        .collect()
 }
