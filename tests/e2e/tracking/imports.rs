@@ -259,3 +259,62 @@ fn importing_a_model_again_does_not_count_as_a_change_of_its_task() {
     }
     assert_eq!(step("run", "begin", "2", &task)["state"], "outdated");
 }
+
+fn import_project(node: &Node, format: &str, id: &str, name: &str) -> Value {
+    let request = json!({
+        "format": format, "server": "http://source", "kind": "project", "step": "begin", "revision": name, "events_revision": "1",
+        "document": {"experiment_id": id, "id": id, "name": name},
+    });
+    post(node, "/api/v1/imports", &request)
+}
+
+#[test]
+fn the_old_id_of_a_project_that_joined_another_finds_that_one() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let own = client.mlflow("experiments/create", &json!({"name": "ours"}))["experiment_id"].take();
+    client.mlflow("runs/create", &json!({"experiment_id": own}));
+
+    let joined = import_project(&node, "mlflow", "3", "ours")["id"].take();
+    let found = client.mlflow("runs/search", &json!({"experiment_ids": ["3"]}));
+    assert_eq!(found["runs"][0]["info"]["experiment_id"], own, "{found}");
+    assert_eq!(import_project(&node, "clearml", RUN, "ours")["id"], joined);
+    let found = client.post("/v2.23/tasks.get_all", &json!({"project": [RUN]}));
+    assert_eq!(found["data"]["tasks"][0]["project"], joined, "{found}");
+    assert_eq!(import_project(&node, "mlflow", "3", "other")["id"], joined);
+
+    // The source has deleted a project for good, and used its name again.
+    let first = import_project(&node, "mlflow", "4", "reused")["id"].take();
+    assert_eq!(import_project(&node, "mlflow", "5", "reused")["id"], first);
+    client.mlflow("runs/create", &json!({"experiment_id": "5"}));
+    let unchanged = import_project(&node, "mlflow", "4", "reused");
+    assert_eq!(unchanged["state"], "unchanged");
+
+    client.mlflow("experiments/delete", &json!({"experiment_id": own}));
+    let deleted = import_project(&node, "mlflow", "3", "ours");
+    assert!(
+        deleted["skipped"].to_string().contains("restore"),
+        "{deleted}"
+    );
+}
+
+#[test]
+fn a_project_whose_new_name_is_taken_keeps_its_runs() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let id = import_project(&node, "mlflow", "3", "old")["id"].take();
+    Client::of(&node).mlflow("experiments/create", &json!({"name": "new"}));
+    for name in ["new", "with\na line break"] {
+        let reply = import_project(&node, "mlflow", "3", name);
+        assert!(
+            reply["id"] == id && reply["skipped"] != json!([]),
+            "{reply}"
+        );
+    }
+    let renamed = import_project(&node, "mlflow", "3", "free");
+    assert_eq!(
+        (&renamed["id"], &renamed["state"]),
+        (&id, &json!("imported"))
+    );
+}

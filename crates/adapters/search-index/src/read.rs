@@ -222,8 +222,11 @@ impl Index {
         if text.len() < 32 {
             return Ok(None);
         }
-        let sql = "SELECT id FROM entities WHERE source_id = ? LIMIT 1";
-        let found: Vec<i64> = self.rows(sql, [text], |row| row.get(0))?;
+        let sql = "SELECT id FROM entities WHERE source_id = ?1 UNION ALL
+            SELECT e.id FROM entities e CROSS JOIN details d WHERE e.kind = ?2 AND d.id = e.id AND d.section = ?3 AND d.name = ?4 || ?1
+            LIMIT 1";
+        let values = (text, Kind::Project as u8, ATTRIBUTES.1, Entity::JOINED);
+        let found: Vec<i64> = self.rows(sql, values, |row| row.get(0))?;
         Ok(found.first().copied().map(id_of))
     }
 

@@ -359,6 +359,8 @@ impl Entity {
     pub const SOURCE_SERVER: &str = "imported/server";
     /// Attribute: its id there, by which it can also be found.
     pub const SOURCE_ID: &str = "imported/id";
+    /// Prefix of a project's attributes that map the id of each imported project that joined it to that one's server.
+    pub const JOINED: &str = "imported/joined/";
     /// Attribute: present once its import is finished; identifies the source's document.
     pub const SOURCE_REVISION: &str = "imported/revision";
     /// Prefix of a registered model's attributes that map an alias to a version.

@@ -2,6 +2,8 @@
 //!
 //! A run or model is created as running, gets its events and files, and then its own status and the source's revision.
 
+mod projects;
+
 use std::collections::BTreeMap;
 
 use ::records::journal;
@@ -140,6 +142,11 @@ impl Tracker {
 
         let (id, state) = match self.find_earlier(request, &item).await? {
             None => self.create_imported(request, &item).await?,
+            Some(project) if item.kind == Kind::Project => (
+                project.id,
+                self.import_into_project(request, &item, &project, &mut skipped)
+                    .await?,
+            ),
             Some(entity) if request.step != ImportStep::Begin => (
                 entity.id,
                 self.finish_import(request, &item, &entity).await?,
@@ -193,15 +200,18 @@ impl Tracker {
                 .imported(item.kind, &item.source_id, Part::metadata())
                 .await;
         }
-        let attribute = |name: &str| Field::Attribute(name.to_owned());
-        let same = vec![
-            attribute(Entity::SOURCE_ID).equals(&item.source_id),
-            attribute(Entity::SOURCE_SERVER).equals(&request.server),
-        ];
+        // Only a project keeps its id when it is renamed.
+        if item.kind == Kind::Project
+            && let Some(project) = self
+                .imported_project(&request.server, &item.source_id)
+                .await?
+        {
+            return Ok(Some(project));
+        }
         let place = item.edits.iter().filter_map(|edit| match edit {
             Edit::Name(name) => Some(Field::Name.equals(name)),
             Edit::Set(Section::Attribute, name, Some(number)) if name == VERSION => {
-                Some(attribute(VERSION).equals(number))
+                Some(Field::Attribute(VERSION.to_owned()).equals(number))
             }
             _ => None,
         });
@@ -211,18 +221,8 @@ impl Tracker {
                 "its name is empty, too long or has control characters",
             ));
         }
-        // Only a project keeps its id when it is renamed.
-        let searches = (item.kind == Kind::Project)
-            .then_some(same)
-            .into_iter()
-            .chain([place]);
-        for filters in searches {
-            let query = Query::all(item.kind, filters).with(Part::metadata());
-            if let Some(entity) = self.page(query).await?.entities.pop() {
-                return Ok(Some(entity));
-            }
-        }
-        Ok(None)
+        let query = Query::all(item.kind, place).with(Part::metadata());
+        Ok(self.page(query).await?.entities.pop())
     }
 
     async fn create_imported(
@@ -373,11 +373,9 @@ fn reason_to_keep(
 ) -> Option<Option<String>> {
     let has_id = matches!(entity.kind, Kind::Run | Kind::Model);
     if !has_id && entity.attribute(Entity::SOURCE_SERVER) != request.server {
-        // The runs of two projects of one name can share it.
-        let is_lost = entity.kind != Kind::Project;
-        return Some(
-            is_lost.then(|| "this cluster already has one of that name: rename either".to_owned()),
-        );
+        return Some(Some(
+            "this cluster already has one of that name: rename either".to_owned(),
+        ));
     }
     // Its versions would mix with those of the old one.
     let created = entity

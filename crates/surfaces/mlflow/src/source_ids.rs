@@ -76,21 +76,24 @@ async fn with_own_experiments(tracker: &Tracker, input: &Value) -> Result<Option
     let mut resolved = None;
     for name in ["experiment_id", "experiment_ids"] {
         let mut ids: Vec<_> = Input(input).texts(name).collect();
-        let filter = Field::Attribute(Entity::SOURCE_ID.to_owned())
-            .among(ids.iter().filter(|id| *id != "0"));
         if ids.iter().all(|id| id == "0") {
             continue;
         }
-        let query = Query::all(Kind::Project, vec![filter])
-            .with(vec![Part::Attributes(Entity::SOURCE_ID.to_owned())]);
+        let filters = [Entity::SOURCE_ID.to_owned(), format!("{}*", Entity::JOINED)]
+            .map(|name| Field::Attribute(name).among(ids.iter().filter(|id| *id != "0")));
+        let query = Query::all(Kind::Project, vec![Filter::Any(filters.into())])
+            .with(vec![Part::Attributes(Entity::IMPORTED.to_owned())]);
         let projects = tracker.search(query).await?.entities;
         if projects.is_empty() {
             continue;
         }
-        for id in &mut ids {
-            let mut matches = projects
-                .iter()
-                .filter(|project| project.attribute(Entity::SOURCE_ID) == id);
+        for id in ids.iter_mut().filter(|id| *id != "0") {
+            let mut matches = projects.iter().filter(|project| {
+                project.attribute(Entity::SOURCE_ID) == id
+                    || project
+                        .attributes
+                        .contains_key(&format!("{}{id}", Entity::JOINED))
+            });
             match (matches.next(), matches.next()) {
                 (Some(project), None) => *id = experiments::experiment_id(Some(project.id)),
                 (Some(_), Some(_)) => {

@@ -95,7 +95,7 @@ impl<'a> Report<'a> {
     pub(super) fn skip(&mut self, title: &str, reason: &str) {
         self.skipped += 1;
         self.terminal
-            .warn(&plain(&format!("skipped, of the {title}: {reason}")));
+            .warn(&plain(&format!("{title}: skipped: {reason}")));
     }
 
     /// Counts an item after its last step.
