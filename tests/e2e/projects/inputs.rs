@@ -108,7 +108,8 @@ fn models_outside_the_working_tree_are_kept_and_other_results_are_named() {
     let lab = Lab::new();
     let node = lab.one();
     let script = "mkdir -p $TMPDIR/results $TMPDIR/plots; cd $TMPDIR; echo w > results/model.pt; echo c > results/config.json
-echo hush > token.json; echo p > plots/roc.png; echo b > best.pth.tar; echo z > plots/zoo; mkdir -p ~/study; echo h > ~/study/home.pt";
+echo hush > token.json; echo p > plots/roc.png; echo b > best.pth.tar; echo z > plots/zoo; mkdir -p ~/study; echo h > ~/study/home.pt
+cd $OLDPWD; mkdir @tmp; echo own > @tmp/best.pth.tar";
     let job = ran(
         &node,
         &checkout(&lab, &[("train.sh", script)]),
@@ -126,6 +127,7 @@ echo hush > token.json; echo p > plots/roc.png; echo b > best.pth.tar; echo z > 
         "@tmp/best.pth.tar",
         "not kept: plots/roc.png and 2 more",
         "study/home.pt",
+        "not kept: @tmp/best.pth.tar (of the working directory",
     ] {
         assert!(listed.contains(name), "{listed}");
     }

@@ -47,8 +47,9 @@ for kind, *given in attempts[number - 1]:
     elif kind == "use":
         run = given[0]
     elif kind == "model":
-        model = post("/api/2.0/mlflow/logged-models", {"experiment_id": "0", "name": "m"})["model"]["info"]["model_id"]
-        post(f"/api/2.0/mlflow-artifacts/artifacts/0/models/{model}/artifacts/model.pt", time.time(), "PUT")
+        name, content = given or ("m", time.time())
+        model = post("/api/2.0/mlflow/logged-models", {"experiment_id": "0", "name": name})["model"]["info"]["model_id"]
+        post(f"/api/2.0/mlflow-artifacts/artifacts/0/models/{model}/artifacts/model.pt", content, "PUT")
     elif kind == "threshold":
         post("/api/2.0/mlflow/logged-models", {"experiment_id": "0", "name": "m", "params": [{"key": "cut", "value": given[0]}]})
     elif kind == "weights":

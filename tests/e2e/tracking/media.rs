@@ -218,3 +218,38 @@ fn a_renamed_log_directory_is_read_once() {
     assert_eq!(super::steps(&node, &renamed, "loss"), [0, 1, 2, 3]);
     assert_eq!(listed(&node, &renamed, &["--kind", "histogram"]).len(), 1);
 }
+
+#[test]
+fn equal_items_of_one_step_are_all_listed_and_verify_compares_their_order() {
+    let Ok(clients) = std::env::var("E2E_CLIENTS") else {
+        return say_skipped("E2E_CLIENTS names no virtual environment with tensorboardX");
+    };
+    let lab = Lab::new();
+    let node = lab.one();
+    // Each argument is a log directory, and each of its digits a histogram at step 1.
+    let script = "import sys, time, numpy, tensorboardX
+for sizes in sys.argv[1:]:
+    with tensorboardX.SummaryWriter(f'runs/{time.time_ns()}') as writer:
+        for size in sizes:
+            writer.add_histogram('h', numpy.arange(int(size)), 1)";
+    let python = format!("{clients}/bin/python");
+    let run = |sizes: &[&str]| {
+        let id = node.submit(&[&["--", &python, "-c", script], sizes].concat());
+        assert_eq!(node.wait_end(&id).summary.state, "finished");
+        id
+    };
+    let repeated = run(&["353"]);
+    let items = listed(&node, &repeated, &[]);
+    assert!(items.len() == 3 && items[0] == items[2], "{items:?}");
+
+    let two = run(&["3", "5"]);
+    for (first, second, code) in [
+        (&repeated, run(&["335"]), 3),
+        (&two, run(&["5", "3"]), 3),
+        (&two, run(&["3", "5"]), 0),
+    ] {
+        let report = lab.path().to_str().unwrap();
+        let output = node.muster(&["verify", first, "--against", &second, "--report", report]);
+        assert_eq!(output.code, code, "{output:?}");
+    }
+}

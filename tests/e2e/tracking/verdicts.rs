@@ -42,12 +42,6 @@ fn verify_compares_or_names_everything_that_a_job_logged() {
         ),
         (hidden.clone(), hidden, 3, "acc (printed) is different"),
         (
-            with(json!(["model"])),
-            with(json!(["model"])),
-            3,
-            "models/*/model.pt is different",
-        ),
-        (
             elsewhere.clone(),
             elsewhere,
             0,
@@ -60,28 +54,10 @@ fn verify_compares_or_names_everything_that_a_job_logged() {
             "the same: parameter best",
         ),
         (
-            with(json!(["threshold", "1"])),
-            with(json!(["threshold", "2"])),
-            0,
-            "parameter cut of model 1",
-        ),
-        (
             trials(["1", "2"]),
             trials(["2", "1"]),
             0,
             "all 2 metrics and outputs are the same",
-        ),
-        (
-            with(json!(["skops", "a"])),
-            with(json!(["skops", "a"])),
-            0,
-            "the same: model.skops",
-        ),
-        (
-            with(json!(["skops", "a"])),
-            with(json!(["skops", "b"])),
-            3,
-            "model.skops is different",
         ),
         (timings.clone(), timings, 0, "the same: latency_p99"),
     ] {
@@ -288,7 +264,7 @@ fn verify_pairs_the_last_attempt_and_sees_the_plots_of_models_and_the_steps_of_i
             3,
             "model.pt is different",
         ),
-        (plot("1"), plot("2"), 0, "curves and plots of model 1"),
+        (plot("1"), plot("2"), 0, "curves and plots of model net"),
         (
             json!([[same, ["shell", "echo [1] > results.json"]]]),
             json!([[same]]),
@@ -387,7 +363,7 @@ fn verify_reads_every_page_of_a_jobs_models() {
     let report = lab.path().join("report");
     let report = report.to_str().unwrap();
     let verdict = node.muster(&["verify", &first, "--against", &second, "--report", report]);
-    assert!(verdict.out.contains("of model 8"), "{verdict:?}");
+    assert!(verdict.out.contains("of model net #8"), "{verdict:?}");
 }
 
 #[test]
@@ -419,4 +395,53 @@ fn verify_names_the_files_that_only_an_earlier_attempt_wrote() {
             .contains("model.pt (of attempt 1)"),
         "{report}"
     );
+}
+
+#[test]
+fn verify_pairs_models_by_name_and_compares_their_content() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let two = |first: &str, second: &str| json!([["model", first, 1], ["model", second, 2]]);
+    let one = |kind: &str, value: &str| json!([["print", "rate", 1, 0.1], [kind, value]]);
+    let directory = |name: &str| {
+        one(
+            "shell",
+            &format!("mkdir -p models/{name}; echo w > models/{name}/model.pt"),
+        )
+    };
+    let reversed = |first: &str, second: &str| json!([["model", second, 2], ["model", first, 1]]);
+    for (first, second, code, text) in [
+        (two("a", "b"), reversed("a", "b"), 0, "all 2 "),
+        (two("a", "b"), two("b", "a"), 3, "models/[a]/model.pt"),
+        (two("m", "m"), reversed("m", "m"), 3, "[m #2]/model.pt"),
+        // These names have the form of ids.
+        (directory("resnet18"), directory("resnet50"), 3, "resnet18"),
+        (
+            one("threshold", "1"),
+            one("threshold", "2"),
+            0,
+            "parameter cut of model m",
+        ),
+        (
+            one("skops", "a"),
+            one("skops", "a"),
+            0,
+            "the same: model.skops",
+        ),
+        (
+            one("skops", "a"),
+            one("skops", "b"),
+            3,
+            "model.skops is different",
+        ),
+    ] {
+        let [first, second] =
+            [first, second].map(|steps| finished_job(&node, &[], &json!([steps])));
+        let report = lab.path().to_str().unwrap();
+        let output = node.muster(&["verify", &first, "--against", &second, "--report", report]);
+        assert!(
+            output.code == code && output.out.contains(text),
+            "{text}: {output:?}"
+        );
+    }
 }

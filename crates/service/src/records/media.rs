@@ -70,9 +70,16 @@ impl Listing<'_> {
                 item.url = format!("/experiments/{}/media/{}", self.run.id, item.hash);
                 return Some((format!("plot {place}"), item));
             }
-            MediaContent::Summary { hash, bytes, .. } => {
+            MediaContent::Summary {
+                path,
+                offset,
+                place: within,
+                hash,
+                bytes,
+            } => {
                 (item.hash, item.bytes) = (hash.to_string(), *bytes);
-                return Some((format!("summary {place} {hash}"), item));
+                // Equal items of one step all count. Only the same event, read again, replaces itself.
+                return Some((format!("summary {path:?} {offset} {within:?} {hash}"), item));
             }
             MediaContent::File { path, hash } => {
                 self.recorded.insert(path.clone());

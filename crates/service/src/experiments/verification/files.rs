@@ -178,15 +178,13 @@ fn contents(mut file: std::fs::File) -> std::io::Result<(Vec<Scalar>, BTreeSet<S
 /// A path without its times and ids, which differ from run to run. A number such as the 0.93 in `acc0.93.pt` is a result, and stays.
 pub(super) fn pattern_of(path: &str) -> String {
     let (directory, name) = path.rsplit_once('/').unwrap_or(("", path));
-    let (mut parts, mut previous) = (Vec::new(), "");
+    let mut parts = Vec::new();
     for part in directory.split('/').filter(|part| !part.is_empty()) {
-        let is_model_id = previous == "models" && part.parse::<::tracking::Id>().is_ok();
         parts.push(match without_numbers(part) {
             Some(pattern) if pattern.contains(|letter: char| letter.is_ascii_digit()) => pattern,
-            None if !is_model_id => part.to_owned(),
-            _ => "*".to_owned(),
+            Some(_) => "*".to_owned(),
+            None => part.to_owned(),
         });
-        previous = part;
     }
     // The step in the name of an MLflow image is a result.
     let (kept, rest) = name.split_at(
@@ -284,11 +282,7 @@ pub(super) fn leave_out_abandoned(own: &mut Results, other: &Files, job: &Experi
             .entry((*rank, pattern_of(path)))
             .and_modify(|(_, count)| *count += 1);
     }
-    // The ids of models are in no order.
-    for (_, (keys, count)) in groups
-        .into_iter()
-        .filter(|((_, pattern), (_, count))| *count > 0 && !pattern.contains("models/*/"))
-    {
+    for (keys, count) in groups.into_values().filter(|(_, count)| *count > 0) {
         for key in &keys[..keys.len().saturating_sub(count)] {
             own.files.remove(key);
             own.left_out
@@ -308,13 +302,7 @@ pub(super) fn pair_by_pattern(original: &mut Files, repeat: &mut Files) {
             groups.entry((*rank, pattern_of(path))).or_default()[side].push(path.clone());
         }
     }
-    for ((rank, pattern), mut paths) in groups {
-        // Times are in order, but ids are not.
-        if pattern.contains("models/*/") {
-            for (paths, files) in paths.iter_mut().zip([&*original, &*repeat]) {
-                paths.sort_by_key(|path| files.get(&(rank, path.clone())));
-            }
-        }
+    for ((rank, pattern), paths) in groups {
         for (number, pair) in (1..).zip(paths[0].iter().zip(&paths[1])) {
             let name = if number == 1 {
                 pattern.clone()
@@ -381,7 +369,6 @@ mod tests {
                 "output/train/20261227-105157-resnet50-224/last.pth.tar",
                 "output/train/*/last.pth.tar",
             ),
-            ("models/hf5zw5tj/model.pkl", "models/*/model.pkl"),
             ("fold1/model_20261227_105157.pt", "fold1/model_*_*.pt"),
             (
                 "images/a+step+1+timestamp+1798444527351+g2f1c0de-1a2b-4c3d-8e4f-0a1b2c3d4e5f.png",

@@ -41,12 +41,17 @@ impl Handle {
             } else {
                 let place = pattern_of(&format!("{}/", item.series));
                 let line = format!("{place:?} {:?} {}\n", item.step, item.hash);
-                series.entry(name).or_default().push(line);
+                series
+                    .entry(name)
+                    .or_default()
+                    .push(((place, item.series), line));
             }
         }
         for (name, mut lines) in series {
-            lines.sort();
-            let hash = BlobHash::of(lines.concat().as_bytes());
+            // Directories that are named by time sort in the order of their creation, and their items stay in theirs.
+            lines.sort_by(|(one, _), (other, _)| one.cmp(other));
+            let text = String::from_iter(lines.into_iter().map(|(_, line)| line));
+            let hash = BlobHash::of(text.as_bytes());
             results.media.insert((rank, name), hash.to_string());
         }
         Ok(())

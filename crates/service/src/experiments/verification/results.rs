@@ -1,6 +1,7 @@
 //! Gathers what a verification compares: the metrics and files of a job, and of the runs that it started.
 
 mod external;
+mod models;
 mod pairing;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -92,20 +93,14 @@ impl Handle {
         results.add_outputs(self.last_attempts_outputs(job).await?, "");
         // What was changed after the end is no result of the job.
         results.is_edited = subject.entity.as_ref().is_some_and(is_edited);
+        let written: BTreeSet<_> = results.files.keys().cloned().collect();
         if results.is_edited {
             results.left_out.push(format!(
                 "uploads, media and later points of {id} (it was edited)"
             ));
         } else {
-            let written: BTreeSet<_> = results.files.keys().cloned().collect();
             let attempt = last.map(|one| one.token.attempt);
             results.add_outputs(self.outputs_if_any(caller, id, attempt).await?, "");
-            results.uploads = results
-                .files
-                .keys()
-                .filter(|key| !written.contains(key))
-                .cloned()
-                .collect();
         }
         let own = subject.entity.as_ref();
         let runs = self.further_runs(caller, (id, job)).await?;
@@ -117,12 +112,14 @@ impl Handle {
             .push(own.map(|own| own.parameters.clone()).unwrap_or_default());
         let details = match self.require_tracking() {
             Ok(()) => {
-                self.details_with_models(caller, (job, own), &mut results)
+                self.details_with_models(caller, (job, own), "", &mut results)
                     .await?
             }
             Err(_) => Parameters::new(),
         };
         results.details.push(details);
+        let uploads = results.files.keys().filter(|key| !written.contains(key));
+        results.uploads = uploads.cloned().collect();
         results.add_own_status(own);
         self.with_paired_runs(caller, (job, runs), results, other)
             .await
@@ -136,10 +133,6 @@ impl Handle {
         results: &mut Results,
     ) -> Result<(), ServiceError> {
         for (number, run) in (2..).zip(runs) {
-            let details = self
-                .details_with_models(caller, (job, Some(&run)), results)
-                .await?;
-            results.details.push(details);
             results.parameters.push(run.parameters.clone());
             if is_edited(&run) {
                 let message = format!(
@@ -164,84 +157,11 @@ impl Handle {
             self.add_media_of(caller, run.id, (0, &prefix), results)
                 .await?;
             results.add_outputs(self.outputs_if_any(caller, run.id, None).await?, &prefix);
+            let details = self.details_with_models(caller, (job, Some(&run)), &prefix, results);
+            let details = details.await?;
+            results.details.push(details);
         }
         Ok(())
-    }
-
-    /// The details of a run, and the settings and last metrics of the models that the job's last attempt made for it.
-    /// Notes which of their files cannot be compared.
-    async fn details_with_models(
-        &self,
-        caller: &Caller,
-        (job, run): (&Experiment, Option<&Entity>),
-        results: &mut Results,
-    ) -> Result<Parameters, ServiceError> {
-        // A job that no client has edited has no entity, but it may have models.
-        let id = run.map_or(job.id, |run| run.id);
-        let mut query = Query::all(Kind::Model, vec![Field::Parent.equals(id)])
-            .with([parts(), vec![Part::Metrics]].concat());
-        query.order = vec![Order::by(Field::Position, false)];
-        let mut models = self.search_pages(caller, query).await?.entities;
-        models.retain(|model| {
-            job.attempts
-                .last()
-                .is_some_and(|last| model.created >= last.placed_at)
-        });
-        let is_output = |uri: &str| {
-            let path = uri
-                .strip_prefix("file://")
-                .filter(|path| path.starts_with(types::WORKSPACE_PATH));
-            path.is_some_and(|path| {
-                results
-                    .files
-                    .keys()
-                    .any(|(_, output)| path.ends_with(&format!("/{output}")))
-            })
-        };
-        let elsewhere: Vec<_> = models
-            .iter()
-            .chain(run)
-            .flat_map(|entity| external::files(entity, is_output))
-            .collect();
-        results.left_out.extend(elsewhere);
-
-        let mut details = run.map(details_of).unwrap_or_default();
-        for (number, model) in (1..).zip(models) {
-            // MLflow copies the run's parameters.
-            let parameters = model.parameters.iter().filter(|(name, value)| {
-                run.and_then(|run| run.parameters.get(*name)) != Some(value)
-            });
-            let parameters =
-                parameters.map(|(name, value)| (format!("parameter {name}"), value.clone()));
-            let events = self.hash_of_events(&model).await?;
-            let metrics = model.metrics.iter().map(|(name, one)| {
-                // MLflow's names hold the run and the data set of an evaluation.
-                let name = name.replace(&format!("\"{id}\","), "");
-                let parts = name
-                    .strip_prefix('@')
-                    .map(serde_json::from_str::<Vec<Option<String>>>);
-                let name = match parts {
-                    Some(Ok(parts)) => format!(
-                        "({})",
-                        Vec::from_iter(parts.into_iter().flatten()).join(", ")
-                    ),
-                    _ => name,
-                };
-                (
-                    format!("metric {name}"),
-                    format!("{} {} {}", one.last.value(), one.min(), one.max()),
-                )
-            });
-            let all = details_of(&model)
-                .into_iter()
-                .chain(parameters)
-                .chain(metrics)
-                .chain(events.map(|hash| ("curves and plots".to_owned(), hash)));
-            details.extend(
-                all.map(|(name, value)| (format!("{} of model {number}", name.trim_end()), value)),
-            );
-        }
-        Ok(details)
     }
 
     /// The runs that the job started, nested ones included, except those that an earlier attempt left unfinished.

@@ -86,6 +86,15 @@ fn files_in(directory: &Path, is_wanted: impl Fn(&str) -> bool) -> Vec<(String, 
 }
 
 impl Selection {
+    fn add_outside(&mut self, path: &str, found: Found) {
+        if self.candidates.contains_key(path) {
+            self.leave_out_file(&format!(
+                "{path} (of the working directory; a file from outside it has that name)"
+            ));
+        }
+        self.add(path, Seen::Entry(found));
+    }
+
     pub(super) fn add_temporary(&mut self, temporary: &Path) {
         let mut files = files_in(temporary, |_| true);
         files.retain(|(path, _)| !SCRATCH.iter().any(|start| path.starts_with(start)));
@@ -97,7 +106,7 @@ impl Selection {
         let mut others = Vec::new();
         for (path, found) in files {
             if is_surely_model(&path) || beside.contains(directory_of(&path)) {
-                self.add(&format!("{TEMPORARY}{path}"), Seen::Entry(found));
+                self.add_outside(&format!("{TEMPORARY}{path}"), found);
             } else if [
                 "/",
                 "model",
@@ -130,12 +139,19 @@ impl Selection {
             // Those of a data set are read-only copies, or links to the node's own.
             let is_own =
                 |file: std::fs::Metadata| file.nlink() == 1 && !file.permissions().readonly();
-            let name = path.split_once('/').map_or(path, |(_data_set, name)| name);
-            let is_cache =
-                name.contains("cache") && !is_surely_model(path) || name.ends_with(".lock");
-            !is_cache && added.join(path).symlink_metadata().is_ok_and(is_own)
+            !path.ends_with(".lock") && added.join(path).symlink_metadata().is_ok_and(is_own)
         };
-        let files = files_in(added, is_added);
+        let is_cache = |path: &str| {
+            let name = path.split_once('/').map_or(path, |(_data_set, name)| name);
+            let mut words = name.split(|letter: char| !letter.is_alphabetic());
+            let is_table = [".csv", ".tsv", ".txt", ".png", ".pdf"]
+                .iter()
+                .any(|ending| name.ends_with(ending));
+            words.any(|word| matches!(word, "cache" | "cached"))
+                && !is_table
+                && !is_surely_model(path)
+        };
+        let files = files_in(added, |path| !is_cache(path) && is_added(path));
         let are_few = files.len() <= MAX_ADDED_FILES;
         let mut others = Vec::new();
         for (path, found) in files {
@@ -148,7 +164,7 @@ impl Selection {
             );
             let path = format!("{ADDED}{path}");
             if is_surely_model(&path) || are_few && is_small {
-                self.add(&path, Seen::Entry(found));
+                self.add_outside(&path, found);
             } else {
                 others.push(path);
             }
