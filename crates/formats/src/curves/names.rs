@@ -35,7 +35,9 @@ pub(super) fn is_result(name: &str) -> bool {
             || stem.ends_with("accuracy")
             || ["errd", "errg"].contains(&stem)
     };
-    parts(name).any(names_one) && !parts(name).any(|part| is_among(part, SETTINGS))
+    // Without its cut-off, a hit rate is too like hours and cache hits.
+    let is_hit_rate = name.contains('@') && parts(name).any(|part| is_among(part, "hr hit hits"));
+    (is_hit_rate || parts(name).any(names_one)) && !parts(name).any(|part| is_among(part, SETTINGS))
 }
 
 /// A quick test: false only if a line has neither the name of a result, nor an epoch, nor a word for an evaluation.
@@ -50,7 +52,7 @@ pub(super) fn may_have_result(line: &[u8]) -> bool {
                 false => word.to_owned(),
             });
         Regex::new(&format!(
-            "(?i-u)epoch|valid|eval|test|{}",
+            "(?i-u)epoch|valid|eval|test|@[0-9]|{}",
             Vec::from_iter(words).join("|")
         ))
         .expect("they are plain words")

@@ -41,6 +41,9 @@ static AT_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)^([a-z][a-z_/ ]*?) (?:at|in|after|for) ((?:(?:epoch|step|iteration|iter|batch|episode) \d+,? ?){1,2})(?::|=|is )",
     )
 });
+/// `accuracy train: 0.9 test: 0.8`, where one name stands for both values.
+static TWO_SPLITS: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)\b(\w+):? (train\w*) ?[:=] *([-+.\de]+%?),? +(\w+) ?[:=]"));
 
 /// Removes the time, and joins to their names the numbers that belong to those.
 pub(super) fn simplified(line: &str) -> String {
@@ -57,6 +60,13 @@ pub(super) fn simplified(line: &str) -> String {
         match words[..] {
             [split] if is_split(split) => format!("{split} {}:", &found[1]),
             _ => found[0].to_owned(),
+        }
+    });
+    let line = TWO_SPLITS.replace_all(&line, |found: &Captures<'_>| {
+        let (whole, [name, first, value, second]) = found.extract();
+        match is_result(name) && is_split(first) && is_split(second) {
+            true => format!("{name}_{first}: {value} | {name}_{second}:"),
+            false => whole.to_owned(),
         }
     });
     let line = AT_COUNTER.replace(&line, "$2 | $1: ");

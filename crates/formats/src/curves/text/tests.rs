@@ -78,6 +78,14 @@ fn common_phrasings_give_their_values() {
             "epoch 3 loss 1: 0.5 loss 2: 1.5",
             "loss_1@3=0.5 loss_2@3=1.5",
         ),
+        (
+            "epoch 2 accuracy train: 0.75 test: 0.5",
+            "accuracy_train@2=0.75 accuracy_test@2=0.5",
+        ),
+        (
+            "epoch:2, valid (NDCG@10: 0.25, HR@10: 0.5), test (NDCG@10: 0.125, HR@10: 0.75)",
+            "valid_ndcg@10@2=0.25 valid_hr@10@2=0.5 test_ndcg@10@2=0.125 test_hr@10@2=0.75",
+        ),
         ("Average loss at step 100: 0.5", "average_loss@100=0.5"),
         ("loss in epoch 1 iteration 4: 0.75", "loss@4=0.75"),
         (
