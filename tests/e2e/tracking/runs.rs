@@ -356,3 +356,32 @@ fn a_path_is_either_a_file_or_a_directory() {
         assert_eq!(client.upload(&id, path, "text"), status, "{path}");
     }
 }
+
+#[test]
+fn nan_counts_as_zero_among_the_values_of_one_step_and_time() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let run = client.start("ties");
+    let points = [
+        ("above", json!(1.0)),
+        ("above", json!("NaN")),
+        ("below", json!("NaN")),
+        ("below", json!(-1.0)),
+    ];
+    let points =
+        points.map(|(key, value)| json!({"key": key, "value": value, "step": 1, "timestamp": 5}));
+    client.mlflow("runs/log-batch", &json!({"run_id": run, "metrics": points}));
+
+    let found = client.mlflow("runs/search", &json!({"experiment_ids": ["0"]}));
+    let last = &found["runs"][0]["data"]["metrics"];
+    assert_eq!(
+        [&last[0]["value"], &last[1]["value"]],
+        [&json!(1.0), &json!("NaN")]
+    );
+    let exported = node.muster(&["metrics", &run, "above", "--csv"]).success();
+    assert!(
+        !exported.lines().last().unwrap().contains("NaN"),
+        "{exported}"
+    );
+}

@@ -86,9 +86,7 @@ impl Point {
 
     /// Within a step, printed points keep their order. A client's go by time and then by value, as in `tracking::Summary`.
     pub(crate) fn key(&self, axis: Axis) -> Key {
-        // The order of `f64::total_cmp`.
-        let bits = self.value.to_bits().cast_signed();
-        let value = if bits < 0 { bits ^ i64::MAX } else { bits };
+        let value = self.sample().tie_rank();
         match axis {
             Axis::Step if self.is_from_file => [
                 self.step,

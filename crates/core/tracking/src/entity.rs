@@ -125,6 +125,16 @@ pub struct Sample {
 }
 
 impl Sample {
+    /// Orders the values of one step and time. NaN is just below zero, because MLflow stores it as zero.
+    #[must_use]
+    pub const fn tie_rank(self) -> i64 {
+        match self.bits.cast_signed() {
+            _ if f64::from_bits(self.bits).is_nan() => 0,
+            bits @ ..0 => bits ^ i64::MAX,
+            bits => bits + 1,
+        }
+    }
+
     /// The value.
     #[must_use]
     pub const fn value(&self) -> f64 {
@@ -170,8 +180,7 @@ impl Summary {
     /// Adds the samples that `other` summarizes.
     pub fn merge(&mut self, other: &Self) {
         let (own, new) = (self.last, other.last);
-        let order = (new.step, new.at).cmp(&(own.step, own.at));
-        if order.then(new.value().total_cmp(&own.value())).is_gt() {
+        if (new.step, new.at, new.tie_rank()) > (own.step, own.at, own.tie_rank()) {
             self.last = new;
         }
         self.min_bits = self.min().min(other.min()).to_bits();
