@@ -254,3 +254,21 @@ fn what_is_deleted_or_past_its_time_gives_its_room_back_and_the_rest_stays() {
     }
     assert_eq!(a.logs(&id), "did it\n");
 }
+
+#[test]
+fn a_job_whose_input_was_purged_while_it_waited_does_not_start() {
+    let lab = Lab::new();
+    let a = lab.one();
+    let first = submit(&a, &[], "echo 1 > score.txt");
+    a.wait_end(&first);
+    let signal = lab.path().join("go");
+    let waiting = format!("until [ -e {} ]; do sleep 0.1; done", signal.display());
+    let gate = submit(&a, &[], &waiting);
+    let input = format!("{first}:scores");
+    let id = submit(&a, &["--after", &input, "--after", &gate], "ls scores");
+    a.muster(&["purge", &first]).success();
+    fs::write(signal, "").unwrap();
+    assert_eq!(a.wait_end(&id).summary.state, "failed");
+    let why = a.muster(&["why", &id]).out;
+    assert!(why.contains("its outputs are gone"), "{why}");
+}

@@ -69,6 +69,14 @@ impl Handle {
                     .consensus
                     .state()
                     .outputs_gone(&experiment, self.cluster_time());
+                if let Some(why) = gone.as_ref().filter(|_| !prerequisite.path.is_empty()) {
+                    let message = format!("--after {id}: its outputs are gone: {why}");
+                    return Err(ServiceError::new(
+                        ErrorKind::NotFound,
+                        "outputs-gone",
+                        message,
+                    ));
+                }
                 let kept = last_outputs(&experiment, 0, u32::MAX)
                     .filter(|(attempt, _)| resumes(&experiment) || Some(*attempt) == last)
                     .filter(|_| gone.is_none());
