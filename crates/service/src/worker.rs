@@ -9,11 +9,15 @@ pub(crate) mod results;
 mod running_artifacts;
 pub(crate) mod sessions;
 
-use std::sync::Mutex;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use types::AttemptToken;
 
 /// In-memory state, private to this folder.
 #[derive(Default)]
 pub(crate) struct State {
     checkpoints: Mutex<checkpoints::WatchedCheckpoints>,
+    followers: Mutex<BTreeMap<AttemptToken, Arc<running_artifacts::Follower>>>,
     used_tickets: Mutex<sessions::UsedTickets>,
 }

@@ -115,3 +115,37 @@ fn what_only_the_mirror_of_a_job_has_is_called_incomplete() {
         "{made:?}"
     );
 }
+
+#[test]
+fn a_backup_has_the_artifacts_that_a_running_job_has_just_got() {
+    let lab = Lab::new();
+    let nodes = lab.three();
+    let (leader, [other, _]) = leader_and_others(&nodes);
+    let job = leader.submit_to(&other.name, "echo started; sleep 600");
+    wait_until(PATIENCE, "it runs", || {
+        leader.logs(&job).contains("started").then_some(())
+    });
+    let upload = |name: &str, content: &str| {
+        let path = format!("/api/v1/experiments/{job}/artifacts?name={name}");
+        assert!(leader.http_put(&path, content).0 < 300);
+    };
+    // After it has replicated one, the node pauses.
+    upload("first.txt", "1");
+    wait_until(PATIENCE, "one is replicated", || {
+        let listed = leader.muster(&["get", &job, "--list"]);
+        listed.out.contains("first.txt").then_some(())
+    });
+    upload("large.bin", &"x".repeat(9 << 20));
+    upload("second.txt", "2");
+
+    let (backup, restored) = (lab.path().join("backup"), lab.machine("d"));
+    let made = leader.muster(&["backup", backup.to_str().unwrap(), "--with-blobs"]);
+    crate::backups::restore(&restored, &backup, &[]).success();
+    restored.up(&[]);
+    let get = |path: &str| restored.muster(&["get", &job, path, "--to", "-"]);
+    assert_eq!(get("artifacts/second.txt").success(), "2");
+    assert!(
+        made.err.contains("large.bin") || get("artifacts/large.bin").code == 0,
+        "{made:?}"
+    );
+}

@@ -113,6 +113,10 @@ impl Handle {
                 .answer_event_file(&token, path, offset, length)
                 .await
                 .map_err(|error| error.message),
+            BulkMessage::KeepArtifacts(_, token) => Box::pin(self.answer_keep_artifacts(&token))
+                .await
+                .map(|()| BulkReply::Done)
+                .map_err(|error| error.message),
             BulkMessage::Release(..) if !self.could_lead(from) => {
                 Err("only a leader releases blobs".to_owned())
             }

@@ -265,6 +265,8 @@ pub enum BulkMessage {
     Release(Requires<9>, Vec<BlobHash>),
     /// Check these points, which a client has stored elsewhere, against the stop rule of an attempt that runs there.
     Observe(Requires<9>, AttemptToken, Vec<MetricPoint>),
+    /// Store the artifacts of an attempt that runs there now, for a backup.
+    KeepArtifacts(Requires<9>, AttemptToken),
 }
 
 /// A bulk-plane answer.

@@ -12,15 +12,17 @@ use std::time::Duration;
 
 use executor::{CheckpointLook, FileStamp, LeftEntry, LeftKind, Phase};
 use state_machine::{Command, KeepArtifacts};
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use types::{AttemptToken, BlobHash};
+use types::codec::Requires;
+use types::{AttemptToken, BlobHash, NodeId};
 
 use self::settled::Settled;
 use crate::error::{ErrorKind, ServiceError};
-use crate::handle::Handle;
+use crate::handle::{Handle, lock};
 use crate::records::outputs::{file_of, hashes_of};
+use crate::rpc::peer_message::BulkMessage;
 use crate::storage::copies::names::place_so_far;
 
 /// Between two looks.
@@ -34,6 +36,15 @@ const FIRST: Duration = Duration::from_mins(10);
 const LONG_REST: Duration = Duration::from_secs(60);
 /// Larger artifacts, as models, take their time: a job that leaves one with each epoch would fill the disks.
 const SMALL_BYTES: u64 = 8 << 20;
+/// How long a backup waits for the artifacts of one rank.
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// What stores the files of one attempt. A backup uses it too, between the regular turns.
+#[derive(Debug)]
+pub(super) struct Follower {
+    kept: Mutex<Kept>,
+    settled: watch::Receiver<Arc<Settled>>,
+}
 
 /// What there was of an attempt when it was kept last.
 #[derive(Debug, Default)]
@@ -76,28 +87,72 @@ impl Handle {
     /// Until the attempt ends: then all that it left is kept.
     async fn follow_attempt(&self, token: &AttemptToken) {
         let (tell, settled) = watch::channel(Arc::default());
-        let mut known = BTreeSet::new();
+        let (mut known, kept) = (BTreeSet::new(), Mutex::default());
         // Before the first list: after a restart of this node that is to name all that the last one named. What takes longer comes
         // later.
         let first = self.keep_settled(token, &mut known, &tell);
         if let Ok(Err(error)) = timeout(FIRST, first).await {
             tracing::warn!(%token, %error, "outputs are on this node only");
         }
+        let follower = Arc::new(Follower { kept, settled });
+        lock(&self.inner.worker.followers).insert(*token, Arc::clone(&follower));
         tokio::select! {
-            () = self.follow_artifacts(token, &settled) => {}
+            () = self.follow_artifacts(token, &follower) => {}
             () = self.follow_settled(token, &mut known, &tell) => {}
+        }
+        lock(&self.inner.worker.followers).remove(token);
+    }
+
+    /// Has `node` store the small artifacts of its attempt now. The error names what is still only on that node.
+    pub(crate) async fn keep_artifacts_on(
+        &self,
+        node: &NodeId,
+        token: &AttemptToken,
+    ) -> Result<(), ServiceError> {
+        if node == self.node_id() {
+            return self.answer_keep_artifacts(token).await;
+        }
+        let message = BulkMessage::KeepArtifacts(Requires, *token);
+        self.ask_bulk(node, &message, BACKUP_TIMEOUT)
+            .await
+            .map(drop)
+    }
+
+    pub(crate) async fn answer_keep_artifacts(
+        &self,
+        token: &AttemptToken,
+    ) -> Result<(), ServiceError> {
+        let incomplete =
+            |message: String| ServiceError::new(ErrorKind::Unavailable, "artifacts", message);
+        let entries = self.look_at_artifacts(token).await?.left.entries;
+        if entries.is_empty() {
+            return Ok(());
+        }
+        let follower = || lock(&self.inner.worker.followers).get(token).cloned();
+        // An attempt that has just started gets one at the next look.
+        if follower().is_none() {
+            sleep(LOOK * 2).await;
+        }
+        let follower =
+            follower().ok_or_else(|| incomplete("its node is still storing them".to_owned()))?;
+        self.keep_so_far(token, &follower).await?;
+
+        let settled = Arc::clone(&follower.settled.borrow());
+        let is_missing =
+            |entry: &LeftEntry| is_large(entry) && !settled.entries.contains_key(&entry.path);
+        match entries.into_iter().find(is_missing) {
+            Some(entry) => Err(incomplete(format!(
+                "{} is large, and not replicated yet",
+                entry.path
+            ))),
+            None => Ok(()),
         }
     }
 
-    async fn follow_artifacts(
-        &self,
-        token: &AttemptToken,
-        settled: &watch::Receiver<Arc<Settled>>,
-    ) {
-        let (mut kept, mut rest) = (Kept::default(), Duration::ZERO);
+    async fn follow_artifacts(&self, token: &AttemptToken, follower: &Follower) {
+        let mut rest = Duration::ZERO;
         loop {
-            let now_settled = Arc::clone(&settled.borrow());
-            let looked = self.keep_so_far(token, &mut kept, now_settled).await;
+            let looked = self.keep_so_far(token, follower).await;
             if !self.still_runs(token) {
                 return;
             }
@@ -126,9 +181,10 @@ impl Handle {
     async fn keep_so_far(
         &self,
         token: &AttemptToken,
-        kept: &mut Kept,
-        settled: Arc<Settled>,
+        follower: &Follower,
     ) -> Result<bool, ServiceError> {
+        let mut kept = follower.kept.lock().await;
+        let settled = Arc::clone(&follower.settled.borrow());
         let mut found = self.look_at_artifacts(token).await?;
         found.stamps.retain(|stamp| stamp.bytes <= SMALL_BYTES);
         let are_new = found.stamps != kept.stamps;

@@ -35,12 +35,15 @@ impl Handle {
             let started = (0..)
                 .zip(&attempt.ranks)
                 .filter(|(_, rank)| rank.started_at.is_some() && !rank.ended);
-            started.map(move |(rank, _)| async move {
-                let error = self.seal_tail(attempt, rank).await.err()?;
-                Some(format!(
-                    "the latest output of {}: {error}",
-                    attempt.token.experiment
-                ))
+            started.map(move |(number, rank)| async move {
+                let id = attempt.token.experiment;
+                if let Err(error) = self.seal_tail(attempt, number).await {
+                    return Some(format!("the latest output of {id}: {error}"));
+                }
+                let error = Box::pin(self.keep_artifacts_on(&rank.placement.node, &attempt.token))
+                    .await
+                    .err()?;
+                Some(format!("the latest artifacts of {id}: {error}"))
             })
         });
         let ranks = stream::iter(ranks.collect::<Vec<_>>()).buffer_unordered(CONCURRENT_SEALS);
