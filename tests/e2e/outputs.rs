@@ -272,3 +272,33 @@ fn a_job_whose_input_was_purged_while_it_waited_does_not_start() {
     let why = a.muster(&["why", &id]).out;
     assert!(why.contains("its outputs are gone"), "{why}");
 }
+
+#[test]
+fn the_run_time_is_that_of_the_process_however_late_its_end_is_recorded() {
+    let lab = Lab::new();
+    let a = lab.one();
+    let [go, done] = ["go", "done"].map(|name| lab.path().join(name));
+    let script = format!(
+        "echo started; until [ -e {} ]; do sleep 0.1; done; touch {}",
+        go.display(),
+        done.display()
+    );
+    let id = submit(&a, &[], &script);
+    wait_until(PATIENCE, "it runs", || {
+        a.logs(&id).contains("started").then_some(())
+    });
+    assert!(a.terminate().success());
+    fs::write(go, "").unwrap();
+    wait_until(PATIENCE, "it exits", || done.exists().then_some(()));
+    a.up(&[]);
+
+    let job = a.wait_end(&id);
+    assert_eq!(job.summary.exited_at, job.attempts[0].ended_at);
+    let page = a.muster(&["show", &id]).success();
+    let (_, ran) = page
+        .lines()
+        .find_map(|line| line.split_once(", ran "))
+        .unwrap();
+    let listed = a.muster(&["ls", "--all"]).success();
+    assert!(listed.contains(&format!(" {ran} ")), "{ran}: {listed}");
+}

@@ -148,6 +148,9 @@ pub struct ExperimentSummary {
     pub submitted_at: u64,
     /// When the process of the last attempt started.
     pub started_at: Option<u64>,
+    /// When the process of the last attempt ended. Its outputs are stored between that and `ended_at`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exited_at: Option<u64>,
     /// When it was over.
     pub ended_at: Option<u64>,
     /// Attempts so far.

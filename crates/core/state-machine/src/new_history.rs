@@ -76,7 +76,7 @@ impl ClusterState {
                 self.incarnation.0, self.applied
             ));
         }
-        let old = self.incarnation;
+        let (old, last_known) = (self.incarnation, self.time);
         self.time = self.time.max(new.now);
         let author = Author::node(new.founder.clone());
         let mut context = Context {
@@ -99,6 +99,9 @@ impl ClusterState {
         self.join_tokens.clear();
         let detail = messages::history_begun(&new.incarnation.0, &old.0, &new.reason);
         self.record(&context, Action::HistoryBegun, None, detail);
+        if new.survivors == Survivors::FounderAlone {
+            self.lose_everything(new, last_known, &mut context);
+        }
         self.keep_survivors(new, &mut context);
         self.update_followers(&context);
         self.placement_hold = Some(PlacementHold {
@@ -114,9 +117,6 @@ impl ClusterState {
             Survivors::FounderAlone => self.nodes.keys().cloned().collect(),
             Survivors::AllBut(gone) => gone.iter().cloned().collect(),
         };
-        if new.survivors == Survivors::FounderAlone {
-            self.lose_everything(new, context);
-        }
         self.book_owned(context.now);
         for node in leaves.iter().filter(|node| **node != new.founder) {
             if let Some(record) = self.nodes.remove(node) {
@@ -147,8 +147,13 @@ impl ClusterState {
         }
     }
 
-    /// Ends all attempts: no machine of the old history belongs to the new one.
-    fn lose_everything(&mut self, new: &NewHistory, context: &mut Context<'_>) {
+    /// Ends all attempts at the old history's last time: none of its machines belongs to the new one.
+    fn lose_everything(
+        &mut self,
+        new: &NewHistory,
+        last_known: Timestamp,
+        context: &mut Context<'_>,
+    ) {
         let active: Vec<_> = self
             .active()
             .map(|(experiment, _)| experiment.as_ref().clone())
@@ -160,10 +165,10 @@ impl ClusterState {
             }
             let evidence = vec![
                 new.reason.clone(),
-                "whether it went on in the history before is not known here".to_owned(),
+                "its time and cost count up to the backup; it may have run longer".to_owned(),
             ];
             let cause = Cause::new(CauseKind::HistoryReplaced, evidence);
-            let end = AttemptEnd::bare(cause, context.now);
+            let end = AttemptEnd::bare(cause, last_known);
             self.end_attempt(context, experiment, end);
         }
     }

@@ -377,6 +377,7 @@ impl Handle {
             nodes: ranks().map(node).collect(),
             submitted_at: experiment.submitted_at.0,
             started_at: last.and_then(Attempt::all_started_at).map(|at| at.0),
+            exited_at: last.and_then(|last| last.end.as_ref()).map(|end| end.at.0),
             ended_at: match &experiment.phase {
                 ExperimentPhase::Ended { at, .. } => Some(at.0),
                 ExperimentPhase::Queued { .. } | ExperimentPhase::Active => None,

@@ -263,6 +263,7 @@ fn member_view(
             .cloned()
             .collect(),
         started_at: last.and_then(Attempt::all_started_at).map(|at| at.0),
+        exited_at: last.and_then(|last| last.end.as_ref()).map(|end| end.at.0),
         ended_at: match &experiment.phase {
             ExperimentPhase::Ended { at, .. } => Some(at.0),
             ExperimentPhase::Queued { .. } | ExperimentPhase::Active => None,

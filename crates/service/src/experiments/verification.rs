@@ -121,12 +121,9 @@ impl Handle {
     ) -> Result<(Vec<VerifiedMetric>, Vec<VerifiedOutput>), ServiceError> {
         for job in [original, repeat] {
             // At time zero nothing has expired, so this finds only a purge, which also deletes uploads.
-            if let Some(why) = self
-                .inner
-                .consensus
-                .state()
-                .outputs_gone(job, types::Timestamp(0))
-            {
+            let state = self.inner.consensus.state();
+            if let Some(why) = state.outputs_gone(job, types::Timestamp(0)) {
+                let why = with_names(&state, &why);
                 let message = format!("the outputs of {} are gone: {why}", job.id);
                 let error = ServiceError::new(ErrorKind::NotFound, "outputs-gone", message);
                 return Err(error.hint("`muster compare` still compares their metrics"));

@@ -226,7 +226,8 @@ pub(crate) fn with_names(state: &ClusterState, text: &str) -> String {
     let known = members.chain(gone);
     let named = known.filter(|(node, _)| text.contains(node.short()));
     named.fold(text.to_owned(), |text, (node, name)| {
-        text.replace(node.short(), name)
+        text.replace(&node.to_string(), name)
+            .replace(node.short(), name)
     })
 }
 

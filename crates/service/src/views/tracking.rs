@@ -130,6 +130,7 @@ pub(crate) fn add_tracked(summary: &mut ExperimentSummary, entity: &Entity, proj
             .clone_into(&mut summary.queue);
         summary.reason = reason_of(entity);
         summary.started_at = entity.started.map(|at| at.0);
+        summary.exited_at = None;
         summary.ended_at = end_time(entity).map(|at| at.0);
         summary.resources.clear();
     }

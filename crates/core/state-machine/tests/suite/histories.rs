@@ -54,6 +54,21 @@ fn apply(state: &mut ClusterState, command: Command) -> Outcome {
 }
 
 #[test]
+fn an_attempt_does_not_run_while_its_backup_is_stored() {
+    let mut cluster = Cluster::founded();
+    let ran = cluster.run(0).experiment;
+    let mut state = cluster.state;
+    let backed_up = state.time();
+    let now = backed_up + DurationMs::from_secs(86_400);
+    state
+        .begin_history(&NewHistory { now, ..restore() })
+        .unwrap();
+    check_invariants(&state).unwrap();
+    let end = state.experiment(ran).unwrap().attempts[0].end.as_ref();
+    assert_eq!(end.unwrap().at, backed_up);
+}
+
+#[test]
 fn a_restored_copy_knows_nobody_and_lets_go_of_what_ran() {
     let mut cluster = Cluster::founded();
     let waits = cluster.submit(spec("waits"));

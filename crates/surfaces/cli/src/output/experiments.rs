@@ -85,7 +85,10 @@ fn ran(experiment: &ExperimentSummary, look: &Look) -> String {
     match experiment.started_at {
         None => "-".to_owned(),
         Some(started) => {
-            let end = experiment.ended_at.unwrap_or(look.now_ms);
+            let end = experiment
+                .exited_at
+                .or(experiment.ended_at)
+                .unwrap_or(look.now_ms);
             span(end.saturating_sub(started))
         }
     }
@@ -117,6 +120,7 @@ pub(crate) mod tests {
             node,
             submitted_at: 1_000_000,
             started_at: (state == "running").then_some(1_010_000),
+            exited_at: None,
             ended_at: None,
             attempts: 1,
             reason: "needs 8 cpus, 4 are free".into(),

@@ -131,7 +131,7 @@ fn row(
     ));
     cells.push(cell(one.node.as_ref().map_or("-", |node| &node.name)));
     let ran = one.started_at.map(|started| {
-        let end = one.ended_at.unwrap_or(look.now_ms);
+        let end = one.exited_at.or(one.ended_at).unwrap_or(look.now_ms);
         span(end.saturating_sub(started))
     });
     cells.push(cell(ran.unwrap_or_else(|| "-".to_owned())));
@@ -204,6 +204,7 @@ mod tests {
             }),
             parameters: vec![("lr".into(), lr.into()), ("bs".into(), "32".into())],
             started_at: (state != "queued").then_some(1_010_000),
+            exited_at: None,
             ended_at: (state == "failed").then_some(1_070_000),
             metrics,
             metrics_unknown: String::new(),

@@ -43,8 +43,9 @@ export function ago(at: number): string {
   return ms < 7 * 86_400_000 ? `${duration(ms).split(" ")[0]} ago` : days.format(at);
 }
 
-export function runTime(run: { started_at?: number | null; ended_at?: number | null }): string {
-  return run.started_at ? duration(Math.max(0, (run.ended_at ?? Date.now()) - run.started_at)) : "";
+export function runTime(run: Partial<Record<"started_at" | "exited_at" | "ended_at", number | null>>): string {
+  const end = run.exited_at ?? run.ended_at ?? Date.now();
+  return run.started_at ? duration(Math.max(0, end - run.started_at)) : "";
 }
 
 export function dollars(micro: number): string {

@@ -220,6 +220,10 @@ impl Names {
             }
             if owner != directory {
                 let plain = std::mem::replace(&mut name, name_beside(&owner, directory, tag));
+                let own = (directory.to_owned(), is_event_file(path));
+                if self.owners.entry(name.clone()).or_insert(own).0 != directory {
+                    name = format!("./{directory}/{tag}").replace("//", "/");
+                }
                 if self.is_unnamed(&owner) {
                     self.collisions.push(format!(
                         "the metric {plain} is that of ./{owner}, which logged it first; that of ./{directory} is {name} (shown once)"
@@ -229,10 +233,6 @@ impl Names {
                     .entry(directory.to_owned())
                     .or_default()
                     .insert(plain);
-                let own = (directory.to_owned(), is_event_file(path));
-                if self.owners.entry(name.clone()).or_insert(own).0 != directory {
-                    name = format!("./{directory}/{tag}").replace("//", "/");
-                }
             }
         }
         // In `train/`, the tags `loss` and `train/loss` both lead to the name `train/loss`.
