@@ -28,6 +28,7 @@ pub use cloud::rent::{RentTimes, Renting};
 pub use cluster::join::with_observed_address;
 pub use cluster::way_home::look_for_leader;
 pub use error::{ErrorKind, ServiceError};
+pub use experiments::groups::sweep_values;
 pub use experiments::verification;
 pub use handle::{Adapters, Config, Handle, KeepClusterKey, now, view_now};
 pub use records::artifacts::ArtifactName;

@@ -122,3 +122,62 @@ fn console_lines_of_overlapping_batches_are_paged_by_time_and_keep_their_levels(
         ["error", "info"]
     );
 }
+
+#[test]
+fn a_page_of_the_log_has_every_line_of_its_last_millisecond() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let task = client.start("train");
+    for line in 0..9 {
+        let event = json!({"task": task, "type": "log", "timestamp": 1 + line / 3, "msg": line.to_string()});
+        call(&client, "events.add", &event);
+    }
+    for earlier in [false, true] {
+        let mut request = json!({"task": task, "batch_size": 4, "navigate_earlier": earlier});
+        let mut first = call(&client, "events.get_task_log", &request);
+        request["from_timestamp"] = first["events"][3]["timestamp"].take();
+        let second = call(&client, "events.get_task_log", &request);
+        assert_eq!([&first["returned"], &second["returned"]], [6, 3]);
+    }
+}
+
+#[test]
+fn the_variables_and_sweeps_of_a_clone_reach_its_script_or_are_refused() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let item = |section: &str, name: &str, kind: &str| json!({name: {"section": section, "name": name, "value": "1", "type": kind}});
+    let sections = json!({"General": item("General", "max_epochs", "int"), "Environment": item("Environment", "DATA", "str")});
+    let task = json!({"name": "task", "script": {"entry_point": "train.py", "diff": "pass"}, "hyperparams": sections});
+    call(&client, "tasks.create", &task);
+    let clone = |options: &str| {
+        node.muster(&Vec::from_iter(
+            ["clone"].into_iter().chain(options.split(' ')),
+        ))
+    };
+
+    let job = clone("task --name copy --gpus 9 --env DATA=/cluster").success();
+    let copy = call(&client, "tasks.get_by_id", &json!({"task": job.trim()}));
+    assert_eq!(
+        copy["task"]["hyperparams"]["Environment"]["DATA"]["value"],
+        "/cluster"
+    );
+    for (options, message) in [
+        ("task --secret DATA", "would replace the secret"),
+        ("copy --sweep max_epochs=2,3.5", "expects an integer"),
+        ("copy --sweep max-epochs=2,3", "as max_epochs="),
+        (
+            "copy --sweep seed=1,2 --param max_epochs=x",
+            "expects an integer",
+        ),
+    ] {
+        let refusal = clone(options).failure(1);
+        assert!(refusal.contains(message), "{refusal}");
+    }
+    let sweep = clone("copy --sweep max_epochs=2,3");
+    assert!(
+        sweep.code == 0 && !sweep.err.contains("MUSTER_PARAM"),
+        "{sweep:?}"
+    );
+}

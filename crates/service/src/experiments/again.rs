@@ -25,6 +25,10 @@ use crate::worker::attempt_facts::{image_of, packages_of};
 /// Files of a source that are named when they are gone.
 const NAMED_FILES: usize = 3;
 
+pub(super) fn is_read_from(task: Option<&Entity>, name: &str) -> bool {
+    task.is_some_and(|task| task.parameters.contains_key(name) || name.starts_with("Hydra/"))
+}
+
 impl Handle {
     /// Submits an experiment that is another with changes; its source is not sent again.
     ///
@@ -210,22 +214,26 @@ impl Handle {
         Ok(spec)
     }
 
+    /// The ClearML task from which the script of `id` reads its parameters, if there is one.
+    pub(super) async fn parameter_source(&self, id: &str) -> Result<Option<Entity>, ServiceError> {
+        let parts = vec![Part::Parameters, Part::Attributes(Entity::QUEUE.to_owned())];
+        let entity = self.find_subject(id, parts).await?.entity;
+        Ok(
+            entity
+                .filter(|run| run.execution.is_none() || !run.attribute(Entity::QUEUE).is_empty()),
+        )
+    }
+
     async fn clone_warnings(
         &self,
         id: &str,
         original: &ExperimentSpec,
         clone: &ExperimentSpec,
     ) -> Result<Vec<String>, ServiceError> {
-        let parts = vec![Part::Parameters, Part::Attributes(Entity::QUEUE.to_owned())];
-        let entity = self.find_subject(id, parts).await?.entity;
-        // The script of a ClearML task reads its parameters from the task.
-        let task = entity
-            .filter(|run| run.execution.is_none() || !run.attribute(Entity::QUEUE).is_empty());
+        let task = self.parameter_source(id).await?;
         let is_known = |name: &str| {
             original.parameters.iter().any(|(known, _)| known == name)
-                || task.as_ref().is_some_and(|task| {
-                    task.parameters.contains_key(name) || name.starts_with("Hydra/")
-                })
+                || is_read_from(task.as_ref(), name)
         };
         let mut warnings = surprises(clone);
         warnings.extend(useless_parameters(is_known, clone));

@@ -5,15 +5,55 @@ use state_machine::{Command, MAX_GROUP_MEMBERS, Outcome, StopGroup, SubmitGroup}
 use types::{Author, ExperimentSpec, RequestId, Role};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
+use crate::experiments::again::is_read_from;
 use crate::experiments::places::{surprises, useless_parameters};
 use crate::experiments::spec_request::check_filled_paths;
-use crate::experiments::sweep::{Choice, choose, parse};
+use crate::experiments::sweep::{Choice, Choices, choose, parse};
 use crate::experiments::sweeps::unknown_group;
 use crate::handle::Handle;
 use crate::rpc::arguments::{GroupAnswer, GroupAsk};
 use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
 use crate::rpc::caller::Caller;
 use crate::storage::safe_trees::REPLICATION_PATIENCE;
+
+/// The combinations of a sweep, and its text as it is stored. A random sweep gets a seed if it has none.
+fn combinations(request: &mut GroupRequest) -> Result<(Choices, String), ServiceError> {
+    let wrong = |error: crate::experiments::sweep::SweepError| invalid(&error.to_string());
+    let parsed = parse(&request.sweep).map_err(wrong)?;
+    let words: Vec<&str> = request.sweep.split_whitespace().collect();
+    let mut sweep = words.join(" ");
+    let choice = match (request.samples, request.seed) {
+        (None, None) => Choice::Grid,
+        (None, Some(_)) => {
+            let error = invalid("--seed needs --samples");
+            return Err(error.hint("add --samples N, or remove --seed"));
+        }
+        (Some(samples), _) => {
+            // 32 bits: people write it down.
+            let seed = *request
+                .seed
+                .get_or_insert_with(|| u64::from(rand::random::<u32>()));
+            sweep.push_str(&format!(", {samples} samples of seed {seed}"));
+            Choice::Random { samples, seed }
+        }
+    };
+    Ok((
+        choose(&parsed, choice, MAX_GROUP_MEMBERS).map_err(wrong)?,
+        sweep,
+    ))
+}
+
+/// Each name and value that the members of a sweep get. This fixes the seed of a random one.
+///
+/// # Errors
+/// The sweep is invalid.
+pub fn sweep_values(request: &mut GroupRequest) -> Result<Vec<(String, String)>, ServiceError> {
+    let (Choices { names, rows }, _) = combinations(request)?;
+    Ok(rows
+        .into_iter()
+        .flat_map(|row| names.iter().cloned().zip(row))
+        .collect())
+}
 
 impl Handle {
     /// Puts all experiments of a sweep into the queue, or none; durable on a majority when it returns.
@@ -143,26 +183,13 @@ impl Handle {
         &self,
         author: &Author,
         request_id: RequestId,
-        request: GroupRequest,
+        mut request: GroupRequest,
     ) -> Result<GroupReply, ServiceError> {
-        let wrong = |error: crate::experiments::sweep::SweepError| invalid(&error.to_string());
-        let parsed = parse(&request.sweep).map_err(wrong)?;
-        let words: Vec<&str> = request.sweep.split_whitespace().collect();
-        let mut sweep = words.join(" ");
-        let choice = match (request.samples, request.seed) {
-            (None, None) => Choice::Grid,
-            (None, Some(_)) => {
-                let error = invalid("--seed needs --samples");
-                return Err(error.hint("add --samples N, or remove --seed"));
-            }
-            (Some(samples), seed) => {
-                // 32 bits: people write it down.
-                let seed = seed.unwrap_or_else(|| u64::from(rand::random::<u32>()));
-                sweep.push_str(&format!(", {samples} samples of seed {seed}"));
-                Choice::Random { samples, seed }
-            }
+        let (chosen, sweep) = combinations(&mut request)?;
+        let task = match &request.original {
+            Some(original) => self.parameter_source(&original.experiment).await?,
+            None => None,
         };
-        let chosen = choose(&parsed, choice, MAX_GROUP_MEMBERS).map_err(wrong)?;
         let fail_if_impossible = request.experiment.fail_if_impossible;
         let (mut spec, learned, lost_pins) =
             Box::pin(self.common_spec(request, &chosen.names)).await?;
@@ -179,7 +206,10 @@ impl Handle {
             .extend(varied.map(|name| (name, String::new())));
         warnings.extend(surprises(&spec).into_iter().chain(lost_pins));
         warnings.extend(useless_parameters(
-            |name| chosen.names.iter().all(|varied| varied != name),
+            |name| {
+                chosen.names.iter().all(|varied| varied != name)
+                    || is_read_from(task.as_ref(), name)
+            },
             &spec,
         ));
         spec.parameters.truncate(common);

@@ -3,7 +3,7 @@
 mod points;
 mod text;
 
-pub(crate) use points::{Choice, choose};
+pub(crate) use points::{Choice, Choices, choose};
 pub(crate) use text::parse;
 
 /// Reads a text as a sweep and makes its experiments, of which there are never more than a group may have.

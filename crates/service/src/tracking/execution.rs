@@ -355,6 +355,15 @@ impl Tracker {
             LogItem::Console { at, text, .. } => Ok(Some((Timestamp(at), text))),
             _ => Ok(None),
         });
-        console.try_collect().await
+        let mut console: Vec<_> = console.try_collect().await?;
+        let count = console
+            .iter()
+            .map(|(_, text)| text.matches('\n').count() as u64);
+        if count.sum::<u64>() >= lines {
+            let note =
+                format!("muster: these are the last {lines} lines; `muster logs {text}` has all\n");
+            console.insert(0, (console[0].0, note));
+        }
+        Ok(console)
     }
 }

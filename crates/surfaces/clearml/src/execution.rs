@@ -2,6 +2,7 @@
 
 mod arguments;
 mod container;
+pub(crate) mod overrides;
 
 use api::{CloneRequest, SourceView, SubmitReply, SubmitRequest};
 use serde_json::{Value, json};
@@ -14,7 +15,6 @@ use types::{
 use crate::documents::{field, read_map, texts};
 use crate::queues;
 use crate::tasks::document::{SCRIPT, view};
-use crate::tasks::hyperparameters;
 
 const LAUNCHER: &str = include_str!("launch.py");
 const LAUNCHER_PATH: &str = ".muster-clearml/launch.py";
@@ -105,55 +105,6 @@ pub async fn clone_run(
             .push("it gets the original's project and other values when it starts".to_owned());
     }
     Ok(reply)
-}
-
-/// If the script of `id` reads its parameters from its ClearML task, gives the changed ones the names and forms that it expects.
-/// Returns warnings for the user.
-///
-/// # Errors
-/// The script would ignore a value, or the cluster is unavailable.
-pub async fn adapt_parameters(
-    tracker: &Tracker,
-    id: &str,
-    changes: &mut CloneRequest,
-) -> Result<Vec<String>, ServiceError> {
-    if changes.parameters.is_empty() && changes.queue.is_none() {
-        return Ok(Vec::new());
-    }
-    let task = match tracker.find_run(id).await {
-        Ok(run) if run.execution.is_none() || !run.attribute(Entity::QUEUE).is_empty() => run,
-        Err(error) if error.kind == ErrorKind::Unavailable => return Err(error),
-        Ok(_) | Err(_) => return Ok(Vec::new()), // It is no such task.
-    };
-    let old = task.attribute(Entity::QUEUE);
-    let other = changes
-        .queue
-        .as_ref()
-        .filter(|new| task.execution.is_some() && *new != old);
-    let mut warnings = Vec::from_iter(other.map(|new| {
-        format!("it keeps the resources and inputs that it had in the queue {old}: options such as --gpus change them, and `Task.enqueue` gives a task those of {new}")
-    }));
-    if changes.parameters.is_empty() {
-        return Ok(warnings);
-    }
-    for (name, value) in &mut changes.parameters {
-        hyperparameters::adapt(&task, name, value).map_err(|why| unrunnable(&task, &why))?;
-    }
-    hyperparameters::check_overridable(&task, &changes.parameters)
-        .map_err(|why| unrunnable(&task, &why))?;
-    warnings.extend(hyperparameters::unchanged_copies(
-        &task,
-        &changes.parameters,
-    ));
-    warnings.extend(hyperparameters::integer_keys(&task, &changes.parameters));
-    warnings.extend(hyperparameters::textual_nulls(&task, &changes.parameters));
-    let script = Value::from(read_map(&task, SCRIPT));
-    warnings.extend(
-        launch_settings(&task, &script, None)["note"]
-            .as_str()
-            .map(str::to_owned),
-    );
-    Ok(warnings)
 }
 
 fn unrunnable(task: &Entity, why: &str) -> ServiceError {

@@ -20,7 +20,8 @@ mod tasks;
 mod workers;
 
 pub use envelope::{Error, envelope};
-pub use execution::{adapt_parameters, clone_run};
+pub use execution::clone_run;
+pub use execution::overrides::{adapt_parameters, adapt_sweep};
 use serde_json::Value;
 use service::Tracker;
 

@@ -186,33 +186,33 @@ async fn log(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
             .map(|(at, _)| *at);
         let is_own = |event: &Event| matches!(event, Event::Console(at, ..) if start.is_none_or(|start| *at < start));
         events = read(tracker, &id, input, is_own).await?;
-        // The batches of several processes overlap, and pages go by time.
-        events.sort_by_key(|event| {
-            if let Event::Console(at, ..) = event {
-                at.0
-            } else {
-                0
-            }
-        });
     }
-    let start = of_jobs.first().map(|(at, _)| *at);
-    let before = events
-        .partition_point(|event| matches!(event, Event::Console(at, ..) if Some(*at) < start));
-    events.splice(
-        before..before,
-        of_jobs
-            .into_iter()
-            .map(|(at, text)| Event::Console(at, text, types::LogLevel::Info)),
-    );
+    let of_jobs = of_jobs.into_iter();
+    events.extend(of_jobs.map(|(at, text)| Event::Console(at, text, types::LogLevel::Info)));
+    // The batches of several processes overlap, and pages go by time.
+    let time_of = |event: &Event| {
+        if let Event::Console(at, ..) = event {
+            at.0
+        } else {
+            0
+        }
+    };
+    events.sort_by_key(time_of);
     events.retain(|event| is_event_selected(items(&input["metrics"]), event));
     let (total, from_end) = (events.len(), input["navigate_earlier"] != false);
     if from_end {
         events.reverse();
     }
     if let Some(from) = input["from_timestamp"].as_u64() {
-        events.retain(|event| matches!(event, Event::Console(at, ..) if at.0 != from && (at.0 < from) == from_end));
+        events.retain(|event| time_of(event) != from && (time_of(event) < from) == from_end);
     }
-    events.truncate(limit);
+    // The next page starts after this one's last millisecond, so that must be whole.
+    if let Some(last) = events.get(limit - 1).map(time_of) {
+        let ties = events[limit..]
+            .iter()
+            .take_while(|event| time_of(event) == last);
+        events.truncate(limit + ties.count());
+    }
     if input["order"] == if from_end { "asc" } else { "desc" } {
         events.reverse();
     }
@@ -418,7 +418,7 @@ fn latest(events: Vec<Event>, input: &Value) -> Vec<Event> {
 /// The scroll id counts the steps that were returned, and is `end` after the last page.
 async fn images(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
     let skipped = match input["scroll_id"].as_str() {
-        Some("end") => return Ok(json!({"metrics": [], "scroll_id": "end"})),
+        Some("end") => usize::MAX,
         _ => count(input, "scroll_id").unwrap_or(0),
     };
     let next = skipped.saturating_add(count(input, "iters").unwrap_or(1));

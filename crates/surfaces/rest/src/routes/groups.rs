@@ -37,10 +37,12 @@ pub(super) async fn submit(
     State(api): State<Arc<Api>>,
     caller: Authenticated,
     headers: HeaderMap,
-    Json(request): Json<GroupRequest>,
+    Json(mut request): Json<GroupRequest>,
 ) -> Result<Response, Refusal> {
     let key = idempotency_key(&headers)?;
-    let reply = api.service.submit_group(&caller.0, request, key).await?;
+    let warnings = clearml::adapt_sweep(&api.service.tracker(&caller.0), &mut request).await?;
+    let mut reply = api.service.submit_group(&caller.0, request, key).await?;
+    reply.warnings.extend(warnings);
     caller.note_submission(&api, &reply.id).await?;
     Ok(answer::with_index(StatusCode::CREATED, reply.index, &reply))
 }
