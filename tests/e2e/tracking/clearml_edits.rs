@@ -181,3 +181,37 @@ fn the_variables_and_sweeps_of_a_clone_reach_its_script_or_are_refused() {
         "{sweep:?}"
     );
 }
+
+#[test]
+fn an_unknown_field_of_a_list_item_is_an_error() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let task = client.start("train");
+    for (endpoint, list, item) in [
+        (
+            "events.get_task_events",
+            "metrics",
+            json!({"metric": "loss", "typo": "val"}),
+        ),
+        (
+            "tasks.edit_hyper_params",
+            "hyperparams",
+            json!({"section": "Args", "name": "lr", "typo": "1"}),
+        ),
+        (
+            "tasks.edit_configuration",
+            "configuration",
+            json!({"name": "c", "typo": "1"}),
+        ),
+        (
+            "tasks.add_or_update_artifacts",
+            "artifacts",
+            json!({"key": "a", "type": "text", "typo": "1"}),
+        ),
+    ] {
+        let body = json!({"task": task, list: [item]}).to_string();
+        let (status, answer) = client.send("POST", &format!("/v2.23/{endpoint}"), &body);
+        assert!(status == 400 && answer.contains("typo"), "{answer}");
+    }
+}

@@ -385,3 +385,23 @@ fn nan_counts_as_zero_among_the_values_of_one_step_and_time() {
         "{exported}"
     );
 }
+
+#[test]
+fn an_mlflow_filter_may_start_or_end_with_and() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let [wanted, _] = ["a", "b"].map(|name| client.start(name));
+    for filter in ["run_name = 'a' and ", " AND run_name = 'a'"] {
+        let found = client.mlflow(
+            "runs/search",
+            &json!({"experiment_ids": ["0"], "filter": filter}),
+        );
+        let ids = found["runs"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|run| &run["info"]["run_id"]);
+        assert_eq!(Vec::from_iter(ids), [&json!(wanted)]);
+    }
+}

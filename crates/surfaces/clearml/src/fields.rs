@@ -117,12 +117,33 @@ fn check_choices(service: &str, action: &str, input: &Value) -> Result<(), Error
     Ok(())
 }
 
+/// Checks the items of a list. Other calls have maps of the same names, whose keys are the user's.
+fn check_items(action: &str, input: &Value) -> Result<(), Error> {
+    let (list, known) = match action {
+        "edit_hyper_params" | "delete_hyper_params" => {
+            ("hyperparams", "section name value type description")
+        }
+        "edit_configuration" => ("configuration", "name value type description"),
+        "add_or_update_artifacts" | "delete_artifacts" => (
+            "artifacts",
+            "key type mode uri content_size hash timestamp type_data display_data",
+        ),
+        "add_or_update_metadata" => ("metadata", "key type value"),
+        _ => return Ok(()),
+    };
+    match &input[list] {
+        items @ Value::Array(_) => Ok(service::check_fields(items, &[known], |_| None)?),
+        _ => Ok(()),
+    }
+}
+
 /// An unknown call passes, and is refused as such later.
 pub(crate) fn check(service: &str, action: &str, input: &Value) -> Result<(), Error> {
     let Some(own) = of_call(service, action) else {
         return Ok(());
     };
     check_choices(service, action, input)?;
+    check_items(action, input)?;
     let defaults = crate::documents::entries(input).filter(|(name, value)| is_default(name, value));
     let common = if service == "tasks" { OF_TASKS } else { "" };
     let known = [own, common, "method"]

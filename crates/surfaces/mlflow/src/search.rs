@@ -40,6 +40,22 @@ pub(crate) fn field(kind: Kind, name: &str) -> Result<Field, String> {
     })
 }
 
+/// Scripts that join clauses leave an `and` at either end, which MLflow accepts.
+fn without_outer_and(filter: &str) -> &str {
+    let mut filter = filter.trim();
+    for and in ["and", "AND"] {
+        filter = filter
+            .strip_prefix(and)
+            .filter(|rest| rest.starts_with(' '))
+            .unwrap_or(filter);
+        filter = filter
+            .strip_suffix(and)
+            .filter(|rest| rest.ends_with(' '))
+            .unwrap_or(filter);
+    }
+    filter
+}
+
 fn attribute(kind: Kind, key: &str) -> Option<Field> {
     Some(match (kind, key) {
         (Kind::Run, "run_name" | "Run Name" | "run name") | (_, "name") => Field::Name,
@@ -221,7 +237,7 @@ pub(crate) fn query(
         .then(|| Filter::Not(Box::new(Field::Tag(PROMPT_TAG.to_owned()).equals("true"))));
     let lifecycle =
         (view != Some("ALL")).then(|| Field::Archived.equals(view == Some("DELETED_ONLY")));
-    let filter = translate(kind, parse_filter(text, &resolve)?)?;
+    let filter = translate(kind, parse_filter(without_outer_and(text), &resolve)?)?;
     Ok(Query {
         kind,
         filters: lifecycle

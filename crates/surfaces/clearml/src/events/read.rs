@@ -129,9 +129,20 @@ fn check_options(action: &str, input: &Value) -> Result<(), Error> {
         ("key", _) => ["iter", "timestamp", "iso_time"]
             .iter()
             .any(|key| value == key),
-        ("metrics", _) => value
-            .as_array()
-            .is_some_and(|all| all.iter().all(Value::is_object)),
+        ("metrics", _) => {
+            value
+                .as_array()
+                .is_some_and(|all| all.iter().all(Value::is_object))
+                && service::check_fields(
+                    value,
+                    &[
+                        "metric variants",
+                        if action == "debug_images" { "task" } else { "" },
+                    ],
+                    |_| None,
+                )
+                .is_ok()
+        }
         _ => true,
     };
     match entries(input).find(|(name, value)| !value.is_null() && !is_supported(name, value)) {
