@@ -52,6 +52,7 @@ pub use storage::copies::CopyTimes;
 pub use storage::far::FarStore;
 pub use storage::packages::{PackageLine, normal_project};
 pub use tracking::client::Tracker;
+pub use tracking::events::PointCopy;
 pub use tracking::execution::TaskCode;
 pub use tracking::import::Imported;
 pub use tracking::json::{check_fields, parse_json};

@@ -4,7 +4,7 @@ mod binding;
 pub(crate) mod client;
 mod credentials;
 mod editing;
-mod events;
+pub(crate) mod events;
 pub(crate) mod execution;
 mod hydra;
 pub(crate) mod import;

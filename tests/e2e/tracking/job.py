@@ -14,7 +14,8 @@ opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 def post(path, body, method="POST"):
     headers = {"Authorization": "Bearer " + os.environ["MUSTER_TOKEN"], "Content-Type": "application/json"}
-    request = urllib.request.Request(os.environ["MLFLOW_TRACKING_URI"] + path, json.dumps(body).encode(), headers, method=method)
+    data = None if method == "GET" else json.dumps(body).encode()
+    request = urllib.request.Request(os.environ["MLFLOW_TRACKING_URI"] + path, data, headers, method=method)
     while True:
         try:
             return json.load(opener.open(request))
@@ -26,6 +27,16 @@ def post(path, body, method="POST"):
 
 def mlflow(endpoint, **body):
     return post("/api/2.0/mlflow/runs/" + endpoint, body)
+
+
+def log_model(run, key):
+    """As the SDK does, once the run has the metric: its points of step 0 are logged again, for the new model."""
+    history = []
+    while not history:
+        time.sleep(0.1)
+        history = post(f"/api/2.0/mlflow/metrics/get-history?run_id={run}&metric_key={key}", None, "GET").get("metrics")
+    model = post("/api/2.0/mlflow/logged-models", {"experiment_id": "0", "name": "m"})["model"]["info"]["model_id"]
+    mlflow("log-batch", run_id=run, metrics=[{**point, "model_id": model} for point in history if point["step"] == 0])
 
 
 def log_image(step, content, directory=None):
@@ -50,6 +61,8 @@ for kind, *given in attempts[number - 1]:
         name, content = given or ("m", time.time())
         model = post("/api/2.0/mlflow/logged-models", {"experiment_id": "0", "name": name})["model"]["info"]["model_id"]
         post(f"/api/2.0/mlflow-artifacts/artifacts/0/models/{model}/artifacts/model.pt", content, "PUT")
+    elif kind == "log_model":
+        log_model(run, *given)
     elif kind == "threshold":
         post("/api/2.0/mlflow/logged-models", {"experiment_id": "0", "name": "m", "params": [{"key": "cut", "value": given[0]}]})
     elif kind == "weights":

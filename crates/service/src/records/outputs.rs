@@ -216,7 +216,11 @@ impl Handle {
             .subject(
                 caller,
                 id,
-                vec![Part::Files(String::new()), Part::Events],
+                vec![
+                    Part::Files(String::new()),
+                    Part::Events,
+                    Part::Attributes(::tracking::Entity::EDITED.to_owned()),
+                ],
                 read,
             )
             .await?;

@@ -27,7 +27,8 @@ pub(crate) fn replaced_upload(path: &str) -> Option<(u32, &str)> {
 
 impl Handle {
     /// The uploads that the run has now: those of one attempt, or all, where those that only an earlier attempt made are marked.
-    /// What no record attributes belongs to the last. The subject must be loaded with its files and events.
+    /// What no record attributes belongs to the last, or to none if the job was edited. The subject must be loaded with its files,
+    /// events and [`Entity::EDITED`].
     pub(super) async fn uploads(
         &self,
         caller: &Caller,
@@ -38,6 +39,7 @@ impl Handle {
             return Ok(Vec::new());
         };
         let job = subject.experiment.as_ref();
+        let is_edited = job.is_some() && entity.attributes.contains_key(Entity::EDITED);
         let mut files = self.uploaded_files(caller, entity, job).await?;
         let replaced: Vec<_> = files
             .extract_if(.., |file| replaced_upload(&file.path).is_some())
@@ -45,35 +47,17 @@ impl Handle {
         let last = job
             .and_then(|job| Some(job.attempts.last()?.token.attempt))
             .unwrap_or(1);
-        let mut attempts = BTreeMap::new();
-        if last > 1 && !files.is_empty() {
-            let selection = Selection {
-                attempt: None,
-                rank: Some(0),
-            };
-            let run = self.open_subject(subject, selection).await?;
-            run.scan_others(|stream, record, _| {
-                if let RecordBody::Media(_, media) = &record.body
-                    && let MediaContent::File { path, hash } = &media.content
-                    && stream.source == Source::Client
-                    && stream.attempt > 0
-                {
-                    let key = (path.clone(), hash.to_string());
-                    attempts
-                        .entry(key)
-                        .or_insert_with(Vec::new)
-                        .push(stream.attempt);
-                }
-            })
-            .await?;
-        }
+        let attempts = match (last > 1 || is_edited && attempt.is_some()) && !files.is_empty() {
+            true => self.recorded_uploads(subject).await?,
+            false => BTreeMap::new(),
+        };
         // The attempts that uploaded a file.
         let uploaders = |file: &mut OutputView| {
             let of_model = file.earlier_attempt.take();
             let recorded = attempts.get(&(file.path.clone(), file.hash.clone()));
             recorded
                 .cloned()
-                .unwrap_or_else(|| vec![of_model.unwrap_or(last)])
+                .unwrap_or_else(|| Vec::from_iter(of_model.or((!is_edited).then_some(last))))
         };
         let Some(attempt) = attempt else {
             for file in &mut files {
@@ -98,6 +82,31 @@ impl Handle {
             }
         }
         Ok(files)
+    }
+
+    /// The attempts that uploaded each path and hash.
+    async fn recorded_uploads(
+        &self,
+        subject: &Subject,
+    ) -> Result<BTreeMap<(String, String), Vec<u32>>, ServiceError> {
+        let selection = Selection {
+            attempt: None,
+            rank: Some(0),
+        };
+        let mut attempts = BTreeMap::<_, Vec<_>>::new();
+        let run = self.open_subject(subject, selection).await?;
+        run.scan_others(|stream, record, _| {
+            if let RecordBody::Media(_, media) = &record.body
+                && let MediaContent::File { path, hash } = &media.content
+                && stream.source == Source::Client
+                && stream.attempt > 0
+            {
+                let key = (path.clone(), hash.to_string());
+                attempts.entry(key).or_default().push(stream.attempt);
+            }
+        })
+        .await?;
+        Ok(attempts)
     }
 
     /// The files that tracking clients uploaded for a run, with those of its models below `models/<id>/`. These have no records, so

@@ -1,6 +1,9 @@
 //! What clients log for a run, and what they read back.
 
+mod copies;
 mod late;
+
+pub use copies::PointCopy;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

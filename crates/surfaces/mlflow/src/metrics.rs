@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use service::Tracker;
+use service::{PointCopy, Tracker};
 use tracking::events::Event;
 use tracking::{Entity, Id, Kind, Sample};
 
@@ -11,39 +11,81 @@ use crate::evaluations::Evaluation;
 use crate::input::{Input, missing};
 use crate::{Error, logged_models, search};
 
-/// The points of a call: those of the run, and again those of each logged model that they name.
+/// A point that is older than this when it arrives may be one that the client has read back.
+const FRESH_MS: u64 = 1_000;
+
+/// The points of a call, some of which name a logged model.
 #[derive(Default)]
 pub(crate) struct Points {
-    run: Vec<Event>,
-    models: BTreeMap<String, Vec<(Evaluation, Sample)>>,
+    plain: Vec<Event>,
+    linked: Vec<Linked>,
+}
+
+struct Linked {
+    key: String,
+    sample: Sample,
+    model: String,
+    evaluation: Evaluation,
 }
 
 impl Points {
     pub(crate) fn read<'a>(items: impl Iterator<Item = Input<'a>>) -> Result<Self, Error> {
         let mut points = Self::default();
         for item in items {
-            let sample = sample_of(item)?;
-            let event = Event::Point(item.required("key")?.to_owned(), sample);
+            let (key, sample) = (item.required("key")?.to_owned(), sample_of(item)?);
+            let event = Event::Point(key.clone(), sample);
             event
                 .check()
                 .map_err(|error| Error::invalid(error.to_string()))?;
-            if let Some(model) = item.text("model_id").filter(|id| !id.is_empty()) {
-                let evaluation = Evaluation::of(item)?;
-                points
-                    .models
-                    .entry(model.to_owned())
-                    .or_default()
-                    .push((evaluation, sample));
+            match item.text("model_id").filter(|id| !id.is_empty()) {
+                Some(model) => points.linked.push(Linked {
+                    key,
+                    sample,
+                    model: model.to_owned(),
+                    evaluation: Evaluation::of(item)?,
+                }),
+                None => points.plain.push(event),
             }
-            points.run.push(event);
         }
         Ok(points)
     }
 
+    /// `log_model` reads the run's points of one step, and logs them again for its model. If the run took them as new, they would
+    /// hide its printed curves and count as a restart.
+    async fn copies(&self, tracker: &Tracker, run: Id) -> Result<Vec<PointCopy>, Error> {
+        let oldest = service::now().0.saturating_sub(FRESH_MS);
+        let is_new = |point: &Linked| {
+            point.sample.at.0 > oldest
+                && logged_models::parse_id(&point.model).is_some_and(|id| tracker.is_receiving(id))
+        };
+        if self.linked.iter().all(is_new) {
+            return Ok(vec![PointCopy::No; self.linked.len()]);
+        }
+        let points = Vec::from_iter(
+            self.linked
+                .iter()
+                .map(|point| (point.key.as_str(), point.sample)),
+        );
+        Ok(tracker.find_copies(run, &points).await?)
+    }
+
     /// An unknown model is an error, but the run keeps its points.
-    pub(crate) async fn store(self, tracker: &Tracker, run: Id) -> Result<(), Error> {
-        tracker.append(run, &self.run).await?;
-        for (model, points) in self.models {
+    pub(crate) async fn store(mut self, tracker: &Tracker, run: Id) -> Result<(), Error> {
+        let copies = Box::pin(self.copies(tracker, run)).await?;
+        let mut models = BTreeMap::<_, Vec<_>>::new();
+        for (point, copy) in self.linked.into_iter().zip(copies) {
+            if copy == PointCopy::No {
+                self.plain.push(Event::Point(point.key, point.sample));
+            }
+            if copy != PointCopy::OfAbandonedAttempt {
+                models
+                    .entry(point.model)
+                    .or_default()
+                    .push((point.evaluation, point.sample));
+            }
+        }
+        tracker.append(run, &self.plain).await?;
+        for (model, points) in models {
             let receiving = logged_models::parse_id(&model).filter(|id| tracker.is_receiving(*id));
             let model = match receiving.filter(|id| *id != run) {
                 Some(id) => id,
