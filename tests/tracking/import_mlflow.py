@@ -217,7 +217,7 @@ def copied(url):
 def main(url):
     source, cluster = mlflow.MlflowClient(url, url), mlflow.MlflowClient()
     report = muster("import", "mlflow", without_models(url), code=3)
-    assert "of the models:" in report and "of the registered models:" in report, report
+    assert ": models: skipped" in report and "registered models: skipped" in report, report
     ids = fill(source)
 
     with subprocess.Popen([*MUSTER, "import", "mlflow", url]) as interrupted:
@@ -257,7 +257,7 @@ def main(url):
     report = muster("import", "mlflow", url, code=3)
     assert (f"logged model {hidden}" in report) == (not source.search_logged_models([gone])), report
     assert "deleted and created again" in report, report
-    assert re.search(f"{ids['child']}: it has changed both", report) and "s3://bucket/model" in report, report
+    assert re.search(f"{ids['child']}: skipped: it has changed both", report) and "s3://bucket/model" in report, report
     assert cluster.get_run(ids["child"]).data.tags["note"] == "ours"
     assert str(cluster.create_model_version("segmenter", "s3://bucket/next").version) == "6"
 
