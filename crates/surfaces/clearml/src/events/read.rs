@@ -129,20 +129,14 @@ fn check_options(action: &str, input: &Value) -> Result<(), Error> {
         ("key", _) => ["iter", "timestamp", "iso_time"]
             .iter()
             .any(|key| value == key),
-        ("metrics", _) => {
-            value
-                .as_array()
-                .is_some_and(|all| all.iter().all(Value::is_object))
-                && service::check_fields(
-                    value,
-                    &[
-                        "metric variants",
-                        if action == "debug_images" { "task" } else { "" },
-                    ],
-                    |_| None,
-                )
-                .is_ok()
-        }
+        ("metrics", _) => value.as_array().is_some_and(|all| {
+            // Only `debug_images` selects by task. Elsewhere an item may repeat that of the call.
+            let has_own_task = |one: &Value| {
+                action == "debug_images" || one["task"].is_null() || one["task"] == input["task"]
+            };
+            all.iter().all(|one| one.is_object() && has_own_task(one))
+                && service::check_fields(value, &["task metric variants"], |_| None).is_ok()
+        }),
         _ => true,
     };
     match entries(input).find(|(name, value)| !value.is_null() && !is_supported(name, value)) {
