@@ -324,7 +324,7 @@ fn what_cannot_be_resolved_ends_with_the_resolvers_lines_and_leaves_nothing() {
 }
 
 /// A node, an experiment whose build waits, and the process of that build.
-fn endless(lab: &Lab, options: &[&str]) -> (Index, Node, String, PathBuf) {
+pub(crate) fn endless(lab: &Lab, options: &[&str]) -> (Index, Node, String, PathBuf) {
     let index = Index::new(lab);
     let began = lab.path().join("began");
     index.script(MAKE_ENDLESS, &[began.to_str().unwrap()]);

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::erasure::files_with;
 use super::integrity::finished_job;
 use super::{Client, steps, submit_job};
-use crate::harness::{Lab, PATIENCE, leader_and_others, wait_three_voters, wait_until};
+use crate::harness::{Lab, Node, PATIENCE, leader_and_others, wait_three_voters, wait_until};
 
 #[test]
 fn purge_and_delete_free_space_at_once_on_nodes_below_their_reserve() {
@@ -114,6 +114,30 @@ fn what_only_the_mirror_of_a_job_has_is_called_incomplete() {
             .contains(&format!("may lack the latest output of {job}")),
         "{made:?}"
     );
+}
+
+#[test]
+fn a_backup_has_the_log_of_a_job_whose_start_is_not_recorded_yet() {
+    let lab = Lab::new();
+    let (_index, node, job, _) = crate::environments::endless(&lab, &[]);
+    let log = |node: &Node| {
+        let shown = node.muster(&["logs", &job, "--attempt", "1"]);
+        shown.out + &shown.err
+    };
+    let line = wait_until(PATIENCE, "the build is in the log", || {
+        let log = log(&node);
+        let line = log.lines().find(|line| line.contains("requirements.txt"));
+        line.map(str::to_owned)
+    });
+    assert_eq!(node.show(&job).summary.state, "placed");
+
+    let (backup, restored) = (lab.path().join("backup"), lab.machine("d"));
+    let made = node.muster(&["backup", backup.to_str().unwrap(), "--with-blobs"]);
+    assert!(!made.err.contains("may lack"), "{made:?}");
+    crate::backups::restore(&restored, &backup, &[]).success();
+    node.muster(&["stop", &job]).success();
+    restored.up(&[]);
+    assert!(log(&restored).contains(&line), "{}", log(&restored));
 }
 
 #[test]

@@ -124,7 +124,12 @@ impl Handle {
     ) -> Result<(), ServiceError> {
         let incomplete =
             |message: String| ServiceError::new(ErrorKind::Unavailable, "artifacts", message);
-        let entries = self.look_at_artifacts(token).await?.left.entries;
+        let entries = match self.executor().artifacts_of(token).await {
+            Ok(found) => found.left.entries,
+            // It has not arrived here yet, or its outputs are stored already.
+            Err(executor::Error::UnknownAttempt { .. }) => Vec::new(),
+            Err(error) => return Err(failed(&error)),
+        };
         if entries.is_empty() {
             return Ok(());
         }

@@ -32,10 +32,9 @@ impl Handle {
 
         let state = self.inner.consensus.state();
         let ranks = state.active().flat_map(|(_, attempt)| {
-            let started = (0..)
-                .zip(&attempt.ranks)
-                .filter(|(_, rank)| rank.started_at.is_some() && !rank.ended);
-            started.map(move |(number, rank)| async move {
+            // A rank has output before its start is committed.
+            let live = (0..).zip(&attempt.ranks).filter(|(_, rank)| !rank.ended);
+            live.map(move |(number, rank)| async move {
                 let id = attempt.token.experiment;
                 if let Err(error) = self.seal_tail(attempt, number).await {
                     return Some(format!("the latest output of {id}: {error}"));
