@@ -6,7 +6,7 @@ pub(crate) mod gang;
 pub(crate) mod gpu_facts;
 pub(crate) mod gpu_watch;
 pub(crate) mod results;
-mod running_artifacts;
+pub(crate) mod running_artifacts;
 pub(crate) mod sessions;
 
 use std::collections::BTreeMap;

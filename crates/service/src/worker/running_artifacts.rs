@@ -38,6 +38,8 @@ const LONG_REST: Duration = Duration::from_secs(60);
 const SMALL_BYTES: u64 = 8 << 20;
 /// How long a backup waits for the artifacts of one rank.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(60);
+/// The error code of a node that does not have the attempt.
+pub(crate) const UNKNOWN_ATTEMPT: &str = "unknown-attempt";
 
 /// What stores the files of one attempt. A backup uses it too, between the regular turns.
 #[derive(Debug)]
@@ -124,12 +126,7 @@ impl Handle {
     ) -> Result<(), ServiceError> {
         let incomplete =
             |message: String| ServiceError::new(ErrorKind::Unavailable, "artifacts", message);
-        let entries = match self.executor().artifacts_of(token).await {
-            Ok(found) => found.left.entries,
-            // It has not arrived here yet, or its outputs are stored already.
-            Err(executor::Error::UnknownAttempt { .. }) => Vec::new(),
-            Err(error) => return Err(failed(&error)),
-        };
+        let entries = self.look_at_artifacts(token).await?.left.entries;
         if entries.is_empty() {
             return Ok(());
         }
@@ -254,5 +251,11 @@ fn is_large(entry: &LeftEntry) -> bool {
 }
 
 fn failed(error: &executor::Error) -> ServiceError {
-    ServiceError::new(ErrorKind::Internal, "artifacts", error.to_string())
+    let is_unknown = matches!(error, executor::Error::UnknownAttempt { .. });
+    let code = if is_unknown {
+        UNKNOWN_ATTEMPT
+    } else {
+        "artifacts"
+    };
+    ServiceError::new(ErrorKind::Internal, code, error.to_string())
 }

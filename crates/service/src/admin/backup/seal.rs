@@ -9,6 +9,7 @@ use crate::handle::Handle;
 use crate::records::attempt_records::{Piece, RecordReader};
 use crate::rpc::call::ReadOptions;
 use crate::storage::blobs::blob_error;
+use crate::worker::running_artifacts::UNKNOWN_ATTEMPT;
 
 const CONCURRENT_SEALS: usize = 8;
 /// An open segment is no larger. A job that is further ahead has sealed segments that it has not reported yet.
@@ -42,12 +43,25 @@ impl Handle {
                 let error = Box::pin(self.keep_artifacts_on(&rank.placement.node, &attempt.token))
                     .await
                     .err()?;
-                Some(format!("the latest artifacts of {id}: {error}"))
+                // The node has not got the attempt yet, or has stored all of it meanwhile.
+                let is_expected = error.code == UNKNOWN_ATTEMPT
+                    && (rank.started_at.is_none() || self.has_ended(attempt, number).await);
+                (!is_expected).then(|| format!("the latest artifacts of {id}: {error}"))
             })
         });
         let ranks = stream::iter(ranks.collect::<Vec<_>>()).buffer_unordered(CONCURRENT_SEALS);
         let failures: Vec<_> = journals.chain(ranks).collect().await;
         Ok(failures.into_iter().flatten().collect())
+    }
+
+    /// False also if that cannot be found out.
+    async fn has_ended(&self, attempt: &Attempt, rank: u32) -> bool {
+        if self.freshen(ReadOptions::default()).await.is_err() {
+            return false;
+        }
+        let state = self.inner.consensus.state();
+        let mut same = state.active().filter(|(_, now)| now.token == attempt.token);
+        same.all(|(_, now)| now.ranks.get(rank as usize).is_none_or(|rank| rank.ended))
     }
 
     /// Copies a rank's open segment. Readers skip its records when they come again in the whole segment.
