@@ -287,3 +287,39 @@ fn what_a_job_saves_beside_its_included_inputs_is_kept_or_named() {
         "w"
     );
 }
+
+#[test]
+fn the_job_has_the_empty_directories_of_the_checkout() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script =
+        "echo w > checkpoints/model.pt; echo l > src/logs/fold0/train.log; cat data/a.txt; ls";
+    let files = [
+        (".gitignore", "checkpoints\nold\n"),
+        (".musterignore", "private/\n"),
+        ("src/train.sh", script),
+        ("old/model.pt", "ignored"),
+        ("../scans/a.txt", "scan\n"),
+    ];
+    let root = checkout(&lab, &files);
+    for directory in [
+        "checkpoints",
+        "src/logs/fold0",
+        "data",
+        "private",
+        "old/empty",
+    ] {
+        std::fs::create_dir_all(root.join(directory)).unwrap();
+    }
+    let scans = root.join("../scans");
+    node.muster(&["data", "put", scans.to_str().unwrap(), "--name", "scans"])
+        .success();
+
+    let options = "--data scans:data --checkpoint checkpoints sh -e src/train.sh";
+    let job = ran(&node, &root, options, &[]);
+    assert!(
+        job.log.contains("scan\ncheckpoints\ndata\nsrc\n"),
+        "{}",
+        job.log
+    );
+}

@@ -1,5 +1,6 @@
 //! Taking a snapshot of the code: which files, their hashes, and where they came from.
 
+mod empty_directories;
 mod entries;
 mod git;
 mod hash;
@@ -181,6 +182,9 @@ fn capture_of(
     for (found, hash) in found.into_iter().zip(hashes) {
         assembly.add(found, hash);
     }
+    if checkout.is_some() {
+        assembly.add_empty_directories(root, &rules);
+    }
     assembly.keep_directory(&working_directory);
     let untracked = untracked(&listing, &assembly.entries);
     let git = changes.map(|changes| GitFacts {
@@ -241,6 +245,13 @@ impl Assembly {
                 hash: self.hold(content.into()),
                 executable: false,
             };
+            self.entries.push(TreeEntry { path, kind });
+        }
+    }
+
+    fn add_empty_directories(&mut self, root: &Path, rules: &IgnoreRules) {
+        for path in empty_directories::beside(root, &self.entries, rules) {
+            let kind = TreeEntryKind::Directory;
             self.entries.push(TreeEntry { path, kind });
         }
     }

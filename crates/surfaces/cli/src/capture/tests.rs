@@ -160,7 +160,10 @@ fn a_dirty_checkout_is_taken_as_it_lies_there() {
     place.write("train.py", "print(2)");
     std::fs::remove_file(place.path().join("pkg/model.py")).unwrap();
     let captured = place.capture();
-    assert_eq!(captured.paths(), [".gitignore", "new.py", "train.py"]);
+    assert_eq!(
+        captured.paths(),
+        [".gitignore", "new.py", "pkg", "train.py"]
+    );
     assert_eq!(captured.file("train.py").0, BlobHash::of(b"print(2)"));
     assert!(captured.revision.ends_with('+'));
     let git = captured.decoded().1.unwrap();

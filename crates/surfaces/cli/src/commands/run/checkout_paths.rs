@@ -239,7 +239,7 @@ impl Checkout<'_> {
     fn check_path(&mut self, path: &str, start: &Path) {
         if !path.is_empty() && !path.starts_with('/') && self.is_left_out(&start.join(path)) {
             self.warnings.insert(format!(
-                "{path} is not submitted, because it is ignored, empty or outside the checkout; if the job reads it, add `--include {path}`"
+                "{path} is not submitted, because it is ignored or outside the checkout; if the job reads it, add `--include {path}`"
             ));
             self.warned.extend(start.join(path).canonicalize());
         } else if !path.is_empty() && !path.starts_with('/') {
