@@ -44,7 +44,12 @@ impl Row {
 pub(super) enum Format {
     TrainerState,
     JsonLines,
-    Csv { delimiter: u8, is_step_log: bool },
+    Csv {
+        delimiter: u8,
+        is_step_log: bool,
+        /// An unnamed first column counts epochs, as where pandas saves the history of Keras.
+        has_epoch_index: bool,
+    },
 }
 
 impl Format {
@@ -61,12 +66,18 @@ impl Format {
         let has_groups = has("split phase fold") || has(NAME_COLUMNS) && has("value");
         let is_step_log =
             stem_and_extension(path) == ("metrics", "csv") && has("step") && !has_groups;
+        let has_epoch_index = stem_and_extension(path)
+            .0
+            .to_ascii_lowercase()
+            .contains("history")
+            && !header.iter().flat_map(table::Row::cells).any(is_counter);
         let is_object = |line: &str| line.starts_with('{') && json::read(line).is_some();
         match !is_step_log && text.lines().any(is_object) {
             true => Self::JsonLines,
             false => Self::Csv {
                 delimiter,
                 is_step_log,
+                has_epoch_index,
             },
         }
     }
@@ -121,7 +132,11 @@ impl Format {
                     ),
                 }))
             }
-            Self::Csv { delimiter, .. } => Box::new(csv_rows(text, delimiter)),
+            Self::Csv {
+                delimiter,
+                has_epoch_index,
+                ..
+            } => Box::new(csv_rows(text, delimiter, has_epoch_index)),
         }
     }
 }
@@ -185,7 +200,7 @@ fn is_counter(name: &str) -> bool {
     counters.any(|counter| counter.eq_ignore_ascii_case(name))
 }
 
-fn csv_rows(text: &str, delimiter: u8) -> impl Iterator<Item = Row> {
+fn csv_rows(text: &str, delimiter: u8, has_epoch_index: bool) -> impl Iterator<Item = Row> {
     let mut header: Vec<String> = Vec::new();
     let mut numbers = Numbers::new(delimiter);
     table::rows(text, delimiter).filter_map(move |cells| {
@@ -193,6 +208,9 @@ fn csv_rows(text: &str, delimiter: u8) -> impl Iterator<Item = Row> {
         let (line, count) = (cells.line, cells.cells().count());
         if header.is_empty() || (0..count).all(|column| cells.number(column).is_none()) && cells.cells().any(is_counter) {
             header = Vec::from_iter(cells.cells().map(str::to_owned));
+            if let Some(index) = header.first_mut().filter(|name| has_epoch_index && name.is_empty()) {
+                "epoch".clone_into(index);
+            }
             make_unique(header.iter_mut());
             return None;
         }

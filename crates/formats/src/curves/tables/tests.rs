@@ -28,6 +28,13 @@ fn each_column_is_a_curve_over_steps_or_epochs() {
             "overlap(B)@1=0.5 overlap(B)@2=NaN",
         ),
         (
+            "run/history.csv",
+            ",loss,val_loss\n0,2,3\n1,1,4\n",
+            "loss@0=2 val_loss@0=3 loss@1=1 val_loss@1=4",
+        ),
+        ("history.csv", ",step,loss\n0,10,2\n", "loss@10=2"),
+        ("results.csv", ",depth,loss\n0,2,3\n1,4,1\n", ""),
+        (
             "a.csv",
             ",Epoch,phase,loss\n0,1,train,2\n1,1,val,3\n",
             "train/loss@1=2 val/loss@1=3",
