@@ -13,6 +13,7 @@ mod media;
 mod model;
 mod models;
 mod registry;
+mod restarts;
 mod resumes;
 mod runs;
 mod search;

@@ -11,6 +11,7 @@ pub(crate) mod import;
 pub(crate) mod json;
 mod leader;
 pub mod registry;
+mod restart;
 mod review;
 mod undelivered;
 mod watchdog;

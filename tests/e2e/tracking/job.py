@@ -52,6 +52,15 @@ run = os.environ["MUSTER_EXPERIMENT_ID"]
 for kind, *given in attempts[number - 1]:
     if kind == "start":
         run = mlflow("create", experiment_id="0", run_name=given[0])["run"]["info"]["run_id"]
+    elif kind == "nested":
+        parent = [{"key": "mlflow.parentRunId", "value": os.environ["MUSTER_EXPERIMENT_ID"]}]
+        run = mlflow("create", experiment_id="0", run_name=given[0], tags=parent)["run"]["info"]["run_id"]
+    elif kind == "input":
+        dataset = {"name": given[0], "digest": given[1], "source_type": "local", "source": "{}"}
+        mlflow("log-inputs", run_id=run, datasets=[{"dataset": dataset}])
+    elif kind == "output":
+        model = post("/api/2.0/mlflow/logged-models", {"experiment_id": "0", "name": "m", "source_run_id": run})
+        mlflow("outputs", run_id=run, models=[{"model_id": model["model"]["info"]["model_id"], "step": 0}])
     elif kind == "resume":
         found = mlflow("search", experiment_ids=["0"], filter=f"attributes.run_name = '{given[0]}'")
         run = found["runs"][0]["info"]["run_id"]

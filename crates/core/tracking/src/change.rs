@@ -145,7 +145,8 @@ impl Edit {
     /// Whether it only labels or files an entity of this kind. On the clients' own servers, that does not move its update time.
     #[must_use]
     pub fn is_annotation(&self, kind: Kind) -> bool {
-        const OF_RUNS: [&str; 3] = [
+        const OF_RUNS: [&str; 4] = [
+            Entity::JOB_TAG,
             "clearml/fields/system_tags",
             "clearml/fields/status_message",
             "clearml/hyperparams/properties/",

@@ -359,6 +359,12 @@ impl Entity {
     pub const CONTINUED_BY: &str = "continued_by";
     /// Attribute: the number of the last attempt that changed a parameter of an earlier one. It is loaded with the events.
     pub const PARAMETERS_CHANGED_IN: &str = "parameters_changed_in";
+    /// Prefix of a job's attributes that name the tags which it gave to its own run.
+    pub const JOB_TAG: &str = "job_tag/";
+    /// Prefix of the tags that were set aside when a job started over.
+    pub const EARLIER: &str = "earlier/";
+    /// Tag of a run or model: the number of the attempt that created it, once its job has started over.
+    pub const DISCARDED_ATTEMPT: &str = "muster.discarded_attempt";
     /// Attribute: why it has its status.
     pub const REASON: &str = "reason";
 

@@ -371,6 +371,15 @@ fn attempt_with_outputs(
     let missing = |message: String, hint: String| {
         ServiceError::new(ErrorKind::NotFound, "no-outputs", message).hint(hint)
     };
+    if let Some(number) = number
+        && !experiment.attempts.is_empty()
+        && !experiment.attempts.iter().any(|one| asked(&one))
+    {
+        return Err(missing(
+            format!("{id} has no attempt {number}"),
+            format!("muster show {id} lists its attempts"),
+        ));
+    }
     if experiment.spec.outputs.selection().is_empty() {
         return Err(missing(
             format!("{id} has no outputs: it was submitted with --no-outputs"),

@@ -10,6 +10,7 @@ use crate::handle::now;
 use crate::records::logs::LogOptions;
 use crate::rpc::call::ReadOptions;
 use crate::tracking::client::Tracker;
+use crate::tracking::restart::set_tags_aside;
 
 /// Prefix of the attributes below.
 const BOUND: &str = "bound_";
@@ -66,6 +67,8 @@ impl Tracker {
             .record(&self.caller, &id.to_string(), ReadOptions::default())
             .await?;
 
+        let starts_over = self.starts_over(id).await?;
+
         let mut is_bound = false;
         let decide = |own: &Entity| {
             let is_first =
@@ -76,6 +79,9 @@ impl Tracker {
             let mut all =
                 Vec::from_iter(is_first.then(|| Edit::attribute(BOUND_ATTEMPT, &attempt)));
             if is_bound {
+                if starts_over {
+                    all.extend(set_tags_aside(own));
+                }
                 let name = Edit::attribute(BOUND_NAME, requested_name(edits).unwrap_or_default());
                 // The client logs its own parameters, in its own spelling, and may not change one.
                 let arguments = record.spec.arguments().into_iter().filter(|_| is_free);
@@ -103,10 +109,15 @@ impl Tracker {
             }
             Ok::<_, ServiceError>(all)
         };
-        let parts = [BOUND, Entity::QUEUE, Entity::OWN_STATUS]
+        let parts = [BOUND, Entity::QUEUE, Entity::OWN_STATUS, Entity::JOB_TAG]
             .map(|name| Part::Attributes(name.to_owned()));
-        self.update(Kind::Run, &id.to_string(), parts.into(), decide)
+        let parts = Vec::from_iter(parts.into_iter().chain([Part::Tags]));
+        let before = self
+            .update(Kind::Run, &id.to_string(), parts, decide)
             .await?;
+        if is_bound && starts_over && before.attributes.contains_key(BOUND_ATTEMPT) {
+            Box::pin(self.discard_earlier(&record)).await?;
+        }
         Ok(is_bound.then_some(id))
     }
 

@@ -12,7 +12,6 @@ use crate::handle::{Handle, lock, now};
 use crate::records::outputs::OutputFile;
 use crate::records::points::Job;
 use crate::records::uploads::REPLACED_FILES;
-use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
 use crate::rpc::tracking::TrackingRequest;
 use crate::storage::blobs::blob_error;
@@ -237,13 +236,18 @@ impl Tracker {
             self.note_other_run(&entity).await?;
         }
         self.note_finish(id, &mut edits);
-        if edits.contains(&Edit::Status(Status::Running)) {
+        self.note_tags(id, &mut edits);
+        let starts = edits.contains(&Edit::Status(Status::Running));
+        if starts {
             self.alive(id);
         }
         self.handle
             .change(&self.caller, target, edits, None)
-            .await
-            .map(drop)
+            .await?;
+        if starts {
+            Box::pin(self.reclaim(id)).await?;
+        }
+        Ok(())
     }
 
     /// Notes that the entity's process has reported.
@@ -303,19 +307,13 @@ impl Tracker {
             .await
     }
 
-    /// Leaves these uploads to the earlier attempts, unless the caller has restored a checkpoint.
+    /// Leaves these uploads to the attempts before the caller.
     pub async fn restart_files(&self, id: Id, paths: &[String]) -> Result<(), ServiceError> {
-        let job = self
-            .handle
-            .record(&self.caller, &id.to_string(), ReadOptions::default())
-            .await?;
-        let Some(attempt) = job.attempts.last().filter(|last| last.restored.is_none()) else {
-            return Ok(());
-        };
+        let attempt = self.job.as_ref().map_or(1, |job| job.token().attempt);
         for path in paths {
             let files = self.files(id, path).await?;
             if let Some((_, file)) = files.into_iter().find(|(known, _)| known == path) {
-                let kept = format!("{REPLACED_FILES}{}/{path}", attempt.token.attempt);
+                let kept = format!("{REPLACED_FILES}{attempt}/{path}");
                 self.edit(
                     id,
                     vec![Edit::File(kept, Some(file)), Edit::File(path.clone(), None)],

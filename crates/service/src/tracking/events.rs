@@ -102,6 +102,7 @@ impl Tracker {
         };
         self.note_other_run(&run).await?;
         self.note_resume(&run).await?;
+        Box::pin(self.reclaim(id)).await?;
         let is_over = match run.execution {
             Some(execution) if self.job() == Some(execution) => return Ok(Some(true)),
             Some(execution) => {

@@ -100,6 +100,9 @@ pub(crate) fn add_remarks(reason: &mut String, state: &str, entity: &Entity) {
     {
         *reason = format!("{reason} (its first run {status})");
     }
+    if let Some(attempt) = entity.tags.get(Entity::DISCARDED_ATTEMPT) {
+        *reason = format!("{reason} (of attempt {attempt}; its job started over)");
+    }
     if entity.attributes.contains_key(Entity::EDITED) {
         reason.push_str(" (edited)");
     }

@@ -14,6 +14,7 @@ mod input;
 mod logged_models;
 mod metrics;
 mod registry;
+mod restart;
 mod runs;
 mod search;
 mod source_ids;

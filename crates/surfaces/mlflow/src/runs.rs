@@ -10,7 +10,7 @@ use tracking::{Edit, Entity, Kind, Part, Section, Status};
 use crate::experiments::{self, ARTIFACT_LOCATION, check_active, experiment_id, lifecycle};
 use crate::input::{Input, pairs};
 use crate::metrics::{self, Points};
-use crate::{Error, search, source_ids};
+use crate::{Error, restart, search, source_ids};
 
 pub(crate) const NAME_TAG: &str = "mlflow.runName";
 pub(crate) const NOTES_TAG: &str = "mlflow.note.content";
@@ -20,7 +20,7 @@ const HISTORY_TAG: &str = "mlflow.log-model.history";
 /// Prefix of empty attributes by which searches find runs that used a dataset.
 pub(crate) const DATASET: &str = "mlflow/dataset_";
 /// Prefixes of attributes that hold inputs and outputs as JSON.
-const DATASET_INPUT: &str = "mlflow/input/";
+pub(crate) const DATASET_INPUT: &str = "mlflow/input/";
 /// A field of a stored input: how many were logged before it.
 const POSITION: &str = "position";
 pub(crate) const MODEL_INPUT: &str = "mlflow/model_input/";
@@ -205,21 +205,12 @@ async fn create(tracker: &Tracker, input: Input<'_>) -> Result<Value, Error> {
         .filter(|name| Edit::Name((*name).to_owned()).check().is_ok())
         .unwrap_or("run");
     let id = tracker.create_run(name, edits).await?;
+    if tracker.starts_over(id).await? {
+        restart::start_over(tracker, id).await?;
+    }
     let run = tracker
         .get(Kind::Run, &id.to_string(), Part::metadata())
         .await?;
-    // `log_table` appends to the table that it finds, which would hold the rows of a failed attempt.
-    if let Some(tables) = run
-        .tags
-        .get("mlflow.loggedArtifacts")
-        .filter(|_| tracker.repeats(id))
-    {
-        let tables: Vec<Value> = serde_json::from_str(tables).unwrap_or_default();
-        let paths = tables
-            .iter()
-            .filter_map(|table| Some(format!("artifacts/{}", table["path"].as_str()?)));
-        tracker.restart_files(id, &Vec::from_iter(paths)).await?;
-    }
     Ok(json!({"run": view(&run)}))
 }
 

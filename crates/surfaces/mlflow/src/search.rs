@@ -42,16 +42,13 @@ pub(crate) fn field(kind: Kind, name: &str) -> Result<Field, String> {
 
 /// Scripts that join clauses leave an `and` at either end, which MLflow accepts.
 fn without_outer_and(filter: &str) -> &str {
+    let is_and = |word: &str| word.eq_ignore_ascii_case("and");
     let mut filter = filter.trim();
-    for and in ["and", "AND"] {
-        filter = filter
-            .strip_prefix(and)
-            .filter(|rest| rest.starts_with(' '))
-            .unwrap_or(filter);
-        filter = filter
-            .strip_suffix(and)
-            .filter(|rest| rest.ends_with(' '))
-            .unwrap_or(filter);
+    if let Some((_, rest)) = filter.split_once(' ').filter(|(word, _)| is_and(word)) {
+        filter = rest;
+    }
+    if let Some((rest, _)) = filter.rsplit_once(' ').filter(|(_, word)| is_and(word)) {
+        filter = rest;
     }
     filter
 }

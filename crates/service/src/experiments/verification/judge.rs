@@ -183,8 +183,7 @@ fn metric((rank, name): &Key, first: &Points, second: &Points, limits: &Limits) 
         note_lengths(&mut seen, first, second);
     }
     if verdict == DIFFERENT && sorted(first) == sorted(second) {
-        "the same values, but their times put them in another order within a step"
-            .clone_into(&mut seen.note);
+        "the same values, but in another order within a step".clone_into(&mut seen.note);
     }
     let has_own_tolerance = limits.metrics.iter().any(|(known, _)| known == name);
     if verdict == DIFFERENT && is_timing(name) && !has_own_tolerance {

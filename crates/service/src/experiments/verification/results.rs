@@ -103,10 +103,11 @@ impl Handle {
             results.add_outputs(self.outputs_if_any(caller, id, attempt).await?, "");
         }
         let own = subject.entity.as_ref();
-        let runs = self.further_runs(caller, (id, job)).await?;
+        let mut runs = self.further_runs(caller, (id, job)).await?;
         results
             .left_out
             .extend(own.iter().flat_map(|own| external::other_work(own, &runs)));
+        results.leave_out_discarded(job, &mut runs);
         results
             .parameters
             .push(own.map(|own| own.parameters.clone()).unwrap_or_default());
@@ -164,7 +165,7 @@ impl Handle {
         Ok(())
     }
 
-    /// The runs that the job started, nested ones included, except those that an earlier attempt left unfinished.
+    /// The runs that the job started, nested ones included, except those that an earlier attempt left unfinished and that are not marked.
     async fn further_runs(
         &self,
         caller: &Caller,
@@ -181,7 +182,8 @@ impl Handle {
             let is_own = run.execution.is_none()
                 && run.status != Status::Draft
                 && last.end.as_ref().is_none_or(|end| run.created <= end.at);
-            is_own && (run.status == Status::Finished || run.created >= last.placed_at)
+            let is_marked = run.tags.contains_key(Entity::DISCARDED_ATTEMPT);
+            is_own && (is_marked || run.status == Status::Finished || run.created >= last.placed_at)
         };
         let (mut runs, mut parents) = (Vec::<Entity>::new(), vec![id, job.id]);
         while !parents.is_empty() {
@@ -333,7 +335,7 @@ fn details_of(run: &Entity) -> Parameters {
     let tags = run
         .tags
         .iter()
-        .filter(|(name, _)| !name.starts_with("mlflow."));
+        .filter(|(name, _)| !name.starts_with("mlflow.") && !name.starts_with(Entity::EARLIER));
     let tags = tags.map(|(name, value)| (format!("tag {name}"), value.clone()));
     let others = DETAILS.into_iter().flat_map(|(prefix, noun)| {
         run.attributes_under(prefix)
@@ -357,6 +359,18 @@ impl Results {
                 new.map(|((_, name), _)| format!("{name} (not recorded for the original)")),
             );
         }
+    }
+
+    /// Leaves out the runs of attempts after which the job started over.
+    fn leave_out_discarded(&mut self, job: &Experiment, runs: &mut Vec<Entity>) {
+        runs.retain(|run| {
+            let is_earlier = (job.attempts.last()).is_some_and(|last| run.created < last.placed_at);
+            let attempt = (run.tags.get(Entity::DISCARDED_ATTEMPT)).filter(|_| is_earlier);
+            self.left_out.extend(
+                attempt.map(|number| format!("the run {} (of attempt {number})", run.name)),
+            );
+            attempt.is_none()
+        });
     }
 
     async fn add_hidden(
