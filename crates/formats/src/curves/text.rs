@@ -334,6 +334,7 @@ fn take_counters(line: &str) -> (Counters, String) {
 fn values_in(line: &str, has_counter: bool) -> (Vec<(String, f64)>, Vec<String>) {
     let (mut values, mut words, mut split, mut end, mut count) =
         (Vec::new(), Vec::new(), None, 0, 0);
+    let mut result_end = 0;
     for found in VALUE.captures_iter(line) {
         let whole = found.get(0).expect("a match has group 0");
         let (before, after) = (&line[end..whole.start()], &line[whole.end()..]);
@@ -362,6 +363,10 @@ fn values_in(line: &str, has_counter: bool) -> (Vec<(String, f64)>, Vec<String>)
             .split_once(") ")
             .filter(|(label, _)| !label.contains('('));
         let written = closed.map_or(written, |(_, rest)| rest);
+        // `min` is a unit after a number that is no result, and otherwise a minimum.
+        let gap = line[result_end..whole.start()].trim_end();
+        let is_unit = gap.ends_with(|letter: char| letter.is_ascii_digit());
+        let written = (written.strip_prefix("min ").filter(|_| is_unit)).unwrap_or(written);
         split = written.split(' ').find(|word| is_split(word)).or(split);
         let text = &found["value"];
         let is_whole =
@@ -370,6 +375,7 @@ fn values_in(line: &str, has_counter: bool) -> (Vec<(String, f64)>, Vec<String>)
         let name = name_of(written, has_counter)
             .filter(|_| !is_option && stands_alone(after) && (has_counter || !is_whole));
         if let Some((name, value)) = name.zip(text.parse().ok()) {
+            result_end = end;
             let has_split = RATES.contains(&name.as_str()) || parts(&name).any(is_split);
             values.push((
                 split
@@ -414,7 +420,7 @@ fn stands_alone(after: &str) -> bool {
 fn name_of(written: &str, has_counter: bool) -> Option<String> {
     let mut words: Vec<&str> = written
         .split(' ')
-        .filter(|word| !word.is_empty() && !is_among(word, NOISE))
+        .filter(|word| !word.is_empty() && (*word == "min" || !is_among(word, NOISE)))
         .collect();
     words.pop_if(|word| ["is", "of", "was"].contains(word));
     if let Some(at) = words.iter().rposition(|word| is_among(word, PROSE)) {

@@ -18,6 +18,16 @@ fn results_get_the_counter_of_their_line() {
             "2026-03-01 10:00:01,123 INFO epoch 3 train_loss=2e-1 val/acc=91% lr=0.1",
             "train_loss@3=0.2 val/acc@3=91 lr@3=0.1",
         ),
+        (
+            "episode 9, avg reward: 5, min reward: 1, reward min: 2",
+            "avg_reward@9=5 min_reward@9=1 reward_min@9=2",
+        ),
+        (
+            "epoch 3 min loss 0.1 max loss 0.3 min acc 0.5",
+            "min_loss@3=0.1 max_loss@3=0.3 min_acc@3=0.5",
+        ),
+        ("epoch 3 took 2.5 min loss 0.1", "loss@3=0.1"),
+        ("epoch 3 | 2 min loss 0.1", "loss@3=0.1"),
         ("20 | loss 5.5 | 12.1ms", "loss@20=5.5"),
         (
             "Step 4\tTrain ELBO estimate: -4.5 Vali Loss: 2",
