@@ -183,3 +183,24 @@ fn a_script_without_packages_gets_an_environment_and_an_edited_package_is_named(
         "{said}"
     );
 }
+
+#[test]
+fn only_the_script_that_is_started_decides_whether_the_active_environment_fits() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let path = environment(&index, &lab.path().join("venv"));
+    let files = [
+        ("requirements.txt", "tiny>=1\nextra\n"),
+        ("show.py", SHOW),
+        ("vision/show.py", SHOW),
+        ("games/show.py", "import absent"),
+    ];
+    let root = checkout(&lab, &files);
+    for command in ["python show.py", "python ./vision/show.py"] {
+        let job = ran(&node, &root, command, &[("PATH", &path)]);
+        assert!(job.log.contains("got 1.0 1.0"), "{}{}", job.said, job.log);
+    }
+    let job = ran(&node, &root, "python games/show.py", &[("PATH", &path)]);
+    assert!(job.said.contains("imports absent"), "{}", job.said);
+}

@@ -323,3 +323,25 @@ fn the_job_has_the_empty_directories_of_the_checkout() {
         job.log
     );
 }
+
+#[test]
+fn ignored_files_that_a_glob_or_a_one_line_import_finds_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "import glob; import settings; print(glob.glob('site_*.csv'), '*.txt')";
+    let files = [
+        (".gitignore", "*.csv\n*.txt\nlocal.py\n"),
+        ("train.py", script),
+        (
+            "settings.py",
+            "try: import local\nexcept ImportError: pass\n",
+        ),
+        ("local.py", ""),
+        ("site_a.csv", "1"),
+        ("other.csv", "2"),
+        ("notes.txt", "3"),
+    ];
+    let job = ran(&node, &checkout(&lab, &files), "python3 train.py", &[]);
+    let options = "`--include local.py --include site_a.csv`";
+    assert!(job.said.contains(options), "{}", job.said);
+}

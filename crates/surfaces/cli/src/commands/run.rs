@@ -170,6 +170,8 @@ async fn store_environment(
         code: Code {
             scripts: source.map(scripts).unwrap_or_default(),
             command: arguments.command.clone(),
+            start: (source.map(|captured| captured.root.join(&captured.working_directory)))
+                .unwrap_or_default(),
             interpreter: None,
             active,
         },

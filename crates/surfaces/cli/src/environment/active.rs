@@ -135,8 +135,12 @@ pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
         return declared;
     };
     let needs = code.needs(root);
-    let Ok(live) = live::needed(&needs, code) else {
-        return declared;
+    let live = match live::needed(&needs, code) {
+        Ok(live) => live,
+        Err(why) => {
+            declared.summary += &format!(", without your environment: {why}");
+            return declared;
+        }
     };
     let Ok(mut own) = live::describe_needed(&live, root) else {
         return declared; // A local package is too large, and the files may name it.
@@ -147,14 +151,7 @@ pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
         return declared.or_else(own);
     }
     let requirements = requirements_of(spec);
-    let conflicts = live.packages.iter().filter(|package| {
-        requirements
-            .get(&package.name)
-            .is_some_and(|wanted| !fits(wanted, &package.version))
-    });
-    let mut conflicts: Vec<_> = conflicts.collect();
-    // The warning names only the first few.
-    conflicts.sort_by_key(|package| (!needs.all.contains(&package.name), package.name.len()));
+    let conflicts = conflicts(&live, &needs, &requirements);
     let imported = left_out(&live, &needs, &requirements);
     let is_open = [EnvironmentKind::Requirements, EnvironmentKind::Project].contains(&spec.kind)
         && !declared.summary.contains("with hashes");
@@ -202,6 +199,22 @@ pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
     }
     .or_else(with_names(declared, imported.iter()))
     .or_else(own)
+}
+
+/// The installed packages whose versions the requirements rule out. Imported ones come first, since a warning names only a few.
+fn conflicts<'a>(
+    live: &'a Live,
+    needs: &Needs,
+    requirements: &BTreeMap<String, String>,
+) -> Vec<&'a Installed> {
+    let conflicts = live.packages.iter().filter(|package| {
+        requirements
+            .get(&package.name)
+            .is_some_and(|wanted| !fits(wanted, &package.version))
+    });
+    let mut conflicts: Vec<_> = conflicts.collect();
+    conflicts.sort_by_key(|package| (!needs.all.contains(&package.name), package.name.len()));
+    conflicts
 }
 
 fn difference_warning(

@@ -17,6 +17,8 @@ pub(crate) struct Code {
     pub(crate) scripts: Vec<PathBuf>,
     /// The words of the command.
     pub(crate) command: Vec<String>,
+    /// The directory in which the command starts.
+    pub(crate) start: PathBuf,
     /// The Python that runs it here, if that is not the one on `PATH`.
     pub(crate) interpreter: Option<PathBuf>,
     /// The environment that runs it here.
@@ -65,8 +67,8 @@ impl Code {
 
     pub(super) fn needs(&self, root: &Path) -> Needs {
         let mut needs = Needs::default();
-        let named = self.command.iter().flat_map(|word| word.split_whitespace());
-        let named: BTreeSet<_> = named.filter_map(|word| word.rsplit('/').next()).collect();
+        let words = self.command.iter().flat_map(|word| word.split_whitespace());
+        let named = BTreeSet::from_iter(words.filter_map(|word| self.script_named(word)));
         for script in self.scripts.iter().take(MAX_FILES) {
             let is_small = std::fs::metadata(script).is_ok_and(|file| file.len() <= MAX_FILE_BYTES);
             // One that is gone by now was captured before: what it imports others import too, or its build says.
@@ -80,8 +82,7 @@ impl Code {
                 // Its lines are texts of JSON.
                 text = text.replace("\\n", "\n").replace('"', "\n");
             }
-            let name = script.file_name().and_then(|name| name.to_str());
-            needs.take(&text, name.is_some_and(|name| named.contains(name)));
+            needs.take(&text, named.contains(script));
         }
         for word in &self.command {
             needs.take(word, true);
@@ -100,6 +101,21 @@ impl Code {
         needs.vital.retain(|module| !own.contains(module.as_str()));
         needs.own = own.into_iter().map(str::to_owned).collect();
         needs
+    }
+
+    /// The script at this path. A command may change its directory, so else it is the only one whose path ends so.
+    fn script_named(&self, word: &str) -> Option<&PathBuf> {
+        let path = Path::new(word.trim_start_matches("./").trim_start_matches("../"));
+        if !Self::is_script(path) {
+            return None;
+        }
+        let exact = self.start.join(word);
+        let mut similar = self.scripts.iter().filter(|script| script.ends_with(path));
+        let only = similar.next().filter(|_| similar.next().is_none());
+        self.scripts
+            .iter()
+            .find(|script| **script == exact)
+            .or(only)
     }
 
     /// Names by which the code finds its own files.
@@ -170,6 +186,7 @@ mod tests {
         let train = "import os, torch.nn as nn\nfrom .near import x\n    from model.net import Net\nimport helper\n# import no\nfrom the start\nimport no data\n";
         let notebook = r#"{"cells":[{"source":["import pandas as pd\n","x = 1"]}]}"#;
         let code = Code {
+            start: root.path().to_owned(),
             interpreter: None,
             active: None,
             scripts: vec![

@@ -2,6 +2,7 @@
 //!
 //! It reads only what the command starts: the scripts that it names, the modules that those import, and their settings.
 
+mod lines;
 mod variables;
 
 use std::collections::BTreeSet;
@@ -9,6 +10,8 @@ use std::path::{Path, PathBuf};
 
 use api::SubmitRequest;
 
+pub(super) use self::lines::has_output_word;
+use self::lines::{fits_glob, identifier, is_loaded, joined_paths};
 use self::variables::{OF_RUNTIME, READERS, variable_warnings};
 use super::included::{normalized, relative};
 use crate::capture::Capture;
@@ -21,9 +24,6 @@ const MAX_JSON_BYTES: u64 = 16 << 10;
 const MAX_DIRECTORIES: usize = 200;
 const MAX_NAMED: usize = 20;
 const SETTINGS: [&str; 8] = ["json", "yaml", "yml", "toml", "ini", "cfg", "conf", "env"];
-/// In a line or a path, these mark a result of an earlier run.
-const OUTPUT_WORDS: &str = "save saved savefig write writer dump makedirs mkdir rmtree remove unlink export out output outputs outdir \
-    log logs logdir runs result results checkpoint checkpoints ckpt cache pycache wandb mlruns tmp temp summarywriter w wb";
 
 /// What the code names.
 pub(super) struct Named {
@@ -162,57 +162,6 @@ pub(super) fn warning_of<'a>(
     })
 }
 
-fn identifier(text: &str) -> &str {
-    let end = text.find(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
-    &text[..end.unwrap_or(text.len())]
-}
-
-/// The paths of `os.path.join("..", "a")` and `Path(__file__).parent.parent / "a"`. `parts` is the line, split at its quotes.
-fn joined_paths(line: &str, parts: &[&str]) -> Vec<String> {
-    let numbered = line
-        .split_once(".parents[")
-        .and_then(|(_, rest)| identifier(rest).parse::<usize>().into_iter().next());
-    let steps = line.matches(".parent").count()
-        + line.matches("dirname(").count()
-        + numbered.unwrap_or(0).min(8);
-    let up = "../".repeat(if line.contains("__file__") {
-        steps.saturating_sub(1)
-    } else {
-        0
-    });
-    let has_call = line.contains("join(") || line.contains("Path(");
-    let mut paths: Vec<String> = Vec::new();
-    for (before, literal) in parts.iter().zip(&parts[1..]).step_by(2) {
-        let goes_on =
-            ["/", ") /", ")/"].contains(&before.trim()) || has_call && before.trim() == ",";
-        match paths.last_mut().filter(|_| goes_on) {
-            Some(path) => *path += &format!("/{literal}"),
-            None => paths.push(format!("{up}{literal}")),
-        }
-    }
-    paths.retain(|path| path.starts_with("../") && !parts.contains(&path.as_str()));
-    paths
-}
-
-pub(super) fn has_output_word(text: &str) -> bool {
-    let mut words = text.split(|letter: char| !letter.is_ascii_alphabetic());
-    text.contains(".to_")
-        || words.any(|word| {
-            OUTPUT_WORDS
-                .split_ascii_whitespace()
-                .any(|known| known.eq_ignore_ascii_case(word))
-        })
-}
-
-/// Whether the line `context` reads the file or directory at `path`, which it names as `text`.
-fn is_loaded(path: &Path, text: &str, context: &str) -> bool {
-    let has = |words: [&str; 2]| words.iter().any(|word| context.contains(word));
-    // Programs create the directory of their data in case they must download it.
-    has(["load", "read"])
-        || has(["exists", "isfile"]) && text.contains('.') && path.is_file()
-        || has(["makedirs", "mkdir"]) && text.contains("data")
-}
-
 fn extension(path: &Path) -> &str {
     path.extension()
         .and_then(|extension| extension.to_str())
@@ -331,8 +280,8 @@ impl Scan<'_> {
         }
     }
 
-    fn python_line(&mut self, directory: &Path, line: &str) {
-        let words: Vec<_> = line
+    fn follow_import(&mut self, directory: &Path, statement: &str) {
+        let words: Vec<_> = statement
             .split([' ', ',', '(', ')'])
             .filter(|word| !word.is_empty())
             .collect();
@@ -348,6 +297,25 @@ impl Scan<'_> {
             }
             _ => {}
         }
+    }
+
+    /// Notes the files that a pattern without a fixed directory finds, such as `*.csv`, and that are not submitted.
+    fn glob(&mut self, directory: &Path, pattern: &str) {
+        let pattern = pattern.trim_start_matches("./").trim_start_matches("**/");
+        let entries = self.start.read_dir().into_iter().flatten().flatten();
+        let found = entries.filter(|entry| !self.is_submitted(&entry.path()));
+        let names = found.flat_map(|entry| entry.file_name().into_string());
+        // A bare `*` also finds environments and results.
+        let names = names.filter(|name| pattern != "*" && fits_glob(pattern, name));
+        for name in Vec::from_iter(names.take(MAX_FILES)) {
+            self.path(directory, &name, "read");
+        }
+    }
+
+    fn python_line(&mut self, directory: &Path, line: &str) {
+        for statement in line.split([';', ':']) {
+            self.follow_import(directory, statement);
+        }
         if line.contains("load_dotenv(") {
             self.path(directory, ".env", "");
         }
@@ -356,6 +324,9 @@ impl Scan<'_> {
             self.path(directory, &path, line);
         }
         for (before, literal) in parts.iter().zip(&parts[1..]).step_by(2) {
+            if before.ends_with("glob(") && !has_output_word(&line.replace(literal, "")) {
+                self.glob(directory, literal);
+            }
             // A key of a dict is no path.
             let is_key = !literal.contains(['/', '.'])
                 && (before.ends_with('[')
@@ -378,6 +349,10 @@ impl Scan<'_> {
             return;
         };
         let value = value.trim().trim_matches(['"', '\'']);
+        // The code may expand variables in its settings. Lower-case names are mostly other settings.
+        let names = value.split("${").skip(1).map(identifier);
+        let names = names.filter(|name| !name.contains(|letter: char| letter.is_ascii_lowercase()));
+        self.variables.extend(names.map(str::to_owned));
         match key.strip_prefix("- ") {
             // Hydra's list of defaults.
             Some(group) => self.path(

@@ -1,0 +1,68 @@
+//! What a line of code says about the paths in it.
+
+use std::path::Path;
+
+/// In a line or a path, these mark a result of an earlier run.
+const OUTPUT_WORDS: &str = "save saved savefig write writer dump makedirs mkdir rmtree remove unlink export out output outputs outdir \
+    log logs logdir runs result results checkpoint checkpoints ckpt cache pycache wandb mlruns tmp temp summarywriter w wb";
+
+pub(super) fn identifier(text: &str) -> &str {
+    let end = text.find(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+    &text[..end.unwrap_or(text.len())]
+}
+
+/// The paths of `os.path.join("..", "a")` and `Path(__file__).parent.parent / "a"`. `parts` is the line, split at its quotes.
+pub(super) fn joined_paths(line: &str, parts: &[&str]) -> Vec<String> {
+    let numbered = line
+        .split_once(".parents[")
+        .and_then(|(_, rest)| identifier(rest).parse::<usize>().into_iter().next());
+    let steps = line.matches(".parent").count()
+        + line.matches("dirname(").count()
+        + numbered.unwrap_or(0).min(8);
+    let up = "../".repeat(if line.contains("__file__") {
+        steps.saturating_sub(1)
+    } else {
+        0
+    });
+    let has_call = line.contains("join(") || line.contains("Path(");
+    let mut paths: Vec<String> = Vec::new();
+    for (before, literal) in parts.iter().zip(&parts[1..]).step_by(2) {
+        let goes_on =
+            ["/", ") /", ")/"].contains(&before.trim()) || has_call && before.trim() == ",";
+        match paths.last_mut().filter(|_| goes_on) {
+            Some(path) => *path += &format!("/{literal}"),
+            None => paths.push(format!("{up}{literal}")),
+        }
+    }
+    paths.retain(|path| path.starts_with("../") && !parts.contains(&path.as_str()));
+    paths
+}
+
+pub(in super::super) fn has_output_word(text: &str) -> bool {
+    let mut words = text.split(|letter: char| !letter.is_ascii_alphabetic());
+    text.contains(".to_")
+        || words.any(|word| {
+            OUTPUT_WORDS
+                .split_ascii_whitespace()
+                .any(|known| known.eq_ignore_ascii_case(word))
+        })
+}
+
+/// Whether the line `context` reads the file or directory at `path`, which it names as `text`.
+pub(super) fn is_loaded(path: &Path, text: &str, context: &str) -> bool {
+    let has = |words: [&str; 2]| words.iter().any(|word| context.contains(word));
+    // Programs create the directory of their data in case they must download it.
+    has(["load", "read"])
+        || has(["exists", "isfile"]) && text.contains('.') && path.is_file()
+        || has(["makedirs", "mkdir"]) && text.contains("data")
+}
+
+/// Whether a file name fits a pattern with one `*`. As in the shell, that does not match hidden files.
+pub(super) fn fits_glob(pattern: &str, name: &str) -> bool {
+    pattern.split_once('*').is_some_and(|(start, end)| {
+        !name.starts_with('.')
+            && name
+                .strip_prefix(start)
+                .is_some_and(|rest| rest.ends_with(end))
+    })
+}
