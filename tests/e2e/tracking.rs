@@ -3,6 +3,7 @@
 mod clearml;
 mod clearml_edits;
 mod clients;
+mod comparisons;
 mod copies;
 pub(crate) mod erasure;
 mod imports;

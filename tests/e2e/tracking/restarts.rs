@@ -55,6 +55,18 @@ fn the_child_runs_of_a_discarded_attempt_are_marked_and_not_verified() {
         "{listed}"
     );
     assert!(!listed.contains("edited"), "{listed}");
+    let old = marked[0].split_whitespace().next().unwrap();
+    for view in [
+        &["ls", "--all", "--sort", "-metrics.score"][..],
+        &["ls", "--all", "--csv"],
+        &["metrics", old],
+    ] {
+        let warning = node.muster(view).err;
+        assert!(
+            warning.contains("started over") && warning.contains(old),
+            "{warning}"
+        );
+    }
 
     let direct = finished_job(&node, &[], &json!([complete]));
     let report = lab.path().to_str().unwrap();

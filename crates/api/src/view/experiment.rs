@@ -173,6 +173,14 @@ pub struct ExperimentSummary {
     pub columns: BTreeMap<String, serde_json::Value>,
 }
 
+impl ExperimentSummary {
+    /// Whether an attempt created this run, and its job started over afterwards.
+    #[must_use]
+    pub fn is_discarded(&self) -> bool {
+        self.tags.contains_key("muster.discarded_attempt")
+    }
+}
+
 /// `muster show`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ExperimentDetail {

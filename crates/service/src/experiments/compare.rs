@@ -2,6 +2,7 @@
 
 mod changes;
 mod diff;
+mod tracked;
 mod trees;
 
 use ::tracking::{Entity, Part};
@@ -50,7 +51,12 @@ impl Handle {
                 .subject(
                     caller,
                     id,
-                    [summary_parts(), vec![Part::Parameters, Part::Events]].concat(),
+                    [
+                        summary_parts(),
+                        tracked::parts(),
+                        vec![Part::Parameters, Part::Events],
+                    ]
+                    .concat(),
                     read,
                 )
                 .await?;
@@ -182,6 +188,7 @@ impl Handle {
             },
             installed: Vec::new(),
             data: data.collect(),
+            tracked: Vec::new(),
             source: spec.source.as_ref().map(source_view),
             resources: spec.resources.to_string(),
             attempts: u32::try_from(experiment.attempts.len()).unwrap_or(u32::MAX),
@@ -213,6 +220,7 @@ fn add_tracked(view: &mut ComparedView, entity: Entity) {
         view.environment.clear();
         view.resources.clear();
     }
+    view.tracked = tracked::details(&entity);
     add_remarks(&mut view.reason, &view.state, &entity);
     (view.id, view.name) = (entity.id.to_string(), entity.name);
     view.parameters = Vec::from_iter(entity.parameters);

@@ -258,6 +258,8 @@ impl Handle {
         };
         view.experiment = subject.id.to_string();
         if !uploaded.is_empty() {
+            view.left_out
+                .extend(Box::pin(self.shared_weights(caller, &subject)).await?);
             // An upload never hides what the job wrote.
             let written = view.entries.iter().filter(|entry| entry.rank == 0);
             let written: BTreeMap<_, _> = written

@@ -47,6 +47,8 @@ pub(crate) struct Run<'a> {
     has_lost_journal: bool,
     /// Known only if its entity was loaded with `Entity::EDITED`.
     pub(crate) is_edited: bool,
+    /// The attempt that created it, if its job started over. Known only if its entity was loaded with its tags.
+    pub(crate) discarded_attempt: Option<String>,
     /// The selected or last attempt.
     pub(crate) attempt: u32,
     pub(crate) rank: u32,
@@ -148,6 +150,8 @@ impl Handle {
                 rank,
                 gaps: Vec::new(),
                 has_lost_journal: false,
+                discarded_attempt: entity
+                    .and_then(|one| one.tags.get(Entity::DISCARDED_ATTEMPT).cloned()),
                 is_edited: entity.is_some_and(|one| one.attributes.contains_key(Entity::EDITED)),
             };
             run.load(entity.filter(|_| rank == 0), experiment).await?;

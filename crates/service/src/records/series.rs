@@ -158,7 +158,11 @@ impl Handle {
             stale: options.stale,
             min_index: 0,
         };
-        let parts = vec![Part::Events, Part::Attributes(Entity::EDITED.to_owned())];
+        let parts = vec![
+            Part::Events,
+            Part::Tags,
+            Part::Attributes(Entity::EDITED.to_owned()),
+        ];
         let subject = self.subject(caller, id, parts, read).await?;
         if let (Some(experiment), None) = (&subject.experiment, &subject.entity) {
             super::samples::find_attempt(experiment, options.attempt)?;
@@ -184,7 +188,9 @@ fn warnings(run: &Run<'_>, metric: Option<&str>) -> Vec<String> {
     let id = run.id;
     let edited = (run.is_edited)
         .then(|| format!("{id} was edited after its end; `muster audit -e {id}` shows how"));
-    let notes = run.replacement_notes(metric).into_iter();
+    let discarded = (run.discarded_attempt.as_ref())
+        .map(|number| format!("{id} is of attempt {number} of its job, which then started over"));
+    let notes = run.replacement_notes(metric).into_iter().chain(discarded);
     notes.chain(run.warnings()).chain(edited).collect()
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ::tracking::query::{Field, Query};
 use ::tracking::{Entity, Kind, Part};
-use api::OutputView;
+use api::{ClientVariables, OutputView};
 use state_machine::Experiment;
 use types::{MediaContent, RecordBody, Source};
 
@@ -18,6 +18,9 @@ use crate::rpc::caller::Caller;
 
 /// A run keeps an upload that attempt N replaced as `.replaced/N/PATH`. Only reads of an earlier attempt show it, as `PATH`.
 pub(crate) const REPLACED_FILES: &str = ".replaced/";
+
+/// The attribute with the URI of a `ClearML` model's weights, as JSON.
+const WEIGHTS: &str = "clearml/fields/uri";
 
 /// The attempt that replaced a kept upload, and its own path.
 pub(crate) fn replaced_upload(path: &str) -> Option<(u32, &str)> {
@@ -82,6 +85,43 @@ impl Handle {
             }
         }
         Ok(files)
+    }
+
+    /// Notes the models of a run whose weights are one file. `ClearML` names an upload after the local file without its directory,
+    /// so `fold1/best.pt` replaces `fold0/best.pt`.
+    pub(super) async fn shared_weights(
+        &self,
+        caller: &Caller,
+        subject: &Subject,
+    ) -> Result<Vec<String>, ServiceError> {
+        let query = Query::all(Kind::Model, vec![Field::Parent.equals(subject.id)])
+            .with(vec![Part::Attributes(WEIGHTS.to_owned())]);
+        let mut names = BTreeMap::<String, Vec<String>>::new();
+        for model in self.search_pages(caller, query).await?.entities {
+            let uri: String = serde_json::from_str(model.attribute(WEIGHTS)).unwrap_or_default();
+            // What a later attempt replaces stays with its own attempt.
+            let last = subject
+                .experiment
+                .as_ref()
+                .and_then(|job| job.attempts.last());
+            let is_current = last.is_none_or(|last| model.created >= last.placed_at);
+            if is_current
+                && !model.archived
+                && uri.starts_with(ClientVariables::CLEARML_STORED_FILES)
+            {
+                names.entry(uri).or_default().push(model.name);
+            }
+        }
+        let shared = names.into_iter().filter(|(_, names)| names.len() > 1);
+        let notes = shared.map(|(uri, mut names)| {
+            names.sort();
+            format!(
+                "separate weights of the models {} (they name the same file {}, which holds only the last upload)",
+                names.join(", "),
+                uri.rsplit('/').next().unwrap_or_default()
+            )
+        });
+        Ok(notes.collect())
     }
 
     /// The attempts that uploaded each path and hash.

@@ -1,6 +1,6 @@
 //! `muster ls`.
 
-use api::{ExperimentList, GroupSummary};
+use api::{ExperimentList, ExperimentSummary, GroupSummary};
 
 use crate::client::{encode, parse};
 use crate::error::Error;
@@ -93,15 +93,8 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
     list.warnings
         .iter()
         .for_each(|warning| session.terminal.warn(warning));
-    // Only the default table has a column that says so.
-    let edited = list.experiments.iter().filter(|one| one.edited);
-    let edited: Vec<_> = edited.map(|one| one.id.as_str()).collect();
-    if !edited.is_empty() && (arguments.csv || !list.columns.is_empty()) {
-        let warning = format!(
-            "edited after their end (see `muster audit -e ID`): {}",
-            edited.join(", ")
-        );
-        session.terminal.warn(&warning);
+    if arguments.csv || !list.columns.is_empty() {
+        warn_of_remarks(&list, session);
     }
     let look = session.terminal.look();
     session.terminal.print(&if session.terminal.json {
@@ -117,6 +110,26 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
     } else {
         output::experiment_columns(&list, &look)
     })
+}
+
+/// Only the default table has a column for these.
+fn warn_of_remarks(list: &ExperimentList, session: &Session) {
+    let warn = |remark: &str, applies: fn(&ExperimentSummary) -> bool| {
+        let marked = list.experiments.iter().filter(|one| applies(one));
+        let ids = Vec::from_iter(marked.map(|one| one.id.as_str()));
+        if !ids.is_empty() {
+            session
+                .terminal
+                .warn(&format!("{remark}: {}", ids.join(", ")));
+        }
+    };
+    warn("edited after their end (see `muster audit -e ID`)", |one| {
+        one.edited
+    });
+    warn(
+        "of attempts after which their job started over",
+        ExperimentSummary::is_discarded,
+    );
 }
 
 async fn list_groups(arguments: &Arguments, session: &Session) -> Result<(), Error> {

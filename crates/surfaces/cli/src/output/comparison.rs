@@ -34,8 +34,10 @@ pub(crate) fn comparison(view: &CompareView, (all, diffs): (bool, bool), look: &
     let mut sheet = Sheet::new(&heads, look);
     let mut same = Vec::new();
     for line in lines(&view.experiments) {
-        let is_warning =
-            line.name == MISSING || line.name == "ended" && line.values[0].ends_with("(edited)");
+        let has_remark = ["(edited)", "started over)"]
+            .iter()
+            .any(|end| line.values[0].ends_with(end));
+        let is_warning = line.name == MISSING || line.name == "ended" && has_remark;
         if !all && !is_warning && line.values.iter().all(|value| *value == line.values[0]) {
             same.push(line.name);
             continue;
@@ -74,17 +76,18 @@ fn lines(experiments: &[ComparedView]) -> Vec<Line> {
             format!("{} of {}", origin.how, origin.experiment)
         })
     });
-    line("command", &|one| command_line(&one.command));
+    line("command", &|one| or_none(command_line(&one.command)));
     line("directory", &|one| or_none(one.working_directory.clone()));
     pair_lines(experiments, &mut line, "param", |one| &one.parameters);
     pair_lines(experiments, &mut line, "env", |one| &one.variables);
-    line("packages", &|one| short_hash(&one.environment));
+    line("packages", &|one| or_none(short_hash(&one.environment)));
     package_lines(experiments, &mut line);
     data_lines(experiments, &mut line);
     line("code", &|one| {
         one.source.as_ref().map_or(NONE.to_owned(), source)
     });
-    line("needs", &|one| one.resources.clone());
+    pair_lines(experiments, &mut line, "", |one| &one.tracked);
+    line("needs", &|one| or_none(one.resources.clone()));
     line("attempts", &|one| one.attempts.to_string());
     line("machine", &|one| {
         let names: Vec<&str> = one.nodes.iter().map(|node| node.name.as_str()).collect();
@@ -112,7 +115,7 @@ fn pair_lines(
         names.collect::<Vec<_>>()
     };
     for name in in_order(experiments.iter().map(named)) {
-        line(&format!("{head} {name}"), &|one| {
+        line(format!("{head} {name}").trim_start(), &|one| {
             value_of(pairs(one), &name)
         });
     }
@@ -313,6 +316,7 @@ mod tests {
             installed: vec![("numpy".into(), "2.0".into()), ("torch".into(), lr.into())],
             cost_microdollars: 0,
             data: vec![],
+            tracked: vec![],
             source: None,
             resources: "1 cpus".into(),
             attempts: 1,

@@ -25,6 +25,7 @@ function setupOf(one: Schemas["ComparedView"]): Record<string, unknown> {
       ...prefixed("$", one.variables),
       ...prefixed("data set ", one.data),
       ...prefixed("package ", one.installed),
+      ...prefixed("tracked ", one.tracked),
     ]),
   };
 }
