@@ -51,7 +51,7 @@ static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
 });
 static VALUE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b(?<name>[a-z][\w@/.()'-]*(?: +[a-z][\w@/.()'-]*)*?)(?:[ \t]*[:=][ \t]*|[ \t]+)(?:tensor\(|np\.float\d+\(|\[)?(?:\d+/\d+ (?:\(|= ))?(?<value>[-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan\b|inf\b))",
+        r"(?-u)\b(?<name>[a-z][\w@/.()'-]*(?: +[a-z][\w@/.()'-]*)*?)(?:[ \t]*[:=][ \t]*|[ \t]+)(?:tensor\(|np\.float\d+\(|\[ *)?(?:\d+/\d+ (?:\(|= ))?(?<value>[-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan\b|inf\b))",
     )
 });
 
@@ -372,8 +372,10 @@ fn values_in(line: &str, has_counter: bool) -> (Vec<(String, f64)>, Vec<String>)
         let is_whole =
             text.bytes().all(|byte| byte.is_ascii_digit()) && !after.trim_start().starts_with('%');
         let is_option = before.ends_with("--") || before.ends_with(['\'', '"', '/', '.']);
-        let name = name_of(written, has_counter)
-            .filter(|_| !is_option && stands_alone(after) && (has_counter || !is_whole));
+        let is_in_list = line[..end - text.len()].trim_end().ends_with('[')
+            && !after.trim_start_matches([' ', '%']).starts_with(']');
+        let is_value = !is_option && !is_in_list && stands_alone(after);
+        let name = name_of(written, has_counter).filter(|_| is_value && (has_counter || !is_whole));
         if let Some((name, value)) = name.zip(text.parse().ok()) {
             result_end = end;
             let has_split = RATES.contains(&name.as_str()) || parts(&name).any(is_split);

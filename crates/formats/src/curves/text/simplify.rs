@@ -20,9 +20,27 @@ static COCO: LazyLock<Regex> = LazyLock::new(|| {
 static THRESHOLDS: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)(\.50?):(0?\.95)\b"));
 /// The samples behind a percentage, as in `90% (45/50)`, which are no progress.
 static CORRECT: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)% *\(\d+/\d+\)"));
-/// `1,234.5`. Without the fraction it may be a list.
+/// `1,234.5` or `52,000`.
 static THOUSANDS: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)[ \t:=]-?\d{1,3}(?:,\d{3})+\.\d"));
+    LazyLock::new(|| compiled(r"(?-u)([ \t:=]-?[1-9]\d{0,2}(?:,\d{3})+)(\.\d|,? |[\t|]|\r?$)"));
+/// The level of a confidence interval, which is no value of the name before it.
+static INTERVAL: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)\b9[059] ?% ?(?:ci\b|conf\w*)"));
+/// `1.5 x 10^-3`.
+static POWER: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)(\d) ?(?:x|\*|(?u:\x{d7})) ?10(?:\^|\*\*)\(?([-+]?\d+)\)?"));
+/// `recall at 95% specificity`, where the second name is only the operating point.
+static OPERATING_POINT: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)\b([a-z]\w*)(?: at | ?@ ?)(\d+(?:\.\d+)?) ?% ([a-z]+)( ?[:=])")
+});
+/// `test loss, test acc: [0.35, 0.88]`: a list of names, and then one of values.
+static LISTS: LazyLock<Regex> = LazyLock::new(|| {
+    let name = r"[a-z][\w@/-]*(?: [a-z][\w@/-]*){0,2}";
+    let value = r"[-+]?(?:\d+\.?\d*(?:e[-+]?\d+)?|nan|inf)%?";
+    compiled(&format!(
+        r"(?-u)\b({name}(?:, ?{name})+) ?[:= ] *[\[(]? *({value}(?:(?:, *| +){value})+)( *[\])])?"
+    ))
+});
 /// `Accuracy of the network on the 10000 test images:`.
 static PHRASE: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)\b(accuracy|loss|error) (?:of|on) ((?:\w+ ){0,8}\w+) ?:"));
@@ -45,13 +63,41 @@ static AT_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
 static TWO_SPLITS: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)\b(\w+):? (train\w*) ?[:=] *([-+.\de]+%?),? +(\w+) ?[:=]"));
 
+/// Puts each value of [`LISTS`] beside its name. Lists that cannot be paired give nothing.
+fn paired(found: &Captures<'_>) -> String {
+    let names = Vec::from_iter(found[1].split(',').map(str::trim));
+    let values = Vec::from_iter(found[2].split([',', ' ']).filter(|value| !value.is_empty()));
+    // In `done, loss: 0.5 12 samples`, the second number belongs to what follows.
+    let is_list = names.iter().filter(|name| is_result(name)).count() > 1
+        || found[2].contains(',') && found.get(3).is_some()
+        || found[2].contains(',') && values.iter().all(|value| value.contains('.'));
+    if !is_list {
+        return found[0].to_owned();
+    }
+    let Some(first) = names.len().checked_sub(values.len()) else {
+        return "|".to_owned();
+    };
+    if names[..first].iter().any(|name| is_result(name)) {
+        return "|".to_owned();
+    }
+    let pairs = names[first..].iter().zip(values);
+    let pairs = pairs.map(|(name, value)| format!(" | {name}: {value}"));
+    names[..first].join(", ") + &String::from_iter(pairs)
+}
+
 /// Removes the time, and joins to their names the numbers that belong to those.
 pub(super) fn simplified(line: &str) -> String {
     let line = COCO.replace(line, "$1@$2/$3/$4");
     let line = THRESHOLDS.replace_all(&line, "$1-$2");
     let line = CORRECT.replace_all(&line, "% |");
     let line = TIME.replace_all(&line, "|");
-    let line = THOUSANDS.replace_all(&line, |found: &Captures<'_>| found[0].replace(',', ""));
+    let line = THOUSANDS.replace_all(&line, |found: &Captures<'_>| {
+        found[1].replace(',', "") + &found[2]
+    });
+    let line = INTERVAL.replace_all(&line, "| interval");
+    let line = POWER.replace_all(&line, "${1}e$2");
+    let line = OPERATING_POINT.replace_all(&line, "$1@${2}_$3$4");
+    let line = LISTS.replace_all(&line, paired);
     let line = PHRASE.replace(&line, |found: &Captures<'_>| {
         let words = Vec::from_iter(found[2].split(' ').filter(|word| {
             !is_among(word, "the model network on of set data images samples")

@@ -18,16 +18,6 @@ fn results_get_the_counter_of_their_line() {
             "2026-03-01 10:00:01,123 INFO epoch 3 train_loss=2e-1 val/acc=91% lr=0.1",
             "train_loss@3=0.2 val/acc@3=91 lr@3=0.1",
         ),
-        (
-            "episode 9, avg reward: 5, min reward: 1, reward min: 2",
-            "avg_reward@9=5 min_reward@9=1 reward_min@9=2",
-        ),
-        (
-            "epoch 3 min loss 0.1 max loss 0.3 min acc 0.5",
-            "min_loss@3=0.1 max_loss@3=0.3 min_acc@3=0.5",
-        ),
-        ("epoch 3 took 2.5 min loss 0.1", "loss@3=0.1"),
-        ("epoch 3 | 2 min loss 0.1", "loss@3=0.1"),
         ("20 | loss 5.5 | 12.1ms", "loss@20=5.5"),
         (
             "Step 4\tTrain ELBO estimate: -4.5 Vali Loss: 2",
@@ -309,5 +299,61 @@ fn after_a_resume_each_kind_of_line_keeps_its_name_whichever_comes_first() {
         let expected = tags(&mut uninterrupted, after);
         assert_eq!(expected.len(), after.len());
         assert_eq!(tags(&mut resumed, after), expected);
+    }
+}
+
+#[test]
+fn a_name_gets_only_its_own_value() {
+    for (lines, expected) in [
+        (
+            "episode 9, avg reward: 5, min reward: 1, reward min: 2",
+            "avg_reward@9=5 min_reward@9=1 reward_min@9=2",
+        ),
+        (
+            "epoch 3 min loss 0.1 max loss 0.3 min acc 0.5",
+            "min_loss@3=0.1 max_loss@3=0.3 min_acc@3=0.5",
+        ),
+        ("epoch 3 took 2.5 min loss 0.1", "loss@3=0.1"),
+        ("epoch 3 | 2 min loss 0.1", "loss@3=0.1"),
+        (
+            "Epoch 1 test loss, test acc: [0.35, 0.88]",
+            "test_loss@1=0.35 test_acc@1=0.88",
+        ),
+        (
+            "epoch 2 done, Precision, Recall, F1: 0.9 0.5 0.64",
+            "precision@2=0.9 recall@2=0.5 f1@2=0.64",
+        ),
+        (
+            "epoch 2 train loss, val loss = (0.25, nan), lr 0.1",
+            "train_loss@2=0.25 val_loss@2=NaN lr@2=0.1",
+        ),
+        ("epoch 2 loss, acc: 0.1, 0.2, 0.3", ""),
+        ("epoch 2 time, loss: 12.5, 0.25", "loss@2=0.25"),
+        ("epoch 2 done, loss: 0.5 12 samples", "loss@2=0.5"),
+        (
+            "epoch 2 dice: [0.7, 0.8] iou: [0.5 0.6] loss: [0.1]",
+            "loss@2=0.1",
+        ),
+        ("epoch 2 AUC 95% CI: [0.78, 0.84]", ""),
+        (
+            "epoch 2 AUC: 0.81 (95% confidence interval 0.78-0.84)",
+            "auc@2=0.81",
+        ),
+        (
+            "epoch 2 | rmse: 52,000 | ppl 1,200, loss 0,512",
+            "rmse@2=52000 ppl@2=1200",
+        ),
+        ("epoch 2 MSE: 1.5 x 10^-3", "mse@2=0.0015"),
+        ("epoch 2 MSE: 2,500,000", "mse@2=2500000"),
+        (
+            "epoch 2 Recall at 95% specificity: 0.62",
+            "recall@95_specificity@2=0.62",
+        ),
+        (
+            "iter 0: y_pred = [ 0.04, 0.1], loss: 0.7\niter 1: y_pred = [-0.22, 0.1], loss: 0.5",
+            "loss@0=0.7 loss@1=0.5",
+        ),
+    ] {
+        assert_eq!(read(lines), expected, "{lines}");
     }
 }
