@@ -328,7 +328,7 @@ fn the_job_has_the_empty_directories_of_the_checkout() {
 fn ignored_files_that_a_glob_or_a_one_line_import_finds_are_named() {
     let lab = Lab::new();
     let node = lab.one();
-    let script = "import glob; import settings; print(glob.glob('site_*.csv'), '*.txt')";
+    let script = "import glob; import settings; print(glob.glob('site*_*.csv'), '*.txt')";
     let files = [
         (".gitignore", "*.csv\n*.txt\nlocal.py\n"),
         ("train.py", script),

@@ -26,7 +26,7 @@ fn compare_shows_the_code_packages_and_data_that_clients_recorded() {
     let tasks = [1, 2].map(|n| {
         let script = json!({
             "entry_point": format!("t{n}.py"), "version_num": format!("c{n}"), "diff": format!("+{n}"),
-            "requirements": {"pip": format!("# Python 3.11\n\nnumpy == {n}.0\nsix == 1.0\n")},
+            "requirements": {"pip": format!("# Python 3.11\n\nnumpy == {n}.0\nsix == 1.0\n"), "conda": format!("mkl={n}")},
         });
         let configuration = json!({"cfg": {"name": "cfg", "value": format!("cut = {n}")}});
         let task = json!({"name": "t", "script": script, "configuration": configuration});
@@ -48,6 +48,7 @@ fn compare_shows_the_code_packages_and_data_that_clients_recorded() {
         "commit c1 c2",
         "uncommitted changes +1 +2",
         "requirement numpy numpy == 1.0 numpy == 2.0",
+        "requirement mkl mkl=1 mkl=2",
         "configuration cfg cut = 1 cut = 2",
     ];
     let of_runs = ["script t1 t2", "commit c1 c2", "input scans d1 d2"];

@@ -433,6 +433,9 @@ fn a_backup_has_the_points_of_a_running_run_and_journals_leave_the_disk_reserve_
     crate::backups::restore(&restored, &backup, &[]).success();
     restored.up(&[]);
     assert_eq!(steps(&restored, &id, "loss"), [7]);
+    assert_eq!(restored.muster(&["metrics", &id]).err, "");
+    client.log(&id, 8, 0.5);
+    assert_eq!(steps(&node, &id, "loss"), [7, 8]);
 
     assert!(restored.terminate().success());
     restored.settings("disk=full", "900TiB");

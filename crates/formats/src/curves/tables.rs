@@ -1,5 +1,6 @@
 //! Curves in tables with a row for each epoch or step: CSV, JSON lines, and the history of the Hugging Face Trainer.
 
+mod batches;
 mod gaps;
 mod groups;
 mod numbers;
@@ -10,6 +11,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use self::batches::{counts_batches, with_batch_step};
 use self::gaps::Gaps;
 use self::groups::{Repeats, grouped_values};
 use self::rows::{Format, Row};
@@ -190,8 +192,18 @@ pub fn read(
         reader.content.note_fault("quote", fault);
     }
 
+    let Some(counts_batches) = counts_batches(format.rows(&text)).or(is_final.then_some(false))
+    else {
+        return Ok(Content::default());
+    };
+    let rows = || {
+        format
+            .rows(&text)
+            .map(|row| with_batch_step(row, counts_batches))
+    };
+
     let order = |row: Row| Some(position(&row.numbers).0).map(|at| (at.epoch, at.step));
-    let mut boundary = format.rows(&text).skip(old_rows.saturating_sub(1));
+    let mut boundary = rows().skip(old_rows.saturating_sub(1));
     let last_and_next = boundary.next().zip(boundary.next());
     let starts_over = last_and_next.map(|(last, next)| order(next) <= order(last));
     if old_rows > 0 && starts_over == Some(false) {
@@ -202,7 +214,7 @@ pub fn read(
         };
         reader.content.note_fault("continued", fault);
     }
-    for row in format.rows(&text).skip(if starts_over == Some(true) {
+    for row in rows().skip(if starts_over == Some(true) {
         old_rows
     } else {
         0

@@ -379,12 +379,13 @@ fn values_in(line: &str, has_counter: bool) -> (Vec<(String, f64)>, Vec<String>)
         if let Some((name, value)) = name.zip(text.parse().ok()) {
             result_end = end;
             let has_split = RATES.contains(&name.as_str()) || parts(&name).any(is_split);
-            values.push((
-                split
-                    .filter(|_| !has_split)
-                    .map_or(name.clone(), |split| format!("{split}_{name}")),
-                value,
-            ));
+            let with_split = |split: &str| format!("{split}_{name}");
+            // In `val loss 2.0 | loss 1.0`, the split describes only the first.
+            split = split.filter(|split| {
+                has_split || values.iter().all(|(known, _)| *known != with_split(split))
+            });
+            let name = (split.filter(|_| !has_split)).map_or(name.clone(), with_split);
+            values.push((name, value));
         }
     }
     let has_result = values

@@ -102,8 +102,8 @@ impl Handle {
                 .answer_journal_metrics(id)
                 .await
                 .map_err(|error| error.message),
-            BulkMessage::SealJournal(_, id, close) => {
-                let sealed = self.answer_seal(id, close).await;
+            BulkMessage::SealJournal(_, id) => {
+                let sealed = self.answer_seal(id).await;
                 sealed
                     .map(|()| BulkReply::Done)
                     .map_err(|error| error.message)

@@ -171,7 +171,13 @@ impl Handle {
                     .filter(|writer| writer != self.node_id()),
             );
         }
-        for result in join_all(writers.iter().map(|writer| self.seal_on(writer, id, true))).await {
+        for result in join_all(
+            writers
+                .iter()
+                .map(|writer| self.close_journal_on(writer, id)),
+        )
+        .await
+        {
             if let Err(error) = result {
                 tracing::warn!(%id, %error, "journal not sealed yet");
             }
@@ -179,15 +185,14 @@ impl Handle {
         Ok(())
     }
 
-    /// Has a node seal its journal of `id`, if it has one.
-    pub(crate) async fn seal_on(
+    /// Has a node seal and close its journal of `id`, if it has one.
+    pub(crate) async fn close_journal_on(
         &self,
         writer: &NodeId,
         id: Id,
-        close: bool,
     ) -> Result<(), ServiceError> {
         if writer == self.node_id() {
-            return self.answer_seal(id, close).await;
+            return self.answer_seal(id).await;
         }
         if self.data_level() < 9 {
             return Err(ServiceError::new(
@@ -196,17 +201,13 @@ impl Handle {
                 "this needs release 0.3 on every node",
             ));
         }
-        let message = BulkMessage::SealJournal(types::codec::Requires, id, close);
+        let message = BulkMessage::SealJournal(types::codec::Requires, id);
         self.ask_bulk(writer, &message, SEAL_TIMEOUT)
             .await
             .map(drop)
     }
 
-    pub(crate) fn answer_seal(
-        &self,
-        id: Id,
-        close: bool,
-    ) -> BoxFuture<'_, Result<(), ServiceError>> {
+    pub(crate) fn answer_seal(&self, id: Id) -> BoxFuture<'_, Result<(), ServiceError>> {
         let (handle, journal) = (
             self.clone(),
             lock(&self.inner.records.journals.open).get(&id).cloned(),
@@ -217,7 +218,7 @@ impl Handle {
             };
             // It must not stop halfway if the caller gives up.
             let sealing =
-                tokio::spawn(async move { handle.seal_journal(id, &journal, close).await });
+                tokio::spawn(async move { handle.seal_journal(id, &journal, true).await });
             sealing
                 .await
                 .map_err(|error| failed(std::io::Error::other(error)))?

@@ -255,8 +255,8 @@ pub enum BulkMessage {
     JournalMetrics(Requires<8>, Id),
     /// From the leader: erase this. With `true`, the same content may have been submitted again since.
     Erase(Requires<8>, Erasure, bool),
-    /// Seal the journal of an entity now. With `true`, also close it.
-    SealJournal(Requires<9>, Id, bool),
+    /// Seals and closes the journal of a run.
+    SealJournal(Requires<9>, Id),
     /// Record an artifact of an attempt that runs there.
     Media(Requires<9>, AttemptToken, Box<types::Media>),
     /// A piece of an event file of an attempt that runs there: its path, the offset and the length.

@@ -21,6 +21,7 @@ use crate::terminal::Progress;
 use entries::{FoundFile, FoundKind};
 use git::Checkout;
 use ignore::IgnoreRules;
+pub(crate) use ignore::glob_matches;
 use listing::Listing;
 use stat_cache::StatCache;
 

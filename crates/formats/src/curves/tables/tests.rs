@@ -378,3 +378,30 @@ fn a_plain_name_of_another_split_than_the_first_is_named() {
         ["the metric acc is that of val, and train/acc is another"]
     );
 }
+
+#[test]
+fn a_batch_column_is_a_step_only_if_it_counts_within_an_epoch() {
+    for (rows, expected) in [
+        (
+            "1,1,4\n1,2,3\n2,1,2\n",
+            "epoch@1=1 loss@1=4 epoch@2=1 loss@2=3 epoch@3=2 loss@3=2",
+        ),
+        (
+            "1,32,4\n2,32,3\n",
+            "Batch@1=32 loss@1=4 Batch@2=32 loss@2=3",
+        ),
+        ("1,32,4\n", "Batch@1=32 loss@1=4"),
+    ] {
+        assert_eq!(
+            points("log.csv", &format!("epoch,Batch,loss\n{rows}"), 0),
+            expected
+        );
+    }
+    let growing = read(
+        "log.csv",
+        "epoch,batch,loss\n1,10,4\n",
+        &Earlier::default(),
+        false,
+    );
+    assert!(growing.unwrap().points.is_empty());
+}

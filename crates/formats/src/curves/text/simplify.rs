@@ -59,9 +59,21 @@ static AT_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)^([a-z][a-z_/ ]*?) (?:at|in|after|for) ((?:(?:epoch|step|iteration|iter|batch|episode) \d+,? ?){1,2})(?::|=|is )",
     )
 });
-/// `accuracy train: 0.9 test: 0.8`, where one name stands for both values.
-static TWO_SPLITS: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)\b(\w+):? (train\w*) ?[:=] *([-+.\de]+%?),? +(\w+) ?[:=]"));
+/// `accuracy train: 0.9 test: 0.8` or `loss: train 0.25, val 1.25`, where one name stands for both values.
+static TWO_SPLITS: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)\b(\w+):? (train\w*)(?: ?[:=] *| )([-+.\de]+%?),? +(\w+)(?: ?[:=] *| )([-+]?[.\d]|nan)",
+    )
+});
+/// `train/val loss: 0.25/1.25`.
+static SLASHED_SPLITS: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)\b(train\w*)/(\w+) (\w+) ?[:= ] *(\d*\.\d[-+\de]*%?) ?/ ?(\d*\.\d)")
+});
+/// `reward (last 100 episodes):`.
+static WINDOW: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)(\w) ?\(last (\d+)(?: [a-z]+)?\)( ?[:=])"));
+/// LightGBM's `valid_0's l2:`. Elsewhere `l2` is a setting.
+static NORM: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)('s l[12]):"));
 
 /// Puts each value of [`LISTS`] beside its name. Lists that cannot be paired give nothing.
 fn paired(found: &Captures<'_>) -> String {
@@ -109,12 +121,21 @@ pub(super) fn simplified(line: &str) -> String {
         }
     });
     let line = TWO_SPLITS.replace_all(&line, |found: &Captures<'_>| {
-        let (whole, [name, first, value, second]) = found.extract();
+        let (whole, [name, first, value, second, next]) = found.extract();
         match is_result(name) && is_split(first) && is_split(second) {
-            true => format!("{name}_{first}: {value} | {name}_{second}:"),
+            true => format!("{name}_{first}: {value} | {name}_{second}: {next}"),
             false => whole.to_owned(),
         }
     });
+    let line = SLASHED_SPLITS.replace_all(&line, |found: &Captures<'_>| {
+        let (whole, [first, second, name, value, next]) = found.extract();
+        match is_split(first) && is_split(second) {
+            true => format!("{first} {name}: {value} | {second} {name}: {next}"),
+            false => whole.to_owned(),
+        }
+    });
+    let line = WINDOW.replace_all(&line, "${1}_last$2$3");
+    let line = NORM.replace_all(&line, "${1}_loss:");
     let line = AT_COUNTER.replace(&line, "$2 | $1: ");
     let line = NUMBERED.replace_all(&line, |found: &Captures<'_>| match is_result(&found[1]) {
         true => format!("{}_{}{}", &found[1], &found[2], &found[3]),

@@ -343,6 +343,27 @@ fn a_name_gets_only_its_own_value() {
             "epoch 2 | rmse: 52,000 | ppl 1,200, loss 0,512",
             "rmse@2=52000 ppl@2=1200",
         ),
+        ("epoch 2 val loss 2.0 | loss 1.0", "val_loss@2=2 loss@2=1"),
+        (
+            "epoch 2 train/val loss: 0.25/1.25",
+            "train_loss@2=0.25 val_loss@2=1.25",
+        ),
+        (
+            "epoch 2 loss: train 0.25, val 1.25",
+            "loss_train@2=0.25 loss_val@2=1.25",
+        ),
+        (
+            "Training average loss at step 100: 0.5",
+            "training_average_loss@100=0.5",
+        ),
+        (
+            "Episode 200 Average reward (last 100 episodes): 21.5",
+            "average_reward_last100@200=21.5",
+        ),
+        (
+            "[10]\ttraining's auc: 0.9\tvalid_1's l2: 0.8",
+            "training's_auc@10=0.9 valid_1's_l2_loss@10=0.8",
+        ),
         ("epoch 2 MSE: 1.5 x 10^-3", "mse@2=0.0015"),
         ("epoch 2 MSE: 2,500,000", "mse@2=2500000"),
         (

@@ -21,10 +21,11 @@ impl Handle {
         self.freshen(ReadOptions::default()).await?;
         let writers = self.with_index(|index, _| index.writers()).await?;
         let members = self.member_facts();
+        // A restored cluster takes an open journal for a lost one. The next event opens it again.
         let journals = writers.iter().filter_map(|(id, writer)| {
             let name = &members.get(writer)?.name;
             Some(async move {
-                let error = self.seal_on(writer, *id, false).await.err()?;
+                let error = self.close_journal_on(writer, *id).await.err()?;
                 Some(format!("the latest points of {id} on node {name}: {error}"))
             })
         });

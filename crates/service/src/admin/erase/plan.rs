@@ -63,7 +63,7 @@ impl Handle {
         let seals = writers
             .iter()
             .filter(|(id, _)| ids.contains(id))
-            .map(|(id, writer)| self.seal_on(writer, *id, true));
+            .map(|(id, writer)| self.close_journal_on(writer, *id));
         for error in join_all(seals.collect::<Vec<_>>())
             .await
             .into_iter()

@@ -45,8 +45,12 @@ pub(super) fn details(run: &Entity) -> Vec<(String, String)> {
     }
 
     let mut lists = BTreeMap::<String, Vec<String>>::new();
-    let requirements = text_of(&script("requirements")["pip"]);
-    for line in requirements.lines().map(str::trim) {
+    let requirements = ["pip", "conda"].map(|tool| text_of(&script("requirements")[tool]));
+    for line in requirements
+        .iter()
+        .flat_map(|list| list.lines())
+        .map(str::trim)
+    {
         let name = line.split([' ', '=', '<', '>', '~', '!']).next();
         if let Some(name) = name.filter(|name| !name.is_empty() && !name.starts_with('#')) {
             let list = lists.entry(format!("requirement {name}")).or_default();

@@ -34,7 +34,7 @@ impl Handle {
         let seals = open
             .clone()
             .into_iter()
-            .map(|id| async move { self.seal_on(node, id, true).await.map(|()| id) });
+            .map(|id| async move { self.close_journal_on(node, id).await.map(|()| id) });
         let mut seals = stream::iter(Vec::from_iter(seals)).buffer_unordered(CONCURRENT_SEALS);
         let all = async {
             while let Some(result) = seals.next().await {

@@ -140,7 +140,7 @@ fn parts_match(pattern: &[String], parts: &[&str]) -> bool {
 }
 
 /// Matches one part against `*` and `?`, going back only to the last star.
-fn glob_matches(pattern: &[u8], text: &[u8]) -> bool {
+pub(crate) fn glob_matches(pattern: &[u8], text: &[u8]) -> bool {
     let (mut p, mut t) = (0, 0);
     let mut star: Option<(usize, usize)> = None;
     while t < text.len() {

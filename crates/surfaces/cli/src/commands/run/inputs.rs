@@ -11,10 +11,10 @@ use std::path::{Path, PathBuf};
 use api::SubmitRequest;
 
 pub(super) use self::lines::has_output_word;
-use self::lines::{fits_glob, identifier, is_loaded, joined_paths};
+use self::lines::{identifier, is_loaded, joined_paths};
 use self::variables::{OF_RUNTIME, READERS, variable_warnings};
 use super::included::{normalized, relative};
-use crate::capture::Capture;
+use crate::capture::{Capture, glob_matches};
 
 const MAX_FILES: usize = 200;
 const MAX_FILE_BYTES: u64 = 1 << 20;
@@ -305,8 +305,12 @@ impl Scan<'_> {
         let entries = self.start.read_dir().into_iter().flatten().flatten();
         let found = entries.filter(|entry| !self.is_submitted(&entry.path()));
         let names = found.flat_map(|entry| entry.file_name().into_string());
-        // A bare `*` also finds environments and results.
-        let names = names.filter(|name| pattern != "*" && fits_glob(pattern, name));
+        // A bare `*` also finds environments and results. As in the shell, it does not match hidden files.
+        let names = names.filter(|name| {
+            pattern != "*"
+                && !name.starts_with('.')
+                && glob_matches(pattern.as_bytes(), name.as_bytes())
+        });
         for name in Vec::from_iter(names.take(MAX_FILES)) {
             self.path(directory, &name, "read");
         }

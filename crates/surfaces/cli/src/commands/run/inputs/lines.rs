@@ -56,13 +56,3 @@ pub(super) fn is_loaded(path: &Path, text: &str, context: &str) -> bool {
         || has(["exists", "isfile"]) && text.contains('.') && path.is_file()
         || has(["makedirs", "mkdir"]) && text.contains("data")
 }
-
-/// Whether a file name fits a pattern with one `*`. As in the shell, that does not match hidden files.
-pub(super) fn fits_glob(pattern: &str, name: &str) -> bool {
-    pattern.split_once('*').is_some_and(|(start, end)| {
-        !name.starts_with('.')
-            && name
-                .strip_prefix(start)
-                .is_some_and(|rest| rest.ends_with(end))
-    })
-}
