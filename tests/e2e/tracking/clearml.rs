@@ -515,7 +515,8 @@ fn a_single_value_is_found_beside_a_curve_of_its_name() {
     let node = lab.one();
     let client = Client::of(&node);
     let task = create(&client, "tasks", &json!({"name": "train"}));
-    for (step, value) in [(3, 0.5), (i32::MIN, 0.9)] {
+    // The SDK of a continued task adds its last iteration to every step.
+    for (step, value) in [(3, 0.5), (i32::MIN, 0.7), (i32::MIN + 3, 0.9)] {
         let event = json!({"task": task, "type": "training_stats_scalar", "metric": "Summary", "variant": "acc", "iter": step, "value": value});
         call(&client, "events.add", &event).unwrap();
     }

@@ -78,3 +78,76 @@ fn an_upload_after_the_end_belongs_to_no_attempt() {
         );
     }
 }
+
+fn create_model(client: &Client<'_>, run: &str) -> Value {
+    let model = json!({"experiment_id": "0", "name": "m", "source_run_id": run});
+    client.mlflow("logged-models", &model)["model"]["info"]["model_id"].take()
+}
+
+#[test]
+fn a_later_attempt_replaces_its_points_in_a_model_as_in_its_run() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let owner = client.start("train");
+    let model = create_model(&client, &owner);
+    client.finish(&owner);
+    let point = |name: &str, step: i64, value: f64| json!(["evaluate", model, name, step, value]);
+    let count = |filter: &str| {
+        let search = json!({"experiment_ids": ["0"], "filter": filter});
+        let found = client.mlflow("logged-models/search", &search);
+        found["models"].as_array().map_or(0, Vec::len)
+    };
+
+    let restarts = json!([
+        [point("auc", 0, 0.99), point("f1", 0, 0.98)],
+        [point("auc", 0, 0.5)]
+    ]);
+    finished_job(&node, &[], &restarts);
+    assert_eq!(model_values(&node), [[0.5]]);
+
+    let resumes = json!([
+        [
+            point("acc", 0, 0.1),
+            point("acc", 1, 0.9),
+            point("acc", 2, 0.97)
+        ],
+        [point("acc", 1, 0.25)]
+    ]);
+    finished_job(&node, &[], &resumes);
+    assert_eq!(model_values(&node), [[0.25, 0.5]]);
+    assert_eq!(
+        ["metrics.acc > 0.8", "metrics.f1 > 0", "metrics.auc = 0.5"].map(count),
+        [0, 0, 1]
+    );
+    assert!(!node.muster(&["show", &owner]).success().contains("edited"));
+}
+
+#[test]
+fn linking_a_point_of_an_ended_run_to_a_model_is_audited() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let run = client.start("train");
+    let models = [(); 3].map(|()| create_model(&client, &run));
+    let log = |model: &Value, step: i64, value: f64| {
+        let point = json!({"run_id": run, "model_id": model, "key": "auc", "value": value, "step": step, "timestamp": 1});
+        client.mlflow("runs/log-metric", &point);
+    };
+    log(&models[0], 1, 0.5);
+    log(&models[1], 2, 0.9);
+    client.finish(&run);
+
+    for (model, old, is_edit) in [
+        (&models[2], "none", false),
+        (&models[0], "0.5 at step 1", true),
+    ] {
+        log(model, 2, 0.9);
+        let audit = node.muster(&["audit"]).success();
+        assert!(audit.contains(&format!("was {old}, logged 0.9")), "{audit}");
+        assert_eq!(
+            node.muster(&["show", &run]).success().contains("edited"),
+            is_edit
+        );
+    }
+}

@@ -337,7 +337,9 @@ fn the_files_of_a_model_version_outlive_a_purge_and_cannot_be_replaced() {
     );
 
     client.finish(&run);
-    node.muster(&["purge", &run]).success();
+    node.muster(&["purge", &run, "--reason", "no consent"])
+        .success();
+    assert!(node.muster(&["audit"]).success().contains("no consent"));
     let listed = node.muster(&["get", &run, "--list"]).success();
     assert!(
         listed.contains("model/a.pt") && !listed.contains("model2"),

@@ -72,6 +72,9 @@ for kind, *given in attempts[number - 1]:
         post(f"/api/2.0/mlflow-artifacts/artifacts/0/models/{model}/artifacts/model.pt", content, "PUT")
     elif kind == "log_model":
         log_model(run, *given)
+    elif kind == "evaluate":
+        model, name, step, value = given
+        mlflow("log-metric", run_id=run, model_id=model, key=name, value=value, step=step, timestamp=int(time.time() * 1000))
     elif kind == "threshold":
         post("/api/2.0/mlflow/logged-models", {"experiment_id": "0", "name": "m", "params": [{"key": "cut", "value": given[0]}]})
     elif kind == "weights":

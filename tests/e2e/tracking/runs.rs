@@ -287,6 +287,11 @@ fn bad_calls_fail_in_each_clients_own_form() {
         owner.upload(&owner.start("train"), "fold%231.txt", "text"),
         400
     );
+    // The client asks for a listed file by its decoded name.
+    let run = owner.start("train");
+    assert_eq!(owner.upload(&run, "a%2520b.txt", "text"), 200);
+    let path = format!("/api/2.0/mlflow-artifacts/artifacts/0/{run}/artifacts/a%20b.txt");
+    assert_eq!(owner.send("GET", &path, ""), (200, "text".to_owned()));
 }
 
 #[test]

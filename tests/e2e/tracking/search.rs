@@ -65,6 +65,16 @@ fn one_search_covers_scheduled_and_tracked_experiments() {
     );
     let error = node.muster(&["ls", "--where", "lr < 1"]).failure(1);
     assert!(error.contains("unknown field \"lr\""), "{error}");
+    for filter in [
+        ["--where", "not state in (failed, Finished)"],
+        ["--state", "Finished"],
+    ] {
+        let warning = node.muster(&["ls", filter[0], filter[1]]).err;
+        assert!(
+            warning.contains("no state is named \"Finished\";"),
+            "{warning}"
+        );
+    }
     edit_compare_and_register(&node, &sweep, &ended);
 }
 

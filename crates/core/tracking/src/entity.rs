@@ -355,7 +355,8 @@ impl Entity {
     pub const SUBMITTED: &str = "submitted/";
     /// Attribute: the job that created it.
     pub const CREATED_BY: &str = "created_by";
-    /// Attribute: the job that created it, once a later attempt of that job has logged to it. It is loaded with the events.
+    /// Attribute: the job that created it, once a later attempt of that job has logged to it. A model lists every job whose later
+    /// attempt has evaluated it again, with spaces between them. It is loaded with the events.
     pub const CONTINUED_BY: &str = "continued_by";
     /// Attribute: the number of the last attempt that changed a parameter of an earlier one. It is loaded with the events.
     pub const PARAMETERS_CHANGED_IN: &str = "parameters_changed_in";

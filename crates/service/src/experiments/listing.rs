@@ -1,12 +1,13 @@
 //! Lists experiments from the search index, whoever started them and however old they are.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ::tracking::query::{
-    Extreme, Field, Filter, ParseError, Query, parse_field, parse_filter, parse_order,
+    Extreme, Field, Filter, Operator, ParseError, Query, Value as Literal, parse_field,
+    parse_filter, parse_order,
 };
-use ::tracking::{Entity, Id, Part};
+use ::tracking::{Entity, Id, Part, Status};
 use api::{Answer, ExperimentFilter, ExperimentList, ExperimentSummary};
 use search_index::Index;
 use serde_json::Value;
@@ -87,6 +88,7 @@ impl Handle {
                 .filters
                 .push(Field::Sweep.equals(self.find_sweep(text).await?.id));
         }
+        let unknown_state = query.filters.iter().find_map(unknown_state_warning);
         let missing = self.refresh_metrics_for(&query).await?.len();
         let found = self.with_index(move |index, state| {
             let page = index.search(&query)?;
@@ -125,7 +127,13 @@ impl Handle {
             more,
             cursor,
             columns: columns.into_iter().map(|(name, _)| name).collect(),
-            warnings: Vec::from_iter((missing > 0).then_some(warning).into_iter().chain(lost)),
+            warnings: Vec::from_iter(
+                (missing > 0)
+                    .then_some(warning)
+                    .into_iter()
+                    .chain(lost)
+                    .chain(unknown_state),
+            ),
         };
         Ok(Answer {
             index: state.applied().0,
@@ -195,6 +203,26 @@ impl Handle {
         add_tracked(&mut summary, &row.entity, row.project.clone());
         summary
     }
+}
+
+fn unknown_state_warning(filter: &Filter) -> Option<String> {
+    let values = match filter {
+        Filter::Test(Field::State, Operator::In | Operator::NotIn, values) => values,
+        Filter::Test(..) => return None,
+        Filter::All(filters) | Filter::Any(filters) => {
+            return filters.iter().find_map(unknown_state_warning);
+        }
+        Filter::Not(filter) => return unknown_state_warning(filter),
+    };
+    let states = BTreeSet::from_iter(Status::ALL.map(Status::word).into_iter().chain(LIVE_STATES));
+    let mut texts = values
+        .iter()
+        .map(|(Literal::Number(text) | Literal::Text(text))| text);
+    let unknown = texts.find(|text| !states.contains(text.as_str()))?;
+    Some(format!(
+        "no state is named {unknown:?}; the states are {}",
+        Vec::from_iter(states).join(", ")
+    ))
 }
 
 /// A column's heading and field.

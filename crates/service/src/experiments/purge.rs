@@ -37,7 +37,7 @@ impl Handle {
             }
             let purge = PurgeOutputs {
                 experiment: job.id,
-                reason,
+                reason: reason.clone(),
             };
             self.propose(author, Some(request), Command::PurgeOutputs(purge))
                 .await?;
@@ -56,7 +56,7 @@ impl Handle {
                     "{id} has not ended: stop it first (`muster stop {id}`)"
                 )));
             }
-            purged.extend(self.remove_uploads(author, id).await?);
+            purged.extend(self.remove_uploads(author, id, &reason).await?);
         }
         if !purged.is_empty() {
             self.release_blobs(purged).await;
@@ -72,7 +72,12 @@ impl Handle {
     }
 
     /// Removes the uploads of a run, of the ended runs that it started, and of their models. Returns their blobs.
-    async fn remove_uploads(&self, author: &Author, id: Id) -> Result<Vec<BlobHash>, ServiceError> {
+    async fn remove_uploads(
+        &self,
+        author: &Author,
+        id: Id,
+        reason: &str,
+    ) -> Result<Vec<BlobHash>, ServiceError> {
         let found = self.with_index(move |index, _| {
             let parts = [vec![Part::Files(String::new())], Entity::origin_parts()].concat();
             let (mut found, mut done) = (Vec::from_iter(index.entity(id, &parts)?), 0);
@@ -97,6 +102,7 @@ impl Handle {
             }
             Ok(found)
         });
+        let separator = if reason.is_empty() { "" } else { ": " };
         let mut purged = Vec::new();
         for mut entity in found.await? {
             let versions = self.versions_here(entity.id).await?;
@@ -114,7 +120,7 @@ impl Handle {
                     audited: true,
                     submit: None,
                     detail: Since(if self.data_level() >= 9 {
-                        format!("{} uploaded files purged", edits.len())
+                        format!("{} uploaded files purged{separator}{reason}", edits.len())
                     } else {
                         String::new()
                     }),

@@ -234,7 +234,7 @@ impl Handle {
             None => Err(ServiceError::new(
                 ErrorKind::NotFound,
                 "no-outputs",
-                format!("{} has uploaded no files", subject.id),
+                format!("{} has no uploaded files", subject.id),
             )),
         };
         if kept

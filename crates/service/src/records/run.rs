@@ -86,6 +86,21 @@ impl Handle {
         })
     }
 
+    /// The jobs whose later attempts have logged to a run or model again. A model may have several, and outlives their erasure.
+    async fn resumers(&self, entity: Option<&Entity>) -> Result<Vec<Experiment>, ServiceError> {
+        let mut jobs = Vec::new();
+        for id in entity
+            .map_or("", |one| one.attribute(Entity::CONTINUED_BY))
+            .split_whitespace()
+        {
+            match self.job_record(id).await {
+                Err(error) if error.kind == ErrorKind::NotFound => {}
+                job => jobs.push(job?),
+            }
+        }
+        Ok(jobs)
+    }
+
     /// Opens a run whose entity was loaded with `Part::Events`.
     pub(crate) async fn open_subject(
         &self,
@@ -107,10 +122,10 @@ impl Handle {
     ) -> Result<Run<'_>, ServiceError> {
         let experiment = experiment.filter(|one| !one.attempts.is_empty());
         // A child run has the attempts of the job that resumed it, but none of that job's own records.
-        let resumer = match entity.and_then(|entity| entity.attributes.get(Entity::CONTINUED_BY)) {
-            Some(job) if experiment.is_none() => Some(self.job_record(job).await?),
-            _ => None,
-        };
+        let mut resumers = self
+            .resumers(entity.filter(|_| experiment.is_none()))
+            .await?;
+        let resumer = resumers.pop();
         let with_attempts = experiment.or(resumer.as_ref());
         let attempt = with_attempts
             .map(|one| find_attempt(one, selection.attempt))
@@ -154,7 +169,8 @@ impl Handle {
                     .and_then(|one| one.tags.get(Entity::DISCARDED_ATTEMPT).cloned()),
                 is_edited: entity.is_some_and(|one| one.attributes.contains_key(Entity::EDITED)),
             };
-            run.load(entity.filter(|_| rank == 0), experiment).await?;
+            run.load(entity.filter(|_| rank == 0), experiment, &resumers)
+                .await?;
             Ok::<_, ServiceError>(run)
         };
         let first = open(selection.rank.unwrap_or(0)).await?;
@@ -175,6 +191,7 @@ impl Run<'_> {
         &mut self,
         entity: Option<&Entity>,
         experiment: Option<&Experiment>,
+        other_jobs: &[Experiment],
     ) -> Result<(), ServiceError> {
         let only = self.only;
         let last = experiment.and_then(|one| Some(one.continued(one.attempts.last()?)));
@@ -206,6 +223,15 @@ impl Run<'_> {
                     .any(|writer| !members.contains_key(writer));
             }
             self.pieces.extend(pieces::of_clients(found));
+        }
+        for job in other_jobs {
+            let timeline = timeline_of(Some(job), None);
+            Box::pin(pieces::hide_replaced(
+                self.handle,
+                &mut self.pieces,
+                timeline,
+            ))
+            .await?;
         }
         let (survey, bounds) = self.survey(None).await?;
         for (piece, bounds) in self.pieces.iter_mut().zip(bounds) {

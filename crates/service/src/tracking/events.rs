@@ -1,6 +1,7 @@
 //! What clients log for a run, and what they read back.
 
 mod copies;
+mod evaluations;
 mod late;
 
 pub use copies::PointCopy;
@@ -13,14 +14,13 @@ use ::records::{Axis, Bucket, Buckets, Page, Point, Range};
 use ::tracking::events::Event;
 use ::tracking::{Edit, Entity, File, Id, Kind, Part, Sample};
 use percent_encoding::percent_decode_str;
-use types::{AttemptToken, MetricPoint, Role};
+use types::{AttemptToken, MetricPoint};
 
-use crate::error::{ErrorKind, ServiceError, invalid};
+use crate::error::{ServiceError, invalid};
 use crate::records::points::Job;
 use crate::records::run::{Run, Selection};
 use crate::records::uploads::{REPLACED_FILES, replaced_upload};
 use crate::rpc::call::ReadOptions;
-use crate::rpc::caller::Caller;
 use crate::tracking::client::Tracker;
 
 /// Statistics are an optional part of a run's document, which must be readable while a storage node is down.
@@ -62,32 +62,6 @@ impl Tracker {
         Ok(())
     }
 
-    /// Stores the points that a run has measured of an MLflow model. Any member may evaluate one.
-    pub async fn append_evaluation(&self, id: Id, events: &[Event]) -> Result<(), ServiceError> {
-        match self.append(id, events).await {
-            Err(error)
-                if error.kind == ErrorKind::Forbidden && self.caller.role == Role::Member =>
-            {
-                let parts = vec![Part::Attributes(Entity::CLIENT.to_owned())];
-                if self
-                    .get(Kind::Model, &id.to_string(), parts)
-                    .await?
-                    .attribute(Entity::CLIENT)
-                    != "mlflow"
-                {
-                    return Err(error);
-                }
-                Box::pin(
-                    self.handle
-                        .tracker(&Caller::node(Role::Admin))
-                        .append(id, events),
-                )
-                .await
-            }
-            stored => stored,
-        }
-    }
-
     /// Whether the caller is the job that executes the run; none if its next call must be checked again.
     async fn check_writer(&self, id: Id, events: &[Event]) -> Result<Option<bool>, ServiceError> {
         let parts = [
@@ -113,7 +87,10 @@ impl Tracker {
             None if run.parent.is_some() && run.parent == self.job() => return Ok(Some(false)),
             // The points of an MLflow model belong to the run that logs them, and are audited there.
             None if run.kind == Kind::Model && run.attribute(Entity::CLIENT) == "clearml" => {
-                return self.audit_model_events(&run, events).await.map(|()| None);
+                return self
+                    .audit_model_events(run.parent, &run, events)
+                    .await
+                    .map(|()| None);
             }
             None if run.kind == Kind::Run && run.status.is_final() => true,
             None if run.attributes.contains_key(Entity::EDITED) => {

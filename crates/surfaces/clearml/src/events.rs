@@ -17,8 +17,10 @@ pub(crate) use self::read::call;
 use crate::documents;
 use crate::{Error, files, import};
 
-/// The step of values reported with `report_single_value`.
-const SINGLE_VALUE_STEP: i64 = i32::MIN as i64;
+/// `report_single_value` uses the least 32-bit step, to which a continued task adds its last iteration.
+const fn is_single_value(sample: &Sample) -> bool {
+    sample.step < i32::MIN as i64 / 2
+}
 
 fn metric_name(title: &str, series: &str) -> String {
     let name = match title == series && !title.contains('/') {

@@ -73,9 +73,13 @@ impl Points {
     pub(crate) async fn store(mut self, tracker: &Tracker, run: Id) -> Result<(), Error> {
         let copies = Box::pin(self.copies(tracker, run)).await?;
         let mut models = BTreeMap::<_, Vec<_>>::new();
+        let mut links = BTreeMap::<_, Vec<_>>::new();
         for (point, copy) in self.linked.into_iter().zip(copies) {
-            if copy == PointCopy::No {
-                self.plain.push(Event::Point(point.key, point.sample));
+            let event = Event::Point(point.key, point.sample);
+            match copy {
+                PointCopy::No => self.plain.push(event),
+                PointCopy::OfRun => links.entry(point.model.clone()).or_default().push(event),
+                PointCopy::OfAbandonedAttempt => {}
             }
             if copy != PointCopy::OfAbandonedAttempt {
                 models
@@ -86,6 +90,7 @@ impl Points {
         }
         tracker.append(run, &self.plain).await?;
         for (model, points) in models {
+            let linked = links.get(&model);
             let receiving = logged_models::parse_id(&model).filter(|id| tracker.is_receiving(*id));
             let model = match receiving.filter(|id| *id != run) {
                 Some(id) => id,
@@ -96,13 +101,16 @@ impl Points {
                         .id
                 }
             };
+            if let Some(linked) = linked {
+                Box::pin(tracker.audit_links(run, model, linked)).await?;
+            }
             let events = points.into_iter().flat_map(|(evaluation, sample)| {
                 evaluation
                     .names(Some(run))
                     .map(|name| Event::Point(name, sample))
             });
             let events: Vec<_> = events.collect();
-            tracker.append_evaluation(model, &events).await?;
+            tracker.append_evaluation(run, model, &events).await?;
         }
         Ok(())
     }

@@ -1,7 +1,9 @@
 //! The parts in which a run's records are stored. A reader holds one sealed part in memory at a time.
 
+use std::sync::Arc;
+
 use ::records::journal::SeenFrames;
-use ::records::{Bounds, Point, Stream, Timeline};
+use ::records::{Bounds, Plan, Point, Stream, Survey, Timeline};
 use bytes::Bytes;
 use state_machine::Attempt;
 use types::{BlobHash, Record, RecordBody, SegmentRef, decode_frames};
@@ -18,6 +20,8 @@ pub(super) struct Piece {
     content: Content,
     /// Of its points, once the run is surveyed.
     pub(super) bounds: Bounds,
+    /// See [`hide_replaced`].
+    other_jobs: Vec<Arc<(Timeline, Plan)>>,
 }
 
 enum Content {
@@ -41,6 +45,7 @@ impl From<Content> for Piece {
         Self {
             content,
             bounds: Bounds::EMPTY,
+            other_jobs: Vec::new(),
         }
     }
 }
@@ -107,10 +112,41 @@ pub(super) fn of_clients(found: ClientRecords) -> impl Iterator<Item = Piece> {
         .map(Piece::from)
 }
 
+/// Hides the points that the attempts of a job replaced. A run is read with one job's attempts, but several jobs may evaluate a model.
+pub(super) async fn hide_replaced(
+    handle: &Handle,
+    pieces: &mut [Piece],
+    timeline: Timeline,
+) -> Result<(), ServiceError> {
+    let (mut survey, mut seen) = (Survey::default(), SeenFrames::default());
+    for piece in &*pieces {
+        let add = |name: &str, stream, point| survey.add(name, stream, point);
+        piece.read(handle, &timeline, &mut seen, add).await?;
+    }
+    let plan = Plan::result(&survey, &timeline);
+    let job = Arc::new((timeline, plan));
+    for piece in pieces {
+        piece.other_jobs.push(Arc::clone(&job));
+    }
+    Ok(())
+}
+
 impl Piece {
-    /// Its blob, if it is sealed.
+    fn is_hidden(&self, record: &Record) -> bool {
+        self.other_jobs.iter().any(|job| {
+            let (timeline, plan) = &**job;
+            let stream = Stream {
+                attempt: timeline.number_of(record.origin.attempt),
+                source: record.origin.source,
+            };
+            Point::of(record).is_some_and(|(name, point)| !plan.keeps(name, stream, point.step))
+        })
+    }
+
+    /// Its blob, if it is sealed and always gives the same points.
     pub(super) const fn hash(&self) -> Option<BlobHash> {
         match &self.content {
+            _ if !self.other_jobs.is_empty() => None,
             Content::Segment { segment, .. } => Some(segment.hash),
             Content::SealedJournal(hash) => Some(*hash),
             Content::Tail { .. } | Content::OpenJournal(_) => None,
@@ -143,8 +179,11 @@ impl Piece {
             let source = record.origin.source;
             take(Stream { attempt, source }, record);
         };
-        let mut of_client =
-            |record: Record| of_attempt(timeline.number_of(record.origin.attempt), &record);
+        let mut of_client = |record: Record| {
+            if !self.is_hidden(&record) {
+                of_attempt(timeline.number_of(record.origin.attempt), &record);
+            }
+        };
         match &self.content {
             Content::SealedJournal(hash) => take_frames(
                 &handle.sealed_journal(*hash).await?,

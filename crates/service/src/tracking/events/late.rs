@@ -14,10 +14,11 @@ impl Tracker {
     /// A later evaluation may add metrics and figures to the model of an ended run. Changing those that it has is an edit of the run.
     pub(super) async fn audit_model_events(
         &self,
+        run: Option<Id>,
         model: &Entity,
         events: &[Event],
     ) -> Result<(), ServiceError> {
-        let Some(run) = self.handle.settled_run(model.parent).await? else {
+        let Some(run) = self.handle.settled_run(run).await? else {
             return Ok(());
         };
         let before = self

@@ -7,7 +7,7 @@ use service::{Axis, Tracker};
 use tracking::events::Event;
 use tracking::{Entity, Kind, Part, Sample, Summary};
 
-use super::{SINGLE_VALUE_STEP, add, number, title_and_series};
+use super::{add, is_single_value, number, title_and_series};
 use crate::Error;
 use crate::documents::{self, entries, items, required, texts, time};
 
@@ -302,7 +302,7 @@ async fn histogram(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
     let asked = items(&input["metrics"]);
     let repeated = repeated_steps(tracker, required(input, "task")?, input).await?;
     let is_wanted = |name: &str, sample: &Sample| {
-        sample.step != SINGLE_VALUE_STEP
+        !is_single_value(sample)
             && is_metric_selected(asked, name)
             && !repeated.replaces(name, sample)
     };
@@ -340,15 +340,17 @@ async fn single_values(tracker: &Tracker, input: &Value) -> Result<Value, Error>
         let mut single = BTreeMap::<String, Sample>::new();
         let take = |event| {
             if let Event::Point(name, sample) = event
-                && sample.step == SINGLE_VALUE_STEP
+                && is_single_value(&sample)
                 && is_metric_selected(items(&input["metrics"]), &name)
-                && single.get(&name).is_none_or(|known| known.at <= sample.at)
+                && single
+                    .get(&name)
+                    .is_none_or(|known| (known.step, known.at) <= (sample.step, sample.at))
             {
                 single.insert(name, sample);
             }
         };
         let may_hide_one = |(name, summary): (&String, &Summary)| {
-            title_and_series(name).0 == SINGLE_VALUE_TITLE && summary.last.step != SINGLE_VALUE_STEP
+            title_and_series(name).0 == SINGLE_VALUE_TITLE && !is_single_value(&summary.last)
         };
         if task.metrics.iter().any(may_hide_one) {
             tracker.events(kind, id, take).await?;
@@ -358,7 +360,7 @@ async fn single_values(tracker: &Tracker, input: &Value) -> Result<Value, Error>
             .into_iter()
             .map(|(name, summary)| (name, summary.last));
         single.extend(last.filter(|(name, last)| {
-            last.step == SINGLE_VALUE_STEP && is_metric_selected(items(&input["metrics"]), name)
+            is_single_value(last) && is_metric_selected(items(&input["metrics"]), name)
         }));
         let values = Vec::from_iter(
             single
