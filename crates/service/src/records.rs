@@ -35,4 +35,6 @@ pub(crate) struct State {
     journals: journal::Journals,
     /// Held while the metrics of many ended experiments are indexed.
     summarizing: Arc<tokio::sync::Mutex<()>>,
+    /// Runs whose last read failed in whole or in part. Waiting does not complete their metrics.
+    unreadable: Mutex<std::collections::BTreeSet<::tracking::Id>>,
 }

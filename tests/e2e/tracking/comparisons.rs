@@ -38,8 +38,12 @@ fn compare_shows_the_code_packages_and_data_that_clients_recorded() {
             let tag = json!({"run_id": id, "key": format!("mlflow.source.{key}"), "value": format!("{value}{n}")});
             client.mlflow("runs/set-tag", &tag);
         }
+        let context = json!({"key": "mlflow.data.context", "value": format!("fold{n}")});
         let dataset = json!({"name": "scans", "digest": format!("d{n}"), "source_type": "local", "source": "{}"});
-        client.mlflow("runs/log-inputs", &json!({"run_id": id, "datasets": [{"dataset": dataset}]}));
+        client.mlflow("runs/log-inputs", &json!({"run_id": id, "datasets": [{"dataset": dataset, "tags": [context]}]}));
+        if n == 1 {
+            client.set(&id, "strand", "-");
+        }
         id
     });
 
@@ -51,7 +55,12 @@ fn compare_shows_the_code_packages_and_data_that_clients_recorded() {
         "requirement mkl mkl=1 mkl=2",
         "configuration cfg cut = 1 cut = 2",
     ];
-    let of_runs = ["script t1 t2", "commit c1 c2", "input scans d1 d2"];
+    let of_runs = [
+        "script t1 t2",
+        "commit c1 c2",
+        "input scans d1 (fold1) d2 (fold2)",
+        "param strand \"-\" -",
+    ];
     for (ids, expected) in [(tasks, &of_tasks[..]), (runs, &of_runs)] {
         let (lines, same) = compare(&node, &ids);
         for line in expected {

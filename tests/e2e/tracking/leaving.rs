@@ -1,7 +1,7 @@
 //! Points that a client sends to another node than that of the job, or to one that leaves.
 
 use super::{Client, steps};
-use crate::harness::{Lab, leader_and_others};
+use crate::harness::{Lab, PATIENCE, leader_and_others, wait_until};
 
 #[test]
 fn a_node_replicates_its_points_when_it_stops_and_before_it_is_removed() {
@@ -104,4 +104,27 @@ fn a_stop_rule_sees_a_client_on_another_node_and_the_sweep_marks_a_later_edit() 
             .success()
             .contains("(edited)")
     );
+}
+
+#[test]
+fn a_clients_search_is_refused_rather_than_incomplete_while_records_are_fetched() {
+    let lab = Lab::new();
+    let nodes = lab.three();
+    let (leader, [frozen, other]) = leader_and_others(&nodes);
+    let jobs = [(); 6].map(|()| leader.submit_to(&frozen.name, "echo metric: loss=1 step=1"));
+    for job in &jobs {
+        leader.wait_end(job);
+    }
+    let clients = [leader, other].map(Client::of);
+    frozen.pause();
+
+    let search = r#"{"experiment_ids": ["0"], "filter": "metrics.loss > 0"}"#;
+    for client in clients {
+        let found = wait_until(PATIENCE, "it answers", || {
+            let (status, body) = client.send("POST", "/api/2.0/mlflow/runs/search", search);
+            (status != 503).then_some(body)
+        });
+        assert!(jobs.iter().all(|job| found.contains(job)), "{found}");
+    }
+    frozen.resume();
 }

@@ -11,8 +11,8 @@ use futures::{FutureExt as _, StreamExt as _};
 use search_index::{Summarized, Ticket};
 use state_machine::Experiment;
 
-use crate::error::ServiceError;
-use crate::handle::Handle;
+use crate::error::{ErrorKind, ServiceError};
+use crate::handle::{Handle, lock};
 use crate::records::run::Selection;
 use crate::replica::index::experiment_in;
 
@@ -36,6 +36,32 @@ impl Handle {
         let page = self.with_index(move |index, _| index.search(&bare)).await?;
         self.refresh_metrics(Some(page.entities.iter().map(|entity| entity.id).collect()))
             .await
+    }
+
+    /// Fails if an ended run among `missing` is still being read. The clients' protocols have no warnings, but clients repeat the call.
+    pub(crate) async fn require_read(&self, missing: Vec<Id>) -> Result<(), ServiceError> {
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let writers = self.with_index(|index, _| index.writers()).await?;
+        let (state, unreadable) = (
+            self.inner.consensus.state(),
+            lock(&self.inner.records.unreadable),
+        );
+        let is_pending = |id: &Id| {
+            !unreadable.contains(id)
+                && state.experiment(*id).is_none_or(|job| !job.is_live())
+                && writers.iter().all(|(open, _)| open != id)
+        };
+        match missing.iter().any(is_pending) {
+            true => Err(ServiceError::new(
+                ErrorKind::Unavailable,
+                "indexing",
+                "this node is still indexing metrics",
+            )
+            .hint("try again in a moment")),
+            false => Ok(()),
+        }
     }
 
     /// Refreshes the metrics of these entities, or of all. Returns the runs that could not be read whole in time.
@@ -151,10 +177,15 @@ impl Handle {
         let (ticket, runs) = found.await?;
         let (mut summarized, mut partial) = (Vec::new(), Vec::new());
         for (entity, experiment) in runs {
-            match self
+            let read = self
                 .summarize_run(&entity, experiment.as_deref(), ticket)
-                .await
-            {
+                .await;
+            let mut unreadable = lock(&self.inner.records.unreadable);
+            match read {
+                Ok((_, false)) => unreadable.remove(&entity.id),
+                Ok((_, true)) | Err(_) => unreadable.insert(entity.id),
+            };
+            match read {
                 Ok((run, has_gaps)) => {
                     partial.extend(has_gaps.then_some(run.id));
                     summarized.push(run);

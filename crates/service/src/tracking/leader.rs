@@ -18,14 +18,16 @@ use crate::tracking::review::Reviewed;
 impl Handle {
     pub(crate) async fn read_entities(&self, query: Query) -> Result<Page, ServiceError> {
         self.freshen(ReadOptions::default()).await?;
-        self.refresh_metrics_for(&query).await?;
+        self.require_read(self.refresh_metrics_for(&query).await?)
+            .await?;
         self.with_index(move |index, _| index.search(&query)).await
     }
 
     pub(crate) async fn read_entity(&self, id: Id, parts: Vec<Part>) -> Result<Page, ServiceError> {
         self.freshen(ReadOptions::default()).await?;
         if parts.contains(&Part::Metrics) {
-            self.refresh_metrics(Some(vec![id])).await?;
+            self.require_read(self.refresh_metrics(Some(vec![id])).await?)
+                .await?;
         }
         let entity = self
             .with_index(move |index, _| index.entity(id, &parts))

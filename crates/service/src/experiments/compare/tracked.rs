@@ -57,10 +57,15 @@ pub(super) fn details(run: &Entity) -> Vec<(String, String)> {
             list.push(line.to_owned());
         }
     }
-    for (input, _) in run.attributes_under(DATASET) {
+    for (input, stored) in run.attributes_under(DATASET) {
         let (name, digest) = input.rsplit_once('/').unwrap_or((input, ""));
         let list = lists.entry(format!("input {name}")).or_default();
-        list.push(digest.to_owned());
+        let stored = json(stored);
+        let mut tags = stored["tags"].as_array().into_iter().flatten();
+        list.push(match tags.find(|tag| tag["key"] == "mlflow.data.context") {
+            Some(context) => format!("{digest} ({})", text_of(&context["value"])),
+            None => digest.to_owned(),
+        });
     }
     details.extend(
         lists

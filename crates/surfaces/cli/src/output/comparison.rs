@@ -228,7 +228,10 @@ fn in_order(names: impl Iterator<Item = Vec<String>>) -> Vec<String> {
 
 fn value_of(pairs: &[(String, String)], name: &str) -> String {
     let found = pairs.iter().find(|(known, _)| known == name);
-    found.map_or(NONE.to_owned(), |(_, value)| value.clone())
+    found.map_or(NONE.to_owned(), |(_, value)| match value == NONE {
+        true => format!("{value:?}"),
+        false => value.clone(),
+    })
 }
 
 fn or_none(text: String) -> String {
