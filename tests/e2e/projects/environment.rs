@@ -204,3 +204,104 @@ fn only_the_script_that_is_started_decides_whether_the_active_environment_fits()
     let job = ran(&node, &root, "python games/show.py", &[("PATH", &path)]);
     assert!(job.said.contains("imports absent"), "{}", job.said);
 }
+
+#[test]
+fn an_environment_outside_the_checkout_that_only_the_script_activates_is_named() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let place = lab.path().join("parent/venv");
+    let path = environment(&index, &place);
+    for line in [
+        ". ../venv/bin/activate".to_owned(),
+        format!("export PATH={}/bin:$PATH", place.display()),
+    ] {
+        let script = format!("{line}\npython show.py\n");
+        let root = checkout(&lab, &[("show.py", SHOW), ("job.sh", &script)]);
+        let said = ran(&node, &root, "bash job.sh", &[]).said;
+        assert!(
+            said.contains("parent/venv, which is outside") && said.contains("imports extra"),
+            "{said}"
+        );
+        let said = ran(&node, &root, "bash job.sh", &[("PATH", &path)]).said;
+        assert!(!said.contains("which is outside"), "{said}");
+    }
+}
+
+/// Builds a wheel with the code alone, as setuptools does by default.
+const BACKEND: &str = r#"import zipfile
+def build_wheel(directory, *others, **named):
+    with zipfile.ZipFile(directory + "/lab-1-py3-none-any.whl", "w") as wheel:
+        wheel.write("src/lab/__init__.py", "lab/__init__.py")
+        wheel.writestr("lab-1.dist-info/METADATA", "Metadata-Version: 2.1\nName: lab\nVersion: 1\n")
+        wheel.writestr("lab-1.dist-info/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n")
+        wheel.writestr("lab-1.dist-info/RECORD", "lab/__init__.py,,\n")
+    return "lab-1-py3-none-any.whl"
+def build_editable(directory, *others, **named):
+    import os
+    with zipfile.ZipFile(directory + "/lab-1-py3-none-any.whl", "w") as wheel:
+        wheel.writestr("lab.pth", os.path.abspath("src"))
+        wheel.writestr("lab-1.dist-info/METADATA", "Metadata-Version: 2.1\nName: lab\nVersion: 1\n")
+        wheel.writestr("lab-1.dist-info/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n")
+        wheel.writestr("lab-1.dist-info/RECORD", "lab.pth,,\n")
+    return "lab-1-py3-none-any.whl"
+"#;
+
+#[test]
+fn a_package_beside_the_checkout_has_the_files_that_it_has_here_or_is_named() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let place = lab.path().join("venv");
+    let path = environment(&index, &place);
+    let project =
+        "[build-system]\nrequires = []\nbuild-backend = 'backend'\nbackend-path = ['.']\n";
+    let root = checkout(
+        &lab,
+        &[
+            (
+                "train.py",
+                "import os, lab\nprint('settings', os.path.exists(lab.__path__[0] + '/conf/a.yaml'))",
+            ),
+            ("../lab/pyproject.toml", project),
+            ("../lab/backend.py", BACKEND),
+            ("../lab/src/lab/__init__.py", "RATE = 1\n"),
+            ("../lab/src/lab/conf/a.yaml", "a: 1\n"),
+        ],
+    );
+    for (options, expected) in [
+        (&["--editable"][..], "settings True"),
+        (&[], "settings False"),
+    ] {
+        let mut pip = Command::new("python3");
+        pip.args([
+            "-m",
+            "pip",
+            "--isolated",
+            "--disable-pip-version-check",
+            "--python",
+        ])
+        .arg(place.join("bin/python"));
+        run(
+            pip.args(["install", "--no-index"])
+                .args(options)
+                .arg(root.join("../lab")),
+            "pip",
+        )
+        .success();
+        let job = ran(&node, &root, "python train.py", &[("PATH", &path)]);
+        assert!(
+            job.log.contains(expected) && !job.said.contains("warning"),
+            "{}{}",
+            job.said,
+            job.log
+        );
+    }
+
+    std::fs::write(root.join("../lab/src/lab/__init__.py"), "RATE = 2\n").unwrap();
+    let said = ran(&node, &root, "python train.py", &[("PATH", &path)]).said;
+    assert!(
+        said.contains("lab/__init__.py differs from its source"),
+        "{said}"
+    );
+}

@@ -1,7 +1,7 @@
 //! Inputs and results that are not part of the code.
 
 use super::{checkout, ran};
-use crate::harness::Lab;
+use crate::harness::{Lab, run};
 
 const TRAIN: &str = r#"import os, settings
 for path in (os.path.join("conf", "local.json"), "../scans/a.txt", "data/b.txt"):
@@ -344,4 +344,96 @@ fn ignored_files_that_a_glob_or_a_one_line_import_finds_are_named() {
     let job = ran(&node, &checkout(&lab, &files), "python3 train.py", &[]);
     let options = "`--include local.py --include site_a.csv`";
     assert!(job.said.contains(options), "{}", job.said);
+}
+
+#[test]
+fn inputs_are_named_wherever_the_code_looks_for_them() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let reads = "import os; os.path.exists('local.yaml')";
+    let files = [
+        (".gitignore", "local.yaml\nlogs\n"),
+        ("../scans/a.csv", "1"),
+        ("logs/old.log", ""),
+        (
+            "paths.py",
+            "import os\nROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))",
+        ),
+        (
+            "anchor.py",
+            "import os\nfrom paths import ROOT\nos.path.join(ROOT, 'scans', '*.csv')",
+        ),
+        (
+            "search.py",
+            "import sys\nsys.path.insert(0, 'lib')\nimport helper",
+        ),
+        (
+            "by_name.py",
+            "import importlib\nimportlib.import_module('lib.helper')",
+        ),
+        ("lib/helper.py", "import os\nos.getenv('STUDY_FOLD')"),
+        ("option.py", "dict(envvar='STUDY_FOLD')"),
+        ("exp/train.py", reads),
+        ("exp/local.yaml", "a: 1"),
+        ("cd.sh", "cd exp\npython3 train.py"),
+        ("here.sh", "true --data ${SLURM_SUBMIT_DIR:-$PWD}/../scans"),
+        ("log.sh", "true > logs/train.log"),
+        ("arguments.txt", "--data\n../scans\n"),
+    ];
+    let root = checkout(&lab, &files);
+    for (line, expected) in [
+        ("python3 anchor.py", "--include ../scans`"),
+        ("python3 search.py", "--env STUDY_FOLD`"),
+        ("python3 by_name.py", "--env STUDY_FOLD`"),
+        ("python3 option.py", "--env STUDY_FOLD`"),
+        ("sh cd.sh", "--include exp"),
+        ("sh here.sh", "--include ../scans`"),
+        ("sh log.sh", "`mkdir -p logs`"),
+        ("true @arguments.txt", "--include ../scans`"),
+    ] {
+        let said = ran(&node, &root, line, &[("STUDY_FOLD", "3")]).said;
+        assert!(said.contains(expected), "{line}: {said}");
+    }
+}
+
+#[test]
+fn inputs_of_the_shell_and_of_a_sweep_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(
+        &lab,
+        &[
+            ("rows.txt", "1"),
+            ("empty.txt", ""),
+            ("../scans/a.csv", "1"),
+        ],
+    );
+    let warnings = |arguments: &[&str], input: &str| {
+        let mut command = node.client(arguments);
+        command
+            .current_dir(&root)
+            .stdin(std::fs::File::open(root.join(input)).unwrap());
+        run(&mut command, "muster").err
+    };
+    let said = warnings(&["run", "true"], "rows.txt");
+    assert!(said.contains("standard input"), "{said}");
+    let said = warnings(
+        &["run", "--sweep", "data=none,../scans", "true", "{data}"],
+        "empty.txt",
+    );
+    assert!(
+        said.contains("--include ../scans`") && !said.contains("standard input"),
+        "{said}"
+    );
+
+    let private = tempfile::tempdir_in("/tmp").unwrap();
+    std::fs::write(private.path().join("a.csv"), "1").unwrap();
+    let said = ran(
+        &node,
+        &root,
+        &format!("true --data {}", private.path().display()),
+        &[],
+    )
+    .said;
+    assert!(said.contains("its own /tmp"), "{said}");
 }

@@ -6,7 +6,7 @@ use super::checkout;
 use crate::harness::Lab;
 
 const SCRIPT: &str = "#!/bin/bash
-#SBATCH --mem-per-cpu=100M
+#SBATCH --mem-per-cpu=100M -c 1
 #SBATCH -J folds --cpus-per-task=2 --array=1-5:4
 set -eu
 cd $SLURM_SUBMIT_DIR

@@ -40,7 +40,7 @@ pub(super) fn is_result(name: &str) -> bool {
     (is_hit_rate || parts(name).any(names_one)) && !parts(name).any(|part| is_among(part, SETTINGS))
 }
 
-/// A quick test: false only if a line has neither the name of a result, nor an epoch, nor a word for an evaluation.
+/// A quick test: false only if a line has neither the name of a result, nor an epoch, nor a word for a part of the data.
 pub(super) fn may_have_result(line: &[u8]) -> bool {
     static WORDS: LazyLock<Regex> = LazyLock::new(|| {
         let words = RESULTS
@@ -52,7 +52,7 @@ pub(super) fn may_have_result(line: &[u8]) -> bool {
                 false => word.to_owned(),
             });
         Regex::new(&format!(
-            "(?i-u)epoch|valid|eval|test|@[0-9]|{}",
+            r"(?i-u)epoch|\bval\b|valid|eval|test|train|@[0-9]|{}",
             Vec::from_iter(words).join("|")
         ))
         .expect("they are plain words")
@@ -64,7 +64,7 @@ pub(super) fn may_have_result(line: &[u8]) -> bool {
 pub(super) fn is_split(word: &str) -> bool {
     is_among(
         word,
-        "train training val vali valid validation validate test testing eval evaluation dev",
+        "train training val vali valid validation validate validating test testing eval evaluation evaluating dev",
     )
 }
 

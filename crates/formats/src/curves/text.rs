@@ -4,6 +4,7 @@
 //! losses of a batch, an epoch and a test do not end up in one curve.
 
 mod simplify;
+mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -11,24 +12,21 @@ use std::sync::LazyLock;
 use regex::{Captures, Regex};
 
 use self::simplify::simplified;
+use self::values::values_in;
 use super::boxes::{Boxes, Read};
 use super::json;
-use super::names::{is_among, is_result, is_split, may_have_result, parts, split_field};
+use super::names::{is_among, is_split, may_have_result, parts, split_field};
 use super::steps::{Curves, Position, Steps};
 use crate::events::Scalar;
 
 /// Longer lines are data or settings.
 const MAX_LINE_BYTES: usize = 1_000;
-/// Without a counter, a line with more numbers lists settings.
-const MAX_VALUES_WITHOUT_COUNTER: usize = 8;
 /// Kinds of finished progress bars in one epoch.
 const MAX_SUMMARIES: usize = 64;
+const MAX_NAMES_OF_HEADING: usize = 256;
 /// Words of log prefixes and units, which are no part of a name.
 const NOISE: &str = "info debug warning warn root am pm utc ms us sec secs seconds min it samples batches steps eta \
     mon tue wed thu fri sat sun jan feb mar apr may jun jul aug sep oct nov dec";
-/// After one of these, a name is part of a sentence.
-const PROSE: &str = "with the to from of at and a an in for than by on is was if";
-const RATES: [&str; 2] = ["lr", "learning_rate"];
 
 fn compiled(pattern: &str) -> Regex {
     Regex::new(pattern).expect("the tests compile every pattern")
@@ -42,17 +40,12 @@ static RESTORED: LazyLock<Regex> = LazyLock::new(|| {
 });
 static COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)(?:^|[ \t|,;:(\[*>=-])(?<name>epoch|ep|global[_ ]step|step|iteration|iter|itr|batch|update|episode|round)(?:\((?<split>\w+)\))? *(?<sign>[:=#]?) *\[? *(?<value>\d{1,3}(?:,\d{3})+\b|\d+(?:\.\d+)?(?:e\+?\d+|k)\b|\d+)(?<rest>\.\d+|[a-z]+)?(?: *(?:/|of) *(?<total>\d+))?",
+        r"(?-u)(?:^|[ \t|,;:(\[*>=-])(?<name>epoch|ep|global[_ ]step|step|iteration|iter|itr|batch|update|episode|round)(?:\((?<split>\w+)\))? *(?<sign>[:=#]?) *\[? *(?<value>\d{1,3}(?:[,_]\d{3})+\b|\d+(?:\.\d+)?(?:e\+?\d+|k)\b|\d+)(?<rest>\.\d+|[a-z]+)?(?: *(?:/|of) *(?<total>\d+))?",
     )
 });
 /// `100/600`, and at the start of a line `[3]`, `[3, 2000]` and `3 |`.
 static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)^\[? *(\d+)(?:, +(\d+))?(?:\]| \|)|(?:^|[\[(|]) *(\d+) */ *(\d+)(?:[\]) ]|$)")
-});
-static VALUE: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(
-        r"(?-u)\b(?<name>[a-z][\w@/.()'-]*(?: +[a-z][\w@/.()'-]*)*?)(?:[ \t]*[:=][ \t]*|[ \t]+)(?:tensor\(|np\.float\d+\(|\[ *)?(?:\d+/\d+ (?:\(|= ))?(?<value>[-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan\b|inf\b))",
-    )
 });
 
 /// Reads the lines of one program.
@@ -68,8 +61,10 @@ pub(super) struct TextCurves {
     pub(super) is_source: bool,
     /// The epoch of the last finished progress bar with results, and the first total of each kind in that epoch.
     summaries: (Option<i64>, BTreeMap<Vec<String>, Option<i64>>),
-    /// A heading such as `Validation`, which describes the next results.
-    heading: Option<String>,
+    /// A heading such as `Validation`, and the names below it so far. It ends where one of them is repeated.
+    heading: Option<(String, BTreeSet<String>)>,
+    /// The counters of the last line with results.
+    last_position: Position,
     pub(super) boxes: Boxes,
 }
 
@@ -146,9 +141,8 @@ impl TextCurves {
         }
         self.epoch = own.epoch.or(self.epoch);
         let heading = self
-            .heading
-            .take()
-            .filter(|_| !has_counter && !parts(&line).any(is_split));
+            .heading_of(own, &values)
+            .filter(|_| !parts(&line).any(is_split));
         words.extend(heading.or_else(|| split_field(&line).map(str::to_owned)));
         let is_indented = line.starts_with([' ', '\t']);
         if is_indented && !has_counter && self.epoch.or(self.step).is_none() {
@@ -177,6 +171,22 @@ impl TextCurves {
             scalars.extend(self.curves.add(name, &words, step, *value));
         }
         scalars
+    }
+
+    /// The heading above a line with results. A line with a counter is below it only if it repeats the position of the one before.
+    fn heading_of(&mut self, own: Position, values: &[(String, f64)]) -> Option<String> {
+        let is_repeated = std::mem::replace(&mut self.last_position, own) == own;
+        let (heading, mut names) = self.heading.take()?;
+        let is_new = values.iter().all(|(name, _)| !names.contains(name));
+        if !is_new
+            || names.len() > MAX_NAMES_OF_HEADING
+            || own != Position::default() && !is_repeated
+        {
+            return None;
+        }
+        names.extend(values.iter().map(|(name, _)| name.clone()));
+        self.heading = Some((heading.clone(), names));
+        Some(heading)
     }
 
     /// Whether it is a finished progress bar like an earlier one of this epoch. Keras prints an evaluation as it prints an epoch.
@@ -219,6 +229,7 @@ impl TextCurves {
             .iter()
             .rfind(|word| is_split(word) && !word.starts_with("train"))
         else {
+            self.heading.take_if(|_| line.contains("train"));
             return;
         };
         if own.total.is_none() && self.epoch.is_none() {
@@ -226,7 +237,7 @@ impl TextCurves {
         }
         let is_heading =
             words.len() <= 5 && !is_start && !line.contains(|letter: char| letter.is_ascii_digit());
-        self.heading = is_heading.then(|| (*split).to_owned());
+        self.heading = is_heading.then(|| ((*split).to_owned(), BTreeSet::new()));
     }
 
     fn step_of(&mut self, own: Position) -> Option<i64> {
@@ -263,7 +274,7 @@ pub(super) fn position_in(text: &str) -> Position {
 
 /// `1,000`, `1e+06` or `1.5k`.
 fn number(found: Option<regex::Match<'_>>) -> Option<i64> {
-    let text = found?.as_str().replace(',', "").replace('k', "e3");
+    let text = found?.as_str().replace([',', '_'], "").replace('k', "e3");
     json::whole(&text.parse::<f64>().ok()?.into()) // The patterns match only numbers.
 }
 
@@ -328,121 +339,6 @@ fn take_counters(line: &str) -> (Counters, String) {
         },
         rest.into_owned(),
     )
-}
-
-/// The results of a line, and the words before the first of them.
-fn values_in(line: &str, has_counter: bool) -> (Vec<(String, f64)>, Vec<String>) {
-    let (mut values, mut words, mut split, mut end, mut count) =
-        (Vec::new(), Vec::new(), None, 0, 0);
-    let mut result_end = 0;
-    for found in VALUE.captures_iter(line) {
-        let whole = found.get(0).expect("a match has group 0");
-        let (before, after) = (&line[end..whole.start()], &line[whole.end()..]);
-        // In `0.11 loss 91.5 accuracy`, each value stands before its name.
-        let previous = before
-            .strip_suffix(' ')
-            .and_then(|text| text.rsplit(' ').next());
-        let follows_number =
-            previous.is_some_and(|word| word.contains('.') && word.parse::<f64>().is_ok());
-        if count == 0 && follows_number && !whole.as_str().contains([':', '=']) {
-            return (Vec::new(), Vec::new());
-        }
-        (end, count) = (whole.end(), count + 1);
-        for word in parts(before).filter(|word| {
-            word.starts_with(char::is_alphabetic) && word.len() > 1 && !is_among(word, NOISE)
-        }) {
-            if is_split(word) {
-                // Training is what a plain name means.
-                split = Some(word).filter(|word| !word.starts_with("train"));
-            }
-            words.extend(values.is_empty().then(|| word.to_owned()));
-        }
-        let written = found.name("name").map_or("", |name| name.as_str());
-        // In `0.8 (val) acc: 0.1`, the brackets belong to the value before.
-        let closed = written
-            .split_once(") ")
-            .filter(|(label, _)| !label.contains('('));
-        let written = closed.map_or(written, |(_, rest)| rest);
-        // `min` is a unit after a number that is no result, and otherwise a minimum.
-        let gap = line[result_end..whole.start()].trim_end();
-        let is_unit = gap.ends_with(|letter: char| letter.is_ascii_digit());
-        let written = (written.strip_prefix("min ").filter(|_| is_unit)).unwrap_or(written);
-        split = written.split(' ').find(|word| is_split(word)).or(split);
-        let text = &found["value"];
-        let is_whole =
-            text.bytes().all(|byte| byte.is_ascii_digit()) && !after.trim_start().starts_with('%');
-        let is_option = before.ends_with("--") || before.ends_with(['\'', '"', '/', '.']);
-        let is_in_list = line[..end - text.len()].trim_end().ends_with('[')
-            && !after.trim_start_matches([' ', '%']).starts_with(']');
-        let is_value = !is_option && !is_in_list && stands_alone(after);
-        let name = name_of(written, has_counter).filter(|_| is_value && (has_counter || !is_whole));
-        if let Some((name, value)) = name.zip(text.parse().ok()) {
-            result_end = end;
-            let has_split = RATES.contains(&name.as_str()) || parts(&name).any(is_split);
-            let with_split = |split: &str| format!("{split}_{name}");
-            // In `val loss 2.0 | loss 1.0`, the split describes only the first.
-            split = split.filter(|split| {
-                has_split || values.iter().all(|(known, _)| *known != with_split(split))
-            });
-            let name = (split.filter(|_| !has_split)).map_or(name.clone(), with_split);
-            values.push((name, value));
-        }
-    }
-    let has_result = values
-        .iter()
-        .any(|(name, _)| !RATES.contains(&name.as_str()));
-    // A name without a value at the end shows that each value stands before its name.
-    let rest = &line[end..];
-    let is_reversed = rest.starts_with(' ')
-        && !rest.trim().contains(' ')
-        && is_among(rest.trim(), "loss acc accuracy");
-    if !has_result || is_reversed || !has_counter && count > MAX_VALUES_WITHOUT_COUNTER {
-        values.clear();
-    }
-    if !has_counter {
-        values.retain(|(name, _)| !RATES.contains(&name.as_str()));
-    }
-    (values, words)
-}
-
-/// Whether a number is complete, and neither has a unit nor is part of a fraction, a list or a change.
-fn stands_alone(after: &str) -> bool {
-    let mut letters = after.chars();
-    let goes_on = match (letters.next(), letters.next()) {
-        (Some(',' | '.' | '-' | ':'), Some(next)) => next.is_ascii_digit(),
-        (Some(first), _) => first.is_alphanumeric() || first == '_',
-        (None, _) => false,
-    };
-    !goes_on
-        && !["/", "* ", "->", "-->", "=>", "\u{2192}"]
-            .iter()
-            .any(|sign| after.trim_start().starts_with(sign))
-}
-
-/// The name of a result among the words before a number.
-fn name_of(written: &str, has_counter: bool) -> Option<String> {
-    let mut words: Vec<&str> = written
-        .split(' ')
-        .filter(|word| !word.is_empty() && (*word == "min" || !is_among(word, NOISE)))
-        .collect();
-    words.pop_if(|word| ["is", "of", "was"].contains(word));
-    if let Some(at) = words.iter().rposition(|word| is_among(word, PROSE)) {
-        words.drain(..=at);
-        words.retain(|_| has_counter);
-    }
-    let name = words.join("_");
-    // One short word may follow, as in `loss d` or `accuracy val`.
-    let ends_in_result = match words[..] {
-        [.., last] if is_result(last) => true,
-        [.., result, last] => {
-            is_result(result) && (last.len() <= 3 || is_split(last) || last == "estimate")
-        }
-        _ => false,
-    };
-    let is_code = !has_counter && ["return", "error", "err"].contains(&name.as_str());
-    (ends_in_result && words.len() <= 4 && is_result(&name) && !is_code
-        || RATES.contains(&name.as_str()))
-    .then_some(name)
 }
 
 #[cfg(test)]

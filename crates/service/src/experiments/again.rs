@@ -237,6 +237,13 @@ impl Handle {
         };
         let mut warnings = surprises(clone);
         warnings.extend(useless_parameters(is_known, clone));
+        warnings.extend(clone.parameters.iter().filter_map(|(name, new)| {
+            let old = original.argument(name)?;
+            let is_numbers = old.split(' ').all(|word| word.parse::<f64>().is_ok());
+            (is_numbers && old.contains(' ') && !new.contains(' ')).then(|| {
+                format!("{name}={new} replaces all of `{old}`; if a number there is a positional argument, give the whole command")
+            })
+        }));
         Ok(warnings)
     }
 

@@ -176,8 +176,28 @@ fn with_uv(
             "--no-deps",
             &path,
         ]));
+        steps.extend(completion(spec, package, places));
     }
     steps
+}
+
+/// The step that gives a package the files that an editable installation would have.
+fn completion(spec: &EnvironmentSpecV1, package: &str, places: &Places) -> Option<Vec<String>> {
+    let marker = format!("{package}/{}", EnvironmentSpec::IN_PLACE);
+    let (python, source) = (
+        text(&places.environment.join("bin/python")),
+        text(&places.files().join(package)),
+    );
+    let is_in_place = spec.files.iter().any(|file| file.path == marker);
+    is_in_place.then(|| {
+        words(&[
+            &python,
+            "-I",
+            "-c",
+            include_str!("complete_package.py"),
+            &source,
+        ])
+    })
 }
 
 fn with_pip(
@@ -244,6 +264,7 @@ fn with_pip(
             "--no-deps",
             &path,
         ]));
+        steps.extend(completion(spec, package, places));
     }
     Ok(steps)
 }

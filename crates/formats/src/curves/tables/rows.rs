@@ -208,6 +208,10 @@ fn csv_rows(text: &str, delimiter: u8, has_epoch_index: bool) -> impl Iterator<I
         let (line, count) = (cells.line, cells.cells().count());
         if header.is_empty() || (0..count).all(|column| cells.number(column).is_none()) && cells.cells().any(is_counter) {
             header = Vec::from_iter(cells.cells().map(str::to_owned));
+            // NumPy's `savetxt` writes the header as a comment.
+            if let Some(name) = header.first().and_then(|name| name.strip_prefix("# ")).filter(|name| is_counter(name)) {
+                header[0] = name.to_owned();
+            }
             if let Some(index) = header.first_mut().filter(|name| has_epoch_index && name.is_empty()) {
                 "epoch".clone_into(index);
             }

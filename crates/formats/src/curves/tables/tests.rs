@@ -22,6 +22,7 @@ fn points(path: &str, text: &str, old_rows: usize) -> String {
 #[test]
 fn each_column_is_a_curve_over_steps_or_epochs() {
     for (path, text, expected) in [
+        ("log.csv", "# epoch,loss\n1.0e+00,5.0e-01\n", "loss@1=0.5"),
         (
             "results.csv",
             "  epoch,  overlap(B)\n  1,  0.5\n  2,  nan\n",

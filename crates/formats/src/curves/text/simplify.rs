@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex::{Captures, Regex};
 
 use super::compiled;
-use crate::curves::names::{is_among, is_result, is_split};
+use crate::curves::names::{is_among, is_result, is_split, parts};
 
 static TIME: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)(\d{1,4}[-/]\d\d?([-/]\d{2,4})?[ T])?\d\d?:\d\d(:\d\d([.,]\d+)?)?")
@@ -53,6 +53,10 @@ static INDEX: LazyLock<Regex> = LazyLock::new(|| {
 static NUMBERED: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)\b([a-z][\w/]*) (\d+(?:\.\d+)?)( ?[:=] *(?:[-+]?\d*\.\d|nan\b|\d+ ?%))")
 });
+/// The same without a colon, as in `recall 20 0.75`.
+static CUT_OFF: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)\b(recall|precision|ndcg|map|mrr|acc|accuracy) (\d+) (0?\.\d+(?:[ ,\r]|$))")
+});
 /// `loss at step 100: 0.5`.
 static AT_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
@@ -69,10 +73,29 @@ static TWO_SPLITS: LazyLock<Regex> = LazyLock::new(|| {
 static SLASHED_SPLITS: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)\b(train\w*)/(\w+) (\w+) ?[:= ] *(\d*\.\d[-+\de]*%?) ?/ ?(\d*\.\d)")
 });
+/// `loss train/val:`, which is `train/val loss:`.
+static NAME_BEFORE_SPLITS: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)\b(\w+) \(?(train\w*/\w+)\)? ?([:=])"));
+/// `loss 0.1 (val 0.9)`, or values with their splits after them: `loss 0.1 (train) 0.9 (val)` and `loss=0.9 [val]`.
+static BRACKETED_SPLITS: LazyLock<Regex> = LazyLock::new(|| {
+    let value = r"[-+]?(?:\d*\.?\d+(?:e[-+]?\d+)?|nan)%?";
+    let labelled = format!(
+        r" ?[(\[](?<first>\w+)[)\]](?:,? (?<other>{value}) ?[(\[](?<second>\w+)[)\]]|(?<end>[ \r]*$|[,;]))"
+    );
+    compiled(&format!(
+        r"(?-u)\b(?<name>[a-z][\w@/-]*) ?[:= ] *(?<value>{value})(?: ?[(\[](?<split>\w+) ?[:= ] *(?<inner>{value})[)\]]|{labelled})"
+    ))
+});
+/// The parts before a total, as in `loss 0.5 + 0.25 = 0.75`.
+static SUM: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)([:= ])(?:\d*\.\d+ ?\+ ?)+\d*\.\d+ ?= ?"));
+/// `after 100 iterations`, which is `at iteration 100`.
+static AFTER: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)\bafter (\d+) (epoch|step|iteration|episode)s? ?:"));
 /// `reward (last 100 episodes):`.
 static WINDOW: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)(\w) ?\(last (\d+)(?: [a-z]+)?\)( ?[:=])"));
-/// LightGBM's `valid_0's l2:`. Elsewhere `l2` is a setting.
+/// `LightGBM`'s `valid_0's l2:`. Elsewhere `l2` is a setting.
 static NORM: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)('s l[12]):"));
 
 /// Puts each value of [`LISTS`] beside its name. Lists that cannot be paired give nothing.
@@ -95,6 +118,29 @@ fn paired(found: &Captures<'_>) -> String {
     let pairs = names[first..].iter().zip(values);
     let pairs = pairs.map(|(name, value)| format!(" | {name}: {value}"));
     names[..first].join(", ") + &String::from_iter(pairs)
+}
+
+/// Puts each split of [`BRACKETED_SPLITS`] before the name.
+fn with_split_first(found: &Captures<'_>) -> String {
+    let text = |group: &str| found.name(group).map_or("", |text| text.as_str());
+    let pairs = [
+        (text("first"), text("value")),
+        (text("second"), text("other")),
+        (text("split"), text("inner")),
+    ];
+    let name = text("name");
+    let is_known = |(split, _): &(&str, &str)| split.is_empty() || is_split(split);
+    if !is_result(name) || parts(name).any(is_split) || !pairs.iter().all(is_known) {
+        return found[0].to_owned();
+    }
+    let pairs = pairs.into_iter().filter(|(_, value)| !value.is_empty());
+    let pairs = pairs.map(
+        |(split, value)| match split.is_empty() || split.starts_with("train") {
+            true => format!("{name}: {value}"),
+            false => format!("{split}_{name}: {value}"),
+        },
+    );
+    Vec::from_iter(pairs).join(" | ") + text("end")
 }
 
 /// Removes the time, and joins to their names the numbers that belong to those.
@@ -127,6 +173,22 @@ pub(super) fn simplified(line: &str) -> String {
             false => whole.to_owned(),
         }
     });
+    // The only split of a line, at its end, describes all its results.
+    let has_one_split = || parts(&line).filter(|word| is_split(word)).count() == 1;
+    let line = BRACKETED_SPLITS.replace_all(&line, |found: &Captures<'_>| {
+        let is_last = found
+            .name("end")
+            .is_some_and(|end| end.as_str().trim().is_empty());
+        match is_last && has_one_split() {
+            true => found[0].to_owned(),
+            false => with_split_first(found),
+        }
+    });
+    let line =
+        NAME_BEFORE_SPLITS.replace_all(&line, |found: &Captures<'_>| match is_result(&found[1]) {
+            true => format!("{} {}{}", &found[2], &found[1], &found[3]),
+            false => found[0].to_owned(),
+        });
     let line = SLASHED_SPLITS.replace_all(&line, |found: &Captures<'_>| {
         let (whole, [first, second, name, value, next]) = found.extract();
         match is_split(first) && is_split(second) {
@@ -136,6 +198,9 @@ pub(super) fn simplified(line: &str) -> String {
     });
     let line = WINDOW.replace_all(&line, "${1}_last$2$3");
     let line = NORM.replace_all(&line, "${1}_loss:");
+    let line = SUM.replace_all(&line, "$1");
+    let line = CUT_OFF.replace_all(&line, "${1}_$2 $3");
+    let line = AFTER.replace(&line, "at $2 $1:");
     let line = AT_COUNTER.replace(&line, "$2 | $1: ");
     let line = NUMBERED.replace_all(&line, |found: &Captures<'_>| match is_result(&found[1]) {
         true => format!("{}_{}{}", &found[1], &found[2], &found[3]),

@@ -94,7 +94,7 @@ fn common_phrasings_give_their_values() {
         ),
         (
             "epoch 1 loss: 0.8 (train), 1.8 (val) acc: 0.1",
-            "loss@1=0.8 acc@1=0.1",
+            "loss@1=0.8 val_loss@1=1.8 acc@1=0.1",
         ),
     ] {
         assert_eq!(read(line), expected, "{line}");
@@ -374,6 +374,82 @@ fn a_name_gets_only_its_own_value() {
             "iter 0: y_pred = [ 0.04, 0.1], loss: 0.7\niter 1: y_pred = [-0.22, 0.1], loss: 0.5",
             "loss@0=0.7 loss@1=0.5",
         ),
+    ] {
+        assert_eq!(read(lines), expected, "{lines}");
+    }
+}
+
+#[test]
+fn a_value_never_gets_the_split_of_another() {
+    for (lines, expected) in [
+        (
+            "epoch 1, Loss: 1, Val Loss: 2, Acc: 3, Val Acc: 4",
+            "loss@1=1 val_loss@1=2 acc@1=3 val_acc@1=4",
+        ),
+        (
+            "epoch 1, Loss: 1, Val Loss: 2, Acc: 3",
+            "loss@1=1 val_loss@1=2 acc@1=3",
+        ),
+        (
+            "epoch 1 val loss 2 acc 3 val acc 4",
+            "val_loss@1=2 acc@1=3 val_acc@1=4",
+        ),
+        (
+            "epoch 1 train loss 1 acc 3 val loss 2 acc 4",
+            "train_loss@1=1 train_acc@1=3 val_loss@1=2 val_acc@1=4",
+        ),
+        (
+            "epoch 1 loss 1 | val: loss 2 dice 4",
+            "loss@1=1 val_loss@1=2 val_dice@1=4",
+        ),
+        (
+            "epoch 1: loss 0.1 (val 0.9), acc 0.8 (val: 0.6)",
+            "loss@1=0.1 val_loss@1=0.9 acc@1=0.8 val_acc@1=0.6",
+        ),
+        (
+            "epoch 1: Loss 0.1 (train) 0.9 (val), Acc 80% (train) 60% (val)",
+            "loss@1=0.1 val_loss@1=0.9 acc@1=80 val_acc@1=60",
+        ),
+        (
+            "epoch 1: loss=0.1 [train]\nepoch 1: loss=0.9 [val]",
+            "loss@1=0.1 val/loss@1=0.9",
+        ),
+        (
+            "epoch 1 loss 0.1 acc 0.8\nepoch 1 loss 0.9 acc 0.6 (validation)",
+            "loss@1=0.1 acc@1=0.8 validation/loss@1=0.9 validation/acc@1=0.6",
+        ),
+        (
+            "epoch 1 loss 0.1\nepoch 1 loss 0.9 on the dev set",
+            "loss@1=0.1 dev/loss@1=0.9",
+        ),
+        (
+            "epoch 1 [train] loss 0.1 [val] loss 0.9",
+            "loss@1=0.1 val_loss@1=0.9",
+        ),
+        (
+            "epoch 1 loss 0.1\nValidating...\nepoch 1 loss 0.9\nepoch 2 loss 0.2",
+            "loss@1=0.1 validating/loss@1=0.9 loss@2=0.2",
+        ),
+        (
+            "epoch 1 loss 0.1\nEvaluating on dev set...\nepoch 2 loss 0.2",
+            "loss@1=0.1 loss@2=0.2",
+        ),
+        (
+            "Epoch 1\nTrain\nloss: 0.1\nacc: 0.8\nVal\nloss: 0.9\nacc: 0.6\nTrain\nkl: 0.5",
+            "loss@1=0.1 acc@1=0.8 val/loss@1=0.9 val/acc@1=0.6 kl@1=0.5",
+        ),
+        (
+            "loss: 0.1\nValidation\nloss: 0.9\nloss: 0.2",
+            "loss@0=0.1 validation/loss@0=0.9 loss@1=0.2",
+        ),
+        (
+            "epoch 1 loss train/val: 0.1/0.9",
+            "train_loss@1=0.1 val_loss@1=0.9",
+        ),
+        ("iter 1_500 loss 0.5", "loss@1500=0.5"),
+        ("Loss after 100 iterations: 0.5", "loss@100=0.5"),
+        ("epoch 1 Recall 20 0.75", "recall_20@1=0.75"),
+        ("epoch 1 loss 0.5+0.25=0.75", "loss@1=0.75"),
     ] {
         assert_eq!(read(lines), expected, "{lines}");
     }

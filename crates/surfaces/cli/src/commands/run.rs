@@ -11,6 +11,8 @@ mod request;
 mod sbatch;
 pub(super) mod sweep;
 
+use std::io::Seek as _;
+use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -23,6 +25,7 @@ use crate::capture::{Capture, CaptureOptions, Content, capture};
 use crate::client::{Client, Request, header_value, parse};
 use crate::environment::{
     Active, CapturedEnvironment, Code, EnvironmentOptions, Mode, active_python, find,
+    outside_warning,
 };
 use crate::error::Error;
 use crate::inside::need_terminal;
@@ -74,9 +77,11 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
     if let Some(code) = source.as_ref().filter(|_| !is_in_image) {
         checkout_paths::pass_search_path(&mut request, code);
     }
+    let values = arguments.sweep.sweep.as_deref().unwrap_or_default();
     for warning in source
         .iter()
-        .flat_map(|code| checkout_paths::redirect(&mut request, code, link.as_deref()))
+        .flat_map(|code| checkout_paths::redirect(&mut request, code, link.as_deref(), values))
+        .chain(standard_input_warning())
     {
         session.terminal.warn(&plain(&warning));
     }
@@ -105,6 +110,17 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
         (false, true) => follow(&reply, session).await,
         (false, false) => Ok(ExitCode::SUCCESS),
     }
+}
+
+/// A file of which a part has been read belongs to a loop around this command.
+fn standard_input_warning() -> Option<String> {
+    let input = std::io::stdin().as_fd().try_clone_to_owned();
+    let mut input = std::fs::File::from(input.ok()?); // It is closed.
+    let is_unread = input
+        .metadata()
+        .is_ok_and(|file| file.is_file() && file.len() > 0)
+        && input.stream_position().is_ok_and(|position| position == 0);
+    is_unread.then(|| "the job does not get your standard input; redirect it in the command, as in `sh -c 'python train.py < FILE'`".to_owned())
 }
 
 /// Names this submission, so that asking twice submits once.
@@ -180,10 +196,13 @@ async fn store_environment(
             .collect(),
         active_python,
     };
+    let outside = source
+        .filter(|_| packages.mode != Mode::None)
+        .and_then(|code| outside_warning(&code.root, &code.working_directory, &arguments.command));
     let mut found = tokio::task::spawn_blocking(move || find(&options))
         .await
         .map_err(Error::Worker)??;
-    for warning in &found.warnings {
+    for warning in found.warnings.iter().chain(&outside) {
         session.terminal.warn(&plain(warning));
     }
     session

@@ -90,6 +90,38 @@ impl Active {
     }
 }
 
+/// Names an environment outside the checkout that the command or its script uses, and that is not active in the shell.
+pub(crate) fn outside_warning(
+    root: &Path,
+    working_directory: &str,
+    command: &[String],
+) -> Option<String> {
+    let start = root.join(working_directory);
+    let home = std::env::var("HOME").unwrap_or_default();
+    let code = shell_code(&start, command)
+        .replace("${HOME}", &home)
+        .replace("$HOME", &home)
+        .replace("~/", &format!("{home}/"));
+    let first_active = std::env::split_paths(&std::env::var_os("PATH")?)
+        .find(|place| place.join("python").is_file());
+    let first_active = first_active.and_then(|place| place.canonicalize().into_iter().next());
+    let words = code.split(|letter: char| letter.is_whitespace() || "\"';&|=():".contains(letter));
+    let prefixes = words.filter_map(|word| {
+        word.strip_suffix("/bin")
+            .or(word.rsplit_once("/bin/").map(|(prefix, _)| prefix))
+    });
+    let mut places = prefixes.flat_map(|prefix| start.join(prefix).canonicalize());
+    let place = places.find(|place| {
+        place.join("pyvenv.cfg").is_file()
+            && !place.starts_with(root)
+            && first_active != Some(place.join("bin"))
+    })?;
+    Some(format!(
+        "the command uses the environment {}, which is outside the checkout and only on this machine; activate it before `muster run` to give the job its packages",
+        place.display()
+    ))
+}
+
 /// The command, and the scripts or the Makefile that it names, without comments.
 fn shell_code(start: &Path, command: &[String]) -> String {
     let makefile = command

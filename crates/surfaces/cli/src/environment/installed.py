@@ -11,6 +11,7 @@ import sys
 sys.path = [place for place in sys.path if place]
 
 import base64  # noqa: E402
+import filecmp  # noqa: E402
 import hashlib  # noqa: E402
 import importlib.util  # noqa: E402
 import json  # noqa: E402
@@ -62,6 +63,16 @@ def edited_file(package: Any) -> str | None:
     return None
 
 
+def outdated_file(package: Any, source: str) -> str | None:
+    """A source file that differs from the one in the directory that the package was installed from."""
+    for path in (str(file) for file in package.files or [] if file.suffix == ".py"):
+        own = str(package.locate_file(path))
+        for original in (os.path.join(source, path), os.path.join(source, "src", path)):
+            if os.path.isfile(original) and os.path.isfile(own) and not filecmp.cmp(original, own, shallow=False):
+                return path
+    return None
+
+
 def needed_by(imported: list[str], requires: dict[str, list[str]]) -> set[str]:
     """The extras of an imported package are unknown, so all that are installed count, such as the part of JAX for GPUs."""
     waiting = [(name, "*") for name in imported]
@@ -96,14 +107,16 @@ def installed(wanted: dict[str, str]) -> list[dict[str, Any]]:
         place = os.path.realpath(str(package.locate_file("")))
         direct = json.loads(package.read_text("direct_url.json") or "null")
         modules = offered_by(package, name) & set(wanted) if wanted else set()
-        if direct and direct.get("dir_info", {}).get("editable"):
+        source = unquote(direct["url"])[len("file://") :].rstrip("/") + "/" if direct and "dir_info" in direct else ""
+        if source and direct["dir_info"].get("editable"):
             # Its metadata may not name its modules.
-            source = unquote(direct["url"])[len("file://") :].rstrip("/") + "/"
             modules |= {module for module, origin in wanted.items() if origin.startswith(source) and "-packages/" not in origin}
         is_usual = place in homes or "dist-packages" in place
         found[name] = {"name": name, "version": package.version, "direct": direct, "place": None if is_usual else place}
         found[name]["modules"] = sorted(modules)
         found[name]["edited"] = edited_file(package) if modules and is_usual and not direct else None
+        if modules and source:
+            found[name]["edited"] = outdated_file(package, source)
         requires[name] = (package.requires or []) if wanted else []
     used = needed_by([name for name, package in found.items() if package["modules"]], requires)
     return [dict(package, used=name in used) for name, package in found.items()]

@@ -1,30 +1,29 @@
 //! What the active Python has: packages with exact versions, and the source of those that are installed in place.
 
+mod pack;
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
 use serde::Deserialize;
-use types::{EnvironmentKind, EnvironmentSpecV1, SourceTree, TreeEntryKind, codec};
+use types::{EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1};
 
+use self::pack::pack;
 use super::describe::import_path;
 use super::imports::{Code, Needs};
 use super::local::Local;
 use super::locks::extra_index;
 use super::requirements::{Files, without_credentials};
 use super::{Found, problem};
-use crate::capture::{Blob, Capture, CaptureOptions, Content, capture as capture_code};
 use crate::error::Error;
-use crate::terminal::Terminal;
 
 const QUESTION: &str = include_str!("installed.py");
 /// Tools that an environment has anyway.
 const TOOLS: [&str; 3] = ["pip", "uv", "wheel"];
 /// Where `PyTorch` has an index for each version of CUDA, of `ROCm`, and for processors alone.
 const PYTORCH: &str = "https://download.pytorch.org/whl";
-/// Largest file, and most in all, of a local package.
-const MAX_PACKAGE_BYTES: u64 = 16 << 20;
 /// Local packages that the code does not import are submitted only up to this size.
 const MAX_UNRELATED_BYTES: usize = 2 << 20;
 /// The list of packages.
@@ -55,7 +54,7 @@ pub(super) struct Installed {
     /// Those among them that it has.
     #[serde(default)]
     pub(super) modules: Vec<String>,
-    /// One of its files that has changed since its installation.
+    /// One of its files that has changed since its installation, or that differs from the directory it was installed from.
     #[serde(default)]
     edited: Option<String>,
 }
@@ -63,6 +62,12 @@ pub(super) struct Installed {
 impl Installed {
     pub(super) const fn is_from_index(&self) -> bool {
         self.direct.is_none() && self.place.is_none()
+    }
+
+    fn is_editable(&self) -> bool {
+        self.direct
+            .as_ref()
+            .is_none_or(|direct| direct.dir_info.as_ref().is_some_and(|info| info.editable))
     }
 }
 
@@ -146,6 +151,7 @@ fn python_alone(needs: &Needs, code: &Code) -> Option<Found> {
 /// # Errors
 /// Why this Python says nothing about the code: it imports nothing, or does not run here either.
 pub(super) fn needed(needs: &Needs, code: &Code) -> Result<Live, String> {
+    let lacks = |name: &str| format!("the code imports {name}, which your Python does not have");
     let is_named = code
         .active
         .as_ref()
@@ -164,12 +170,14 @@ pub(super) fn needed(needs: &Needs, code: &Code) -> Result<Live, String> {
         .iter()
         .find(|name| needs.is_vital(name) && !is_named)
     {
-        return Err(format!(
-            "the code imports {name}, which your Python does not have"
-        ));
+        return Err(lacks(name));
     }
     if !live.packages.iter().any(|package| package.used) && !is_named {
-        return Err("the code imports only the standard library".to_owned());
+        let missing = live.missing.iter().find(|name| !needs.own.contains(*name));
+        return Err(missing.map_or_else(
+            || "the code imports only the standard library".to_owned(),
+            |name| lacks(name),
+        ));
     }
     if !live.apart {
         live.packages.retain(|package| package.used);
@@ -249,6 +257,11 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
                     Some((_, None)) | None => {
                         let at = format!("packages/{}", package.name);
                         pack(&directory, &at, &mut spec)?;
+                        spec.files
+                            .extend(package.is_editable().then(|| types::EnvironmentFile {
+                                path: format!("{at}/{}", EnvironmentSpec::IN_PLACE),
+                                content: bytes::Bytes::new(),
+                            }));
                         spec.packages.push(at);
                     }
                 }
@@ -265,6 +278,15 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
     if local > 0 {
         summary.push_str(&format!(" and the source of {local} local"));
     }
+    Ok(Found {
+        spec: Some(spec),
+        summary,
+        warnings: warnings_of(live),
+    })
+}
+
+/// How the job's packages will differ from these.
+fn warnings_of(live: &Live) -> Vec<String> {
     let mut warnings = match live.conda {
         true => vec![format!(
             "{} is a conda environment: only its Python packages are used",
@@ -274,13 +296,12 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
     };
     warnings.extend(live.packages.iter().filter_map(|package| {
         let (name, file) = (&package.name, package.edited.as_ref()?);
+        if package.direct.is_some() {
+            return Some(format!("your installed {file} differs from its source, and the job gets the source; install {name} again"));
+        }
         Some(format!("{file} is edited in your environment, but the job gets the published {name}; a copy that you install with `pip install -e` is submitted"))
     }));
-    Ok(Found {
-        spec: Some(spec),
-        summary,
-        warnings,
-    })
+    warnings
 }
 
 /// Minor version of the Python that this shell would run, `3.11`; none: there is none that answers.
@@ -398,61 +419,6 @@ fn unescaped(path: &str) -> String {
         rest = &others[if code.is_some() { 2 } else { 0 }..];
     }
     String::from_utf8_lossy(&bytes).into_owned()
-}
-
-/// Puts the source of a local package among the files.
-fn pack(directory: &str, at: &str, spec: &mut EnvironmentSpecV1) -> Result<(), Error> {
-    let options = CaptureOptions {
-        command: Vec::new(),
-        included: Vec::new(),
-        directory: directory.into(),
-        max_file_bytes: MAX_PACKAGE_BYTES,
-        max_tree_bytes: MAX_PACKAGE_BYTES,
-        cache_directory: None,
-    };
-    let progress = Terminal::unseen().progress("reading a local package");
-    let captured = capture_code(&options, &progress)?;
-    let start = match captured.working_directory.as_str() {
-        "" => String::new(),
-        directory => format!("{directory}/"),
-    };
-    for (path, blob) in files_of(&captured) {
-        let Some(inside) = path.strip_prefix(&start) else {
-            continue;
-        };
-        let content = match &blob.content {
-            Content::Memory(bytes) => bytes.clone(),
-            Content::File(file) => std::fs::read(file)
-                .map_err(|source| Error::Source {
-                    step: "read",
-                    path: file.clone(),
-                    source,
-                })?
-                .into(),
-        };
-        spec.files.push(types::EnvironmentFile {
-            path: format!("{at}/{inside}"),
-            content,
-        });
-    }
-    Ok(())
-}
-
-/// The files of a capture with their paths; links and empty directories are no part of a package.
-fn files_of(captured: &Capture) -> Vec<(String, &Blob)> {
-    let blob = |hash| captured.blobs.iter().find(|blob| blob.hash == hash);
-    let tree = blob(captured.tree).and_then(|tree| match &tree.content {
-        Content::Memory(bytes) => codec::decode::<SourceTree>(bytes, codec::MAX_MESSAGE_BYTES).ok(), // made just now
-        Content::File(_) => None,
-    });
-    let Some(SourceTree::V1 { entries, .. }) = tree else {
-        return Vec::new();
-    };
-    let files = entries.into_iter().filter_map(|entry| match entry.kind {
-        TreeEntryKind::File { hash, .. } => Some((entry.path, blob(hash)?)),
-        TreeEntryKind::Symlink { .. } | TreeEntryKind::Directory => None,
-    });
-    files.collect()
 }
 
 #[cfg(test)]

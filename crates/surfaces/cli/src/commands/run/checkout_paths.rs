@@ -56,15 +56,8 @@ fn is_output(before: &str, word: &str) -> bool {
     })
 }
 
-/// Rewrites absolute paths into the checkout so that they lead to the submitted code. Returns warnings about paths that
-/// exist here but were not submitted. The job finds its environment at `link`.
-pub(super) fn redirect(
-    request: &mut SubmitRequest,
-    code: &Capture,
-    link: Option<&str>,
-) -> Vec<String> {
-    let named = inputs::named_by(request, code);
-    let start = code.root.join(&code.working_directory);
+/// The absolute and the relative paths that options name.
+fn declared_paths(request: &SubmitRequest) -> (Vec<PathBuf>, Vec<PathBuf>) {
     let mounts = request
         .mounts
         .iter()
@@ -81,9 +74,22 @@ pub(super) fn redirect(
         .map(String::as_str);
     let declared = mounts.chain(data).chain(after).chain(results);
     let declared = declared.filter(|path| !["", ".", "./"].contains(path));
-    let (shared, provided) = declared
+    declared
         .map(PathBuf::from)
-        .partition(|path| path.is_absolute());
+        .partition(|path| path.is_absolute())
+}
+
+/// Rewrites absolute paths into the checkout so that they lead to the submitted code. Returns warnings about paths that
+/// exist here but were not submitted. The job finds its environment at `link`.
+pub(super) fn redirect(
+    request: &mut SubmitRequest,
+    code: &Capture,
+    link: Option<&str>,
+    sweep: &str,
+) -> Vec<String> {
+    let named = inputs::named_by(request, code);
+    let start = code.root.join(&code.working_directory);
+    let (shared, provided) = declared_paths(request);
     let mut checkout = Checkout {
         code,
         names: names_of(&code.root, &code.working_directory),
@@ -103,6 +109,12 @@ pub(super) fn redirect(
         *text = checkout.rewritten(text);
         before.clone_from(text);
     }
+    for values in sweep
+        .split_whitespace()
+        .filter(|values| !is_output("", values))
+    {
+        checkout.check_relative(values, &start);
+    }
     for path in &named.paths {
         if !checkout.warned.iter().any(|known| path.starts_with(known)) {
             checkout.check_directory(path, &start);
@@ -117,19 +129,27 @@ pub(super) fn redirect(
     };
     let of_code = inputs::warning_of((&code.root, &start), named.paths.iter().filter(is_new));
     let of_imports = search_path_warning(&checkout, &start, &named.imported);
-    let mut warnings = Vec::from_iter(checkout.warnings);
+    let absent = named
+        .absent_directories
+        .iter()
+        .find(|path| checkout.is_left_out(path));
+    let of_output = absent.map(|path| {
+        let path = relative(&start, path);
+        format!("a script redirects output into {path}, which the job will not have: let it run `mkdir -p {path}` first")
+    });
+    let of_scripts = [of_code, of_imports, of_output].into_iter().flatten();
+    let warnings = abridged(checkout.warnings).into_iter().chain(of_scripts);
+    Vec::from_iter(warnings.chain(named.variable_warnings))
+}
+
+fn abridged(warnings: BTreeSet<String>) -> Vec<String> {
+    let mut warnings = Vec::from_iter(warnings);
     if warnings.len() > MAX_WARNINGS {
         let more = warnings.split_off(MAX_WARNINGS).len();
         warnings.push(format!(
             "the same holds for {more} more paths in the command"
         ));
     }
-    warnings.extend(
-        of_code
-            .into_iter()
-            .chain(of_imports)
-            .chain(named.variable_warnings),
-    );
     warnings
 }
 
@@ -244,7 +264,27 @@ impl Checkout<'_> {
             self.warned.extend(start.join(path).canonicalize());
         } else if !path.is_empty() && !path.starts_with('/') {
             self.check_directory(&normalized(&start.join(path)), start);
+        } else if self.is_temporary_input(Path::new(path)) {
+            self.warnings.insert(format!(
+                "the job has its own /tmp, without {path}; if it reads that, store it with `muster data put` and add `--data`"
+            ));
         }
+    }
+
+    fn is_temporary_input(&self, path: &Path) -> bool {
+        let is_elsewhere = self
+            .names
+            .iter()
+            .map(Path::new)
+            .chain(self.shared.iter().map(PathBuf::as_path))
+            .all(|known| !path.starts_with(known));
+        let has_content = || {
+            path.is_file()
+                || path
+                    .read_dir()
+                    .is_ok_and(|mut entries| entries.next().is_some())
+        };
+        path.starts_with("/tmp") && path != Path::new("/tmp") && is_elsewhere && has_content()
     }
 
     /// Warns of a submitted directory that also has ignored files, such as data beside a `.gitkeep`.

@@ -3,18 +3,20 @@
 //! It reads only what the command starts: the scripts that it names, the modules that those import, and their settings.
 
 mod lines;
+mod python;
+mod shell;
 mod variables;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use api::SubmitRequest;
 
 pub(super) use self::lines::has_output_word;
-use self::lines::{identifier, is_loaded, joined_paths};
+use self::lines::{identifier, is_loaded};
 use self::variables::{OF_RUNTIME, READERS, variable_warnings};
 use super::included::{normalized, relative};
-use crate::capture::{Capture, glob_matches};
+use crate::capture::Capture;
 
 const MAX_FILES: usize = 200;
 const MAX_FILE_BYTES: u64 = 1 << 20;
@@ -23,6 +25,7 @@ const MAX_JSON_BYTES: u64 = 16 << 10;
 /// Directories in which a bare file name is looked for.
 const MAX_DIRECTORIES: usize = 200;
 const MAX_NAMED: usize = 20;
+const MAX_PLACES: usize = 8;
 const SETTINGS: [&str; 8] = ["json", "yaml", "yml", "toml", "ini", "cfg", "conf", "env"];
 
 /// What the code names.
@@ -30,6 +33,8 @@ pub(super) struct Named {
     /// Those that exist here, whether or not they are submitted.
     pub(super) paths: BTreeSet<PathBuf>,
     pub(super) variable_warnings: Vec<String>,
+    /// Directories that are not submitted, and into which a script redirects output.
+    pub(super) absent_directories: BTreeSet<PathBuf>,
     pub(super) imported: BTreeSet<String>,
 }
 
@@ -38,6 +43,12 @@ struct Scan<'a> {
     start: PathBuf,
     /// Directories with submitted files, nearest to the root first.
     directories: Vec<PathBuf>,
+    /// The start directory, and those that the code changes to or searches for modules.
+    places: Vec<PathBuf>,
+    /// Python variables that hold a directory derived from `__file__`.
+    anchors: BTreeMap<String, PathBuf>,
+    makes_directories: bool,
+    absent_directories: BTreeSet<PathBuf>,
     /// The files to read, in order.
     files: Vec<PathBuf>,
     read: BTreeSet<PathBuf>,
@@ -65,6 +76,10 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture) -> Named {
         code,
         start: code.root.join(&code.working_directory),
         directories: nearest_directories(code),
+        places: vec![code.root.join(&code.working_directory)],
+        anchors: BTreeMap::new(),
+        makes_directories: false,
+        absent_directories: BTreeSet::new(),
         files: Vec::new(),
         read: BTreeSet::new(),
         written: BTreeSet::new(),
@@ -73,26 +88,11 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture) -> Named {
         imported: BTreeSet::new(),
     };
     let start = scan.start.clone();
-    for (at, word) in request.command.iter().enumerate() {
-        scan.follow_words(word);
-        if at > 0 && request.command[at - 1] == "-m" {
-            scan.follow_module(&start, word);
-        }
-        if at > 0 && request.command[at - 1] == "-c" {
-            scan.shell_line(word);
-        }
-    }
-    if request
-        .command
-        .first()
-        .is_some_and(|program| program == "make")
-    {
-        scan.files.push(start.join("Makefile"));
-    }
-    let mut next = 0;
-    while let Some(file) = scan.files.get(next).cloned() {
-        scan.file(&file);
-        next += 1;
+    scan.command(&request.command);
+    scan.all_files();
+    // A module may define a directory that the script which imports it has used.
+    if !scan.anchors.is_empty() || scan.places.len() > 1 {
+        scan.all_files();
     }
 
     let given = request
@@ -122,6 +122,7 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture) -> Named {
         paths: &scan.read - &scan.written,
         variable_warnings: variable_warnings(&(&scan.variables - &scan.assigned)),
         imported: scan.imported,
+        absent_directories: scan.absent_directories,
     }
 }
 
@@ -174,6 +175,55 @@ impl Scan<'_> {
         inside.is_ok_and(|inside| self.code.contains(&inside.to_string_lossy()))
     }
 
+    fn command(&mut self, command: &[String]) {
+        let start = self.start.clone();
+        for (at, word) in command.iter().enumerate() {
+            self.follow_words(word);
+            if at > 0 && command[at - 1] == "-m" {
+                self.follow_module(&start, word);
+            }
+            if at > 0 && command[at - 1] == "-c" {
+                self.shell_line(word);
+            }
+            // argparse reads more arguments from `@FILE`.
+            if let Some(file) = word
+                .strip_prefix('@')
+                .map(|name| start.join(name))
+                .filter(|file| self.is_submitted(file))
+            {
+                let text = formats::text::read(&file).unwrap_or_default(); // Then it has no arguments.
+                self.shell_line(&Vec::from_iter(text.lines().take(MAX_FILES)).join(" "));
+            }
+            // Hydra's `data=big` chooses the file `data/big.yaml`.
+            if let Some((group, name)) = word.trim_start_matches('+').split_once('=') {
+                for directory in self.directories.clone() {
+                    self.follow(&directory.join(format!("{group}/{name}.yaml")));
+                }
+            }
+        }
+        if command.first().is_some_and(|program| program == "make") {
+            self.files.push(start.join("Makefile"));
+        }
+    }
+
+    fn all_files(&mut self) {
+        let mut next = 0;
+        while let Some(file) = self.files.get(next).cloned() {
+            self.file(&file);
+            next += 1;
+        }
+    }
+
+    fn add_place(&mut self, path: &Path) {
+        let path = normalized(path);
+        if self.places.len() < MAX_PLACES
+            && self.is_submitted(&path)
+            && !self.places.contains(&path)
+        {
+            self.places.push(path);
+        }
+    }
+
     fn follow(&mut self, path: &Path) {
         let path = normalized(path);
         let is_text = [
@@ -193,39 +243,6 @@ impl Scan<'_> {
         }
     }
 
-    fn follow_words(&mut self, text: &str) {
-        for word in text
-            .split([' ', '\t', '=', '"', '\'', ';'])
-            .filter(|word| word.contains('.'))
-        {
-            self.follow(&self.start.join(word));
-        }
-    }
-
-    /// An ignored module, such as `local_settings.py`, is an input too.
-    fn follow_module(&mut self, directory: &Path, module: &str) {
-        self.imported.insert(identifier(module).to_owned());
-        let path = module.trim_start_matches('.').replace('.', "/");
-        for base in [
-            directory,
-            &self.start.clone(),
-            &self.code.root.clone(),
-            &self.code.root.join("src"),
-        ] {
-            let file = base.join(format!("{path}.py"));
-            if !path.is_empty() && !self.is_submitted(&file) && file.is_file() {
-                self.read.insert(file.clone());
-            }
-            for file in [
-                file,
-                base.join(&path).join("__init__.py"),
-                base.join(&path).join("__main__.py"),
-            ] {
-                self.follow(&file);
-            }
-        }
-    }
-
     fn file(&mut self, path: &Path) {
         if path
             .metadata()
@@ -237,7 +254,7 @@ impl Scan<'_> {
         let text = formats::text::read(path).unwrap_or_default(); // It was captured, so it is only not text.
         // The name of a variable may be in a constant, or on another line than the call.
         if extension(path) == "py"
-            && ["environ", "getenv", "expandvars"]
+            && ["environ", "getenv", "expandvars", "envvar"]
                 .iter()
                 .any(|word| text.contains(word))
         {
@@ -280,70 +297,6 @@ impl Scan<'_> {
         }
     }
 
-    fn follow_import(&mut self, directory: &Path, statement: &str) {
-        let words: Vec<_> = statement
-            .split([' ', ',', '(', ')'])
-            .filter(|word| !word.is_empty())
-            .collect();
-        match words[..] {
-            ["import", ref modules @ ..] => modules
-                .iter()
-                .for_each(|module| self.follow_module(directory, module)),
-            ["from", package, "import", ref names @ ..] => {
-                self.follow_module(directory, package);
-                names
-                    .iter()
-                    .for_each(|name| self.follow_module(directory, &format!("{package}.{name}")));
-            }
-            _ => {}
-        }
-    }
-
-    /// Notes the files that a pattern without a fixed directory finds, such as `*.csv`, and that are not submitted.
-    fn glob(&mut self, directory: &Path, pattern: &str) {
-        let pattern = pattern.trim_start_matches("./").trim_start_matches("**/");
-        let entries = self.start.read_dir().into_iter().flatten().flatten();
-        let found = entries.filter(|entry| !self.is_submitted(&entry.path()));
-        let names = found.flat_map(|entry| entry.file_name().into_string());
-        // A bare `*` also finds environments and results. As in the shell, it does not match hidden files.
-        let names = names.filter(|name| {
-            pattern != "*"
-                && !name.starts_with('.')
-                && glob_matches(pattern.as_bytes(), name.as_bytes())
-        });
-        for name in Vec::from_iter(names.take(MAX_FILES)) {
-            self.path(directory, &name, "read");
-        }
-    }
-
-    fn python_line(&mut self, directory: &Path, line: &str) {
-        for statement in line.split([';', ':']) {
-            self.follow_import(directory, statement);
-        }
-        if line.contains("load_dotenv(") {
-            self.path(directory, ".env", "");
-        }
-        let parts: Vec<_> = line.split(['"', '\'']).collect();
-        for path in joined_paths(line, &parts) {
-            self.path(directory, &path, line);
-        }
-        for (before, literal) in parts.iter().zip(&parts[1..]).step_by(2) {
-            if before.ends_with("glob(") && !has_output_word(&line.replace(literal, "")) {
-                self.glob(directory, literal);
-            }
-            // A key of a dict is no path.
-            let is_key = !literal.contains(['/', '.'])
-                && (before.ends_with('[')
-                    || line.contains(&format!("{literal}\":"))
-                    || line.contains(&format!("{literal}':")));
-            match before.ends_with("config_name=") && !literal.contains('.') {
-                true => self.path(directory, &format!("{literal}.yaml"), ""),
-                false if !is_key => self.path(directory, literal, line),
-                false => {}
-            }
-        }
-    }
-
     fn yaml_line(&mut self, directory: &Path, line: &str) {
         let Some((key, value)) = line
             .split(" #")
@@ -372,36 +325,6 @@ impl Scan<'_> {
         }
     }
 
-    fn shell_line(&mut self, line: &str) {
-        for (at, _) in line.match_indices('$') {
-            let rest = line[at + 1..].trim_start_matches(['{', '(']);
-            let name = identifier(rest);
-            let is_own = line
-                .trim_start_matches("export ")
-                .strip_prefix(name)
-                .is_some_and(|rest| rest.starts_with('='));
-            if !self.assigned.contains(name) || is_own {
-                self.variables.insert(name.to_owned());
-            }
-        }
-        // `RATE=${RATE:-1}` still reads the variable.
-        let assignment = line.trim_start_matches("export ").split_once('=');
-        let assignment = assignment.map(|(name, value)| (name.trim_end_matches([' ', ':']), value));
-        let assigned =
-            assignment.filter(|(name, value)| identifier(name) == *name && !value.contains(name));
-        self.assigned
-            .extend(assigned.map(|(name, _)| name.to_owned()));
-        self.follow_words(line);
-        let words: Vec<_> = line.split([' ', '=', '"', '\'', ';']).collect();
-        for (before, word) in words
-            .iter()
-            .zip(&words[1..])
-            .filter(|(before, word)| word.contains(['/', '.']) && !before.contains('>'))
-        {
-            self.path(&self.start.clone(), word, before);
-        }
-    }
-
     /// Notes a text that may be a relative path. `context` shows whether the code writes to it.
     fn path(&mut self, directory: &Path, text: &str, context: &str) {
         // The part before a placeholder or wildcard may name a directory.
@@ -424,6 +347,7 @@ impl Scan<'_> {
             .map(PathBuf::as_path);
         let candidates = [&self.start, directory]
             .into_iter()
+            .chain(self.places.iter().skip(1).map(PathBuf::as_path))
             .chain(elsewhere)
             .map(|base| normalized(&base.join(text)));
         let Some(path) = candidates

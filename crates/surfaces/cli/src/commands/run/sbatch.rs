@@ -30,7 +30,15 @@ pub(super) fn apply(arguments: &mut Arguments) -> Vec<String> {
         return Vec::new();
     };
     let (mut applied, mut ignored) = (Vec::new(), Vec::new());
-    let mut directives = directives(&script);
+    let directives = directives(&script);
+    // Of a repeated option the last counts, and `set` keeps the first value that it gets.
+    let is_overridden = |at: usize| {
+        directives[at + 1..]
+            .iter()
+            .any(|(other, _)| long_name(other) == long_name(&directives[at].0))
+    };
+    let last = (0..directives.len()).filter(|at| !is_overridden(*at));
+    let mut directives = Vec::from_iter(last.map(|at| directives[at].clone()));
     // These multiply what others set.
     directives.sort_by_key(|(name, _)| {
         ["--cpus-per-gpu", "--mem-per-cpu", "--mem-per-gpu"]
@@ -76,6 +84,17 @@ pub(super) fn apply(arguments: &mut Arguments) -> Vec<String> {
     lists
         .map(|(verb, list)| format!("{DIRECTIVE} {verb}: {}", list.join(", ")))
         .collect()
+}
+
+fn long_name(name: &str) -> &str {
+    match name {
+        "-J" => "--job-name",
+        "-t" => "--time",
+        "-c" => "--cpus-per-task",
+        "-a" => "--array",
+        "-G" => "--gpus",
+        other => other,
+    }
 }
 
 /// Options and their values, up to the first command as sbatch reads them.

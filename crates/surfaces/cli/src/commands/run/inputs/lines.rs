@@ -11,19 +11,24 @@ pub(super) fn identifier(text: &str) -> &str {
     &text[..end.unwrap_or(text.len())]
 }
 
-/// The paths of `os.path.join("..", "a")` and `Path(__file__).parent.parent / "a"`. `parts` is the line, split at its quotes.
-pub(super) fn joined_paths(line: &str, parts: &[&str]) -> Vec<String> {
+/// The way from a script's directory to the one that the line derives from `__file__`, such as `../`.
+pub(super) fn levels_above(line: &str) -> String {
     let numbered = line
         .split_once(".parents[")
         .and_then(|(_, rest)| identifier(rest).parse::<usize>().into_iter().next());
     let steps = line.matches(".parent").count()
         + line.matches("dirname(").count()
         + numbered.unwrap_or(0).min(8);
-    let up = "../".repeat(if line.contains("__file__") {
+    "../".repeat(if line.contains("__file__") {
         steps.saturating_sub(1)
     } else {
         0
-    });
+    })
+}
+
+/// The paths of `os.path.join("..", "a")` and `Path(__file__).parent.parent / "a"`. `parts` is the line, split at its quotes.
+pub(super) fn joined_paths(line: &str, parts: &[&str]) -> Vec<String> {
+    let up = levels_above(line);
     let has_call = line.contains("join(") || line.contains("Path(");
     let mut paths: Vec<String> = Vec::new();
     for (before, literal) in parts.iter().zip(&parts[1..]).step_by(2) {
@@ -34,7 +39,10 @@ pub(super) fn joined_paths(line: &str, parts: &[&str]) -> Vec<String> {
             None => paths.push(format!("{up}{literal}")),
         }
     }
-    paths.retain(|path| path.starts_with("../") && !parts.contains(&path.as_str()));
+    // A joined path inside the checkout counts only if it names a file; otherwise its first directory stands for it.
+    paths.retain(|path| {
+        (path.starts_with("../") || path.contains('.')) && !parts.contains(&path.as_str())
+    });
     paths
 }
 

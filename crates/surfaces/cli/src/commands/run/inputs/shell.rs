@@ -1,0 +1,86 @@
+//! What a shell script starts and reads.
+
+use std::path::PathBuf;
+
+use super::Scan;
+use super::lines::identifier;
+use crate::commands::run::included::normalized;
+
+/// What scripts write for the directory in which they start.
+const HERE: [&str; 4] = ["PWD", "pwd", "SLURM_SUBMIT_DIR", "PBS_O_WORKDIR"];
+
+/// A path that starts with a variable, as a relative one, if the variable is the start directory or the path leads above it.
+fn without_variable(word: &str) -> &str {
+    let relative = word.split_once('/').filter(|(first, rest)| {
+        first.contains(['$', ')'])
+            && (rest.starts_with("../") || HERE.iter().any(|name| first.contains(name)))
+    });
+    relative.map_or(word, |(_, rest)| rest)
+}
+
+impl Scan<'_> {
+    pub(super) fn follow_words(&mut self, text: &str) {
+        for word in text
+            .split([' ', '\t', '=', '"', '\'', ';'])
+            .filter(|word| word.contains('.'))
+        {
+            for place in self.places.clone() {
+                self.follow(&place.join(without_variable(word)));
+            }
+        }
+    }
+
+    pub(super) fn shell_line(&mut self, line: &str) {
+        for (at, _) in line.match_indices('$') {
+            let rest = line[at + 1..].trim_start_matches(['{', '(']);
+            let name = identifier(rest);
+            let is_own = line
+                .trim_start_matches("export ")
+                .strip_prefix(name)
+                .is_some_and(|rest| rest.starts_with('='));
+            if !self.assigned.contains(name) || is_own {
+                self.variables.insert(name.to_owned());
+            }
+        }
+        // `RATE=${RATE:-1}` still reads the variable.
+        let assignment = line.trim_start_matches("export ").split_once('=');
+        let assignment = assignment.map(|(name, value)| (name.trim_end_matches([' ', ':']), value));
+        let assigned =
+            assignment.filter(|(name, value)| identifier(name) == *name && !value.contains(name));
+        self.assigned
+            .extend(assigned.map(|(name, _)| name.to_owned()));
+        self.directories_of(line);
+        self.follow_words(line);
+        let words: Vec<_> = line.split([' ', '=', '"', '\'', ';']).collect();
+        for (before, word) in words
+            .iter()
+            .zip(&words[1..])
+            .filter(|(before, word)| word.contains(['/', '.']) && !before.contains('>'))
+        {
+            self.path(&self.start.clone(), without_variable(word), before);
+        }
+    }
+
+    /// Notes the directories that the line changes to, and those that it redirects output into without having made them.
+    fn directories_of(&mut self, line: &str) {
+        let words = Vec::from_iter(
+            line.split([' ', '"', '\'', ';', '('])
+                .filter(|word| !word.is_empty()),
+        );
+        self.makes_directories |= words.contains(&"mkdir");
+        for (before, word) in words.iter().zip(words.iter().skip(1)) {
+            if ["cd", "pushd"].contains(before) {
+                self.add_place(&self.start.join(without_variable(word)));
+            }
+            let target = word.rsplit_once('>').map(|(_, target)| target);
+            let target = target.or(before.ends_with('>').then_some(word));
+            let directory = target.and_then(|target| without_variable(target).rsplit_once('/'));
+            let directory = directory.map(|(path, _)| normalized(&self.start.join(path)));
+            let is_absent = |path: &PathBuf| {
+                path.is_dir() && path.starts_with(&self.code.root) && !self.is_submitted(path)
+            };
+            let absent = directory.filter(|path| !self.makes_directories && is_absent(path));
+            self.absent_directories.extend(absent);
+        }
+    }
+}
