@@ -28,7 +28,7 @@ fn look(at: &Node, name: &str) -> Option<NodeView> {
     view.nodes.into_iter().find(|node| node.name == name)
 }
 
-fn wait_role(at: &Node, name: &str, role: &str) -> NodeView {
+pub(crate) fn wait_role(at: &Node, name: &str, role: &str) -> NodeView {
     wait_until(PATIENCE, &format!("{name} is a {role}"), || {
         look(at, name).filter(|node| node.role == role)
     })

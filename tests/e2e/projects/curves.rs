@@ -220,3 +220,24 @@ printf 'epoch,loss\n1,5\n' > eval_log.csv; sleep 0.05; echo 2,1 >> train_log.csv
     let job = ran(&node, &root, "sh train.sh", &[]);
     assert_eq!(points(&node, &[&job.id, "loss"]), "1=2 2=1");
 }
+
+#[test]
+fn the_log_says_if_a_line_gives_no_point_of_a_curve() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script =
+        "echo epoch 1 loss 0.5; echo 'epoch 2 loss 0.5 -> 0.4'; echo 'epoch 3 loss 0.4 -> 0.3'";
+    let job = ran(
+        &node,
+        &checkout(&lab, &[("train.sh", script)]),
+        "sh train.sh",
+        &[],
+    );
+    let log = node.muster(&["logs", &job.id]);
+    assert_eq!(
+        (log.out + &log.err)
+            .matches("gave no point of loss")
+            .count(),
+        1
+    );
+}

@@ -144,6 +144,15 @@ fn a_command_or_script_may_name_the_checkouts_own_environment() {
         );
         assert_eq!(node.show(&job.id).attempts[0].outputs, []);
     }
+
+    let script = root.join(".venv/bin/activate");
+    std::fs::write(
+        &script,
+        std::fs::read_to_string(&script).unwrap() + "export STUDY_MODE=full\n",
+    )
+    .unwrap();
+    let said = ran(&node, &root, "bash launch.sh", &[]).said;
+    assert!(said.contains("exports STUDY_MODE,"), "{said}");
 }
 
 #[test]

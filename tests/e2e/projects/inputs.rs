@@ -346,46 +346,66 @@ fn ignored_files_that_a_glob_or_a_one_line_import_finds_are_named() {
     assert!(job.said.contains(options), "{}", job.said);
 }
 
+const PLACES: &[(&str, &str)] = &[
+    (".gitignore", "local.yaml\nlogs\n"),
+    ("../scans/a.csv", "1"),
+    ("logs/old.log", ""),
+    (
+        "paths.py",
+        "import os\nROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))",
+    ),
+    (
+        "anchor.py",
+        "import os\nfrom paths import ROOT\nos.path.join(ROOT, 'scans', '*.csv')",
+    ),
+    (
+        "search.py",
+        "import sys\nsys.path.insert(0, 'lib')\nimport helper",
+    ),
+    (
+        "by_name.py",
+        "import importlib\nimportlib.import_module('lib.helper')",
+    ),
+    ("lib/helper.py", "import os\nos.getenv('STUDY_FOLD')"),
+    ("option.py", "dict(envvar='STUDY_FOLD')"),
+    ("exp/train.py", "import os; os.path.exists('local.yaml')"),
+    ("exp/local.yaml", "a: 1"),
+    ("cd.sh", "cd exp\npython3 train.py"),
+    ("here.sh", "true --data ${SLURM_SUBMIT_DIR:-$PWD}/../scans"),
+    ("log.sh", "true > logs/train.log"),
+    (
+        "settings.py",
+        "import os\nopen(os.path.join('conf', 'a.json'))",
+    ),
+    ("conf/a.json", r#"{"rate":1,"scans":"../scans"}"#),
+    ("conf/list.yaml", "train:\n  - ../scans\n"),
+    ("conf/list.toml", "train = ['none', '../scans']\n"),
+    (
+        "cells.ipynb",
+        r#"{"cells": [{"cell_type": "code", "source": ["import os\n", "os.listdir(\"../scans\")"]}]}"#,
+    ),
+    (
+        "tool",
+        "#!/usr/bin/env python3\nimport os\nos.listdir('../scans')",
+    ),
+    ("arguments.txt", "--data\n../scans\n"),
+];
+
 #[test]
 fn inputs_are_named_wherever_the_code_looks_for_them() {
     let lab = Lab::new();
     let node = lab.one();
-    let reads = "import os; os.path.exists('local.yaml')";
-    let files = [
-        (".gitignore", "local.yaml\nlogs\n"),
-        ("../scans/a.csv", "1"),
-        ("logs/old.log", ""),
-        (
-            "paths.py",
-            "import os\nROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))",
-        ),
-        (
-            "anchor.py",
-            "import os\nfrom paths import ROOT\nos.path.join(ROOT, 'scans', '*.csv')",
-        ),
-        (
-            "search.py",
-            "import sys\nsys.path.insert(0, 'lib')\nimport helper",
-        ),
-        (
-            "by_name.py",
-            "import importlib\nimportlib.import_module('lib.helper')",
-        ),
-        ("lib/helper.py", "import os\nos.getenv('STUDY_FOLD')"),
-        ("option.py", "dict(envvar='STUDY_FOLD')"),
-        ("exp/train.py", reads),
-        ("exp/local.yaml", "a: 1"),
-        ("cd.sh", "cd exp\npython3 train.py"),
-        ("here.sh", "true --data ${SLURM_SUBMIT_DIR:-$PWD}/../scans"),
-        ("log.sh", "true > logs/train.log"),
-        ("arguments.txt", "--data\n../scans\n"),
-    ];
-    let root = checkout(&lab, &files);
+    let root = checkout(&lab, PLACES);
     for (line, expected) in [
         ("python3 anchor.py", "--include ../scans`"),
         ("python3 search.py", "--env STUDY_FOLD`"),
         ("python3 by_name.py", "--env STUDY_FOLD`"),
         ("python3 option.py", "--env STUDY_FOLD`"),
+        ("python3 settings.py", "--include ../scans`"),
+        ("true conf/list.yaml", "--include ../scans`"),
+        ("--param c=list true conf/{c}.toml", "--include ../scans`"),
+        ("cells.ipynb", "--include ../scans`"),
+        ("python3 ./tool", "--include ../scans`"),
         ("sh cd.sh", "--include exp"),
         ("sh here.sh", "--include ../scans`"),
         ("sh log.sh", "`mkdir -p logs`"),

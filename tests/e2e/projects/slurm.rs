@@ -2,7 +2,7 @@
 
 use service::view::GroupReply;
 
-use super::checkout;
+use super::{checkout, ran};
 use crate::harness::Lab;
 
 const SCRIPT: &str = "#!/bin/bash
@@ -31,4 +31,23 @@ fn a_job_array_is_a_sweep_whose_jobs_have_slurms_variables_and_srun() {
             "{log}"
         );
     }
+}
+
+#[test]
+fn what_sbatch_would_take_from_a_script_is_applied_or_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "#!/bin/bash -e\n#SBATCH -t 5\necho lines=$(srun --input=job.sh wc -l)\n";
+    let job = ran(
+        &node,
+        &checkout(&lab, &[("job.sh", script)]),
+        "bash -o pipefail -u job.sh",
+        &[],
+    );
+    assert!(
+        job.said.contains("applied: -t 5") && job.said.contains("`#!/bin/bash -e`"),
+        "{}",
+        job.said
+    );
+    assert!(job.log.contains("lines=3"), "{}", job.log);
 }

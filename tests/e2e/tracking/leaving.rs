@@ -2,6 +2,7 @@
 
 use super::{Client, steps};
 use crate::harness::{Lab, PATIENCE, leader_and_others, wait_until};
+use crate::members::wait_role;
 
 #[test]
 fn a_node_replicates_its_points_when_it_stops_and_before_it_is_removed() {
@@ -110,21 +111,25 @@ fn a_stop_rule_sees_a_client_on_another_node_and_the_sweep_marks_a_later_edit() 
 fn a_clients_search_is_refused_rather_than_incomplete_while_records_are_fetched() {
     let lab = Lab::new();
     let nodes = lab.three();
-    let (leader, [frozen, other]) = leader_and_others(&nodes);
-    let jobs = [(); 6].map(|()| leader.submit_to(&frozen.name, "echo metric: loss=1 step=1"));
+    let (leader, [frozen, _]) = leader_and_others(&nodes);
+    // A short record would be in the Raft log itself.
+    let jobs =
+        [(); 2].map(|()| leader.submit_to(&frozen.name, "seq 20000; echo metric: loss=1 step=1"));
     for job in &jobs {
         leader.wait_end(job);
     }
-    let clients = [leader, other].map(Client::of);
+    let new = lab.machine("d");
+    new.up(&["--join", &nodes[0].first_token()]);
+    leader.muster(&["node", "promote", "d"]).success();
+    wait_role(leader, "d", "voter");
+    let client = Client::of(&new);
     frozen.pause();
 
     let search = r#"{"experiment_ids": ["0"], "filter": "metrics.loss > 0"}"#;
-    for client in clients {
-        let found = wait_until(PATIENCE, "it answers", || {
-            let (status, body) = client.send("POST", "/api/2.0/mlflow/runs/search", search);
-            (status != 503).then_some(body)
-        });
-        assert!(jobs.iter().all(|job| found.contains(job)), "{found}");
-    }
+    let found = wait_until(PATIENCE, "it answers", || {
+        let (status, body) = client.send("POST", "/api/2.0/mlflow/runs/search", search);
+        (status != 503).then_some(body)
+    });
+    assert!(jobs.iter().all(|job| found.contains(job)), "{found}");
     frozen.resume();
 }

@@ -53,6 +53,10 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
     };
     let mut at = (0..command.len()).find(is_script).unwrap_or(0) + 1;
     let (mut found, mut lists) = (Vec::new(), Vec::new());
+    let options = command[at.min(command.len())..]
+        .iter()
+        .filter_map(|word| word.strip_prefix("--")?.split('=').next());
+    let options = Vec::from_iter(options);
     while let Some(word) = command.get(at) {
         let option = word.strip_prefix("--");
         let (name, words, start) = match word.split_once('=') {
@@ -87,7 +91,10 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
         };
         at += 1;
         let is_code = command[at - 2] == "-c";
-        if is_name(name) && !words.is_empty() && !is_code {
+        // In `--lr 0.1 --name lr=0.1`, the last word is a value.
+        let is_value =
+            option.is_none() && command[at - 2].starts_with("--") && options.contains(&name);
+        if is_name(name) && !words.is_empty() && !is_code && !is_value {
             at = words.end;
             // Of a repeated number or setting the last one counts. Any other repeated option may collect its values.
             let repeats = found
@@ -217,6 +224,7 @@ mod tests {
                 "python a.py --sites bern oslo --skip a --skip=b --in a.csv b.csv --n 1 --n 2 --arch vit /data",
                 "n=2 arch=vit",
             ),
+            ("python a.py --lr 0.1 --run-name lr=0.1_bs=32", "lr=0.1"),
             ("yolo train imgsz=64", "imgsz=64"),
             ("sh -c a=1;b", ""),
         ] {

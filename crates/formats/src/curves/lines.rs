@@ -164,6 +164,12 @@ impl LineMetrics {
         self.text.is_full()
     }
 
+    /// The first curve of lines for people that got no point from a line with a number for it.
+    #[must_use]
+    pub fn skipped(&self) -> Option<&str> {
+        self.text.skipped.as_deref()
+    }
+
     /// `None` if the line has no form that reports metrics.
     fn read_stated(&mut self, text: &str, line: Line<'_>) -> Option<bool> {
         if line.is_stdout

@@ -150,6 +150,10 @@ impl Curves {
             .filter(|tag| !self.tags.contains(tag))
     }
 
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.names.contains_key(name) || self.earlier.contains(name)
+    }
+
     /// Without a step, the values of a curve are counted.
     pub(super) fn add(
         &mut self,

@@ -12,7 +12,7 @@ use std::sync::LazyLock;
 use regex::{Captures, Regex};
 
 use self::simplify::simplified;
-use self::values::values_in;
+use self::values::{Reported, values_in};
 use super::boxes::{Boxes, Read};
 use super::json;
 use super::names::{is_among, is_split, may_have_result, parts, split_field};
@@ -66,6 +66,10 @@ pub(super) struct TextCurves {
     /// The counters of the last line with results.
     last_position: Position,
     pub(super) boxes: Boxes,
+    /// The first name that had a curve, and got no point from a line with a number for it.
+    pub(super) skipped: Option<String>,
+    /// The previous line announced the best iteration, which this one repeats.
+    is_repetition: bool,
 }
 
 impl TextCurves {
@@ -104,18 +108,27 @@ impl TextCurves {
         }
     }
 
-    fn read_line(&mut self, line: &str) -> Vec<Scalar> {
+    /// Whether the line is source code, settings, or a repetition.
+    fn is_ignored(&mut self, line: &str) -> bool {
         let is_source = std::mem::replace(
             &mut self.is_source,
             line.trim_start().starts_with("File \"") || line.contains("Warning: "),
         );
+        let announces_best = ["est iteration is:", "est iteration:"]
+            .iter()
+            .any(|end| line.trim_end().ends_with(end));
+        let is_repetition = std::mem::replace(&mut self.is_repetition, announces_best);
         // The state of an unfinished progress bar depends on timing.
         let is_unfinished = line.contains("%|") && !line.contains("100%|");
-        if is_source && line.starts_with(' ')
+        is_source && line.starts_with(' ')
+            || is_repetition && line.starts_with('[')
             || is_unfinished
             || line.len() > MAX_LINE_BYTES
             || line.contains("Namespace(")
-        {
+    }
+
+    fn read_line(&mut self, line: &str) -> Vec<Scalar> {
+        if self.is_ignored(line) {
             return Vec::new();
         }
         let line = line.to_ascii_lowercase();
@@ -131,7 +144,12 @@ impl TextCurves {
             line,
         ) = take_counters(&simplified(&line));
         let has_counter = own != Position::default();
-        let (mut values, mut words) = values_in(&line, has_counter);
+        let Reported {
+            mut values,
+            mut words,
+            skipped,
+        } = values_in(&line, has_counter, |name| self.curves.has(name));
+        self.skipped = self.skipped.take().or(skipped);
         // Steps are whole, so a curve of epochs shows where these points are.
         let fraction = fraction.filter(|_| !has_counter && !values.is_empty());
         values.extend(fraction.map(|epoch| ("epoch".to_owned(), epoch)));

@@ -156,6 +156,13 @@ impl Handle {
             return Ok(());
         }
         let peers = self.inner.network.peers();
+        // Dialling a node that is down takes seconds, for each blob.
+        let mut first = first.to_vec();
+        first.sort_by_key(|node| {
+            !peers
+                .iter()
+                .any(|peer| peer.node == *node && peer.connected)
+        });
         let others = peers.into_iter().filter(|peer| !first.contains(&peer.node));
         let (near, far): (Vec<_>, Vec<_>) = others.partition(|peer| peer.connected);
         let near = first

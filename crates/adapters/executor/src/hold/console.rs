@@ -189,7 +189,7 @@ impl Console {
                         &format!("skipped what is not name=number in {line:?}: {hint}"),
                     );
                 }
-                Told::Warning(line) => say(recorder, line),
+                Told::Warning(line) => say(recorder, &line),
                 Told::Unread(_) => {}
                 Told::Artifact(printed) => {
                     if let Err(line) = self.artifacts.take(printed) {

@@ -27,7 +27,7 @@ pub(super) enum Told {
     /// A `metric:` line with a field that is not `name=number`.
     Unread(String),
     /// A limit was reached for the first time.
-    Warning(&'static str),
+    Warning(std::borrow::Cow<'static, str>),
 }
 
 /// Assembles lines from whatever pieces the pipes give.
@@ -38,6 +38,7 @@ pub(super) struct RecordLines {
     metrics: LineMetrics,
     has_had_long_line: bool,
     was_full: bool,
+    has_named_skipped: bool,
 }
 
 impl RecordLines {
@@ -70,7 +71,7 @@ impl RecordLines {
             if line.len() > LineBuffer::MAX_BYTES {
                 if states_metrics(line) && !std::mem::replace(has_had_long_line, true) {
                     told.push(Told::Warning(
-                        "warning: lines of more than 1 MiB give no metrics (shown once)",
+                        "warning: lines of more than 1 MiB give no metrics (shown once)".into(),
                     ));
                 }
                 return;
@@ -106,7 +107,15 @@ impl RecordLines {
     pub(super) fn waiting(&mut self, now_ms: u64) -> Vec<Told> {
         let mut told = Vec::from_iter(scalars(&mut self.metrics, now_ms));
         if self.metrics.is_full() && !std::mem::replace(&mut self.was_full, true) {
-            told.push(Told::Warning("warning: too many different lines look like metrics, so further kinds give none; --metric-pattern selects them"));
+            told.push(Told::Warning("warning: too many different lines look like metrics, so further kinds give none; --metric-pattern selects them".into()));
+        }
+        if let Some(name) = self.metrics.skipped()
+            && !std::mem::replace(&mut self.has_named_skipped, true)
+        {
+            let line = format!(
+                "warning: a line gave no point of {name}, because its number is in an unknown form; --metric-pattern can read it (shown once)"
+            );
+            told.push(Told::Warning(line.into()));
         }
         told
     }

@@ -9,12 +9,12 @@ while [ $# -gt 0 ]; do
     case $1 in
     --) shift; break ;;
     --*=*) name=${1%%=*} value=${1#*=} ;;
-    -[nNcGJptoeDAqwxC] | --ntasks | --nodes | --ntasks-per-node | --cpus-per-task | --gpus | --gpus-per-task | --gpus-per-node | \
+    -[nNcGJptoeiDAqwxC] | --input | --ntasks | --nodes | --ntasks-per-node | --cpus-per-task | --gpus | --gpus-per-task | --gpus-per-node | \
         --gres | --mem | --mem-per-cpu | --job-name | --partition | --time | --output | --error | --chdir | --mpi | --export | \
         --cpu-bind | --gpu-bind | --account | --nodelist)
         [ $# -gt 1 ] || refuse "$1 needs a value"
         shift; value=$1 ;;
-    -[nNoeD]?*) value=${1#-?} name=${1%"$value"} ;;
+    -[nNoeiD]?*) value=${1#-?} name=${1%"$value"} ;;
     -*) ;;
     *) break ;;
     esac
@@ -23,6 +23,12 @@ while [ $# -gt 0 ]; do
     -n | -N | --ntasks | --nodes | --ntasks-per-node)
         [ "$value" = 1 ] || refuse "muster runs one task, not $name $value: start several with torchrun, or use muster run --nodes" ;;
     -D | --chdir) cd "$value" || exit ;;
+    -i | --input)
+        case $value in
+        all | 0) ;;
+        none) exec </dev/null ;;
+        *) exec <"$value" ;;
+        esac ;;
     -o | -e | --output | --error) echo "srun: $name is ignored; the output goes to the job's log" >&2 ;;
     --container-*) refuse "$name is not supported: use muster run --container" ;;
     --export)

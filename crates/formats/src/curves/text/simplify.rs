@@ -86,6 +86,18 @@ static BRACKETED_SPLITS: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)\b(?<name>[a-z][\w@/-]*) ?[:= ] *(?<value>{value})(?: ?[(\[](?<split>\w+) ?[:= ] *(?<inner>{value})[)\]]|{labelled})"
     ))
 });
+/// `0.9 on the test set`, which is `0.9 (test)`.
+static ON_SPLIT: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)(\d%?) on (?:the )?(train\w*|val\w*|test|dev)(?: set| data)?([,;]| *\r?$)")
+});
+/// Counters that are not the line's own: `next eval at step 500`, and `best epoch 1` before another epoch.
+static OTHER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)\bnext (?:\w+ ){0,2}(?:at|in) (?:step|epoch|iter\w*) \d+|\bbest[ _]epoch[ :=]+\d+((?u:.)*\bepoch[ :=]+\d)",
+    )
+});
+/// The percentage of tqdm, after a description that ends in a value.
+static FINISHED_BAR: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)(\.\d+): +100%\|"));
 /// The parts before a total, as in `loss 0.5 + 0.25 = 0.75`.
 static SUM: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)([:= ])(?:\d*\.\d+ ?\+ ?)+\d*\.\d+ ?= ?"));
@@ -145,7 +157,11 @@ fn with_split_first(found: &Captures<'_>) -> String {
 
 /// Removes the time, and joins to their names the numbers that belong to those.
 pub(super) fn simplified(line: &str) -> String {
-    let line = COCO.replace(line, "$1@$2/$3/$4");
+    let line = line.replace('\u{2212}', "-");
+    let line = COCO.replace(&line, "$1@$2/$3/$4");
+    let line = FINISHED_BAR.replace(&line, "$1 |");
+    let line = OTHER_COUNTER.replace_all(&line, "|$1");
+    let line = ON_SPLIT.replace_all(&line, "$1 ($2)$3");
     let line = THRESHOLDS.replace_all(&line, "$1-$2");
     let line = CORRECT.replace_all(&line, "% |");
     let line = TIME.replace_all(&line, "|");

@@ -334,6 +334,22 @@ fn a_name_gets_only_its_own_value() {
             "epoch 2 dice: [0.7, 0.8] iou: [0.5 0.6] loss: [0.1]",
             "loss@2=0.1",
         ),
+    ] {
+        assert_eq!(read(lines), expected, "{lines}");
+    }
+}
+
+#[test]
+fn numbers_and_names_are_read_in_their_usual_notations() {
+    for (lines, expected) in [
+        (
+            "epoch 1 loss train/val: 0.1/0.9",
+            "train_loss@1=0.1 val_loss@1=0.9",
+        ),
+        ("iter 1_500 loss 0.5", "loss@1500=0.5"),
+        ("Loss after 100 iterations: 0.5", "loss@100=0.5"),
+        ("epoch 1 Recall 20 0.75", "recall_20@1=0.75"),
+        ("epoch 1 loss 0.5+0.25=0.75", "loss@1=0.75"),
         ("epoch 2 AUC 95% CI: [0.78, 0.84]", ""),
         (
             "epoch 2 AUC: 0.81 (95% confidence interval 0.78-0.84)",
@@ -426,6 +442,14 @@ fn a_value_never_gets_the_split_of_another() {
             "epoch 1 [train] loss 0.1 [val] loss 0.9",
             "loss@1=0.1 val_loss@1=0.9",
         ),
+    ] {
+        assert_eq!(read(lines), expected, "{lines}");
+    }
+}
+
+#[test]
+fn a_heading_describes_the_results_below_it() {
+    for (lines, expected) in [
         (
             "epoch 1 loss 0.1\nValidating...\nepoch 1 loss 0.9\nepoch 2 loss 0.2",
             "loss@1=0.1 validating/loss@1=0.9 loss@2=0.2",
@@ -442,15 +466,67 @@ fn a_value_never_gets_the_split_of_another() {
             "loss: 0.1\nValidation\nloss: 0.9\nloss: 0.2",
             "loss@0=0.1 validation/loss@0=0.9 loss@1=0.2",
         ),
-        (
-            "epoch 1 loss train/val: 0.1/0.9",
-            "train_loss@1=0.1 val_loss@1=0.9",
-        ),
-        ("iter 1_500 loss 0.5", "loss@1500=0.5"),
-        ("Loss after 100 iterations: 0.5", "loss@100=0.5"),
-        ("epoch 1 Recall 20 0.75", "recall_20@1=0.75"),
-        ("epoch 1 loss 0.5+0.25=0.75", "loss@1=0.75"),
     ] {
         assert_eq!(read(lines), expected, "{lines}");
+    }
+}
+
+#[test]
+fn a_curve_loses_no_value_to_what_stands_around_it() {
+    for (lines, expected) in [
+        (
+            "Test accuracy: 100\nTotal reward: 0\nTest accuracy: 97.5",
+            "test_accuracy@0=100 total_reward@0=0 test_accuracy@1=97.5",
+        ),
+        (
+            "precision: 16\nprecision: 0.5\nprecision: 1",
+            "precision@0=0.5 precision@1=1",
+        ),
+        ("epoch 3 val_auc 0.91 -> saved to best.pt", "val_auc@3=0.91"),
+        (
+            "epoch 3 loss=Infinity, reward \u{2212}2.5",
+            "loss@3=inf reward@3=-2.5",
+        ),
+        (
+            "epoch 3 | Val: loss=1.2 | OOD: loss=2.2, acc=0.5",
+            "val_loss@3=1.2 ood_loss@3=2.2 ood_acc@3=0.5",
+        ),
+        (
+            "epoch 3: loss 0.3 on train, 1.3 on test; acc 0.9 on train",
+            "loss@3=0.3 test_loss@3=1.3 acc@3=0.9",
+        ),
+        (
+            "epoch 3: acc 0.9 on train, acc 0.5 on the test set",
+            "acc@3=0.9 test_acc@3=0.5",
+        ),
+        (
+            "[9]\tauc: 0.5\nEarly stopping, best iteration is:\n[2]\tauc: 0.7\n[10]\tauc: 0.6",
+            "auc@9=0.5 auc@10=0.6",
+        ),
+        (
+            "best epoch 1 | epoch 3 | loss 0.5 (next eval at step 500)",
+            "loss@3=0.5",
+        ),
+        (
+            "epoch 3 loss 0.25: 100%|##| 9/9 [00:01<00:00]",
+            "loss@3=0.25",
+        ),
+    ] {
+        assert_eq!(read(lines), expected, "{lines}");
+    }
+}
+
+#[test]
+fn a_number_that_a_curve_does_not_get_is_noted() {
+    for (line, expected) in [
+        ("epoch 2 val loss 0.5 -> 0.4", Some("val_loss")),
+        ("epoch 2 val loss 0.5k", Some("val_loss")),
+        ("epoch 2 val loss 0.5, acc 9/10", None),
+        ("epoch 2: val loss improved from 0.5 to 0.4", None),
+    ] {
+        let mut curves = TextCurves::new(false);
+        curves.read("epoch 1 val loss 0.6");
+        curves.read(line);
+        assert_eq!(curves.skipped.as_deref(), expected, "{line}");
     }
 }

@@ -15,7 +15,7 @@ const RATES: [&str; 2] = ["lr", "learning_rate"];
 
 static VALUE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b(?<name>[a-z][\w@/.()'-]*(?: +[a-z][\w@/.()'-]*)*?)(?:[ \t]*[:=][ \t]*|[ \t]+)(?:tensor\(|np\.float\d+\(|\[ *)?(?:\d+/\d+ (?:\(|= ))?(?<value>[-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan\b|inf\b))",
+        r"(?-u)\b(?<name>[a-z][\w@/.()'-]*(?: +[a-z][\w@/.()'-]*)*?)(?:[ \t]*[:=][ \t]*|[ \t]+)(?:tensor\(|np\.float\d+\(|\[ *)?(?:\d+/\d+ (?:\(|= ))?(?<value>[-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan\b|inf(?:inity)?\b))",
     )
 });
 
@@ -45,75 +45,116 @@ fn with_splits(written: &[Written<'_>]) -> Vec<(String, f64)> {
     )
 }
 
-/// The results of a line, and the words that tell its kind: those before the first result, and a split after the last.
-pub(super) fn values_in(line: &str, has_counter: bool) -> (Vec<(String, f64)>, Vec<String>) {
-    let (mut values, mut words, mut split, mut end, mut count) =
-        (Vec::new(), Vec::new(), None, 0, 0);
-    let mut result_end = 0;
+/// What a line reports.
+#[derive(Default)]
+pub(super) struct Reported {
+    pub(super) values: Vec<(String, f64)>,
+    /// The words that tell its kind: those before the first result, and a split after the last.
+    pub(super) words: Vec<String>,
+    /// A name that has a curve, and whose number here is not understood.
+    pub(super) skipped: Option<String>,
+}
+
+pub(super) fn values_in(
+    line: &str,
+    has_counter: bool,
+    has_curve: impl Fn(&str) -> bool,
+) -> Reported {
+    let (mut written, mut reported, mut split) = (Vec::new(), Reported::default(), None);
+    let (mut end, mut result_end, mut count) = (0, 0, 0);
     for found in VALUE.captures_iter(line) {
         let whole = found.get(0).expect("a match has group 0");
         let (before, after) = (&line[end..whole.start()], &line[whole.end()..]);
-        // In `0.11 loss 91.5 accuracy`, each value stands before its name.
-        let previous = before
-            .strip_suffix(' ')
-            .and_then(|text| text.rsplit(' ').next());
-        let follows_number =
-            previous.is_some_and(|word| word.contains('.') && word.parse::<f64>().is_ok());
-        if count == 0 && follows_number && !whole.as_str().contains([':', '=']) {
-            return (Vec::new(), Vec::new());
+        if count == 0 && ends_with_fraction(before) && !whole.as_str().contains([':', '=']) {
+            return reported;
         }
         (end, count) = (whole.end(), count + 1);
         for word in parts(before).filter(|word| {
             word.starts_with(char::is_alphabetic) && word.len() > 1 && !is_among(word, NOISE)
         }) {
-            if is_split(word) {
+            // Any word may head a group of results, as in `val: loss 1 | external: loss 2`.
+            let is_label = !written.is_empty() && before.trim_end().ends_with(&format!("{word}:"));
+            if is_split(word) || is_label {
                 // Training is what a plain name means.
                 split = (!word.starts_with("train")).then_some((word, true));
             }
-            words.extend(values.is_empty().then(|| word.to_owned()));
+            reported
+                .words
+                .extend(written.is_empty().then(|| word.to_owned()));
         }
-        let written = found.name("name").map_or("", |name| name.as_str());
-        // In `0.8 (val) acc: 0.1`, the brackets belong to the value before.
-        let closed = written
-            .split_once(") ")
-            .filter(|(label, _)| !label.contains('('));
-        let written = closed.map_or(written, |(_, rest)| rest);
-        // `min` is a unit after a number that is no result, and otherwise a minimum.
-        let gap = line[result_end..whole.start()].trim_end();
-        let is_unit = gap.ends_with(|letter: char| letter.is_ascii_digit());
-        let written = (written.strip_prefix("min ").filter(|_| is_unit)).unwrap_or(written);
-        let own_split = written.split(' ').find(|word| is_split(word));
-        split = own_split.map(|word| (word, values.is_empty())).or(split);
+        let words = found.name("name").map_or("", |name| name.as_str());
+        let words = own_words(words, &line[result_end..whole.start()]);
+        let own_split = words.split(' ').find(|word| is_split(word));
+        split = own_split.map(|word| (word, written.is_empty())).or(split);
+
         let text = &found["value"];
+        let is_option = before.ends_with("--") || before.ends_with(['\'', '"', '/', '.']);
+        let Some(name) = name_of(words, has_counter).filter(|_| !is_option) else {
+            continue;
+        };
         let is_whole =
             text.bytes().all(|byte| byte.is_ascii_digit()) && !after.trim_start().starts_with('%');
-        let is_option = before.ends_with("--") || before.ends_with(['\'', '"', '/', '.']);
+        let is_setting = is_whole && !has_counter && is_ambiguous(&name) && !has_curve(&name);
         let is_in_list = line[..end - text.len()].trim_end().ends_with('[')
             && !after.trim_start_matches([' ', '%']).starts_with(']');
-        let is_value = !is_option && !is_in_list && stands_alone(after);
-        let name = name_of(written, has_counter).filter(|_| is_value && (has_counter || !is_whole));
-        if let Some((name, value)) = name.zip(text.parse().ok()) {
-            result_end = end;
-            values.push(Written { name, value, split });
+        match text.parse() {
+            Ok(value) if !is_setting && !is_in_list && stands_alone(after) => {
+                result_end = end;
+                written.push(Written { name, value, split });
+            }
+            _ if has_curve(&name) => reported.skipped = Some(name),
+            _ => {}
         }
     }
+
     let rest = &line[end..];
-    let mut values = with_splits(&values);
-    words.extend(trailing_split(rest).filter(|_| split.is_none()));
-    let has_result = values
-        .iter()
-        .any(|(name, _)| !RATES.contains(&name.as_str()));
+    let mut values = with_splits(&written);
+    reported
+        .words
+        .extend(trailing_split(rest).filter(|_| split.is_none()));
+    let is_rate = |(name, _): &(String, f64)| RATES.contains(&name.as_str());
     // A name without a value at the end shows that each value stands before its name.
-    let is_reversed = rest.starts_with(' ')
-        && !rest.trim().contains(' ')
-        && is_among(rest.trim(), "loss acc accuracy");
-    if !has_result || is_reversed || !has_counter && count > MAX_VALUES_WITHOUT_COUNTER {
-        values.clear();
+    let is_reversed = rest.starts_with(' ') && is_among(rest.trim(), "loss acc accuracy");
+    if values.iter().all(is_rate)
+        || is_reversed
+        || !has_counter && count > MAX_VALUES_WITHOUT_COUNTER
+    {
+        values.retain(|value| !is_rate(value) && has_curve(&value.0));
+        reported.skipped = reported.skipped.or(values.pop().map(|(name, _)| name));
+    } else {
+        values.retain(|value| has_counter || !is_rate(value));
+        reported.values = values;
     }
-    if !has_counter {
-        values.retain(|(name, _)| !RATES.contains(&name.as_str()));
-    }
-    (values, words)
+    reported
+}
+
+/// With a whole number and no counter it may be a setting or a code, as in `mixed precision: 16` or `HTTP error 404`.
+fn is_ambiguous(name: &str) -> bool {
+    is_among(name, "cost map ap ar")
+        || parts(name).any(|part| is_among(part, "precision error err"))
+            && !parts(name).any(is_split)
+}
+
+/// In `0.11 loss 91.5 accuracy`, each value stands before its name.
+fn ends_with_fraction(text: &str) -> bool {
+    let last = text
+        .strip_suffix(' ')
+        .and_then(|text| text.rsplit(' ').next());
+    last.is_some_and(|word| word.contains('.') && word.parse::<f64>().is_ok())
+}
+
+/// The words before a number, without those that belong to the number before. `gap` is the text since the last result.
+fn own_words<'a>(words: &'a str, gap: &str) -> &'a str {
+    // In `0.8 (best) acc: 0.1`, the brackets belong to the value before.
+    let closed = words
+        .split_once(") ")
+        .filter(|(label, _)| !label.contains('('));
+    let words = closed.map_or(words, |(_, rest)| rest);
+    // `min` is a unit after a number that is no result, and otherwise a minimum.
+    let is_unit = gap
+        .trim_end()
+        .ends_with(|letter: char| letter.is_ascii_digit());
+    (words.strip_prefix("min ").filter(|_| is_unit)).unwrap_or(words)
 }
 
 /// The split in the text after the last number, such as `(validation)` or `on the dev set`.
@@ -136,10 +177,13 @@ fn stands_alone(after: &str) -> bool {
         (Some(first), _) => first.is_alphanumeric() || first == '_',
         (None, _) => false,
     };
-    !goes_on
-        && !["/", "* ", "->", "-->", "=>", "\u{2192}"]
-            .iter()
-            .any(|sign| after.trim_start().starts_with(sign))
+    let is_number = |rest: &str| {
+        rest.trim_start()
+            .trim_start_matches(['-', '.'])
+            .starts_with(|first: char| first.is_ascii_digit())
+    };
+    let mut signs = ["/", "* ", "->", "-->", "=>", "\u{2192}"].into_iter();
+    !goes_on && !signs.any(|sign| after.trim_start().strip_prefix(sign).is_some_and(is_number))
 }
 
 /// The name of a result among the words before a number.

@@ -58,7 +58,12 @@ fn cells(text: &str) -> Option<Fields> {
     let cells = table.rows.iter().flat_map(|row| {
         columns().map(|(column, name)| (name.clone(), row.text(column).to_owned()))
     });
-    Some(cells.collect())
+    // A file without a header has values in its first row.
+    let header = table
+        .header
+        .iter()
+        .map(|name| (String::new(), name.clone()));
+    Some(header.chain(cells).collect())
 }
 
 /// MLflow's `log_table` names its columns once, as pandas does with `orient="split"`.
@@ -198,6 +203,7 @@ mod tests {
                 "mean_fit_time,score\n2,0.5\n",
                 Some(LEFT_OUT),
             ),
+            ("a.csv", "0.1,0.2\n", "0.3,0.4\n", Some(DIFFERENT)),
             (
                 "a.csv",
                 "case,label\n1,benign\n",

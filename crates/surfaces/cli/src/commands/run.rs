@@ -24,8 +24,8 @@ use super::{IDEMPOTENCY_KEY, Session, WRITE_WINDOW, attach};
 use crate::capture::{Capture, CaptureOptions, Content, capture};
 use crate::client::{Client, Request, header_value, parse};
 use crate::environment::{
-    Active, CapturedEnvironment, Code, EnvironmentOptions, Mode, active_python, find,
-    outside_warning,
+    Active, CapturedEnvironment, Code, EnvironmentOptions, Mode, activation_warning, active_python,
+    find, outside_warning,
 };
 use crate::error::Error;
 use crate::inside::need_terminal;
@@ -175,6 +175,7 @@ async fn store_environment(
         return Ok(None);
     }
     let link = active.as_ref().and_then(|active| active.link.clone());
+    let of_activation = active.as_ref().and_then(activation_warning);
     let options = EnvironmentOptions {
         mode: arguments.packages.mode,
         file: arguments.packages.file.clone(),
@@ -202,7 +203,7 @@ async fn store_environment(
     let mut found = tokio::task::spawn_blocking(move || find(&options))
         .await
         .map_err(Error::Worker)??;
-    for warning in found.warnings.iter().chain(&outside) {
+    for warning in found.warnings.iter().chain(&outside).chain(&of_activation) {
         session.terminal.warn(&plain(warning));
     }
     session

@@ -90,6 +90,19 @@ impl Active {
     }
 }
 
+/// Names the variables that the user has added to the activation script of the environment that the command names.
+pub(crate) fn activation_warning(active: &Active) -> Option<String> {
+    active.link.as_ref()?;
+    let script = formats::text::read(&active.python.with_file_name("activate")).unwrap_or_default(); // Then it sets none.
+    let exported = script
+        .lines()
+        .filter_map(|line| line.strip_prefix("export ")?.split_once('='));
+    let added = exported
+        .filter(|(name, _)| !name.starts_with("VIRTUAL_ENV") && !["PATH", "PS1"].contains(name));
+    let names = Vec::from_iter(added.map(|(name, _)| name)).join(", ");
+    (!names.is_empty()).then(|| format!("your environment's activation script exports {names}, and the job's does not; use --env"))
+}
+
 /// Names an environment outside the checkout that the command or its script uses, and that is not active in the shell.
 pub(crate) fn outside_warning(
     root: &Path,

@@ -87,7 +87,7 @@ pub(super) fn redirect(
     link: Option<&str>,
     sweep: &str,
 ) -> Vec<String> {
-    let named = inputs::named_by(request, code);
+    let named = inputs::named_by(request, code, sweep);
     let start = code.root.join(&code.working_directory);
     let (shared, provided) = declared_paths(request);
     let mut checkout = Checkout {

@@ -4,7 +4,9 @@
 
 mod lines;
 mod python;
+mod settings;
 mod shell;
+mod source;
 mod variables;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,6 +16,7 @@ use api::SubmitRequest;
 
 pub(super) use self::lines::has_output_word;
 use self::lines::{identifier, is_loaded};
+use self::source::{extension, is_script, source_of};
 use self::variables::{OF_RUNTIME, READERS, variable_warnings};
 use super::included::{normalized, relative};
 use crate::capture::Capture;
@@ -71,7 +74,33 @@ fn nearest_directories(code: &Capture) -> Vec<PathBuf> {
     nearest.map(|(_, path)| code.root.join(path)).collect()
 }
 
-pub(super) fn named_by(request: &SubmitRequest, code: &Capture) -> Named {
+/// The command with its parameters filled in, and once more with each value that the sweep lists.
+fn commands(request: &SubmitRequest, sweep: &str) -> BTreeSet<Vec<String>> {
+    let lists = sweep
+        .split_whitespace()
+        .filter_map(|list| list.split_once('='));
+    let values = lists.flat_map(|(name, values)| {
+        values
+            .split(',')
+            .map(move |value| vec![(name.to_owned(), value.to_owned())])
+    });
+    let filled = |own: Vec<(String, String)>| {
+        let parameters = [own, request.parameters.clone()].concat();
+        Vec::from_iter(
+            request
+                .command
+                .iter()
+                .map(|word| types::fill_parameters(word, &parameters)),
+        )
+    };
+    [Vec::new()]
+        .into_iter()
+        .chain(values.take(MAX_NAMED))
+        .map(filled)
+        .collect()
+}
+
+pub(super) fn named_by(request: &SubmitRequest, code: &Capture, sweep: &str) -> Named {
     let mut scan = Scan {
         code,
         start: code.root.join(&code.working_directory),
@@ -88,7 +117,9 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture) -> Named {
         imported: BTreeSet::new(),
     };
     let start = scan.start.clone();
-    scan.command(&request.command);
+    for command in commands(request, sweep) {
+        scan.command(&command);
+    }
     scan.all_files();
     // A module may define a directory that the script which imports it has used.
     if !scan.anchors.is_empty() || scan.places.len() > 1 {
@@ -105,7 +136,11 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture) -> Named {
             .cloned()
             .chain(request.secrets.iter().map(|secret| secret.name.clone())),
     );
-    if scan.files.iter().any(|file| extension(file) == "py") {
+    if scan
+        .files
+        .iter()
+        .any(|file| ["py", "ipynb"].contains(&extension(file)))
+    {
         scan.variables.extend(OF_RUNTIME.map(str::to_owned));
     }
     let search_path = std::env::var_os("PYTHONPATH").unwrap_or_default();
@@ -161,12 +196,6 @@ pub(super) fn warning_of<'a>(
             names.join(", ")
         )
     })
-}
-
-fn extension(path: &Path) -> &str {
-    path.extension()
-        .and_then(|extension| extension.to_str())
-        .unwrap_or_default()
 }
 
 impl Scan<'_> {
@@ -227,9 +256,10 @@ impl Scan<'_> {
     fn follow(&mut self, path: &Path) {
         let path = normalized(path);
         let is_text = [
-            "py", "sh", "bash", "sbatch", "slurm", "yaml", "yml", "toml", "ini",
+            "py", "sh", "bash", "sbatch", "slurm", "yaml", "yml", "toml", "ini", "ipynb",
         ]
-        .contains(&extension(&path));
+        .contains(&extension(&path))
+            || is_script(&path);
         let is_small_json = extension(&path) == "json"
             && path
                 .metadata()
@@ -251,9 +281,9 @@ impl Scan<'_> {
             return;
         }
         let directory = path.parent().unwrap_or(path);
-        let text = formats::text::read(path).unwrap_or_default(); // It was captured, so it is only not text.
+        let (kind, text) = source_of(path);
         // The name of a variable may be in a constant, or on another line than the call.
-        if extension(path) == "py"
+        if kind == "py"
             && ["environ", "getenv", "expandvars", "envvar"]
                 .iter()
                 .any(|word| text.contains(word))
@@ -288,40 +318,12 @@ impl Scan<'_> {
                     .insert(name.to_owned());
                 }
             }
-            match extension(path) {
+            match kind {
                 "py" => self.python_line(directory, line),
                 "yaml" | "yml" | "json" => self.yaml_line(directory, line.trim_end_matches(',')),
                 "toml" | "ini" => self.yaml_line(directory, &line.replacen('=', ": ", 1)),
                 _ => self.shell_line(line),
             }
-        }
-    }
-
-    fn yaml_line(&mut self, directory: &Path, line: &str) {
-        let Some((key, value)) = line
-            .split(" #")
-            .next()
-            .and_then(|line| line.split_once(": "))
-        else {
-            return;
-        };
-        let value = value.trim().trim_matches(['"', '\'']);
-        // The code may expand variables in its settings. Lower-case names are mostly other settings.
-        let names = value.split("${").skip(1).map(identifier);
-        let names = names.filter(|name| !name.contains(|letter: char| letter.is_ascii_lowercase()));
-        self.variables.extend(names.map(str::to_owned));
-        match key.strip_prefix("- ") {
-            // Hydra's list of defaults.
-            Some(group) => self.path(
-                directory,
-                &format!(
-                    "{}/{}.yaml",
-                    group.trim_start_matches("optional "),
-                    value.trim_end_matches(".yaml")
-                ),
-                "",
-            ),
-            None => self.path(directory, value, line),
         }
     }
 

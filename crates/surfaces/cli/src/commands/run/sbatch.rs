@@ -11,6 +11,8 @@ const DIRECTIVE: &str = "#SBATCH";
 const MAX_SCRIPT_BYTES: u64 = 1 << 20;
 /// The script is the program, or follows an interpreter and its flags.
 const LEADING_WORDS: usize = 3;
+/// A shell's options may have values, as in `bash -o pipefail -u job.sh`.
+const SHELL_WORDS: usize = 7;
 const TASKS: [&str; 3] = ["--ntasks", "-n", "--ntasks-per-node"];
 /// The parameter that holds the index in a job array.
 const ARRAY_TASK: &str = "array_task";
@@ -26,7 +28,14 @@ pub(super) fn apply(arguments: &mut Arguments) -> Vec<String> {
             .is_ok_and(|file| file.is_file() && file.len() <= MAX_SCRIPT_BYTES);
         is_small.then(|| formats::text::read(&path).ok())?
     };
-    let Some(script) = arguments.command.iter().take(LEADING_WORDS).find_map(read) else {
+    let has_shell = (arguments.command.first())
+        .is_some_and(|program| program.ends_with("sh") && read(program).is_none());
+    let leading = if has_shell {
+        SHELL_WORDS
+    } else {
+        LEADING_WORDS
+    };
+    let Some(script) = arguments.command.iter().take(leading).find_map(read) else {
         return Vec::new();
     };
     let (mut applied, mut ignored) = (Vec::new(), Vec::new());
@@ -62,28 +71,40 @@ pub(super) fn apply(arguments: &mut Arguments) -> Vec<String> {
                 .map(|(_, limit)| format!("the limit %{limit}")),
         );
     }
-    if !directives.is_empty() {
-        let tasks = directives
-            .iter()
-            .find(|(name, _)| TASKS.contains(&name.as_str()));
-        // Given a count, Lightning expects that many processes from `srun`, and starts none for further GPUs.
-        let has_one_task = tasks.map_or(
-            arguments.options.needs.gpus.unwrap_or(0) <= 1_000,
-            |(_, count)| count == "1",
-        );
-        add_variable(&mut arguments.options, "MUSTER_SLURM", "1");
-        for name in ["SLURM_NTASKS", "SLURM_NPROCS", "SLURM_NTASKS_PER_NODE"]
-            .into_iter()
-            .filter(|_| has_one_task)
-        {
-            add_variable(&mut arguments.options, name, "1");
-        }
+    if directives.is_empty() {
+        return Vec::new();
     }
+    add_task_variables(&mut arguments.options, &directives);
     let lists = [("applied", applied), ("ignored", ignored)].into_iter();
     let lists = lists.filter(|(_, list)| !list.is_empty());
     lists
         .map(|(verb, list)| format!("{DIRECTIVE} {verb}: {}", list.join(", ")))
+        .chain(shebang_note(&script).filter(|_| has_shell))
         .collect()
+}
+
+fn add_task_variables(options: &mut Options, directives: &[(String, String)]) {
+    let tasks = directives
+        .iter()
+        .find(|(name, _)| TASKS.contains(&name.as_str()));
+    // Given a count, Lightning expects that many processes from `srun`, and starts none for further GPUs.
+    let has_one_task = tasks.map_or(options.needs.gpus.unwrap_or(0) <= 1_000, |(_, count)| {
+        count == "1"
+    });
+    add_variable(options, "MUSTER_SLURM", "1");
+    for name in ["SLURM_NTASKS", "SLURM_NPROCS", "SLURM_NTASKS_PER_NODE"]
+        .into_iter()
+        .filter(|_| has_one_task)
+    {
+        add_variable(options, name, "1");
+    }
+}
+
+/// sbatch starts a script by its first line, and a shell that is given the script does not read that line.
+fn shebang_note(script: &str) -> Option<String> {
+    let line = script.lines().next()?.trim_end();
+    let has_options = line.starts_with("#!") && line.contains(" -");
+    has_options.then(|| format!("the options of `{line}` apply only if the script is the command, as in `muster run ./job.sh`"))
 }
 
 fn long_name(name: &str) -> &str {

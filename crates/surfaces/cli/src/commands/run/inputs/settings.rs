@@ -1,0 +1,41 @@
+//! The paths and variables in a line of YAML, or of settings that were rewritten to look like it.
+
+use std::path::Path;
+
+use super::Scan;
+use super::lines::identifier;
+
+impl Scan<'_> {
+    pub(super) fn yaml_line(&mut self, directory: &Path, line: &str) {
+        let line = line.split(" #").next().unwrap_or_default();
+        // An item of a list has no key.
+        let (key, value) = line
+            .split_once(": ")
+            .unwrap_or(("", line.trim_start_matches("- ")));
+        let value = value.trim().trim_matches(['"', '\'']);
+        // The code may expand variables in its settings. Lower-case names are mostly other settings.
+        let names = value.split("${").skip(1).map(identifier);
+        let names = names.filter(|name| !name.contains(|letter: char| letter.is_ascii_lowercase()));
+        self.variables.extend(names.map(str::to_owned));
+        match key.strip_prefix("- ") {
+            // Hydra's list of defaults.
+            Some(group) => self.path(
+                directory,
+                &format!(
+                    "{}/{}.yaml",
+                    group.trim_start_matches("optional "),
+                    value.trim_end_matches(".yaml")
+                ),
+                "",
+            ),
+            None if value.starts_with(['[', '{']) => {
+                for item in value.split(['[', ']', '{', '}', ',', ':', '=']) {
+                    self.path(directory, item.trim().trim_matches(['"', '\'']), line);
+                }
+            }
+            // A bare word without a key is mostly a name, such as that of a split.
+            None if key.is_empty() && !value.contains(['/', '.']) => {}
+            None => self.path(directory, value, line),
+        }
+    }
+}
