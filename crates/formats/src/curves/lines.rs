@@ -164,10 +164,10 @@ impl LineMetrics {
         self.text.is_full()
     }
 
-    /// The first curve of lines for people that got no point from a line with a number for it.
+    /// A curve of lines for people that got no point from a line with a number for it.
     #[must_use]
     pub fn skipped(&self) -> Option<&str> {
-        self.text.skipped.as_deref()
+        self.text.skipped()
     }
 
     /// `None` if the line has no form that reports metrics.

@@ -23,7 +23,8 @@ use crate::events::Scalar;
 const MAX_LINE_BYTES: usize = 1_000;
 /// Kinds of finished progress bars in one epoch.
 const MAX_SUMMARIES: usize = 64;
-const MAX_NAMES_OF_HEADING: usize = 256;
+/// Of one heading, and of those that were skipped.
+const MAX_NAMES: usize = 256;
 /// Words of log prefixes and units, which are no part of a name.
 const NOISE: &str = "info debug warning warn root am pm utc ms us sec secs seconds min it samples batches steps eta \
     mon tue wed thu fri sat sun jan feb mar apr may jun jul aug sep oct nov dec";
@@ -66,8 +67,8 @@ pub(super) struct TextCurves {
     /// The counters of the last line with results.
     last_position: Position,
     pub(super) boxes: Boxes,
-    /// The first name that had a curve, and got no point from a line with a number for it.
-    pub(super) skipped: Option<String>,
+    /// Names that got no point from a line with a number for them.
+    skipped: BTreeSet<String>,
     /// The previous line announced the best iteration, which this one repeats.
     is_repetition: bool,
 }
@@ -92,6 +93,14 @@ impl TextCurves {
 
     pub(super) const fn is_full(&self) -> bool {
         self.curves.is_full
+    }
+
+    /// A curve that lacks the number of some line.
+    pub(super) fn skipped(&self) -> Option<&str> {
+        self.skipped
+            .iter()
+            .map(String::as_str)
+            .find(|name| self.curves.has(name))
     }
 
     pub(super) fn read(&mut self, line: &str) -> Vec<Scalar> {
@@ -149,7 +158,8 @@ impl TextCurves {
             mut words,
             skipped,
         } = values_in(&line, has_counter, |name| self.curves.has(name));
-        self.skipped = self.skipped.take().or(skipped);
+        let room = MAX_NAMES.saturating_sub(self.skipped.len());
+        self.skipped.extend(skipped.into_iter().take(room));
         // Steps are whole, so a curve of epochs shows where these points are.
         let fraction = fraction.filter(|_| !has_counter && !values.is_empty());
         values.extend(fraction.map(|epoch| ("epoch".to_owned(), epoch)));
@@ -196,10 +206,7 @@ impl TextCurves {
         let is_repeated = std::mem::replace(&mut self.last_position, own) == own;
         let (heading, mut names) = self.heading.take()?;
         let is_new = values.iter().all(|(name, _)| !names.contains(name));
-        if !is_new
-            || names.len() > MAX_NAMES_OF_HEADING
-            || own != Position::default() && !is_repeated
-        {
+        if !is_new || names.len() > MAX_NAMES || own != Position::default() && !is_repeated {
             return None;
         }
         names.extend(values.iter().map(|(name, _)| name.clone()));

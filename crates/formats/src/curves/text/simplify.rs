@@ -1,11 +1,14 @@
 //! Rewrites common phrasings of a lower-case line into the form `name: value`.
 
+mod numbers;
+mod splits;
+
 use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 
 use super::compiled;
-use crate::curves::names::{is_among, is_result, is_split, parts};
+use crate::curves::names::{is_among, is_result, is_split};
 
 static TIME: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)(\d{1,4}[-/]\d\d?([-/]\d{2,4})?[ T])?\d\d?:\d\d(:\d\d([.,]\d+)?)?")
@@ -20,15 +23,9 @@ static COCO: LazyLock<Regex> = LazyLock::new(|| {
 static THRESHOLDS: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)(\.50?):(0?\.95)\b"));
 /// The samples behind a percentage, as in `90% (45/50)`, which are no progress.
 static CORRECT: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)% *\(\d+/\d+\)"));
-/// `1,234.5` or `52,000`.
-static THOUSANDS: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)([ \t:=]-?[1-9]\d{0,2}(?:,\d{3})+)(\.\d|,? |[\t|]|\r?$)"));
 /// The level of a confidence interval, which is no value of the name before it.
 static INTERVAL: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)\b9[059] ?% ?(?:ci\b|conf\w*)"));
-/// `1.5 x 10^-3`.
-static POWER: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)(\d) ?(?:x|\*|(?u:\x{d7})) ?10(?:\^|\*\*)\(?([-+]?\d+)\)?"));
 /// `recall at 95% specificity`, where the second name is only the operating point.
 static OPERATING_POINT: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)\b([a-z]\w*)(?: at | ?@ ?)(\d+(?:\.\d+)?) ?% ([a-z]+)( ?[:=])")
@@ -62,29 +59,6 @@ static AT_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
         r"(?-u)^([a-z][a-z_/ ]*?) (?:at|in|after|for) ((?:(?:epoch|step|iteration|iter|batch|episode) \d+,? ?){1,2})(?::|=|is )",
     )
-});
-/// `accuracy train: 0.9 test: 0.8` or `loss: train 0.25, val 1.25`, where one name stands for both values.
-static TWO_SPLITS: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(
-        r"(?-u)\b(\w+):? (train\w*)(?: ?[:=] *| )([-+.\de]+%?),? +(\w+)(?: ?[:=] *| )([-+]?[.\d]|nan)",
-    )
-});
-/// `train/val loss: 0.25/1.25`.
-static SLASHED_SPLITS: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(r"(?-u)\b(train\w*)/(\w+) (\w+) ?[:= ] *(\d*\.\d[-+\de]*%?) ?/ ?(\d*\.\d)")
-});
-/// `loss train/val:`, which is `train/val loss:`.
-static NAME_BEFORE_SPLITS: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)\b(\w+) \(?(train\w*/\w+)\)? ?([:=])"));
-/// `loss 0.1 (val 0.9)`, or values with their splits after them: `loss 0.1 (train) 0.9 (val)` and `loss=0.9 [val]`.
-static BRACKETED_SPLITS: LazyLock<Regex> = LazyLock::new(|| {
-    let value = r"[-+]?(?:\d*\.?\d+(?:e[-+]?\d+)?|nan)%?";
-    let labelled = format!(
-        r" ?[(\[](?<first>\w+)[)\]](?:,? (?<other>{value}) ?[(\[](?<second>\w+)[)\]]|(?<end>[ \r]*$|[,;]))"
-    );
-    compiled(&format!(
-        r"(?-u)\b(?<name>[a-z][\w@/-]*) ?[:= ] *(?<value>{value})(?: ?[(\[](?<split>\w+) ?[:= ] *(?<inner>{value})[)\]]|{labelled})"
-    ))
 });
 /// `0.9 on the test set`, which is `0.9 (test)`.
 static ON_SPLIT: LazyLock<Regex> = LazyLock::new(|| {
@@ -132,29 +106,6 @@ fn paired(found: &Captures<'_>) -> String {
     names[..first].join(", ") + &String::from_iter(pairs)
 }
 
-/// Puts each split of [`BRACKETED_SPLITS`] before the name.
-fn with_split_first(found: &Captures<'_>) -> String {
-    let text = |group: &str| found.name(group).map_or("", |text| text.as_str());
-    let pairs = [
-        (text("first"), text("value")),
-        (text("second"), text("other")),
-        (text("split"), text("inner")),
-    ];
-    let name = text("name");
-    let is_known = |(split, _): &(&str, &str)| split.is_empty() || is_split(split);
-    if !is_result(name) || parts(name).any(is_split) || !pairs.iter().all(is_known) {
-        return found[0].to_owned();
-    }
-    let pairs = pairs.into_iter().filter(|(_, value)| !value.is_empty());
-    let pairs = pairs.map(
-        |(split, value)| match split.is_empty() || split.starts_with("train") {
-            true => format!("{name}: {value}"),
-            false => format!("{split}_{name}: {value}"),
-        },
-    );
-    Vec::from_iter(pairs).join(" | ") + text("end")
-}
-
 /// Removes the time, and joins to their names the numbers that belong to those.
 pub(super) fn simplified(line: &str) -> String {
     let line = line.replace('\u{2212}', "-");
@@ -165,11 +116,8 @@ pub(super) fn simplified(line: &str) -> String {
     let line = THRESHOLDS.replace_all(&line, "$1-$2");
     let line = CORRECT.replace_all(&line, "% |");
     let line = TIME.replace_all(&line, "|");
-    let line = THOUSANDS.replace_all(&line, |found: &Captures<'_>| {
-        found[1].replace(',', "") + &found[2]
-    });
+    let line = numbers::plain(&line);
     let line = INTERVAL.replace_all(&line, "| interval");
-    let line = POWER.replace_all(&line, "${1}e$2");
     let line = OPERATING_POINT.replace_all(&line, "$1@${2}_$3$4");
     let line = LISTS.replace_all(&line, paired);
     let line = PHRASE.replace(&line, |found: &Captures<'_>| {
@@ -182,36 +130,7 @@ pub(super) fn simplified(line: &str) -> String {
             _ => found[0].to_owned(),
         }
     });
-    let line = TWO_SPLITS.replace_all(&line, |found: &Captures<'_>| {
-        let (whole, [name, first, value, second, next]) = found.extract();
-        match is_result(name) && is_split(first) && is_split(second) {
-            true => format!("{name}_{first}: {value} | {name}_{second}: {next}"),
-            false => whole.to_owned(),
-        }
-    });
-    // The only split of a line, at its end, describes all its results.
-    let has_one_split = || parts(&line).filter(|word| is_split(word)).count() == 1;
-    let line = BRACKETED_SPLITS.replace_all(&line, |found: &Captures<'_>| {
-        let is_last = found
-            .name("end")
-            .is_some_and(|end| end.as_str().trim().is_empty());
-        match is_last && has_one_split() {
-            true => found[0].to_owned(),
-            false => with_split_first(found),
-        }
-    });
-    let line =
-        NAME_BEFORE_SPLITS.replace_all(&line, |found: &Captures<'_>| match is_result(&found[1]) {
-            true => format!("{} {}{}", &found[2], &found[1], &found[3]),
-            false => found[0].to_owned(),
-        });
-    let line = SLASHED_SPLITS.replace_all(&line, |found: &Captures<'_>| {
-        let (whole, [first, second, name, value, next]) = found.extract();
-        match is_split(first) && is_split(second) {
-            true => format!("{first} {name}: {value} | {second} {name}: {next}"),
-            false => whole.to_owned(),
-        }
-    });
+    let line = splits::beside_names(&line);
     let line = WINDOW.replace_all(&line, "${1}_last$2$3");
     let line = NORM.replace_all(&line, "${1}_loss:");
     let line = SUM.replace_all(&line, "$1");

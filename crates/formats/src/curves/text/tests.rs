@@ -381,6 +381,11 @@ fn numbers_and_names_are_read_in_their_usual_notations() {
             "training's_auc@10=0.9 valid_1's_l2_loss@10=0.8",
         ),
         ("epoch 2 MSE: 1.5 x 10^-3", "mse@2=0.0015"),
+        (
+            "epoch 2 loss 2'934.5 ppl 1\u{202f}870",
+            "loss@2=2934.5 ppl@2=1870",
+        ),
+        ("epoch 2 loss 2 934.5, acc 0.7***, 1-dice 0.25", ""),
         ("epoch 2 MSE: 2,500,000", "mse@2=2500000"),
         (
             "epoch 2 Recall at 95% specificity: 0.62",
@@ -527,6 +532,11 @@ fn a_number_that_a_curve_does_not_get_is_noted() {
         let mut curves = TextCurves::new(false);
         curves.read("epoch 1 val loss 0.6");
         curves.read(line);
-        assert_eq!(curves.skipped.as_deref(), expected, "{line}");
+        assert_eq!(curves.skipped(), expected, "{line}");
+
+        let mut curves = TextCurves::new(false);
+        curves.read(line);
+        curves.read("epoch 3 val loss 0.6");
+        assert_eq!(curves.skipped(), expected, "{line}");
     }
 }

@@ -19,6 +19,9 @@ static VALUE: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
+/// What follows the `2` of `2 934.5`, which may also be two numbers.
+static DIGIT_GROUP: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)^ \d{3}(?:[., ]|\r?$)"));
+
 /// A result as it is written.
 struct Written<'a> {
     name: String,
@@ -51,8 +54,8 @@ pub(super) struct Reported {
     pub(super) values: Vec<(String, f64)>,
     /// The words that tell its kind: those before the first result, and a split after the last.
     pub(super) words: Vec<String>,
-    /// A name that has a curve, and whose number here is not understood.
-    pub(super) skipped: Option<String>,
+    /// The names whose numbers are not understood.
+    pub(super) skipped: Vec<String>,
 }
 
 pub(super) fn values_in(
@@ -88,44 +91,58 @@ pub(super) fn values_in(
         split = own_split.map(|word| (word, written.is_empty())).or(split);
 
         let text = &found["value"];
-        let is_option = before.ends_with("--") || before.ends_with(['\'', '"', '/', '.']);
+        let is_option = before.ends_with("--")
+            || before.ends_with("1-")
+            || before.ends_with(['\'', '"', '/', '.']);
         let Some(name) = name_of(words, has_counter).filter(|_| !is_option) else {
             continue;
         };
         let is_whole =
             text.bytes().all(|byte| byte.is_ascii_digit()) && !after.trim_start().starts_with('%');
-        let is_setting = is_whole && !has_counter && is_ambiguous(&name) && !has_curve(&name);
+        if is_whole && !has_counter && is_ambiguous(&name) && !has_curve(&name) {
+            continue;
+        }
         let is_in_list = line[..end - text.len()].trim_end().ends_with('[')
             && !after.trim_start_matches([' ', '%']).starts_with(']');
+        let is_grouped = is_whole && DIGIT_GROUP.is_match(after);
         match text.parse() {
-            Ok(value) if !is_setting && !is_in_list && stands_alone(after) => {
+            Ok(value) if !is_in_list && !is_grouped && stands_alone(after) => {
                 result_end = end;
                 written.push(Written { name, value, split });
             }
-            _ if has_curve(&name) => reported.skipped = Some(name),
-            _ => {}
+            _ => reported.skipped.push(name),
         }
     }
 
     let rest = &line[end..];
-    let mut values = with_splits(&written);
     reported
         .words
         .extend(trailing_split(rest).filter(|_| split.is_none()));
-    let is_rate = |(name, _): &(String, f64)| RATES.contains(&name.as_str());
+    reported.values = with_splits(&written);
     // A name without a value at the end shows that each value stands before its name.
     let is_reversed = rest.starts_with(' ') && is_among(rest.trim(), "loss acc accuracy");
-    if values.iter().all(is_rate)
-        || is_reversed
-        || !has_counter && count > MAX_VALUES_WITHOUT_COUNTER
-    {
-        values.retain(|value| !is_rate(value) && has_curve(&value.0));
-        reported.skipped = reported.skipped.or(values.pop().map(|(name, _)| name));
-    } else {
-        values.retain(|value| has_counter || !is_rate(value));
-        reported.values = values;
+    let is_unreadable = is_reversed || !has_counter && count > MAX_VALUES_WITHOUT_COUNTER;
+    reported.without_settings(has_counter, is_unreadable, has_curve)
+}
+
+impl Reported {
+    /// A learning rate counts only beside a result and a counter.
+    fn without_settings(
+        mut self,
+        has_counter: bool,
+        is_unreadable: bool,
+        has_curve: impl Fn(&str) -> bool,
+    ) -> Self {
+        let is_rate = |(name, _): &(String, f64)| RATES.contains(&name.as_str());
+        if is_unreadable || !has_counter || self.values.iter().all(is_rate) {
+            self.values.retain(|value| !is_rate(value));
+        }
+        if is_unreadable {
+            let names = self.values.drain(..).map(|(name, _)| name);
+            self.skipped.extend(names.filter(|name| has_curve(name)));
+        }
+        self
     }
-    reported
 }
 
 /// With a whole number and no counter it may be a setting or a code, as in `mixed precision: 16` or `HTTP error 404`.
@@ -174,7 +191,8 @@ fn stands_alone(after: &str) -> bool {
     let mut letters = after.chars();
     let goes_on = match (letters.next(), letters.next()) {
         (Some(',' | '.' | '-' | ':'), Some(next)) => next.is_ascii_digit(),
-        (Some(first), _) => first.is_alphanumeric() || first == '_',
+        // `***` stands for a masked secret.
+        (Some(first), _) => first.is_alphanumeric() || first == '_' || after.starts_with("***"),
         (None, _) => false,
     };
     let is_number = |rest: &str| {

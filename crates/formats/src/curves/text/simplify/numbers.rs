@@ -1,0 +1,29 @@
+//! Notations of numbers.
+
+use std::sync::LazyLock;
+
+use regex::{Captures, Regex};
+
+use crate::curves::text::compiled;
+
+/// `1,234.5` or `52,000`.
+static THOUSANDS: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)([ \t:=]-?[1-9]\d{0,2}(?:,\d{3})+)(\.\d|,? |[\t|]|\r?$)"));
+/// The separator of `2'934`, or a narrow space in its place.
+static DIGIT_SEPARATOR: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"([0-9])['\x{a0}\x{2009}\x{202f}]([0-9]{3})"));
+/// `1.5 x 10^-3`.
+static POWER: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)(\d) ?(?:x|\*|(?u:\x{d7})) ?10(?:\^|\*\*)\(?([-+]?\d+)\)?"));
+
+/// Removes separators of digits, and writes powers of ten with `e`.
+pub(super) fn plain(line: &str) -> String {
+    let mut line = line.to_owned();
+    while DIGIT_SEPARATOR.is_match(&line) {
+        line = DIGIT_SEPARATOR.replace_all(&line, "$1$2").into_owned();
+    }
+    let line = THOUSANDS.replace_all(&line, |found: &Captures<'_>| {
+        found[1].replace(',', "") + &found[2]
+    });
+    POWER.replace_all(&line, "${1}e$2").into_owned()
+}

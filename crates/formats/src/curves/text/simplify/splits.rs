@@ -1,0 +1,90 @@
+//! Phrasings in which one name has values of several splits.
+
+use std::sync::LazyLock;
+
+use regex::{Captures, Regex};
+
+use crate::curves::names::{is_result, is_split, parts};
+use crate::curves::text::compiled;
+
+/// `accuracy train: 0.9 test: 0.8` or `loss: train 0.25, val 1.25`, where one name stands for both values.
+static TWO_SPLITS: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)\b(\w+):? (train\w*)(?: ?[:=] *| )([-+.\de]+%?),? +(\w+)(?: ?[:=] *| )([-+]?[.\d]|nan)",
+    )
+});
+/// `train/val loss: 0.25/1.25`.
+static SLASHED_SPLITS: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)\b(train\w*)/(\w+) (\w+) ?[:= ] *(\d*\.\d[-+\de]*%?) ?/ ?(\d*\.\d)")
+});
+/// `loss train/val:`, which is `train/val loss:`.
+static NAME_BEFORE_SPLITS: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)\b(\w+) \(?(train\w*/\w+)\)? ?([:=])"));
+/// `loss 0.1 (val 0.9)`, or values with their splits after them: `loss 0.1 (train) 0.9 (val)` and `loss=0.9 [val]`.
+static BRACKETED_SPLITS: LazyLock<Regex> = LazyLock::new(|| {
+    let value = r"[-+]?(?:\d*\.?\d+(?:e[-+]?\d+)?|nan)%?";
+    let labelled = format!(
+        r" ?[(\[](?<first>\w+)[)\]](?:,? (?<other>{value}) ?[(\[](?<second>\w+)[)\]]|(?<end>[ \r]*$|[,;]))"
+    );
+    compiled(&format!(
+        r"(?-u)\b(?<name>[a-z][\w@/-]*) ?[:= ] *(?<value>{value})(?: ?[(\[](?<split>\w+) ?[:= ] *(?<inner>{value})[)\]]|{labelled})"
+    ))
+});
+
+/// Puts each split of [`BRACKETED_SPLITS`] before the name.
+fn with_split_first(found: &Captures<'_>) -> String {
+    let text = |group: &str| found.name(group).map_or("", |text| text.as_str());
+    let pairs = [
+        (text("first"), text("value")),
+        (text("second"), text("other")),
+        (text("split"), text("inner")),
+    ];
+    let name = text("name");
+    let is_known = |(split, _): &(&str, &str)| split.is_empty() || is_split(split);
+    if !is_result(name) || parts(name).any(is_split) || !pairs.iter().all(is_known) {
+        return found[0].to_owned();
+    }
+    let pairs = pairs.into_iter().filter(|(_, value)| !value.is_empty());
+    let pairs = pairs.map(
+        |(split, value)| match split.is_empty() || split.starts_with("train") {
+            true => format!("{name}: {value}"),
+            false => format!("{split}_{name}: {value}"),
+        },
+    );
+    Vec::from_iter(pairs).join(" | ") + text("end")
+}
+
+/// Gives each value a name of its own, with its split.
+pub(super) fn beside_names(line: &str) -> String {
+    let line = TWO_SPLITS.replace_all(line, |found: &Captures<'_>| {
+        let (whole, [name, first, value, second, next]) = found.extract();
+        match is_result(name) && is_split(first) && is_split(second) {
+            true => format!("{name}_{first}: {value} | {name}_{second}: {next}"),
+            false => whole.to_owned(),
+        }
+    });
+    // The only split of a line, at its end, describes all its results.
+    let has_one_split = || parts(&line).filter(|word| is_split(word)).count() == 1;
+    let line = BRACKETED_SPLITS.replace_all(&line, |found: &Captures<'_>| {
+        let is_last = found
+            .name("end")
+            .is_some_and(|end| end.as_str().trim().is_empty());
+        match is_last && has_one_split() {
+            true => found[0].to_owned(),
+            false => with_split_first(found),
+        }
+    });
+    let line =
+        NAME_BEFORE_SPLITS.replace_all(&line, |found: &Captures<'_>| match is_result(&found[1]) {
+            true => format!("{} {}{}", &found[2], &found[1], &found[3]),
+            false => found[0].to_owned(),
+        });
+    let line = SLASHED_SPLITS.replace_all(&line, |found: &Captures<'_>| {
+        let (whole, [first, second, name, value, next]) = found.extract();
+        match is_split(first) && is_split(second) {
+            true => format!("{first} {name}: {value} | {second} {name}: {next}"),
+            false => whole.to_owned(),
+        }
+    });
+    line.into_owned()
+}
