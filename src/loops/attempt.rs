@@ -103,7 +103,12 @@ impl Preparing {
         let report = match (failed, status.map(|status| status.phase)) {
             (Some(end), _) => AttemptReport::without_records(end),
             (None, Some(Phase::Ended(known))) => {
-                match report_of(handle, (token, rank), ran, known).await {
+                let report = match handle.is_of_erased_job(&token).await {
+                    Ok(true) => return true,
+                    Ok(false) => report_of(handle, (token, rank), ran, known).await,
+                    Err(error) => Err(error),
+                };
+                match report {
                     Ok(report) => report,
                     Err(error) => {
                         tracing::warn!(%token, %error, "records or outputs not stored yet; the report waits");

@@ -274,3 +274,59 @@ fn erasing_a_job_spares_and_names_a_later_run_that_calls_it_its_parent() {
     );
     assert_eq!(names(&node, &["--all"]), ["later"]);
 }
+
+#[test]
+fn a_node_that_returns_brings_the_late_points_of_a_job_but_nothing_of_an_erased_one() {
+    let lab = Lab::new();
+    let nodes = lab.three();
+    let (leader, [_, absent]) = leader_and_others(&nodes);
+    let (go, done) = (lab.path().join("go"), lab.path().join("done"));
+    let script = |last: &str| {
+        let (go, done) = (go.display(), done.display());
+        format!(
+            "echo metric: loss=1 step=1; until [ -e {go} ]; do sleep 0.1; done; {last}; echo >> {done}; sleep 600"
+        )
+    };
+    let place = format!("machine={}", absent.name);
+    let [late, erased] = [
+        "echo metric: loss=2 step=2",
+        &format!("seq 20000; echo {MARK} | tee out.txt"),
+    ]
+    .map(|last| {
+        leader.submit(&[
+            "--cpus",
+            "0.1",
+            "--constraint",
+            &place,
+            "--",
+            "sh",
+            "-c",
+            &script(last),
+        ])
+    });
+    for job in [&late, &erased] {
+        wait_until(PATIENCE, "it runs", || {
+            leader.logs(job).contains("loss").then_some(())
+        });
+    }
+    absent.kill();
+    fs::write(&go, "").unwrap();
+    wait_until(PATIENCE, "both have printed", || {
+        (fs::read(&done).unwrap_or_default().len() == 2).then_some(())
+    });
+    leader.muster(&["stop", &late, &erased]).success();
+    leader.wait_end(&late);
+    leader.wait_end(&erased);
+    let with_late_point = || names(leader, &["--where", "metrics.loss = 2"]).len();
+    assert_eq!(with_late_point(), 0);
+    leader.muster(&["delete", &erased]).failure(3);
+
+    absent.up(&[]);
+    wait_until(PATIENCE, "searches find the late point", || {
+        (with_late_point() == 1).then_some(())
+    });
+    // The node that ran it is clean last, once it has reported.
+    for node in [absent].into_iter().chain(&nodes) {
+        wait_clean(node);
+    }
+}

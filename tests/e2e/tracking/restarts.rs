@@ -146,3 +146,36 @@ fn tags_inputs_and_models_of_a_discarded_attempt_are_set_aside() {
         assert_eq!(tags(&model["info"]["tags"]).contains(&mark), !is_current);
     }
 }
+
+#[test]
+fn a_run_whose_last_attempt_only_uploads_has_the_files_and_model_of_that_attempt() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let attempts = json!([
+        [
+            ["start", "train"],
+            ["output"],
+            ["upload", "report.txt", 1],
+            ["shell", "echo oom > crash.log"]
+        ],
+        [["start", "train"], ["output"], ["upload", "report.txt", 2]]
+    ]);
+    let job = finished_job(&node, &[], &attempts);
+    let listed = node.muster(&["get", &job, "--list"]).success();
+    assert!(
+        listed.starts_with(&format!("{job}  attempt 2"))
+            && listed.contains("crash.log  (from attempt 1)"),
+        "{listed}"
+    );
+    assert_eq!(
+        node.muster(&["get", &job, "crash.log", "--to", "-"])
+            .success(),
+        "oom\n"
+    );
+
+    // `register_model` expects each model that names the run to be among its outputs.
+    let found = Client::of(&node).mlflow("logged-models/search", &json!({"experiment_ids": ["0"]}));
+    let models = found["models"].as_array().unwrap().iter();
+    let sources = Vec::from_iter(models.map(|model| model["info"]["source_run_id"].as_str()));
+    assert_eq!(sources, [Some(job.as_str()), None]);
+}

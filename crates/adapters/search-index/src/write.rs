@@ -40,6 +40,8 @@ pub struct Job {
     pub ended: Option<Timestamp>,
     /// How many attempts were placed.
     pub attempts: usize,
+    /// Its records may have grown since its end, because a node that was given up has reported.
+    pub has_late_records: bool,
     /// Its parameters.
     pub parameters: Vec<(String, String)>,
     /// Its encoded record, if it has left the hot state.
@@ -213,7 +215,7 @@ impl Writer<'_> {
                 &job.queue,
                 job.attempts > 0,
                 self.1.0,
-                job.attempts > 0 && ended.is_none(),
+                job.attempts > 0 && (ended.is_none() || job.has_late_records),
             ),
         )?;
         self.run(

@@ -11,7 +11,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use state_machine::{Command, ConfirmErasure, Erasure};
 use tokio_util::sync::CancellationToken;
 use types::codec::{self, Requires};
-use types::{Author, BlobHash, DurationMs, NodeId};
+use types::{AttemptToken, Author, BlobHash, DurationMs, NodeId, Role};
 
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
@@ -63,6 +63,23 @@ impl Handle {
                 .erasures()
                 .any(|(_, erasure)| erasure.ids.contains(&id))
         })
+    }
+
+    /// Whether an attempt that the cluster has given up belongs to an erased job, so that its node must store nothing of it.
+    ///
+    /// # Errors
+    /// The cluster does not answer.
+    pub async fn is_of_erased_job(&self, token: &AttemptToken) -> Result<bool, ServiceError> {
+        let is_wanted = (self.wanted().borrow().iter())
+            .any(|(set, _)| set.attempts.iter().any(|one| one.token == *token));
+        if is_wanted {
+            return Ok(false);
+        }
+        let (caller, id) = (Caller::node(Role::Viewer), token.experiment.to_string());
+        match Box::pin(self.record(&caller, &id, ReadOptions::default())).await {
+            Err(error) if error.kind == ErrorKind::Unavailable => Err(error),
+            found => Ok(found.is_err_and(|error| error.code == "erased")),
+        }
     }
 
     pub(crate) async fn execute_erase(
@@ -262,7 +279,7 @@ const NEVER_REACHED: [&str; 5] = [
     "the audit log, which keeps its id, the name it was submitted with, its sweep's definition, who changed it and how it ended",
     "the names of its project and registered models, the commands of `muster exec`, and the parameters that reruns and clones copied",
     "backups, downloads, older versions in a versioned bucket, and the disks of removed nodes",
-    "superseded checkpoints and intermediate outputs, which garbage collection deletes within 25 hours",
+    "superseded checkpoints, intermediate outputs, and what a disconnected node stored of it, which garbage collection deletes within 25 hours",
     "cached environments, and files that the job wrote to mounts or to its persistent cache",
 ];
 

@@ -257,24 +257,14 @@ impl Handle {
             kept => kept?,
         };
         view.experiment = subject.id.to_string();
+        // The last attempt may have written nothing but its uploads.
+        if uploader.is_none() && uploaded.iter().any(|entry| entry.earlier_attempt.is_none()) {
+            view.attempt = options.attempt.or(last).unwrap_or(view.attempt);
+        }
         if !uploaded.is_empty() {
             view.left_out
                 .extend(Box::pin(self.shared_weights(caller, &subject)).await?);
-            // An upload never hides what the job wrote.
-            let written = view.entries.iter().filter(|entry| entry.rank == 0);
-            let written: BTreeMap<_, _> = written
-                .map(|entry| (entry.path.clone(), entry.hash.clone()))
-                .collect();
-            for mut entry in uploaded {
-                match written.get(&entry.path) {
-                    Some(hash) if *hash == entry.hash => continue,
-                    Some(_) => entry.path.insert_str(0, "uploaded/"),
-                    None => {}
-                }
-                view.entries.push(entry);
-            }
-            view.entries
-                .sort_by(|one, other| (one.rank, &one.path).cmp(&(other.rank, &other.path)));
+            add_uploads(&mut view, uploaded);
         }
         Ok(view)
     }
@@ -356,6 +346,24 @@ pub(crate) fn file_view((path, file): (String, File)) -> OutputView {
         executable: false,
     };
     output_view(0, TreeEntry { path, kind })
+}
+
+/// An upload never hides what the job wrote.
+fn add_uploads(view: &mut OutputsView, uploaded: Vec<OutputView>) {
+    let written = view.entries.iter().filter(|entry| entry.rank == 0);
+    let written: BTreeMap<_, _> = written
+        .map(|entry| (entry.path.clone(), entry.hash.clone()))
+        .collect();
+    for mut entry in uploaded {
+        match written.get(&entry.path) {
+            Some(hash) if *hash == entry.hash => continue,
+            Some(_) => entry.path.insert_str(0, "uploaded/"),
+            None => {}
+        }
+        view.entries.push(entry);
+    }
+    view.entries
+        .sort_by(|one, other| (one.rank, &one.path).cmp(&(other.rank, &other.path)));
 }
 
 /// Of an attempt by its number, or of the last that left something.

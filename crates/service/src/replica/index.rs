@@ -237,6 +237,9 @@ fn job_of(experiment: &Experiment, is_archived: bool) -> Job {
             ExperimentPhase::Queued { .. } | ExperimentPhase::Active => None,
         },
         attempts: experiment.attempts.len(),
+        // The late report of one rank leaves no mark.
+        has_late_records: (experiment.attempts.iter())
+            .any(|attempt| attempt.late.is_some() || attempt.is_gang()),
         parameters: experiment.spec.parameters_and_arguments(),
         archived_record: is_archived.then(|| codec::encode(experiment)),
     }

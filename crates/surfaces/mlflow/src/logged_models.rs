@@ -45,6 +45,8 @@ fn view(model: &Entity) -> Value {
     for metric in &mut latest {
         metric["model_id"] = id.as_str().into();
     }
+    // `register_model` fails on a model that names a run, and is not among its outputs.
+    let run = (model.parent).filter(|_| !model.tags.contains_key(Entity::DISCARDED_ATTEMPT));
     json!({
         "info": {
             "model_id": id,
@@ -55,7 +57,7 @@ fn view(model: &Entity) -> Value {
             "artifact_uri": artifact_uri(model),
             "status": format!("LOGGED_MODEL_{}", status_word(model.status)),
             "model_type": model.attributes.get(MODEL_TYPE),
-            "source_run_id": model.attributes.get(UNKNOWN_RUN).cloned().or(model.parent.map(|id| id.to_string())),
+            "source_run_id": model.attributes.get(UNKNOWN_RUN).cloned().or(run.map(|id| id.to_string())),
             "tags": pairs(&model.tags),
         },
         "data": {"params": pairs(&model.parameters), "metrics": latest},
