@@ -9,10 +9,10 @@ pub(crate) mod large_blobs;
 pub(crate) mod packages;
 pub(crate) mod safe_trees;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-use types::BlobHash;
+use types::{BlobHash, NodeId};
 
 use self::copies::NameCache;
 use self::packages::Packages;
@@ -31,6 +31,8 @@ pub(crate) struct State {
     archived_names: NameCache,
     /// The blobs of tracked entities.
     tracked_names: Mutex<Option<(TrackedVersion, Arc<Names>)>>,
+    /// Purged blobs that a node has not released yet.
+    unreleased: Mutex<BTreeMap<NodeId, BTreeSet<BlobHash>>>,
     packages: Packages,
     far_copies: Mutex<far::FarCopies>,
 }
@@ -43,6 +45,7 @@ impl State {
             sound_blobs: Mutex::default(),
             archived_names: NameCache::default(),
             tracked_names: Mutex::default(),
+            unreleased: Mutex::default(),
             packages: Packages::new(config.packages_directory.clone()),
             far_copies: Mutex::default(),
         }

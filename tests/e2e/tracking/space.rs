@@ -13,8 +13,8 @@ fn purge_and_delete_free_space_at_once_on_nodes_below_their_reserve() {
     let nodes = lab.three();
     // The marks are in no command line.
     let job = |name: &str| json!([[["shell", format!("echo {name} | rev > model.pt")]]]);
-    let [purged, erased, kept] =
-        ["1-degrup", "2-desare", "3-tpek"].map(|name| finished_job(&nodes[0], &[], &job(name)));
+    let [purged, erased, kept, missed] = ["1-degrup", "2-desare", "3-tpek", "5-dessim"]
+        .map(|name| finished_job(&nodes[0], &[], &job(name)));
     let client = Client::of(&nodes[0]);
     let run = client.start("tracked");
     assert_eq!(client.upload(&run, "model.pt", "uploaded-4"), 200);
@@ -24,7 +24,7 @@ fn purge_and_delete_free_space_at_once_on_nodes_below_their_reserve() {
         node.up(&[]);
         wait_three_voters(&nodes);
     }
-    let (leader, _) = leader_and_others(&nodes);
+    let (leader, others) = leader_and_others(&nodes);
     let copies = |mark| {
         nodes
             .iter()
@@ -40,10 +40,20 @@ fn purge_and_delete_free_space_at_once_on_nodes_below_their_reserve() {
     ] {
         assert!(copies(mark) > 0);
         leader.muster(&[command, id]).success();
-        wait_until(PATIENCE, "every copy is deleted", || {
+        wait_until(PATIENCE, &format!("every {mark} is deleted"), || {
             (copies(mark) == 0).then_some(())
         });
     }
+
+    // A node that misses the purge frees the space when it returns.
+    let has_copy = |node: &&Node| !files_with(&node.data().join("blobs"), "missed-5").is_empty();
+    let absent = others.into_iter().find(has_copy).unwrap();
+    assert!(absent.terminate().success());
+    leader.muster(&["purge", &missed]).success();
+    absent.up(&[]);
+    wait_until(PATIENCE, "the last copy is deleted", || {
+        (copies("missed-5") == 0).then_some(())
+    });
     assert!(copies("kept-3") > 0, "{kept}");
 }
 

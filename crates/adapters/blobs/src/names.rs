@@ -9,6 +9,8 @@ use types::BlobHash;
 const BITS_PER_NAME: usize = 20;
 /// Bits that each name sets.
 const PROBES: usize = 14;
+/// In a filter of a few bytes the probes repeat each other, and one name in 200 is a false positive.
+const MIN_BYTES: usize = 2_048;
 
 /// A set of blob names.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,7 +22,11 @@ impl NameFilter {
     /// The set of these names.
     #[must_use]
     pub fn of<'a>(names: impl ExactSizeIterator<Item = &'a BlobHash>) -> Self {
-        let mut bits = vec![0_u8; (names.len() * BITS_PER_NAME).div_ceil(8)];
+        let bytes = match names.len() {
+            0 => 0,
+            count => (count * BITS_PER_NAME).div_ceil(8).max(MIN_BYTES),
+        };
+        let mut bits = vec![0_u8; bytes];
         for name in names {
             for bit in probes(name, bits.len()) {
                 bits[bit / 8] |= 1 << (bit % 8);
@@ -72,6 +78,16 @@ mod tests {
             .filter(|name| filter.may_have(name))
             .count();
         assert!(taken < 10, "{taken} of 5000");
+    }
+
+    #[test]
+    fn a_small_set_is_at_least_as_exact_as_a_large_one() {
+        let (members, strangers) = (names("member"), names("stranger"));
+        for size in 1..=20 {
+            let filter = NameFilter::of(members[..size].iter());
+            let taken = strangers.iter().filter(|name| filter.may_have(name));
+            assert_eq!(taken.count(), 0, "{size} members");
+        }
     }
 
     #[test]

@@ -136,11 +136,12 @@ impl Handle {
         })
     }
 
-    /// Completes erasures on nodes that were unreachable, until cancelled.
+    /// Completes erasures and purges on nodes that were unreachable, until cancelled.
     pub async fn keep_erasing(self, cancel: CancellationToken) {
         let work = async {
             loop {
                 tokio::time::sleep(RETRY_INTERVAL).await;
+                self.send_releases().await;
                 if self.is_leader() {
                     self.erase_on_nodes().await;
                 }

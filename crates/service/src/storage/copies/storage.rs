@@ -10,7 +10,7 @@ use types::{BlobHash, DurationMs, NodeId, Role};
 
 use super::failed_to;
 use crate::error::{ErrorKind, ServiceError};
-use crate::handle::{Handle, now};
+use crate::handle::{Handle, lock, now};
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
 use crate::rpc::peer_message::{BulkMessage, BulkReply, StoredBlobs};
@@ -20,6 +20,8 @@ use crate::storage::blobs::blocking;
 const PATIENCE: Duration = Duration::from_secs(60);
 /// How long `muster purge` waits for a node to free the space.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Hashes in one message.
+const RELEASE_BATCH: usize = 200_000;
 
 impl Handle {
     /// What the blobs of every machine are there for; with `remove`, what nothing needs goes now.
@@ -72,27 +74,48 @@ impl Handle {
         }
     }
 
-    /// Tells every node that these blobs were purged. One that does not answer keeps them for up to a day.
+    /// Tells every node that these blobs were purged. [`Self::send_releases`] repeats it for those that fail.
     pub(crate) async fn release_blobs(&self, hashes: Vec<BlobHash>) {
+        let members = self.member_facts().into_keys();
+        for node in members.filter(|node| node == self.node_id() || self.data_level() >= 9) {
+            let mut unreleased = lock(&self.inner.storage.unreleased);
+            unreleased.entry(node).or_default().extend(&hashes);
+        }
+        self.send_releases().await;
+    }
+
+    /// Sends each node the purged blobs that it has not released yet. After a restart of this node, they wait for collection.
+    pub(crate) async fn send_releases(&self) {
+        let unreleased = &self.inner.storage.unreleased;
+        let mut pending = std::mem::take(&mut *lock(unreleased));
+        if pending.is_empty() {
+            return;
+        }
         let members = self.member_facts();
-        let told = members.keys().map(async |node| {
-            let released = if node == self.node_id() {
-                self.answer_release(hashes.clone()).await
-            } else if self.data_level() >= 9 {
-                self.ask_bulk(
-                    node,
-                    &BulkMessage::Release(Requires, hashes.clone()),
-                    RELEASE_TIMEOUT,
-                )
-                .await
-            } else {
-                Ok(BulkReply::Done)
-            };
-            if let Err(error) = released {
-                tracing::debug!(%node, %error, "purged blobs not released");
+        pending.retain(|node, _| members.contains_key(node));
+        let sent = pending.into_iter().map(async |(node, hashes)| {
+            if let Err(error) = self.release_on(&node, &hashes).await {
+                tracing::debug!(%node, %error, "purged blobs not released yet");
+                lock(unreleased).entry(node).or_default().extend(hashes);
             }
         });
-        join_all(told).await;
+        join_all(sent).await;
+    }
+
+    async fn release_on(
+        &self,
+        node: &NodeId,
+        hashes: &BTreeSet<BlobHash>,
+    ) -> Result<(), ServiceError> {
+        for batch in Vec::from_iter(hashes.iter().copied()).chunks(RELEASE_BATCH) {
+            if node == self.node_id() {
+                self.answer_release(batch.to_vec()).await?;
+            } else {
+                let message = BulkMessage::Release(Requires, batch.to_vec());
+                self.ask_bulk(node, &message, RELEASE_TIMEOUT).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Collection still keeps whatever else references them. An upload of the same content that is not referenced yet has an hour
@@ -108,11 +131,20 @@ impl Handle {
         } else {
             now() + DurationMs::from_secs(3_600)
         };
-        blocking(move || hashes.iter().try_for_each(|hash| store.unpin(hash, until)))
+        let unpinned = hashes.clone();
+        blocking(move || (unpinned.iter()).try_for_each(|hash| store.unpin(hash, until)))
             .await?
             .map_err(|error| failed_to("release blobs", &error))?;
-        if is_full {
-            self.remove_others(self.kept_blobs().await?).await?;
+
+        let is_here = |hash: &BlobHash| self.inner.blobs.has(hash);
+        if is_full && hashes.iter().any(is_here) {
+            let kept = self.kept_blobs().await?;
+            let unneeded = Vec::from_iter(hashes.into_iter().filter(|hash| !kept.contains(hash)));
+            self.remove_others(kept).await?;
+            // Replication that started before the purge renews pins.
+            if unneeded.iter().any(is_here) {
+                return Err(failed_to("release blobs", &"some were pinned again"));
+            }
         }
         Ok(BulkReply::Done)
     }
