@@ -30,31 +30,41 @@ fn environment(index: &Index, place: &Path) -> String {
         "venv",
     )
     .success();
-    let mut pip = Command::new("python3");
-    pip.args([
-        "-m",
-        "pip",
-        "--isolated",
-        "--disable-pip-version-check",
-        "--python",
-    ])
-    .arg(place.join("bin/python"));
-    run(
-        pip.args([
-            "install",
-            "--index-url",
-            &index.url,
-            "tiny==1.0",
-            "extra==1.0",
-        ]),
-        "pip",
-    )
-    .success();
+    install(
+        place,
+        &["--index-url", &index.url, "tiny==1.0", "extra==1.0"],
+    );
     format!(
         "{}:{}",
         place.join("bin").display(),
         std::env::var("PATH").unwrap()
     )
+}
+
+/// Installs into the environment at `place`, with uv if that is here.
+fn install(place: &Path, arguments: &[&str]) {
+    let mut installer = match std::env::var("E2E_UV") {
+        Ok(directory) => {
+            let mut uv = Command::new(format!("{directory}/uv"));
+            uv.args(["--no-config", "--no-cache", "pip", "install", "--python"]);
+            uv.arg(place);
+            uv
+        }
+        Err(_unset) => {
+            let mut pip = Command::new("python3");
+            pip.args([
+                "-m",
+                "pip",
+                "--isolated",
+                "--disable-pip-version-check",
+                "--python",
+            ]);
+            pip.arg(place.join("bin/python")).arg("install");
+            pip
+        }
+    };
+    let installer = installer.args(arguments).env_remove("UV_DEFAULT_INDEX");
+    run(installer, "install").success();
 }
 
 /// It builds with uv if that is here, which is much faster than pip.
@@ -237,6 +247,8 @@ fn an_environment_outside_the_checkout_that_only_the_script_activates_is_named()
     }
 }
 
+const PROJECT: &str =
+    "[build-system]\nrequires = []\nbuild-backend = 'backend'\nbackend-path = ['.']\n";
 /// Builds a wheel with the code alone, as setuptools does by default.
 const BACKEND: &str = r#"import zipfile
 def build_wheel(directory, *others, **named):
@@ -263,41 +275,29 @@ fn a_package_beside_the_checkout_has_the_files_that_it_has_here_or_is_named() {
     let node = builder(&lab, &index);
     let place = lab.path().join("venv");
     let path = environment(&index, &place);
-    let project =
-        "[build-system]\nrequires = []\nbuild-backend = 'backend'\nbackend-path = ['.']\n";
     let root = checkout(
         &lab,
         &[
             (
                 "train.py",
-                "import os, lab\nprint('settings', os.path.exists(lab.__path__[0] + '/conf/a.yaml'))",
+                "import os, lab\nprint('settings', *(os.path.exists(lab.__path__[0] + f) for f in ['/conf/a.yaml', '/../../b.yaml']))",
             ),
-            ("../lab/pyproject.toml", project),
+            ("../lab/pyproject.toml", PROJECT),
             ("../lab/backend.py", BACKEND),
             ("../lab/src/lab/__init__.py", "RATE = 1\n"),
             ("../lab/src/lab/conf/a.yaml", "a: 1\n"),
+            ("../lab/b.yaml", "b: 1\n"),
         ],
     );
     for (options, expected) in [
-        (&["--editable"][..], "settings True"),
-        (&[], "settings False"),
+        (&["--editable"][..], "settings True True"),
+        (&[], "settings False False"),
     ] {
-        let mut pip = Command::new("python3");
-        pip.args([
-            "-m",
-            "pip",
-            "--isolated",
-            "--disable-pip-version-check",
-            "--python",
-        ])
-        .arg(place.join("bin/python"));
-        run(
-            pip.args(["install", "--no-index"])
-                .args(options)
-                .arg(root.join("../lab")),
-            "pip",
-        )
-        .success();
+        let source = root.join("../lab");
+        install(
+            &place,
+            &[&["--no-index"], options, &[source.to_str().unwrap()]].concat(),
+        );
         let job = ran(&node, &root, "python train.py", &[("PATH", &path)]);
         assert!(
             job.log.contains(expected) && !job.said.contains("warning"),
@@ -313,4 +313,35 @@ fn a_package_beside_the_checkout_has_the_files_that_it_has_here_or_is_named() {
         said.contains("lab/__init__.py differs from its source"),
         "{said}"
     );
+}
+
+#[test]
+fn an_editable_installation_wins_over_what_the_requirements_name() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let place = lab.path().join("venv");
+    let path = environment(&index, &place);
+    let script =
+        "import os, lab\nprint('in place', os.path.exists(lab.__path__[0] + '/../../backend.py'))";
+    let root = checkout(
+        &lab,
+        &[
+            ("train.py", script),
+            ("lib/pyproject.toml", PROJECT),
+            ("lib/backend.py", BACKEND),
+            ("lib/src/lab/__init__.py", ""),
+        ],
+    );
+    let source = root.join("lib");
+    install(
+        &place,
+        &["--no-index", "--editable", source.to_str().unwrap()],
+    );
+    let published = format!("lab==1 --hash=sha256:{}\n", index.offer("lab", "1"));
+    for requirements in ["./lib\n", &published] {
+        std::fs::write(root.join("requirements.txt"), requirements).unwrap();
+        let job = ran(&node, &root, "python train.py", &[("PATH", &path)]);
+        assert!(job.log.contains("in place True"), "{}{}", job.said, job.log);
+    }
 }

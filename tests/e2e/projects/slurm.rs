@@ -50,4 +50,11 @@ fn what_sbatch_would_take_from_a_script_is_applied_or_named() {
         job.said
     );
     assert!(job.log.contains("lines=3"), "{}", job.log);
+
+    let root = checkout(&lab, &[("job.sh", SCRIPT)]);
+    let said = ran(&node, &root, "sbatch job.sh", &[]).said;
+    assert!(
+        said.contains("needs Slurm") && !said.contains("applied"),
+        "{said}"
+    );
 }

@@ -287,11 +287,40 @@ fn bad_calls_fail_in_each_clients_own_form() {
         owner.upload(&owner.start("train"), "fold%231.txt", "text"),
         400
     );
-    // The client asks for a listed file by its decoded name.
-    let run = owner.start("train");
-    assert_eq!(owner.upload(&run, "a%2520b.txt", "text"), 200);
-    let path = format!("/api/2.0/mlflow-artifacts/artifacts/0/{run}/artifacts/a%20b.txt");
-    assert_eq!(owner.send("GET", &path, ""), (200, "text".to_owned()));
+}
+
+#[test]
+fn the_client_finds_files_under_the_names_that_it_makes_of_a_listing() {
+    const ROUTE: &str = "/api/2.0/mlflow-artifacts/artifacts";
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let run = client.start("train");
+    let list = |path: &str| {
+        let query = format!("{ROUTE}?path=0/{run}/artifacts/{path}");
+        client.send("GET", &query, "")
+    };
+    // Both are encoded once more for the URL.
+    for (stored, asked) in [
+        ("site=St%2520Gallen", "site=St%20Gallen"),
+        ("site=A%252FB", "site=A/B"),
+        ("twice%252541", "twiceA"),
+        ("Jan01-10:30", "jan01-10:30"),
+        ("%20indented", "indented"),
+    ] {
+        let file = format!("pred/{stored}/a%2520b.txt");
+        assert_eq!(client.upload(&run, &file, stored), 200);
+        let (_, listed) = list(&format!("pred/{asked}"));
+        assert!(listed.contains("a%20b.txt"), "{stored}: {listed}");
+        let path = format!("{ROUTE}/0/{run}/artifacts/pred/{asked}/a%20b.txt");
+        assert_eq!(client.send("GET", &path, ""), (200, stored.to_owned()));
+    }
+    assert_eq!(list("pred").0, 200);
+
+    // A download would have only one of them.
+    assert_eq!(client.upload(&run, "pred/twiceA/other.txt", "text"), 200);
+    let (status, error) = list("pred");
+    assert!(status == 400 && error.contains("twice%2541"), "{error}");
 }
 
 #[test]

@@ -124,7 +124,7 @@ impl EnvironmentSpec {
     /// A path from the root of the source tree, which the job gets as a link to the environment.
     pub const LINK: &str = "muster-link";
 
-    /// In the directory of a package: the submitter imports it in place, so it gets all its files, not only those of its wheel.
+    /// In the directory of a package: the submitter has installed it as editable, and so does the node.
     pub const IN_PLACE: &str = "muster-in-place";
 
     /// File with versions that packages must have, as pip reads constraints.

@@ -26,7 +26,7 @@ const MAX_SUMMARIES: usize = 64;
 /// Of one heading, and of those that were skipped.
 const MAX_NAMES: usize = 256;
 /// Words of log prefixes and units, which are no part of a name.
-const NOISE: &str = "info debug warning warn root am pm utc ms us sec secs seconds min it samples batches steps eta \
+const NOISE: &str = "info debug warning warn root am pm utc db ms us sec secs seconds min it samples batches steps eta \
     mon tue wed thu fri sat sun jan feb mar apr may jun jul aug sep oct nov dec";
 
 fn compiled(pattern: &str) -> Regex {
@@ -67,8 +67,8 @@ pub(super) struct TextCurves {
     /// The counters of the last line with results.
     last_position: Position,
     pub(super) boxes: Boxes,
-    /// Names that got no point from a line with a number for them.
-    skipped: BTreeSet<String>,
+    /// Names that got no point from a line with a number for them, and whether such a line had a counter.
+    skipped: BTreeMap<String, bool>,
     /// The previous line announced the best iteration, which this one repeats.
     is_repetition: bool,
 }
@@ -95,12 +95,11 @@ impl TextCurves {
         self.curves.is_full
     }
 
-    /// A curve that lacks the number of some line.
+    /// A result that lacks the number of some line. Without a counter or a curve, that may be a setting.
     pub(super) fn skipped(&self) -> Option<&str> {
-        self.skipped
-            .iter()
-            .map(String::as_str)
-            .find(|name| self.curves.has(name))
+        let mut names = self.skipped.iter();
+        let (name, _) = names.find(|(name, has_counter)| **has_counter || self.curves.has(name))?;
+        Some(name)
     }
 
     pub(super) fn read(&mut self, line: &str) -> Vec<Scalar> {
@@ -159,7 +158,9 @@ impl TextCurves {
             skipped,
         } = values_in(&line, has_counter, |name| self.curves.has(name));
         let room = MAX_NAMES.saturating_sub(self.skipped.len());
-        self.skipped.extend(skipped.into_iter().take(room));
+        for name in skipped.into_iter().take(room) {
+            *self.skipped.entry(name).or_default() |= has_counter;
+        }
         // Steps are whole, so a curve of epochs shows where these points are.
         let fraction = fraction.filter(|_| !has_counter && !values.is_empty());
         values.extend(fraction.map(|epoch| ("epoch".to_owned(), epoch)));

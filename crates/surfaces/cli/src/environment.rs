@@ -2,6 +2,7 @@
 
 mod active;
 mod conda;
+mod declared;
 mod describe;
 mod detect;
 mod extras;

@@ -1,11 +1,14 @@
 //! Proxied artifacts. They are the files below `artifacts/` of a run or logged model.
 
+mod listed;
+
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use service::Tracker;
 use tracking::{Entity, Id, Kind, Part};
 
+pub use self::listed::stored_path;
 use crate::input::Input;
 use crate::{Error, import, logged_models, registry, runs};
 
@@ -94,8 +97,11 @@ async fn entries(
     directory: &str,
     prefix: &str,
 ) -> Result<Vec<Value>, Error> {
+    let directory = &stored_path(tracker, id, directory).await?;
+    let files = tracker.files(id, directory).await?;
+    listed::check_distinct(files.iter().map(|(path, _)| path.as_str()))?;
     let mut sizes = BTreeMap::new();
-    for (path, file) in tracker.files(id, directory).await? {
+    for (path, file) in files {
         if let Some(below) = path
             .get(directory.len() + usize::from(!directory.is_empty())..)
             .filter(|below| !below.is_empty())

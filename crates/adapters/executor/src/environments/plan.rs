@@ -15,6 +15,7 @@ use crate::os::durable_file;
 const PROJECT_DEPENDENCIES: &str = "import sys, tomllib; project = tomllib.load(open(sys.argv[1], 'rb')).get('project', {}); open(sys.argv[2], 'w').write('\\n'.join(project.get('dependencies', [])) + '\\n')";
 /// Writes what is installed as lines of name and version, but for what an installer of the further names brought.
 const PACKAGES: &str = "import importlib.metadata as m, sys; open(sys.argv[1], 'w').write('\\n'.join(sorted({d.metadata['Name'] + ' ' + d.version for d in m.distributions() if d.metadata['Name'] and (d.read_text('INSTALLER') or '').strip() not in sys.argv[2:]})))";
+const COPY_TREE: &str = "import shutil, sys; shutil.copytree(*sys.argv[1:])";
 /// The file with the packages.
 const PACKAGES_FILE: &str = "packages";
 /// Ten thousand of them.
@@ -165,39 +166,38 @@ fn with_uv(
         &Installer::new(Some(Path::new(uv)), &places.environment),
         install,
     ));
-    for package in &spec.packages {
-        let path = text(&places.files().join(package));
-        steps.push(words(&[
-            uv,
-            "pip",
-            "install",
-            "--python",
-            &environment,
-            "--no-deps",
-            &path,
-        ]));
-        steps.extend(completion(spec, package, places));
-    }
+    let install = words(&[uv, "pip", "install", "--python", &environment]);
+    steps.extend(submitted_packages(spec, &install, places));
     steps
 }
 
-/// The step that gives a package the files that an editable installation would have.
-fn completion(spec: &EnvironmentSpecV1, package: &str, places: &Places) -> Option<Vec<String>> {
-    let marker = format!("{package}/{}", EnvironmentSpec::IN_PLACE);
-    let (python, source) = (
-        text(&places.environment.join("bin/python")),
-        text(&places.files().join(package)),
-    );
-    let is_in_place = spec.files.iter().any(|file| file.path == marker);
-    is_in_place.then(|| {
-        words(&[
-            &python,
+/// The steps that install the packages from outside the code. Their source stays in the environment, where an editable one finds
+/// the files beside it.
+fn submitted_packages(
+    spec: &EnvironmentSpecV1,
+    install: &[String],
+    places: &Places,
+) -> Vec<Vec<String>> {
+    let mut steps = Vec::new();
+    for package in &spec.packages {
+        let source = text(&places.files().join(package));
+        let kept = text(&places.environment.join(package));
+        steps.push(words(&[
+            &places.interpreter(),
             "-I",
             "-c",
-            include_str!("complete_package.py"),
+            COPY_TREE,
             &source,
-        ])
-    })
+            &kept,
+        ]));
+
+        let marker = format!("{package}/{}", EnvironmentSpec::IN_PLACE);
+        let mut install = [install, &words(&["--no-deps"])].concat();
+        install.extend(has_file(spec, &marker).then(|| "--editable".to_owned()));
+        install.push(kept);
+        steps.push(install);
+    }
+    steps
 }
 
 fn with_pip(
@@ -226,6 +226,7 @@ fn with_pip(
         "--progress-bar",
         "off",
     ]);
+    let packages = submitted_packages(spec, &install, places);
     if all_hashed(spec) {
         install.push("--require-hashes".to_owned());
     } else if let Some(pins) = pins(spec, places) {
@@ -252,20 +253,7 @@ fn with_pip(
         &Installer::new(None, &places.environment),
         install,
     ));
-    for package in &spec.packages {
-        let path = text(&places.files().join(package));
-        steps.push(words(&[
-            &interpreter,
-            "-m",
-            "pip",
-            "install",
-            "--disable-pip-version-check",
-            "--no-input",
-            "--no-deps",
-            &path,
-        ]));
-        steps.extend(completion(spec, package, places));
-    }
+    steps.extend(packages);
     Ok(steps)
 }
 

@@ -1,5 +1,6 @@
 //! Rewrites common phrasings of a lower-case line into the form `name: value`.
 
+mod lists;
 mod numbers;
 mod splits;
 
@@ -7,8 +8,8 @@ use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 
-use super::compiled;
-use crate::curves::names::{is_among, is_result, is_split};
+use super::{COUNTER, compiled};
+use crate::curves::names::{is_among, is_result, is_split, parts};
 
 static TIME: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)(\d{1,4}[-/]\d\d?([-/]\d{2,4})?[ T])?\d\d?:\d\d(:\d\d([.,]\d+)?)?")
@@ -30,17 +31,10 @@ static INTERVAL: LazyLock<Regex> =
 static OPERATING_POINT: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)\b([a-z]\w*)(?: at | ?@ ?)(\d+(?:\.\d+)?) ?% ([a-z]+)( ?[:=])")
 });
-/// `test loss, test acc: [0.35, 0.88]`: a list of names, and then one of values.
-static LISTS: LazyLock<Regex> = LazyLock::new(|| {
-    let name = r"[a-z][\w@/-]*(?: [a-z][\w@/-]*){0,2}";
-    let value = r"[-+]?(?:\d+\.?\d*(?:e[-+]?\d+)?|nan|inf)%?";
-    compiled(&format!(
-        r"(?-u)\b({name}(?:, ?{name})+) ?[:= ] *[\[(]? *({value}(?:(?:, *| +){value})+)( *[\])])?"
-    ))
-});
 /// `Accuracy of the network on the 10000 test images:`.
-static PHRASE: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)\b(accuracy|loss|error) (?:of|on) ((?:\w+ ){0,8}\w+) ?:"));
+static PHRASE: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)\b(accuracy|loss|error|cost) (?:of|on) ((?:\w+ ){0,8}\w+) ?:")
+});
 static INDEX: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
         r"(?-u)\b(top|fold|trial|seed|class|rank|run|split|task|client)[ :=#]+(\d+)(/\d+)?([ :,|\])])",
@@ -81,29 +75,26 @@ static AFTER: LazyLock<Regex> =
 /// `reward (last 100 episodes):`.
 static WINDOW: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)(\w) ?\(last (\d+)(?: [a-z]+)?\)( ?[:=])"));
+/// A name with a unit or a variant in brackets, as in `mae (mm):`, `acc [%] 93` or `accuracy (top-5):`.
+static QUALIFIED: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)\b([a-z][\w@/-]*) ?[(\[](%|(?:\d+[ -])?[a-z][\w =@-]{0,24})[)\]]( ?[:=]| +\d*\.\d)",
+    )
+});
 /// `LightGBM`'s `valid_0's l2:`. Elsewhere `l2` is a setting.
 static NORM: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)('s l[12]):"));
 
-/// Puts each value of [`LISTS`] beside its name. Lists that cannot be paired give nothing.
-fn paired(found: &Captures<'_>) -> String {
-    let names = Vec::from_iter(found[1].split(',').map(str::trim));
-    let values = Vec::from_iter(found[2].split([',', ' ']).filter(|value| !value.is_empty()));
-    // In `done, loss: 0.5 12 samples`, the second number belongs to what follows.
-    let is_list = names.iter().filter(|name| is_result(name)).count() > 1
-        || found[2].contains(',') && found.get(3).is_some()
-        || found[2].contains(',') && values.iter().all(|value| value.contains('.'));
-    if !is_list {
-        return found[0].to_owned();
+/// Joins the words of [`QUALIFIED`] to the name, or puts a counter before it.
+fn qualified(found: &Captures<'_>) -> String {
+    let (whole, [name, words, sign]) = found.extract();
+    if !is_result(name) {
+        return whole.to_owned();
     }
-    let Some(first) = names.len().checked_sub(values.len()) else {
-        return "|".to_owned();
-    };
-    if names[..first].iter().any(|name| is_result(name)) {
-        return "|".to_owned();
+    if COUNTER.is_match(words) && !name.starts_with("best") {
+        return format!("{words} | {name}{sign}");
     }
-    let pairs = names[first..].iter().zip(values);
-    let pairs = pairs.map(|(name, value)| format!(" | {name}: {value}"));
-    names[..first].join(", ") + &String::from_iter(pairs)
+    let words = words.replace('=', "");
+    Vec::from_iter([name].into_iter().chain(parts(&words))).join("_") + sign
 }
 
 /// Removes the time, and joins to their names the numbers that belong to those.
@@ -119,7 +110,7 @@ pub(super) fn simplified(line: &str) -> String {
     let line = numbers::plain(&line);
     let line = INTERVAL.replace_all(&line, "| interval");
     let line = OPERATING_POINT.replace_all(&line, "$1@${2}_$3$4");
-    let line = LISTS.replace_all(&line, paired);
+    let line = lists::paired(&line);
     let line = PHRASE.replace(&line, |found: &Captures<'_>| {
         let words = Vec::from_iter(found[2].split(' ').filter(|word| {
             !is_among(word, "the model network on of set data images samples")
@@ -132,6 +123,7 @@ pub(super) fn simplified(line: &str) -> String {
     });
     let line = splits::beside_names(&line);
     let line = WINDOW.replace_all(&line, "${1}_last$2$3");
+    let line = QUALIFIED.replace_all(&line, qualified);
     let line = NORM.replace_all(&line, "${1}_loss:");
     let line = SUM.replace_all(&line, "$1");
     let line = CUT_OFF.replace_all(&line, "${1}_$2 $3");

@@ -1,3 +1,5 @@
+mod phrasings;
+
 use super::*;
 
 fn read(lines: &str) -> String {
@@ -526,7 +528,10 @@ fn a_number_that_a_curve_does_not_get_is_noted() {
     for (line, expected) in [
         ("epoch 2 val loss 0.5 -> 0.4", Some("val_loss")),
         ("epoch 2 val loss 0.5k", Some("val_loss")),
-        ("epoch 2 val loss 0.5, acc 9/10", None),
+        ("epoch 2 val loss 0.5, acc 9/10", Some("acc")),
+        ("val loss 0.5, acc 9/10", None),
+        ("epoch 2 accuracy 5-shot: 0.3", Some("accuracy")),
+        ("epoch 2 loss acc: 0.9 0.5", Some("loss_acc")),
         ("epoch 2: val loss improved from 0.5 to 0.4", None),
     ] {
         let mut curves = TextCurves::new(false);

@@ -19,8 +19,19 @@ static VALUE: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
-/// What follows the `2` of `2 934.5`, which may also be two numbers.
-static DIGIT_GROUP: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)^ \d{3}(?:[., ]|\r?$)"));
+/// What shows that a number is only part of a value: an operation or a change, an exponent, or a multiplier.
+static CONTINUATION: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"^(?:\s*(?:/|\*|\^|×|\+ |\+[\d.]|--?>|=>|→)\s*[-.]*\d|\+\d| e[-+]\d| (?:k|thousand|million|billion)\s*(?:$|[,;|]))",
+    )
+});
+/// What shows that a whole number is no value: more digits as in `2 934.5`, a total as in `15 of 100`, or the rest of a word.
+static AFTER_WHOLE: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)^(?: \d{3}(?:[., ]|\r?$)| (?:out of|of|in) \d|-[a-z]+(?: |$))")
+});
+/// The rest of a name that has a number in it, as in `auc 30 day: 0.9` or `accuracy 5-way 1-shot: 0.9`.
+static REST_OF_NAME: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)^((?:[ -][a-z]+| \d+)*[ -][a-z]+) ?[:=] *[-+]?\d"));
 
 /// A result as it is written.
 struct Written<'a> {
@@ -72,7 +83,9 @@ pub(super) fn values_in(
             return reported;
         }
         (end, count) = (whole.end(), count + 1);
-        for word in parts(before).filter(|word| {
+        // Words in any language tell lines apart.
+        let words = before.split(|letter: char| !letter.is_alphanumeric());
+        for word in words.filter(|word| {
             word.starts_with(char::is_alphabetic) && word.len() > 1 && !is_among(word, NOISE)
         }) {
             // Any word may head a group of results, as in `val: loss 1 | external: loss 2`.
@@ -93,7 +106,8 @@ pub(super) fn values_in(
         let text = &found["value"];
         let is_option = before.ends_with("--")
             || before.ends_with("1-")
-            || before.ends_with(['\'', '"', '/', '.']);
+            || before.ends_with(['\'', '"', '/', '.', 'Δ', '∆', 'δ', '√'])
+            || before.strip_suffix('*').is_some_and(ends_with_digit);
         let Some(name) = name_of(words, has_counter).filter(|_| !is_option) else {
             continue;
         };
@@ -104,9 +118,10 @@ pub(super) fn values_in(
         }
         let is_in_list = line[..end - text.len()].trim_end().ends_with('[')
             && !after.trim_start_matches([' ', '%']).starts_with(']');
-        let is_grouped = is_whole && DIGIT_GROUP.is_match(after);
+        let has_sign = whole.as_str().contains([':', '=']);
+        let is_part = is_whole && (AFTER_WHOLE.is_match(after) || !has_sign && is_in_name(after));
         match text.parse() {
-            Ok(value) if !is_in_list && !is_grouped && stands_alone(after) => {
+            Ok(value) if !is_in_list && !is_part && stands_alone(after) => {
                 result_end = end;
                 written.push(Written { name, value, split });
             }
@@ -168,10 +183,12 @@ fn own_words<'a>(words: &'a str, gap: &str) -> &'a str {
         .filter(|(label, _)| !label.contains('('));
     let words = closed.map_or(words, |(_, rest)| rest);
     // `min` is a unit after a number that is no result, and otherwise a minimum.
-    let is_unit = gap
-        .trim_end()
-        .ends_with(|letter: char| letter.is_ascii_digit());
+    let is_unit = ends_with_digit(gap.trim_end());
     (words.strip_prefix("min ").filter(|_| is_unit)).unwrap_or(words)
+}
+
+fn ends_with_digit(text: &str) -> bool {
+    text.ends_with(|letter: char| letter.is_ascii_digit())
 }
 
 /// The split in the text after the last number, such as `(validation)` or `on the dev set`.
@@ -195,13 +212,14 @@ fn stands_alone(after: &str) -> bool {
         (Some(first), _) => first.is_alphanumeric() || first == '_' || after.starts_with("***"),
         (None, _) => false,
     };
-    let is_number = |rest: &str| {
-        rest.trim_start()
-            .trim_start_matches(['-', '.'])
-            .starts_with(|first: char| first.is_ascii_digit())
-    };
-    let mut signs = ["/", "* ", "->", "-->", "=>", "\u{2192}"].into_iter();
-    !goes_on && !signs.any(|sign| after.trim_start().strip_prefix(sign).is_some_and(is_number))
+    !goes_on && !CONTINUATION.is_match(after)
+}
+
+/// Whether the name goes on after a number, up to a colon that the number itself lacks.
+fn is_in_name(after: &str) -> bool {
+    let is_own_name =
+        |word: &str| is_result(word) || is_among(word, "lr eps epsilon time length steps");
+    (REST_OF_NAME.captures(after)).is_some_and(|found| !parts(&found[1]).any(is_own_name))
 }
 
 /// The name of a result among the words before a number.
@@ -225,7 +243,8 @@ fn name_of(written: &str, has_counter: bool) -> Option<String> {
         _ => false,
     };
     let is_code = !has_counter && ["return", "error", "err"].contains(&name.as_str());
-    (ends_in_result && words.len() <= 4 && is_result(&name) && !is_code
+    let is_whole = name.matches('(').count() == name.matches(')').count();
+    (ends_in_result && is_whole && words.len() <= 4 && is_result(&name) && !is_code
         || RATES.contains(&name.as_str()))
     .then_some(name)
 }

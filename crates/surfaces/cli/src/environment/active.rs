@@ -5,8 +5,10 @@ use std::path::{Path, PathBuf};
 
 use types::{EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, python_fits};
 
+use super::declared::{fits, requirements_of, split_requirement};
 use super::imports::{Code, Needs};
 use super::live::{self, Installed, Live};
+use super::local::Local;
 use super::requirements::joined;
 use super::{EnvironmentOptions, Found};
 
@@ -176,7 +178,7 @@ pub(super) fn minor_version(options: &EnvironmentOptions) -> Option<String> {
 /// A version that the project's files rule out is taken only from an environment inside the checkout. If the node cannot build the
 /// combination, it tries the files alone, and then the environment alone.
 pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
-    let (Some(active), Some(spec)) = (&code.active, &declared.spec) else {
+    let (Some(active), Some(spec)) = (&code.active, &mut declared.spec) else {
         return declared;
     };
     let needs = code.needs(root);
@@ -190,6 +192,8 @@ pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
     let Ok(mut own) = live::describe_needed(&live, root) else {
         return declared; // A local package is too large, and the files may name it.
     };
+    keep_editable(spec, &live, root);
+    let spec = &spec.clone();
     if spec.kind == EnvironmentKind::Conda {
         declared.summary +=
             "; --env-mode live uses the Python packages of your environment instead";
@@ -198,14 +202,16 @@ pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
     let requirements = requirements_of(spec);
     let conflicts = conflicts(&live, &needs, &requirements);
     let imported = left_out(&live, &needs, &requirements);
+    let forks = forks(&live, root, spec, &requirements);
     let is_open = [EnvironmentKind::Requirements, EnvironmentKind::Project].contains(&spec.kind)
         && !declared.summary.contains("with hashes");
     let has_its_python = (0..=40)
         .any(|patch| python_fits(&spec.python, &format!("{}.{patch}", live.python)) != Some(false));
     let files = String::from_iter(declared.summary.split(',').take(1));
 
-    if !is_open && !imported.is_empty() {
-        own.summary += &format!(", because {files} lacks {}", api::abridged(&imported));
+    let lacking = [imported.clone(), forks].concat();
+    if !is_open && !lacking.is_empty() {
+        own.summary += &format!(", because {files} lacks {}", api::abridged(&lacking));
         return own.or_else(declared);
     }
     if active.is_own && is_open && (!conflicts.is_empty() || !has_its_python) {
@@ -276,93 +282,6 @@ fn difference_warning(
     (!names.is_empty()).then(|| format!("your environment has {names}, but the job gets what {files} asks for, if that can be installed; --env-mode live uses yours"))
 }
 
-fn normalized(name: &str) -> String {
-    name.to_ascii_lowercase().replace(['_', '.'], "-")
-}
-
-/// The name of a requirement, and what follows it and its extras.
-fn split_requirement(line: &str) -> Option<(String, &str)> {
-    let line = line.split(" #").next()?.split(" --").next()?.trim();
-    let end = line
-        .find(|letter: char| !letter.is_ascii_alphanumeric() && !"-_.".contains(letter))
-        .unwrap_or(line.len());
-    let rest = line[end..].trim_start();
-    let rest = rest
-        .strip_prefix('[')
-        .and_then(|rest| rest.split_once(']'))
-        .map_or(rest, |(_, rest)| rest);
-    let is_name = line.starts_with(|first: char| first.is_ascii_alphanumeric())
-        && !rest.starts_with(['+', ':', '/']);
-    is_name.then(|| (normalized(&line[..end]), rest.trim()))
-}
-
-/// The declared packages, with the versions that they ask for.
-fn requirements_of(spec: &EnvironmentSpecV1) -> BTreeMap<String, String> {
-    let mut lines = Vec::new();
-    for file in spec
-        .files
-        .iter()
-        .filter(|file| !file.path.starts_with("muster-"))
-    {
-        let text = String::from_utf8_lossy(&file.content);
-        if !file.path.ends_with(".toml") && !file.path.ends_with(".lock") {
-            lines.extend(text.lines().map(str::to_owned));
-            continue;
-        }
-        let table = text.parse::<toml::Table>().unwrap_or_default(); // The installer reports the error.
-        let listed = table
-            .get("project")
-            .and_then(|project| project.get("dependencies")?.as_array());
-        lines.extend(
-            listed
-                .into_iter()
-                .flatten()
-                .filter_map(toml::Value::as_str)
-                .map(str::to_owned),
-        );
-        let locked = table
-            .get("package")
-            .and_then(toml::Value::as_array)
-            .into_iter()
-            .flatten();
-        lines.extend(locked.filter_map(|one| {
-            Some(format!(
-                "{}=={}",
-                one.get("name")?.as_str()?,
-                one.get("version")?.as_str()?
-            ))
-        }));
-    }
-    let mut requirements = BTreeMap::<String, String>::new();
-    for (name, wanted) in lines.iter().filter_map(|line| split_requirement(line)) {
-        let is_repeated = requirements
-            .get(&name)
-            .is_some_and(|known| known.starts_with("==") && known != wanted);
-        // Markers, or the several versions of a lock, may be for other machines.
-        let wanted = if wanted.contains(';') || is_repeated {
-            ""
-        } else {
-            wanted
-        };
-        requirements.insert(name, wanted.to_owned());
-    }
-    requirements
-}
-
-fn fits(wanted: &str, version: &str) -> bool {
-    let release = |text: &str| {
-        text.split('+')
-            .next()
-            .unwrap_or_default()
-            .trim_matches(['(', ')', ' '])
-            .to_owned()
-    };
-    let is_same = || wanted.trim_start_matches('=').trim() == version;
-    !wanted.starts_with('@')
-        && python_fits(&release(wanted), &release(version))
-            .unwrap_or_else(|| !wanted.starts_with("==") || is_same())
-}
-
 /// The packages from an index that the script cannot start without, and that the files do not name.
 fn left_out(live: &Live, needs: &Needs, requirements: &BTreeMap<String, String>) -> Vec<String> {
     let is_imported =
@@ -376,6 +295,48 @@ fn left_out(live: &Live, needs: &Needs, requirements: &BTreeMap<String, String>)
         .map(|package| package.name.clone())
         .filter(|name| !requirements.contains_key(name))
         .collect()
+}
+
+/// The packages in use that the files ask for by version, and that the environment has from their source instead.
+fn forks(
+    live: &Live,
+    root: &Path,
+    spec: &EnvironmentSpecV1,
+    requirements: &BTreeMap<String, String>,
+) -> Vec<String> {
+    let is_fork = |package: &&Installed| {
+        let is_outside =
+            (package.directory()).is_some_and(|place| !Path::new(&place).starts_with(root));
+        // Locks have versions for the project's own packages too. That of uv is compared elsewhere.
+        let is_replaced = spec.kind == EnvironmentKind::Requirements && package.is_from_source()
+            || spec.kind != EnvironmentKind::UvLock && is_outside;
+        let wanted = requirements.get(&package.name);
+        package.used
+            && is_replaced
+            && wanted.is_none_or(|wanted| !wanted.starts_with('@'))
+            && (wanted.is_some() || is_outside)
+    };
+    let forks = live.packages.iter().filter(is_fork);
+    Vec::from_iter(forks.map(|package| format!("your copy of {}", package.name)))
+}
+
+/// Makes the local requirements editable that are so in the environment. A copy would not find the files beside its source.
+fn keep_editable(spec: &mut EnvironmentSpecV1, live: &Live, root: &Path) {
+    let editable = live.packages.iter().filter(|package| package.is_editable());
+    let places = Vec::from_iter(editable.filter_map(Installed::directory).map(PathBuf::from));
+    let lists = [EnvironmentSpec::LOCAL, EnvironmentSpec::EDITABLE];
+    for file in (spec.files.iter_mut()).filter(|file| lists.contains(&file.path.as_str())) {
+        let line = |line: &str| match Local::parse(line) {
+            Some(mut local) if places.contains(&root.join(&local.path)) => {
+                local.is_editable = true;
+                local.path = local.path.trim_start_matches("./").to_owned();
+                local.line()
+            }
+            Some(_) | None => format!("{line}\n"),
+        };
+        let lines = String::from_iter(String::from_utf8_lossy(&file.content).lines().map(line));
+        file.content = lines.into();
+    }
 }
 
 /// Whether it names only packages of the usual index, without extras.

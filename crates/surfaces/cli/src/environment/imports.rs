@@ -137,8 +137,16 @@ impl Code {
 /// First names of the modules that lines of Python import, and whether that is inside of something else.
 fn imported(text: &str) -> Vec<(String, bool)> {
     let mut names = Vec::new();
+    let mut open_quotes = None;
     for line in text.split('\n') {
-        let is_inside = line.starts_with([' ', '\t']);
+        let is_inside = line.starts_with([' ', '\t']) || open_quotes.is_some();
+        for quotes in ["\"\"\"", "'''"] {
+            if line.matches(quotes).count() % 2 == 1
+                && open_quotes.is_none_or(|open| open == quotes)
+            {
+                open_quotes = open_quotes.xor(Some(quotes));
+            }
+        }
         let code = line.split('#').next().unwrap_or_default();
         for part in code.split(';').map(str::trim_start) {
             if let Some(rest) = part.strip_prefix("from ") {
@@ -183,7 +191,7 @@ mod tests {
             std::fs::write(&path, text).unwrap();
             path
         };
-        let train = "import os, torch.nn as nn\nfrom .near import x\n    from model.net import Net\nimport helper\n# import no\nfrom the start\nimport no data\n";
+        let train = "import helper, torch.nn as nn\nfrom .near import x\n    from model.net import Net\nimport helper\n# import no\nfrom the start\nimport no data\n'''\nimport yaml\n'''\nimport os\n";
         let notebook = r#"{"cells":[{"source":["import pandas as pd\n","x = 1"]}]}"#;
         let code = Code {
             start: root.path().to_owned(),

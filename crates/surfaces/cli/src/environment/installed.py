@@ -19,6 +19,7 @@ import os  # noqa: E402
 import re  # noqa: E402
 import site  # noqa: E402
 import sysconfig  # noqa: E402
+from pathlib import Path  # noqa: E402
 from typing import Any  # noqa: E402
 from urllib.parse import unquote  # noqa: E402
 
@@ -73,6 +74,12 @@ def outdated_file(package: Any, source: str) -> str | None:
     return None
 
 
+def is_outside_copy(package: Any, place: str) -> bool:
+    """Whether `pip install --target` put it into a directory that is not submitted with a checkout."""
+    places = [Path(place), *Path(place).parents]
+    return package.read_text("RECORD") is not None and not any(one == Path.cwd() or (one / ".git").exists() for one in places)
+
+
 def needed_by(imported: list[str], requires: dict[str, list[str]]) -> set[str]:
     """The extras of an imported package are unknown, so all that are installed count, such as the part of JAX for GPUs."""
     waiting = [(name, "*") for name in imported]
@@ -111,7 +118,7 @@ def installed(wanted: dict[str, str]) -> list[dict[str, Any]]:
         if source and direct["dir_info"].get("editable"):
             # Its metadata may not name its modules.
             modules |= {module for module, origin in wanted.items() if origin.startswith(source) and "-packages/" not in origin}
-        is_usual = place in homes or "dist-packages" in place
+        is_usual = place in homes or "dist-packages" in place or is_outside_copy(package, place)
         found[name] = {"name": name, "version": package.version, "direct": direct, "place": None if is_usual else place}
         found[name]["modules"] = sorted(modules)
         found[name]["edited"] = edited_file(package) if modules and is_usual and not direct else None

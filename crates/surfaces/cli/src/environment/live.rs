@@ -7,10 +7,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
+use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 use types::{EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1};
 
 use self::pack::pack;
+use super::declared::normalized;
 use super::describe::import_path;
 use super::imports::{Code, Needs};
 use super::local::Local;
@@ -64,7 +66,21 @@ impl Installed {
         self.direct.is_none() && self.place.is_none()
     }
 
-    fn is_editable(&self) -> bool {
+    /// The directory on this machine that it was installed from.
+    pub(super) fn directory(&self) -> Option<String> {
+        match way(self) {
+            Way::Local(directory) => Some(directory),
+            Way::Requirement(_) => None,
+        }
+    }
+
+    /// Whether it comes from a directory or a repository, so that its version does not tell its content.
+    pub(super) fn is_from_source(&self) -> bool {
+        let has_repository = |direct: &Direct| direct.vcs_info.is_some();
+        self.directory().is_some() || self.direct.as_ref().is_some_and(has_repository)
+    }
+
+    pub(super) fn is_editable(&self) -> bool {
         self.direct
             .as_ref()
             .is_none_or(|direct| direct.dir_info.as_ref().is_some_and(|info| info.editable))
@@ -189,7 +205,7 @@ pub(super) fn needed(needs: &Needs, code: &Code) -> Result<Live, String> {
 pub(super) fn describe_needed(live: &Live, root: &Path) -> Result<Found, Error> {
     let is_unrelated = |package: &Installed| {
         !package.used
-            && matches!(way(package), Ok(Way::Local(place)) if !Path::new(&place).starts_with(root))
+            && (package.directory()).is_some_and(|place| !Path::new(&place).starts_with(root))
     };
     let mut related = live.clone();
     let unrelated = Vec::from_iter(
@@ -237,7 +253,7 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
         if TOOLS.contains(&package.name.as_str()) {
             continue;
         }
-        match way(package)? {
+        match way(package) {
             Way::Requirement(line) => {
                 indexes.extend(
                     line.split_once("==")
@@ -281,12 +297,12 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
     Ok(Found {
         spec: Some(spec),
         summary,
-        warnings: warnings_of(live),
+        warnings: warnings_of(live, root),
     })
 }
 
 /// How the job's packages will differ from these.
-fn warnings_of(live: &Live) -> Vec<String> {
+fn warnings_of(live: &Live, root: Option<&Path>) -> Vec<String> {
     let mut warnings = match live.conda {
         true => vec![format!(
             "{} is a conda environment: only its Python packages are used",
@@ -301,7 +317,28 @@ fn warnings_of(live: &Live) -> Vec<String> {
         }
         Some(format!("{file} is edited in your environment, but the job gets the published {name}; a copy that you install with `pip install -e` is submitted"))
     }));
+    let used = live.packages.iter().filter(|package| package.used);
+    warnings.extend(used.filter_map(|package| origin_warning(package, root?)));
     warnings
+}
+
+/// Names a package that was installed from a place outside the code, and that the job gets from another.
+fn origin_warning(package: &Installed, root: &Path) -> Option<String> {
+    let Installed { name, version, .. } = package;
+    let path = package.direct.as_ref()?.url.strip_prefix("file://")?;
+    let path = percent_decode_str(path).decode_utf8_lossy();
+    if Path::new(&*path).starts_with(root) {
+        return None;
+    }
+    if path.ends_with(".whl") && Path::new(&*path).is_file() {
+        return Some(format!(
+            "you installed {name} from {path}, but the job gets {version} from the index; put that file into the code and its requirements"
+        ));
+    }
+    let project = formats::text::read(&root.join("pyproject.toml")).ok()?; // The code is no package.
+    let project = project.parse::<toml::Table>().ok()?; // The installer reports the error.
+    let own = project.get("project")?.get("name")?.as_str()?;
+    (normalized(own) == *name).then(|| format!("your environment has {name} from {path}, but the job installs this checkout; `pip install -e .` makes them agree"))
 }
 
 /// Minor version of the Python that this shell would run, `3.11`; none: there is none that answers.
@@ -378,47 +415,31 @@ fn ask(modules: &BTreeSet<String>, interpreter: Option<&Path>) -> Result<Live, E
     ))
 }
 
-fn way(package: &Installed) -> Result<Way, Error> {
+fn way(package: &Installed) -> Way {
     let Installed { name, version, .. } = package;
+    let published = Way::Requirement(format!("{name}=={version}"));
     let Some(direct) = &package.direct else {
-        return Ok(match &package.place {
-            Some(place) => Way::Local(place.clone()),
-            None => Way::Requirement(format!("{name}=={version}")),
-        });
+        return package.place.clone().map_or(published, Way::Local);
     };
     let url = without_credentials(&direct.url);
     if let Some(vcs) = &direct.vcs_info {
         let below = direct.subdirectory.as_ref();
         let below = below.map_or(String::new(), |path| format!("#subdirectory={path}"));
-        return Ok(Way::Requirement(format!(
+        return Way::Requirement(format!(
             "{name} @ {}+{url}@{}{below}",
             vcs.vcs, vcs.commit_id
-        )));
+        ));
     }
     let Some(path) = url.strip_prefix("file://") else {
-        return Ok(Way::Requirement(format!("{name} @ {url}")));
+        return Way::Requirement(format!("{name} @ {url}"));
     };
-    let path = unescaped(path);
-    Ok(match &direct.dir_info {
+    let path = percent_decode_str(path).decode_utf8_lossy().into_owned();
+    match &direct.dir_info {
         // One that is in place and gone is said to be gone.
         Some(info) if info.editable || Path::new(&path).is_dir() => Way::Local(path),
         // Of a wheel on this machine, or built where conda builds: its version may be in an index as well.
-        Some(_) | None => Way::Requirement(format!("{name}=={version}")),
-    })
-}
-
-/// The path in a URL: `/my code` of `/my%20code`.
-fn unescaped(path: &str) -> String {
-    let mut bytes = Vec::new();
-    let mut rest = path.as_bytes();
-    while let [first, others @ ..] = rest {
-        let code = others.get(..2).filter(|_| *first == b'%');
-        let code =
-            code.and_then(|code| u8::from_str_radix(std::str::from_utf8(code).ok()?, 16).ok()); // else as it is
-        bytes.push(code.unwrap_or(*first));
-        rest = &others[if code.is_some() { 2 } else { 0 }..];
+        Some(_) | None => published,
     }
-    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 #[cfg(test)]

@@ -6,9 +6,8 @@ use axum::http::request::Parts;
 use axum::response::Response;
 use mlflow::{Error, artifacts};
 use serde_json::{Value, json};
-use service::{ErrorKind, OutputFile, ServiceError, Tracker};
+use service::Tracker;
 use tokio_util::io::StreamReader;
-use types::ExperimentId as Id;
 
 use super::{MAX_BODY_BYTES, authenticate, decode_path, json_response};
 use crate::body::{Patience, paced, read_whole};
@@ -70,7 +69,8 @@ async fn answer_artifacts(
     let (id, file) = artifacts::resolve(tracker, path).await?;
     match parts.method.as_str() {
         "GET" | "HEAD" => {
-            let response = download(open(tracker, id, &file).await?, &parts.headers).await;
+            let file = artifacts::stored_path(tracker, id, &file).await?;
+            let response = download(tracker.open_file(id, &file).await?, &parts.headers).await;
             return response.map_err(|refusal| Error::invalid(refusal.into_message()));
         }
         // The client refuses to list a directory that has such a name.
@@ -88,22 +88,11 @@ async fn answer_artifacts(
                 )
                 .await?
         }
-        "DELETE" => tracker.remove_files(id, &file).await?,
+        "DELETE" => {
+            let file = artifacts::stored_path(tracker, id, &file).await?;
+            tracker.remove_files(id, &file).await?;
+        }
         _ => return Err(Error::unsupported()),
     }
     Ok(json_response(200, &json!({})))
-}
-
-/// The client percent-decodes each name that it has listed before it asks for the file, so it finds `a%20b` only as `a b`.
-async fn open(tracker: &Tracker, id: Id, path: &str) -> Result<OutputFile, ServiceError> {
-    let error = match tracker.open_file(id, path).await {
-        Err(error) if error.kind == ErrorKind::NotFound => error,
-        found => return found,
-    };
-    let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
-    let files = tracker.files(id, directory).await?;
-    match files.iter().find(|(name, _)| decode_path(name) == path) {
-        Some((name, _)) => tracker.open_file(id, name).await,
-        None => Err(error),
-    }
 }

@@ -13,13 +13,6 @@ static TWO_SPLITS: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)\b(\w+):? (train\w*)(?: ?[:=] *| )([-+.\de]+%?),? +(\w+)(?: ?[:=] *| )([-+]?[.\d]|nan)",
     )
 });
-/// `train/val loss: 0.25/1.25`.
-static SLASHED_SPLITS: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(r"(?-u)\b(train\w*)/(\w+) (\w+) ?[:= ] *(\d*\.\d[-+\de]*%?) ?/ ?(\d*\.\d)")
-});
-/// `loss train/val:`, which is `train/val loss:`.
-static NAME_BEFORE_SPLITS: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)\b(\w+) \(?(train\w*/\w+)\)? ?([:=])"));
 /// `loss 0.1 (val 0.9)`, or values with their splits after them: `loss 0.1 (train) 0.9 (val)` and `loss=0.9 [val]`.
 static BRACKETED_SPLITS: LazyLock<Regex> = LazyLock::new(|| {
     let value = r"[-+]?(?:\d*\.?\d+(?:e[-+]?\d+)?|nan)%?";
@@ -72,18 +65,6 @@ pub(super) fn beside_names(line: &str) -> String {
         match is_last && has_one_split() {
             true => found[0].to_owned(),
             false => with_split_first(found),
-        }
-    });
-    let line =
-        NAME_BEFORE_SPLITS.replace_all(&line, |found: &Captures<'_>| match is_result(&found[1]) {
-            true => format!("{} {}{}", &found[2], &found[1], &found[3]),
-            false => found[0].to_owned(),
-        });
-    let line = SLASHED_SPLITS.replace_all(&line, |found: &Captures<'_>| {
-        let (whole, [first, second, name, value, next]) = found.extract();
-        match is_split(first) && is_split(second) {
-            true => format!("{first} {name}: {value} | {second} {name}: {next}"),
-            false => whole.to_owned(),
         }
     });
     line.into_owned()

@@ -17,8 +17,17 @@ const TASKS: [&str; 3] = ["--ntasks", "-n", "--ntasks-per-node"];
 /// The parameter that holds the index in a job array.
 const ARRAY_TASK: &str = "array_task";
 
+const SBATCH_NOTE: &str = "this job runs `sbatch`, which needs Slurm on its node; `muster run -- bash job.sh` runs the script itself, with its #SBATCH lines";
+
 /// Applies the directives that muster has options for. Returns lines that say which were applied and which ignored.
 pub(super) fn apply(arguments: &mut Arguments) -> Vec<String> {
+    if arguments
+        .command
+        .first()
+        .is_some_and(|program| program == "sbatch")
+    {
+        return vec![SBATCH_NOTE.to_owned()];
+    }
     let directory = arguments.source.directory().unwrap_or(Path::new("."));
     let read = |word: &String| {
         let path = directory.join(word);

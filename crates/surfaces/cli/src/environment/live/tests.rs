@@ -1,7 +1,7 @@
 use super::*;
 
 fn line(json: &str) -> String {
-    match way(&serde_json::from_str(json).unwrap()).unwrap() {
+    match way(&serde_json::from_str(json).unwrap()) {
         Way::Requirement(line) => line,
         Way::Local(directory) => format!("in {directory}"),
     }

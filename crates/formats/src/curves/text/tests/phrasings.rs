@@ -1,0 +1,75 @@
+//! The number after a name is not always its value.
+
+use super::read;
+
+#[test]
+fn names_are_paired_with_values_whatever_separates_them() {
+    let forms = [
+        "A/B", "A, B", "A | B", "A & B", "A; B", "A - B", "A and B", "A vs B", "A (B)", "A [B]",
+        "(A, B)",
+    ];
+    for form in forms {
+        let filled = |first, second| form.replace('A', first).replace('B', second);
+        let values = filled("0.25", "0.75");
+        for (names, expected) in [
+            (filled("loss", "acc"), "loss@3=0.25 acc@3=0.75"),
+            (
+                filled("train", "val") + " loss",
+                "train_loss@3=0.25 val_loss@3=0.75",
+            ),
+        ] {
+            let line = format!("epoch 3 {names}: {values} f1: 0.5");
+            let read = read(&line);
+            assert!(
+                read.starts_with(expected) && read.ends_with("f1@3=0.5"),
+                "{line}: {read}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_number_that_is_part_of_a_name_or_of_a_value_gives_no_point() {
+    for line in [
+        "accuracy 10-fold 0.3",
+        "accuracy 5-way 1-shot: 0.3",
+        "accuracy of 500 samples: 0.9",
+        "mae 24 h = 0.9",
+        "loss = 0.5*0.3 + 0.2 = 0.9",
+        "loss = 0.5 + 0.1 * 2.0",
+        "loss 2^-5",
+        "loss 1.5 e-3",
+        "100*loss: 10.5",
+        "Δloss: 0.1",
+        "accuracy: 15 out of 100",
+        "reward: 1.5 million",
+        "precision recall f1: 0.9 0.5 0.6",
+        "loss/dice: 0.5, 0.4",
+    ] {
+        assert_eq!(read(&format!("epoch 3 {line}")), "", "{line}");
+    }
+}
+
+#[test]
+fn remarks_and_units_leave_a_value_as_it_is() {
+    for (line, expected) in [
+        ("Loss (MSE): 0.3", "loss_mse@3=0.3"),
+        ("acc (%): 93.5, MAE [mm]: 3.5", "acc@3=93.5 mae_mm@3=3.5"),
+        ("PSNR: 33.5 dB SSIM: 0.9", "psnr@3=33.5 ssim@3=0.9"),
+        ("mse loss 0.5 (0.4)", "mse_loss@3=0.5"),
+        ("[test] val loss: 0.5 - 12 batches", "val_loss@3=0.5"),
+        ("reward 200 epsilon: 0.1", "reward@3=200"),
+        (
+            "loss: 0.5+-0.1 acc 0.9±0.1 auc 0.7*",
+            "loss@3=0.5 acc@3=0.9 auc@3=0.7",
+        ),
+        (
+            "训练 loss: 0.5\nepoch 3 验证 loss: 0.75",
+            "loss@3=0.5 验证/loss@3=0.75",
+        ),
+    ] {
+        assert_eq!(read(&format!("epoch 3 {line}")), expected, "{line}");
+    }
+    assert!(read("train/val epoch 3/10 loss 0.5").ends_with("loss@3=0.5"));
+    assert_eq!(read("loss (epoch 3): 0.5"), "loss@3=0.5");
+}
