@@ -156,6 +156,8 @@ fn outputs_and_large_artifacts_of_one_that_still_runs_outlive_its_machine() {
         "out",
     ];
     let id = leader.submit(&[&options[..], &["--", "sh", "-c", script]].concat());
+    let plain = "mkdir out; echo 1 > out/a; touch -d '1 hour ago' out/a; sleep 600";
+    let plain = leader.submit(&["--cpus", "0.1", "--output", "out", "--", "sh", "-c", plain]);
     let big = wait_until(PATIENCE, "the artifact is taken", || {
         let attempts = entries(&lost.data().join("attempts")).into_iter();
         let mut files = attempts.map(|attempt| attempt.join("artifacts/big.txt"));
@@ -176,6 +178,11 @@ fn outputs_and_large_artifacts_of_one_that_still_runs_outlive_its_machine() {
             (paths == ["artifacts/big.txt", "out/model.pt"]).then_some(())
         },
     );
+    let listed = wait_until(PATIENCE, "a job without artifacts has its output", || {
+        let listed = other.muster(&["get", &plain, "--list"]).out;
+        listed.contains("out/a").then_some(listed)
+    });
+    assert!(!listed.contains("not kept"), "{listed}");
     lost.burn_down(leader);
     let to = lab.path().join("to");
     other

@@ -146,6 +146,9 @@ fn a_name_means_the_newest_sweep_or_experiment_and_beats_the_start_of_an_id() {
         ])
         .success();
         let member = node.show(&format!("{name}.1")).summary.id;
+        // It has the member's name, and is no part of the sweep.
+        let copy = node.muster(&["clone", &member]).success();
+        node.muster(&["stop", copy.trim()]).success();
         let shown = node.muster(&["show", name]).success();
         assert!(
             shown.contains(&member) && !shown.contains(&older),

@@ -319,12 +319,15 @@ fn a_node_that_returns_brings_the_late_points_of_a_job_but_nothing_of_an_erased_
     leader.wait_end(&erased);
     let with_late_point = || names(leader, &["--where", "metrics.loss = 2"]).len();
     assert_eq!(with_late_point(), 0);
+    let warning = || leader.muster(&["metrics", &late]).err;
+    assert!(warning().contains("has not reported"), "{}", warning());
     leader.muster(&["delete", &erased]).failure(3);
 
     absent.up(&[]);
     wait_until(PATIENCE, "searches find the late point", || {
         (with_late_point() == 1).then_some(())
     });
+    assert_eq!(warning(), "");
     // The node that ran it is clean last, once it has reported.
     for node in [absent].into_iter().chain(&nodes) {
         wait_clean(node);

@@ -343,6 +343,17 @@ impl Index {
             .optional()?)
     }
 
+    /// The id of the newest sweep with this name. Its first member is `NAME.1`, and so are the copies of that.
+    ///
+    /// # Errors
+    /// The database is damaged.
+    pub fn sweep_named(&self, name: &str) -> Result<Option<String>, Error> {
+        let sql = "SELECT sweep FROM entities INDEXED BY by_name WHERE kind = 0 AND name = ? AND +sweep IS NOT NULL
+                   ORDER BY position DESC LIMIT 1";
+        let found: Vec<String> = self.rows(sql, [format!("{name}.1")], |row| row.get(0))?;
+        Ok(found.into_iter().next())
+    }
+
     /// Up to `limit` sweeps whose ids start with `prefix`, newest first.
     ///
     /// # Errors

@@ -39,18 +39,8 @@ impl Handle {
             let is_free = Box::pin(self.find_subject(text, Vec::new()))
                 .await
                 .is_err_and(|error| error.kind == ErrorKind::NotFound);
-            let first = match is_free {
-                true => Box::pin(self.find(&format!("{text}.1")))
-                    .await
-                    .into_iter()
-                    .next(),
-                false => None,
-            };
-            prefix = first
-                .and_then(|first| first.group)
-                .ok_or_else(|| unknown_group(text))?
-                .group
-                .to_string();
+            let named = self.with_index(move |index, _| index.sweep_named(&prefix));
+            prefix = (named.await?.filter(|_| is_free)).ok_or_else(|| unknown_group(text))?;
         }
         let mut found = self
             .with_index(move |index, _| index.sweeps(&prefix, 8))

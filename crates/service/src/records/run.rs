@@ -12,7 +12,7 @@ use ::records::{
 use ::tracking::{Entity, Id};
 use futures::future::BoxFuture;
 use state_machine::{Attempt, Experiment};
-use types::{Record, RecordBody, Role, Source};
+use types::{CauseKind, Record, RecordBody, Role, Source};
 
 pub(super) use self::cache::SurveyCache;
 use self::cache::Surveyed;
@@ -45,6 +45,8 @@ pub(crate) struct Run<'a> {
     only: Option<u32>,
     /// A node left the cluster with an open journal of it.
     has_lost_journal: bool,
+    /// The selected or last attempt was given up, and its node has not reported its end since.
+    is_unreported: bool,
     /// Known only if its entity was loaded with `Entity::EDITED`.
     pub(crate) is_edited: bool,
     /// The attempt that created it, if its job started over. Known only if its entity was loaded with its tags.
@@ -54,6 +56,13 @@ pub(crate) struct Run<'a> {
     pub(crate) rank: u32,
     /// Records that may have points of it and could not be read, each in a sentence.
     pub(crate) gaps: Vec<String>,
+}
+
+/// The late report of a rank among several leaves no mark, so only single attempts count.
+fn is_unreported(attempt: &Attempt) -> bool {
+    let is_lost = (attempt.end.as_ref()).is_some_and(|end| end.cause.kind == CauseKind::NodeLost);
+    let has_started = attempt.ranks.iter().any(|rank| rank.started_at.is_some());
+    is_lost && has_started && attempt.late.is_none() && !attempt.is_gang()
 }
 
 fn timeline_of(experiment: Option<&Experiment>, entity: Option<&Entity>) -> Timeline {
@@ -165,6 +174,7 @@ impl Handle {
                 rank,
                 gaps: Vec::new(),
                 has_lost_journal: false,
+                is_unreported: attempt.is_some_and(is_unreported),
                 discarded_attempt: entity
                     .and_then(|one| one.tags.get(Entity::DISCARDED_ATTEMPT).cloned()),
                 is_edited: entity.is_some_and(|one| one.attributes.contains_key(Entity::EDITED)),
@@ -310,7 +320,15 @@ impl Run<'_> {
     pub(crate) fn warnings(&self) -> Vec<String> {
         let lost = "points may be missing: a node that took them left the cluster before it had replicated all";
         let lost = self.has_lost_journal.then(|| lost.to_owned());
-        self.gaps.iter().cloned().chain(lost).collect()
+        let unreported =
+            "the last points may be missing: the job's node was lost, and has not reported since";
+        let unreported = self.is_unreported.then(|| unreported.to_owned());
+        self.gaps
+            .iter()
+            .cloned()
+            .chain(lost)
+            .chain(unreported)
+            .collect()
     }
 
     /// Names the metrics that have lost points to a later attempt or to a client outside the job, and those that the last attempt lacks.

@@ -87,7 +87,13 @@ fn size_of(directory: &Path) -> io::Result<(usize, u64)> {
 
 /// What there is now. Nobody writes to them: each comes whole.
 pub(crate) fn look(directory: &AttemptDirectory) -> CheckpointLook {
-    checkpoints::look((&directory.root, ""), DIRECTORY, None)
+    let mut found = checkpoints::look((&directory.root, ""), DIRECTORY, None);
+    // Most attempts have none.
+    found
+        .left
+        .left_out
+        .retain(|line| !outputs::is_absence(line));
+    found
 }
 
 /// Adds the artifacts of an attempt to what it left.

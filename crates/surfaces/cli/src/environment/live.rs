@@ -12,7 +12,6 @@ use serde::Deserialize;
 use types::{EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1};
 
 use self::pack::pack;
-use super::declared::normalized;
 use super::describe::import_path;
 use super::imports::{Code, Needs};
 use super::local::Local;
@@ -318,27 +317,16 @@ fn warnings_of(live: &Live, root: Option<&Path>) -> Vec<String> {
         Some(format!("{file} is edited in your environment, but the job gets the published {name}; a copy that you install with `pip install -e` is submitted"))
     }));
     let used = live.packages.iter().filter(|package| package.used);
-    warnings.extend(used.filter_map(|package| origin_warning(package, root?)));
+    warnings.extend(used.filter_map(|package| wheel_warning(package, root?)));
     warnings
 }
 
-/// Names a package that was installed from a place outside the code, and that the job gets from another.
-fn origin_warning(package: &Installed, root: &Path) -> Option<String> {
+/// Names a package that was installed from a wheel outside the code.
+fn wheel_warning(package: &Installed, root: &Path) -> Option<String> {
     let Installed { name, version, .. } = package;
     let path = package.direct.as_ref()?.url.strip_prefix("file://")?;
-    let path = percent_decode_str(path).decode_utf8_lossy();
-    if Path::new(&*path).starts_with(root) {
-        return None;
-    }
-    if path.ends_with(".whl") && Path::new(&*path).is_file() {
-        return Some(format!(
-            "you installed {name} from {path}, but the job gets {version} from the index; put that file into the code and its requirements"
-        ));
-    }
-    let project = formats::text::read(&root.join("pyproject.toml")).ok()?; // The code is no package.
-    let project = project.parse::<toml::Table>().ok()?; // The installer reports the error.
-    let own = project.get("project")?.get("name")?.as_str()?;
-    (normalized(own) == *name).then(|| format!("your environment has {name} from {path}, but the job installs this checkout; `pip install -e .` makes them agree"))
+    let path = PathBuf::from(&*percent_decode_str(path).decode_utf8_lossy());
+    (path.is_file() && !path.starts_with(root)).then(|| format!("you installed {name} from {}, but the job gets {version} from the index; put that file into the code and its requirements", path.display()))
 }
 
 /// Minor version of the Python that this shell would run, `3.11`; none: there is none that answers.
