@@ -9,3 +9,5 @@ mod steps;
 pub mod tables;
 mod text;
 mod trainer;
+
+pub use self::steps::starts_over;

@@ -328,7 +328,7 @@ fn the_job_has_the_empty_directories_of_the_checkout() {
 fn ignored_files_that_a_glob_or_a_one_line_import_finds_are_named() {
     let lab = Lab::new();
     let node = lab.one();
-    let script = "import glob; import settings; print(glob.glob('site*_*.csv'), '*.txt')";
+    let script = "import glob; import settings; print(glob.glob('site*_*.csv'), '*.txt')\nglob.glob('lab*/*.csv')\nglob.glob('**/b.txt')";
     let files = [
         (".gitignore", "*.csv\n*.txt\nlocal.py\n"),
         ("train.py", script),
@@ -339,10 +339,14 @@ fn ignored_files_that_a_glob_or_a_one_line_import_finds_are_named() {
         ("local.py", ""),
         ("site_a.csv", "1"),
         ("other.csv", "2"),
+        ("lab1/a.csv", "1"),
+        ("x/y/b.txt", "1"),
+        ("results/b.txt", "1"),
         ("notes.txt", "3"),
     ];
     let job = ran(&node, &checkout(&lab, &files), "python3 train.py", &[]);
-    let options = "`--include local.py --include site_a.csv`";
+    let options =
+        "`--include lab1/a.csv --include local.py --include site_a.csv --include x/y/b.txt`";
     assert!(job.said.contains(options), "{}", job.said);
 }
 

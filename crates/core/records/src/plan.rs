@@ -115,11 +115,10 @@ impl Plan {
                 let later = streams.iter().filter(|(other, _)| {
                     own.attempt > 0 && other.attempt > own.attempt && !has_no_steps
                 });
-                let resumed = resumes.get(&(own.attempt, own.source == Source::Client));
-                let abandoned = resumed
-                    .into_iter()
+                let reach = reach_of(streams.iter().copied(), own.attempt);
+                let abandoned = (resumes.get(&own.attempt).into_iter())
                     .flat_map(BTreeMap::values)
-                    .filter_map(|resume| resume.abandoned_from(&points.all));
+                    .filter_map(|resume| resume.abandoned_from(&points.all, reach));
                 let starts = later
                     .clone()
                     .filter_map(|(_, later)| start_of(points, later));
@@ -204,16 +203,27 @@ impl Plan {
 struct Resume {
     curve: Bucket,
     step: i64,
+    /// The highest step of the metric, in that attempt or a later one.
+    reach: i64,
+}
+
+/// The highest step from an attempt on.
+fn reach_of<'a>(streams: impl Iterator<Item = &'a (Stream, Extent)>, attempt: u32) -> i64 {
+    let later = streams.filter(|(stream, _)| stream.attempt >= attempt);
+    let steps = later.map(|(_, points)| points.all.last.step);
+    steps.max().unwrap_or(i64::MIN)
 }
 
 impl Resume {
     /// The step from which another metric of that attempt belongs to abandoned work. A metric that counts in larger units, such as
     /// epochs, loses only abandoned points that way. One whose steps run ahead counts in smaller units, and is left alone.
-    fn abandoned_from(&self, other: &Bucket) -> Option<i64> {
+    fn abandoned_from(&self, other: &Bucket, reach: i64) -> Option<i64> {
         let (first, last) = (self.curve.first.step, self.curve.last.step);
         let intervals = i64::try_from(self.curve.count - 1).unwrap_or(i64::MAX);
         let interval = last.saturating_sub(first).checked_div(intervals)?;
-        let is_comparable = other.last.step <= last.saturating_add(interval);
+        // A crash loses buffered points, so the curve may have got further than it shows. Later attempts then tell the unit.
+        let is_comparable = other.last.step <= last.saturating_add(interval)
+            || reach <= self.reach.saturating_add(interval);
         let is_of_earlier_stage = other.last.order() < self.curve.first.order();
         // What was measured at the step itself may precede the checkpoint.
         (is_comparable && !is_of_earlier_stage).then(|| self.step.saturating_add(1))
@@ -226,8 +236,8 @@ fn with_steps(survey: &Survey) -> impl Iterator<Item = &Vec<(Stream, Extent)>> {
         .map(|(_, streams)| streams)
 }
 
-/// For an attempt and whether the points are those of clients: of the metrics that end at each step, the one with the most points.
-type Resumes = BTreeMap<(u32, bool), BTreeMap<i64, Resume>>;
+/// For an attempt: of the metrics that end at each step, the one with the most points.
+type Resumes = BTreeMap<u32, BTreeMap<i64, Resume>>;
 
 fn resumes(survey: &Survey, counts: impl Fn(Stream) -> bool) -> Resumes {
     let mut found = Resumes::new();
@@ -246,17 +256,16 @@ fn resumes(survey: &Survey, counts: impl Fn(Stream) -> bool) -> Resumes {
             else {
                 continue;
             };
-            let (curve, known) = (
-                points.all,
-                found
-                    .entry((own.attempt, own.source == Source::Client))
-                    .or_default(),
-            );
+            let (curve, known) = (points.all, found.entry(own.attempt).or_default());
+            let of_source = counted
+                .clone()
+                .filter(|(other, _)| other.source == own.source);
+            let reach = reach_of(of_source, own.attempt);
             if known
                 .get(&curve.last.step)
                 .is_none_or(|known| known.curve.count < curve.count)
             {
-                known.insert(curve.last.step, Resume { curve, step });
+                known.insert(curve.last.step, Resume { curve, step, reach });
             }
         }
     }

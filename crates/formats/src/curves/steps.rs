@@ -100,6 +100,12 @@ impl Steps {
     }
 }
 
+/// Whether `step` goes back into the first quarter of a curve. Two loops of a program may count from different numbers.
+#[must_use]
+pub const fn starts_over(first: i64, last: i64, step: i64) -> bool {
+    step < last && step.saturating_sub(first) <= last.saturating_sub(first) / 4
+}
+
 #[derive(Debug)]
 struct Curve {
     tag: String,
@@ -166,7 +172,7 @@ impl Curves {
         let known = self.curves.get(&key);
         let step =
             step.unwrap_or_else(|| known.map_or(0, |curve| curve.last_step.saturating_add(1)));
-        if known.is_none_or(|curve| step <= curve.first_step && step < curve.last_step) {
+        if known.is_none_or(|curve| starts_over(curve.first_step, curve.last_step, step)) {
             self.curves.remove(&key);
             let tag = self.new_tag(name, words)?;
             self.curves.insert(

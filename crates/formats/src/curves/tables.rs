@@ -246,7 +246,12 @@ struct Curve {
     number: usize,
     first_step: i64,
     last_step: i64,
+    /// Its latest rows whose steps ascend.
+    ascending: usize,
 }
+
+/// After so many ascending steps, a table is taken to be in order.
+const ORDERED_ROWS: usize = 5;
 
 /// Turns rows into points. No row changes the points of an earlier one, because those may have been recorded already.
 #[derive(Default)]
@@ -340,7 +345,8 @@ impl Reader {
         }
     }
 
-    /// The curve of a column. Rows may be in any order, so another curve starts only where a row repeats the first step.
+    /// The curve of a column. Rows may be in any order, so another curve starts only where a row repeats the first step,
+    /// or where the steps of an ordered table start over.
     fn tag_of(&mut self, name: String, step: i64, line: u64) -> Option<String> {
         if !self.curves.contains_key(&name) && !self.content.has_room() {
             return None;
@@ -349,8 +355,18 @@ impl Reader {
             number: 1,
             first_step: step,
             last_step: step,
+            ascending: 0,
         });
-        if step == curve.first_step && step != curve.last_step {
+        let is_ordered = curve.ascending >= ORDERED_ROWS;
+        curve.ascending = if step < curve.last_step {
+            1
+        } else {
+            curve.ascending + 1
+        };
+        if step == curve.first_step && step != curve.last_step
+            || is_ordered && super::starts_over(curve.first_step, curve.last_step, step)
+        {
+            curve.first_step = step;
             curve.number += 1;
             // A column may have that name.
             while self

@@ -105,12 +105,12 @@ pub(super) struct Restarts {
 }
 
 impl Restarts {
-    /// Returns the step before this one, if the metric goes back to its first.
+    /// Returns the step before this one, if the metric goes back to its beginning.
     pub(super) fn note(&mut self, name: &str, source: Source, step: i64) -> Option<i64> {
         match self.steps.get_mut(name) {
             Some((known, first, latest)) if *known == source => {
                 Some(std::mem::replace(latest, step))
-                    .filter(|latest| step == *first && step < *latest)
+                    .filter(|latest| formats::curves::starts_over(*first, *latest, step))
             }
             // A better source replaces the curve.
             Some(known) => {

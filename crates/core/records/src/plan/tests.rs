@@ -218,3 +218,25 @@ fn an_attempt_without_points_keeps_only_what_clients_logged() {
     ];
     assert_eq!(result(&[None, None], &logged), "a0@1 c0@0");
 }
+
+#[test]
+fn abandoned_points_are_cut_although_the_main_curve_lost_its_buffer() {
+    for (main, other) in [
+        (Source::File, Source::Printed),
+        (Source::File, Source::Client),
+        (Source::Client, Source::File),
+    ] {
+        let logged = [
+            (1, main, "a", 0..2),
+            (1, other, "best", 1..2),
+            (1, other, "best", 4..5),
+            (1, other, "batch", 3..5),
+            (2, main, "a", 2..6),
+            (2, other, "batch", 8..9),
+        ];
+        assert_eq!(
+            result(&[None, Some(1)], &logged),
+            "a0@1 a1@1 best1@1 batch3@1 batch4@1 a2@2 a3@2 a4@2 a5@2 batch8@2"
+        );
+    }
+}

@@ -406,3 +406,22 @@ fn a_batch_column_is_a_step_only_if_it_counts_within_an_epoch() {
     );
     assert!(growing.unwrap().points.is_empty());
 }
+
+#[test]
+fn steps_start_over_also_where_the_second_count_has_another_base() {
+    for (first, second) in [(0, 1), (1, 0)] {
+        let rows = (first..10)
+            .chain(second..10)
+            .map(|epoch| format!("{epoch},0.5\n"));
+        let read = points(
+            "log.csv",
+            &format!("epoch,loss\n{}", String::from_iter(rows)),
+            0,
+        );
+        assert!(
+            read.contains(&format!("loss@9=0.5 loss/2@{second}=")),
+            "{read}"
+        );
+        assert!(read.ends_with("loss/2@9=0.5"), "{read}");
+    }
+}

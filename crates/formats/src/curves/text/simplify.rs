@@ -69,6 +69,12 @@ static FINISHED_BAR: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)(\.\d+):
 /// The parts before a total, as in `loss 0.5 + 0.25 = 0.75`.
 static SUM: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)([:= ])(?:\d*\.\d+ ?\+ ?)+\d*\.\d+ ?= ?"));
+/// The deviation over folds, which `XGBoost` and `LightGBM` write as `mean + deviation`.
+static DEVIATION: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)\b((?:cv_agg's [\w @-]+|(?:train|test)-[\w@-]+): ?-?[\d.]+(?:e[-+]\d+)?) ?\+ ?[\d.]+(?:e[-+]\d+)?",
+    )
+});
 /// `after 100 iterations`, which is `at iteration 100`.
 static AFTER: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)\bafter (\d+) (epoch|step|iteration|episode)s? ?:"));
@@ -111,7 +117,7 @@ pub(super) fn simplified(line: &str) -> String {
     let line = INTERVAL.replace_all(&line, "| interval");
     let line = OPERATING_POINT.replace_all(&line, "$1@${2}_$3$4");
     let line = lists::paired(&line);
-    let line = PHRASE.replace(&line, |found: &Captures<'_>| {
+    let line = PHRASE.replace_all(&line, |found: &Captures<'_>| {
         let words = Vec::from_iter(found[2].split(' ').filter(|word| {
             !is_among(word, "the model network on of set data images samples")
                 && word.parse::<u64>().is_err()
@@ -125,6 +131,7 @@ pub(super) fn simplified(line: &str) -> String {
     let line = WINDOW.replace_all(&line, "${1}_last$2$3");
     let line = QUALIFIED.replace_all(&line, qualified);
     let line = NORM.replace_all(&line, "${1}_loss:");
+    let line = DEVIATION.replace_all(&line, "$1 |");
     let line = SUM.replace_all(&line, "$1");
     let line = CUT_OFF.replace_all(&line, "${1}_$2 $3");
     let line = AFTER.replace(&line, "at $2 $1:");

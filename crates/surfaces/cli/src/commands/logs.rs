@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use api::{CauseView, LogItem};
 
+use super::run::follow::report_outputs;
 use super::{INTERRUPTED, READ_WINDOW, Session, exit_code, sweep_members, wait};
 use crate::error::Error;
 use crate::logs::progress_bars::ProgressBars;
@@ -124,6 +125,7 @@ pub(super) async fn follow_sweep(
             ));
             return Ok(ExitCode::from(INTERRUPTED));
         };
+        report_outputs(&member.id, session).await;
         failure = failure.or(cause.as_ref().map_or(Some(1), wait::failure_code));
     }
     Ok(failure.map_or(ExitCode::SUCCESS, exit_code))

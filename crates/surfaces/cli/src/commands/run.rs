@@ -2,7 +2,7 @@
 
 mod arguments;
 mod checkout_paths;
-mod follow;
+pub(super) mod follow;
 mod included;
 mod inputs;
 mod notebook;

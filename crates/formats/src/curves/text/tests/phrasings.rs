@@ -58,6 +58,15 @@ fn remarks_and_units_leave_a_value_as_it_is() {
         ("PSNR: 33.5 dB SSIM: 0.9", "psnr@3=33.5 ssim@3=0.9"),
         ("mse loss 0.5 (0.4)", "mse_loss@3=0.5"),
         ("[test] val loss: 0.5 - 12 batches", "val_loss@3=0.5"),
+        (
+            "train-rmse:0.5+0.01\ttest-rmse:0.75+0.02",
+            "train-rmse@3=0.5 test-rmse@3=0.75",
+        ),
+        ("cv_agg's valid auc: 0.5 + 0.01", "cv_agg's_valid_auc@3=0.5"),
+        (
+            "loss on train: 0.5, loss on test: 0.75",
+            "train_loss@3=0.5 test_loss@3=0.75",
+        ),
         ("reward 200 epsilon: 0.1", "reward@3=200"),
         (
             "loss: 0.5+-0.1 acc 0.9±0.1 auc 0.7*",
@@ -72,4 +81,18 @@ fn remarks_and_units_leave_a_value_as_it_is() {
     }
     assert!(read("train/val epoch 3/10 loss 0.5").ends_with("loss@3=0.5"));
     assert_eq!(read("loss (epoch 3): 0.5"), "loss@3=0.5");
+}
+
+#[test]
+fn steps_start_over_also_where_the_second_count_has_another_base() {
+    for (first, second) in [(0, 1), (1, 0), (0, 2)] {
+        let lines = (first..10).chain(second..3);
+        let read = read(&String::from_iter(
+            lines.map(|epoch| format!("epoch {epoch} loss 0.5\n")),
+        ));
+        assert!(
+            read.contains(&format!("loss@9=0.5 loss/2@{second}=")),
+            "{read}"
+        );
+    }
 }

@@ -48,7 +48,7 @@ pub(in crate::commands) async fn follow(
 }
 
 /// Says what was kept and what was not. The job's exit code matters more, so a failure here is only a warning.
-async fn report_outputs(id: &str, session: &Session) {
+pub(crate) async fn report_outputs(id: &str, session: &Session) {
     let answer = session
         .client
         .get(&format!("/experiments/{}", encode(id)))

@@ -5,7 +5,42 @@ use std::path::{Path, PathBuf};
 use super::lines::{has_output_word, identifier, joined_paths, levels_above};
 use super::{MAX_FILES, Scan};
 use crate::capture::glob_matches;
-use crate::commands::run::included::normalized;
+use crate::commands::run::included::{normalized, relative};
+
+/// Directory entries that are compared with one pattern.
+const MAX_GLOB_ENTRIES: usize = 20_000;
+
+/// The paths below `directory` that the parts of a pattern match. As in the shell, hidden files do not; nor do environments.
+fn matches(directory: &Path, parts: &[&str], budget: &mut usize) -> Vec<PathBuf> {
+    let [part, rest @ ..] = parts else {
+        return vec![directory.to_owned()];
+    };
+    let is_recursive = *part == "**";
+    let mut found = match is_recursive {
+        true => matches(directory, rest, budget),
+        false => Vec::new(),
+    };
+    if directory.join("pyvenv.cfg").exists() {
+        return Vec::new();
+    }
+    for entry in directory.read_dir().into_iter().flatten().flatten() {
+        let Some(left) = budget.checked_sub(1) else {
+            break;
+        };
+        *budget = left;
+        let name = entry.file_name();
+        let name = name.as_encoded_bytes();
+        let is_skipped = is_recursive && !entry.file_type().is_ok_and(|kind| kind.is_dir());
+        if !name.starts_with(b".") && !is_skipped && glob_matches(part.as_bytes(), name) {
+            found.extend(matches(
+                &entry.path(),
+                if is_recursive { parts } else { rest },
+                budget,
+            ));
+        }
+    }
+    found
+}
 
 impl Scan<'_> {
     /// An ignored module, such as `local_settings.py`, is an input too.
@@ -53,15 +88,19 @@ impl Scan<'_> {
 
     /// Notes the files that a pattern without a fixed directory finds, such as `*.csv`, and that are not submitted.
     fn glob(&mut self, directory: &Path, pattern: &str) {
-        let pattern = pattern.trim_start_matches("./").trim_start_matches("**/");
-        let entries = self.start.read_dir().into_iter().flatten().flatten();
-        let found = entries.filter(|entry| !self.is_submitted(&entry.path()));
-        let names = found.flat_map(|entry| entry.file_name().into_string());
-        // A bare `*` also finds environments and results. As in the shell, it does not match hidden files.
+        let parts = Vec::from_iter(pattern.trim_start_matches("./").split('/'));
+        // A bare `*` also finds environments and results.
+        if !parts[0].contains(['*', '?']) || parts.last() == Some(&"*") {
+            return;
+        }
+        let mut budget = MAX_GLOB_ENTRIES;
+        let found = matches(&self.start, &parts, &mut budget).into_iter();
+        let found = found.filter(|path| !self.is_submitted(path));
+        let names = found.map(|path| relative(&self.start, &path));
         let names = names.filter(|name| {
-            pattern != "*"
-                && !name.starts_with('.')
-                && glob_matches(pattern.as_bytes(), name.as_bytes())
+            !name
+                .rsplit_once('/')
+                .is_some_and(|(above, _)| has_output_word(above))
         });
         for name in Vec::from_iter(names.take(MAX_FILES)) {
             self.path(directory, &name, "read");
@@ -82,7 +121,25 @@ impl Scan<'_> {
         }
         for (before, literal) in parts.iter().zip(&parts[1..]).step_by(2) {
             if before.ends_with("glob(") && !has_output_word(&line.replace(literal, "")) {
-                self.glob(directory, literal);
+                // The directory in a variable is unknown, and a search of the whole checkout would find too much.
+                let is_known = [
+                    "glob.glob(",
+                    "glob.iglob(",
+                    "__file__",
+                    "Path(\".\")",
+                    "Path('.')",
+                    "Path()",
+                    "cwd()",
+                ]
+                .iter()
+                .any(|base| line.contains(base));
+                let is_method = before.ends_with(".glob(") || before.ends_with(".rglob(");
+                let pattern = match (is_known || !is_method, before.ends_with("rglob(")) {
+                    (true, true) => format!("**/{literal}"),
+                    (true, false) => (*literal).to_owned(),
+                    (false, _) => literal.trim_start_matches("**/").to_owned(),
+                };
+                self.glob(directory, &pattern);
             }
             if before.ends_with("import_module(") {
                 self.follow_module(directory, literal);
