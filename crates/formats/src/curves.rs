@@ -10,4 +10,4 @@ pub mod tables;
 mod text;
 mod trainer;
 
-pub use self::steps::starts_over;
+pub use self::steps::{Epochs, starts_over};

@@ -241,3 +241,24 @@ fn the_log_says_if_a_line_gives_no_point_of_a_curve() {
         1
     );
 }
+
+#[test]
+fn a_resumed_attempt_counts_steps_through_epochs_as_the_first_did() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = r#"mkdir -p ckpt; echo 1 > ckpt/state
+for epoch in $((BASE + MUSTER_ATTEMPT - 1)) $((BASE + MUSTER_ATTEMPT)); do
+  for step in 5 10; do echo "Epoch [$epoch/9], Step [$step$TOTAL], Loss: $MUSTER_ATTEMPT.0"; done
+done
+[ $MUSTER_ATTEMPT = 2 ]"#;
+    let root = checkout(&lab, &[("train.sh", script)]);
+    for base in ["BASE=0 --env TOTAL=/10", "BASE=1 --env TOTAL=/10", "BASE=1"] {
+        let line = format!("--retries 1 --checkpoint ckpt --env {base} sh train.sh");
+        let job = ran(&node, &root, &line, &[]);
+        assert_eq!(
+            points(&node, &[&job.id, "loss"]),
+            "5=1 10=1 15=2 20=2 25=2 30=2",
+            "{base}"
+        );
+    }
+}

@@ -162,3 +162,32 @@ fn a_name_means_the_newest_sweep_or_experiment_and_beats_the_start_of_an_id() {
     let newer = node.submit(&["--name", "train", "--", "true"]);
     assert_eq!(node.show("train").summary.id, newer);
 }
+
+#[test]
+fn an_included_directory_is_a_directory_and_no_link() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "echo found $(find data ../scans -type f -name '*.csv' | sort) $(cat data/raw/../name ../scans/../scans/c.csv)";
+    let files = [
+        (".gitignore", "data/raw\n"),
+        ("train.sh", script),
+        ("data/name", "parent "),
+        ("data/raw/deep/b.csv", "2"),
+        ("../scans/c.csv", "3"),
+    ];
+    let root = checkout(&lab, &files);
+    for included in ["data/raw", "data"] {
+        let line = format!("--include {included} --include ../scans sh train.sh");
+        let job = ran(&node, &root, &line, &[]);
+        let expected = "found ../scans/c.csv data/raw/deep/b.csv parent 3";
+        assert!(job.log.contains(expected), "{}", job.log);
+        assert_eq!(
+            node.show(&job.id).attempts[0]
+                .outputs
+                .iter()
+                .map(|kept| kept.files)
+                .sum::<u64>(),
+            0
+        );
+    }
+}

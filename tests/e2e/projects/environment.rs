@@ -339,9 +339,11 @@ fn an_editable_installation_wins_over_what_the_requirements_name() {
         &["--no-index", "--editable", source.to_str().unwrap()],
     );
     let published = format!("lab==1 --hash=sha256:{}\n", index.offer("lab", "1"));
-    for requirements in ["./lib\n", &published] {
+    for requirements in ["./lib\n", "lab\n", &published] {
         std::fs::write(root.join("requirements.txt"), requirements).unwrap();
         let job = ran(&node, &root, "python train.py", &[("PATH", &path)]);
         assert!(job.log.contains("in place True"), "{}{}", job.said, job.log);
+        let is_copy = job.said.contains("your copy of lab");
+        assert_eq!(is_copy, requirements.starts_with("lab"), "{}", job.said);
     }
 }

@@ -116,8 +116,7 @@ impl Plan {
                     own.attempt > 0 && other.attempt > own.attempt && !has_no_steps
                 });
                 let reach = reach_of(streams.iter().copied(), own.attempt);
-                let abandoned = (resumes.get(&own.attempt).into_iter())
-                    .flat_map(BTreeMap::values)
+                let abandoned = resumes_for(&resumes, *own)
                     .filter_map(|resume| resume.abandoned_from(&points.all, reach));
                 let starts = later
                     .clone()
@@ -236,8 +235,19 @@ fn with_steps(survey: &Survey) -> impl Iterator<Item = &Vec<(Stream, Extent)>> {
         .map(|(_, streams)| streams)
 }
 
-/// For an attempt: of the metrics that end at each step, the one with the most points.
-type Resumes = BTreeMap<u32, BTreeMap<i64, Resume>>;
+/// For an attempt and whether the points are those of clients: of the metrics that end at each step, the one with the most points.
+type Resumes = BTreeMap<(u32, bool), BTreeMap<i64, Resume>>;
+
+/// The times of clients and of files compare poorly, so a curve of the other kind counts only if it has more points.
+fn resumes_for(resumes: &Resumes, stream: Stream) -> impl Iterator<Item = &Resume> {
+    let is_client = stream.source == Source::Client;
+    let of = move |is_client| {
+        let found = resumes.get(&(stream.attempt, is_client));
+        found.into_iter().flat_map(BTreeMap::values)
+    };
+    let most = of(is_client).map(|resume| resume.curve.count).max();
+    of(is_client).chain(of(!is_client).filter(move |resume| Some(resume.curve.count) > most))
+}
 
 fn resumes(survey: &Survey, counts: impl Fn(Stream) -> bool) -> Resumes {
     let mut found = Resumes::new();
@@ -256,7 +266,8 @@ fn resumes(survey: &Survey, counts: impl Fn(Stream) -> bool) -> Resumes {
             else {
                 continue;
             };
-            let (curve, known) = (points.all, found.entry(own.attempt).or_default());
+            let key = (own.attempt, own.source == Source::Client);
+            let (curve, known) = (points.all, found.entry(key).or_default());
             let of_source = counted
                 .clone()
                 .filter(|(other, _)| other.source == own.source);

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::fields::{self, Fields};
-use super::steps::{Position, Steps};
+use super::steps::{Epochs, Position, Steps};
 use super::text::{TextCurves, position_in};
 use super::trainer::Trainer;
 use super::{json, names, tables};
@@ -79,6 +79,33 @@ impl LineMetrics {
     pub fn continuing(mut self, earlier: std::collections::BTreeSet<String>) -> Self {
         self.text.continue_metrics(earlier);
         self
+    }
+
+    /// Counts steps through epochs as an earlier attempt did.
+    #[must_use]
+    pub fn counting(mut self, earlier: Epochs) -> Self {
+        self.steps.count_as(earlier);
+        self.text.steps.count_as(earlier);
+        self
+    }
+
+    /// How the program that printed this counts.
+    #[must_use]
+    pub fn epochs_of(console: &str) -> Epochs {
+        let mut metrics = Self::default();
+        for line in console.lines() {
+            metrics.read(Line {
+                text: line.trim_end().rsplit('\r').next().unwrap_or_default(),
+                is_stdout: true,
+                is_redrawn: false,
+                at_ms: 0,
+            });
+        }
+        let (of_text, of_dicts) = (metrics.text.steps.epochs, metrics.steps.epochs);
+        Epochs {
+            base: of_text.base.or(of_dicts.base),
+            length: of_text.length.or(of_dicts.length),
+        }
     }
 
     /// Reads no line that the patterns do not match.

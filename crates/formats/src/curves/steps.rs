@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
+
 use crate::events::Scalar;
 use crate::log_directory::is_later_sibling;
 
@@ -31,13 +33,31 @@ struct InnerCounter {
     offset: i64,
 }
 
+/// What the start of a program's log shows of its epochs, and the lines after a resume do not.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Epochs {
+    /// The number of the first, 0 or 1.
+    pub(super) base: Option<i64>,
+    /// The steps of the first, if their counter has no total and starts over in each epoch.
+    pub(super) length: Option<i64>,
+}
+
+impl Epochs {
+    /// Whether the log had any.
+    #[must_use]
+    pub const fn are_known(&self) -> bool {
+        self.base.is_some()
+    }
+}
+
 /// Steps that go on across epochs.
 #[derive(Debug, Default)]
 pub(super) struct Steps {
     /// By total.
     counters: BTreeMap<Option<i64>, InnerCounter>,
-    /// The number of the first epoch, 0 or 1.
-    base: Option<i64>,
+    pub(super) epochs: Epochs,
+    /// The length of an epoch in an earlier attempt.
+    earlier_length: Option<i64>,
 }
 
 impl Steps {
@@ -45,14 +65,22 @@ impl Steps {
     /// epoch in the steps, but never repeats those of the earlier attempt.
     pub(super) fn resumed() -> Self {
         Self {
-            base: Some(0),
+            epochs: Epochs {
+                base: Some(0),
+                length: None,
+            },
             ..Self::default()
         }
     }
 
+    pub(super) fn count_as(&mut self, earlier: Epochs) {
+        self.epochs.base = earlier.base.or(self.epochs.base);
+        self.earlier_length = earlier.length;
+    }
+
     pub(super) fn of(&mut self, Position { epoch, step, total }: Position) -> Option<i64> {
         if let Some(epoch) = epoch {
-            self.base.get_or_insert(i64::from(epoch == 1));
+            self.epochs.base.get_or_insert(i64::from(epoch == 1));
         }
         let (Some(epoch), Some(step)) = (epoch, step) else {
             return step.or(epoch);
@@ -61,13 +89,14 @@ impl Steps {
         if total == Some(step) && !self.counters.contains_key(&total) {
             return Some(epoch);
         }
-        let epochs_before = (epoch - self.base.unwrap_or(0)).max(0);
+        let epochs_before = (epoch - self.epochs.base.unwrap_or(0)).max(0);
+        let length = total.or(self.earlier_length).unwrap_or(0);
         let start = || InnerCounter {
             epoch,
             first: step,
             highest: step,
             stride: 1,
-            offset: epochs_before.saturating_mul(total.unwrap_or(0)),
+            offset: epochs_before.saturating_mul(length),
         };
         if self.counters.len() >= MAX_CURVES {
             self.counters.clear();
@@ -88,6 +117,9 @@ impl Steps {
             } else {
                 0
             };
+            if total.is_none() && has_started_over {
+                self.epochs.length.get_or_insert(per_epoch);
+            }
             let offset = counter
                 .offset
                 .saturating_add(per_epoch.saturating_mul(epoch - counter.epoch));

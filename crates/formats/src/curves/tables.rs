@@ -357,7 +357,8 @@ impl Reader {
             last_step: step,
             ascending: 0,
         });
-        let is_ordered = curve.ascending >= ORDERED_ROWS;
+        // A resumed attempt goes back to its checkpoint, however early that is.
+        let is_ordered = curve.ascending >= ORDERED_ROWS && self.earlier.is_empty();
         curve.ascending = if step < curve.last_step {
             1
         } else {

@@ -52,7 +52,7 @@ static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
 /// Reads the lines of one program.
 #[derive(Debug, Default)]
 pub(super) struct TextCurves {
-    steps: Steps,
+    pub(super) steps: Steps,
     curves: Curves,
     /// The last epoch and step that were printed. They apply to lines that have none.
     epoch: Option<i64>,

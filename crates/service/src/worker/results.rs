@@ -3,18 +3,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use executor::{Data, Restored};
-use state_machine::Experiment;
+use formats::curves::Epochs;
+use formats::curves::lines::LineMetrics;
+use state_machine::{Attempt, Experiment};
 use types::{
-    AttemptToken, BlobHash, Cause, DataUse, ExperimentId, KeptOutputs, Role, SourceTree, TreeEntry,
-    WantedAttempt,
+    AttemptToken, BlobHash, Cause, ConsoleStream, DataUse, ExperimentId, KeptOutputs, RecordBody,
+    Role, SourceTree, TreeEntry, WantedAttempt,
 };
 
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
+use crate::records::attempt_records::RecordReader;
 use crate::records::earlier_outputs::{add_absent, resumes};
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
+use crate::storage::blobs::blocking;
 use crate::views::outputs::last_kept;
+
+/// The part of a log, and the number of attempts, in which the first epoch is looked for.
+const CONSOLE_START_BYTES: usize = 1 << 20;
+const MAX_SEARCHED_ATTEMPTS: u32 = 3;
 
 impl Handle {
     /// The outputs of earlier attempts, for an attempt that resumes. One without checkpoints starts in a clean tree.
@@ -190,6 +198,48 @@ impl Handle {
             .flatten()
             .flat_map(|run| run.metrics.into_keys())
             .collect()
+    }
+
+    /// How the first attempt counted epochs, which a resumed attempt's own lines do not show.
+    pub async fn epochs(&self, wanted: &WantedAttempt) -> Epochs {
+        if wanted.token.attempt == 1 {
+            return Epochs::default();
+        }
+        let id = wanted.token.experiment;
+        let read = async {
+            let experiment = self.own_record(id).await?;
+            for attempt in experiment.attempts.iter().filter(|one| one.end.is_some()) {
+                let console = self.console_start(attempt, wanted.rank).await?;
+                let epochs = blocking(move || LineMetrics::epochs_of(&console)).await?;
+                if epochs.are_known() || attempt.token.attempt >= MAX_SEARCHED_ATTEMPTS {
+                    return Ok(epochs);
+                }
+            }
+            Ok(Epochs::default())
+        };
+        read.await.unwrap_or_else(|error: ServiceError| {
+            tracing::warn!(%id, %error, "log of an earlier attempt not read");
+            Epochs::default()
+        })
+    }
+
+    /// The first [`CONSOLE_START_BYTES`] or so that an ended attempt printed.
+    async fn console_start(&self, attempt: &Attempt, rank: u32) -> Result<String, ServiceError> {
+        let (mut reader, mut console) = (RecordReader::new(self, (attempt, rank), 0), Vec::new());
+        while let Some(piece) = reader
+            .next_piece()
+            .filter(|_| console.len() < CONSOLE_START_BYTES)
+        {
+            for record in reader.read(piece).await? {
+                if let RecordBody::Console { stream, bytes } = record.body
+                    && [ConsoleStream::Stdout, ConsoleStream::Stderr].contains(&stream)
+                    && console.len() < CONSOLE_START_BYTES
+                {
+                    console.extend_from_slice(&bytes);
+                }
+            }
+        }
+        Ok(String::from_utf8_lossy(&console).into_owned())
     }
 
     async fn own_record(&self, id: ExperimentId) -> Result<Experiment, ServiceError> {

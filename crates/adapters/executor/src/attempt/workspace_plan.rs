@@ -13,9 +13,11 @@ use types::{WORKSPACE_PATH, codec};
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::stored::MAX_STORED_BYTES;
 use crate::os::durable_file;
+use crate::workspace::data::DataMount;
 
 const FILE: &str = "workspace";
-const EARLIER_METRICS: &str = "earlier-metrics";
+/// The fields that release 0.2 does not know.
+const ADDITIONS: &str = "workspace-additions";
 
 /// Written by the node before the supervisor starts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,9 +35,14 @@ pub(crate) struct WorkspacePlan {
     pub(crate) has_earlier_outputs: bool,
     /// Metric files of earlier attempts, relative to the root of the tree.
     pub(crate) restored_logs: BTreeSet<String>,
-    /// The names of the metrics that it continues. They have a file of their own, which release 0.2 ignores.
+    /// The names of the metrics that it continues.
     #[serde(skip)]
     pub(crate) earlier_metrics: BTreeSet<String>,
+    /// How the first attempt counted.
+    #[serde(skip)]
+    pub(crate) epochs: formats::curves::Epochs,
+    #[serde(skip)]
+    pub(crate) data_mounts: Vec<DataMount>,
     /// When it was written, by the clock of the file system. The job wrote no file that is older.
     #[serde(skip)]
     pub(crate) written: Option<SystemTime>,
@@ -44,11 +51,9 @@ pub(crate) struct WorkspacePlan {
 impl WorkspacePlan {
     /// Not synced: after a power cut a damaged file reads as an empty baseline, which keeps every file.
     pub(crate) fn write(&self, directory: &AttemptDirectory) -> io::Result<()> {
-        if !self.earlier_metrics.is_empty() {
-            durable_file::create(
-                &directory.root.join(EARLIER_METRICS),
-                &codec::encode(&self.earlier_metrics),
-            )?;
+        if !self.earlier_metrics.is_empty() || !self.data_mounts.is_empty() {
+            let additions = (&self.earlier_metrics, self.epochs, &self.data_mounts);
+            durable_file::create(&directory.root.join(ADDITIONS), &codec::encode(&additions))?;
         }
         durable_file::create(&directory.root.join(FILE), &codec::encode(self)).map(drop)
     }
@@ -56,7 +61,9 @@ impl WorkspacePlan {
     /// `None` for an attempt that release 0.1 started.
     pub(crate) fn read(directory: &AttemptDirectory) -> io::Result<Option<Self>> {
         let read = |name| durable_file::read_if_there(&directory.root.join(name), MAX_STORED_BYTES);
-        let names = read(EARLIER_METRICS)?.unwrap_or_default();
+        let additions = read(ADDITIONS)?.unwrap_or_default();
+        let (earlier_metrics, epochs, data_mounts) =
+            codec::decode(&additions, MAX_STORED_BYTES).unwrap_or_default();
         let written = directory
             .root
             .join(FILE)
@@ -64,7 +71,9 @@ impl WorkspacePlan {
             .and_then(|file| file.modified());
         Ok(read(FILE)?.map(|bytes| Self {
             written: written.ok(), // Without it, no file counts as older.
-            earlier_metrics: codec::decode(&names, MAX_STORED_BYTES).unwrap_or_default(),
+            earlier_metrics,
+            epochs,
+            data_mounts,
             ..codec::decode(&bytes, MAX_STORED_BYTES).unwrap_or_default()
         }))
     }

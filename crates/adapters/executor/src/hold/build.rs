@@ -120,6 +120,7 @@ fn stepped(directory: &Path) -> io::Result<u8> {
     let writes: Vec<PathBuf> = order.writes.iter().map(PathBuf::from).collect();
     let own = Own {
         data: None,
+        data_mounts: &[],
         kept: &writes,
         temporary: None,
         workspace: order.workspace.as_deref().map(Path::new),

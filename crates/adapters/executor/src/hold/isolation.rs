@@ -21,9 +21,10 @@ use sys_mount::{Mount, MountFlags, PropagationType};
 
 use types::WORKSPACE_PATH;
 
+use crate::os::beneath;
 use crate::sandbox::gpu_devices::{self, DEVICES};
 use crate::sandbox::protection::Confinement;
-use crate::workspace::data::PARENT_MARK;
+use crate::workspace::data::{DataMount, PARENT_MARK};
 
 /// Room for the cover: some directory names.
 const COVER_OPTIONS: &str = "size=64k,mode=0755";
@@ -45,6 +46,8 @@ pub(super) struct Own<'a> {
     pub(super) workspace: Option<&'a Path>,
     /// The one with its data sets.
     pub(super) data: Option<&'a Path>,
+    /// Where those appear in its working tree.
+    pub(super) data_mounts: &'a [DataMount],
     /// The value of [`gpu_devices::VARIABLE`], if other GPUs are hidden.
     pub(super) gpu_devices: Option<&'a str>,
 }
@@ -98,7 +101,17 @@ pub(super) fn cover(confinement: &Confinement, own: &Own<'_>) -> io::Result<()> 
     if let Some((temporary, place)) = parent.zip(Path::new(WORKSPACE_PATH).parent()) {
         bind(&File::open(temporary)?, place)?;
     }
-    workspace.map_or(Ok(()), |tree| show(&tree, Path::new(WORKSPACE_PATH)))
+    workspace.map_or(Ok(()), |tree| show(&tree, Path::new(WORKSPACE_PATH)))?;
+    own.data_mounts.iter().try_for_each(mount_data)
+}
+
+/// The project's build has run in the working tree, so the way to the mount point must not follow a link.
+fn mount_data(DataMount { source, place }: &DataMount) -> io::Result<()> {
+    let base = Path::new(WORKSPACE_PATH).parent().unwrap_or(Path::new("/"));
+    let (parent, name) = beneath::parent_of(&File::open(base)?.into(), place)?;
+    let place = beneath::open_directory(parent, name)?;
+    let place = format!("/proc/self/fd/{}", place.as_raw_fd());
+    bind(&File::open(source)?, Path::new(&place))
 }
 
 fn hide(hidden: &Path, confinement: &Confinement, own: &Own<'_>) -> io::Result<()> {

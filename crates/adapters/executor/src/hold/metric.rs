@@ -51,7 +51,8 @@ impl RecordLines {
             .collect();
         Self {
             metrics: LineMetrics::new(patterns, plan.has_earlier_outputs)
-                .continuing(plan.earlier_metrics.clone()),
+                .continuing(plan.earlier_metrics.clone())
+                .counting(plan.epochs),
             ..Self::default()
         }
     }

@@ -54,6 +54,7 @@ fn hidden(directory: &Path, is_apart: bool) -> io::Result<()> {
     };
     let own = Own {
         data: None,
+        data_mounts: &[],
         kept: &[],
         temporary: None,
         workspace: None,

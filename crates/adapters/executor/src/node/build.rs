@@ -219,7 +219,9 @@ fn link_environment(
     types::validate_tree_path(&path).map_err(std::io::Error::other)?;
     match work.join(&*path).symlink_metadata() {
         Ok(_) => Ok(()), // It was submitted with the code.
-        Err(_absent) => crate::workspace::data::lead_there(environment, work, &path),
+        Err(_absent) => {
+            crate::workspace::data::Attacher::default().attach(environment, work, &path)
+        }
     }
 }
 

@@ -51,16 +51,18 @@ pub(super) fn materialize(
     mounts::check(&spec.sandbox.mounts, shared).map_err(PrepareError::Mount)?;
     let mut confinement = confinement(shared, start)?;
     let checkpoint = checkpoints::own_directory(start).unwrap_or_default();
-    let tool_variables =
-        lay_out_all(directory, start, &confinement, checkpoint).map_err(PrepareError::Layout)?;
+    let has_mount_point = shared.protection.can_mount && mount_point::prepare().is_ok();
+    let is_mounted = has_mount_point || confinement.has_helper();
+    let mut attacher = data::Attacher {
+        can_mount: is_mounted && confinement.container.is_none(),
+        ..data::Attacher::default()
+    };
+    let tool_variables = lay_out_all(directory, start, &confinement, checkpoint, &mut attacher)
+        .map_err(PrepareError::Layout)?;
     confinement.visible.extend(data::visible(start, directory));
     let cache =
         hand_over(shared, directory, start, &confinement).map_err(PrepareError::Directory)?;
-    let has_mount_point = shared.protection.can_mount && mount_point::prepare().is_ok();
-    let is_mounted = has_mount_point || confinement.has_helper();
-    if (!is_mounted || confinement.container.is_some())
-        && directory.temporary().join(data::PARENT_MARK).exists()
-    {
+    if !attacher.can_mount && directory.temporary().join(data::PARENT_MARK).exists() {
         let source = io::Error::other(
             "a data set beside the checkout needs a node that mounts the working tree, and no container",
         );
@@ -77,6 +79,8 @@ pub(super) fn materialize(
             has_earlier_outputs: start.earlier_outputs.is_some(),
             metric_patterns: spec.policy.metric_patterns.to_vec(),
             earlier_metrics: start.earlier_metrics.iter().cloned().collect(),
+            epochs: start.epochs,
+            data_mounts: data::mounts(attacher, directory).map_err(PrepareError::Directory)?,
             ..WorkspacePlan::default()
         },
         confinement,
@@ -93,6 +97,7 @@ fn lay_out_all(
     start: &StartAttempt,
     confinement: &Confinement,
     checkpoint: &str,
+    attacher: &mut data::Attacher,
 ) -> Result<Vec<(String, String)>, LayoutError> {
     let work = directory.work();
     let mut tool_variables = Vec::new();
@@ -104,7 +109,12 @@ fn lay_out_all(
     checkpoints::prepare(start, directory)?;
     let may_link = data::may_link(confinement, &start.data)
         && data::may_link(confinement, &start.prerequisites);
-    data::prepare(start, directory, (may_link, confinement.account.as_ref()))?;
+    data::prepare(
+        start,
+        directory,
+        (may_link, confinement.account.as_ref()),
+        attacher,
+    )?;
     if let Some(outputs) = &start.earlier_outputs {
         let below = &start.wanted.spec.working_directory;
         carry_over::restore(outputs, (&work, below), checkpoint)?;

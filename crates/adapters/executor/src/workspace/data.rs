@@ -1,14 +1,18 @@
 //! Data sets beside the work of an attempt: files that nobody can change, without a copy of each where that is safe.
 
+mod attach;
+
 use std::collections::BTreeMap;
 use std::fs::Permissions;
 use std::io;
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use rustix::process::geteuid;
-use types::{BlobHash, DataUse, SourceTree, TreeEntryKind};
+use serde::{Deserialize, Serialize};
+use types::{BlobHash, DataUse, SourceTree, TreeEntryKind, WORKSPACE_PATH};
 
+pub(crate) use self::attach::Attacher;
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::os::accounts::Account;
 use crate::sandbox::protection::Confinement;
@@ -58,11 +62,40 @@ pub(crate) fn may_link(confinement: &Confinement, data: &[Data]) -> bool {
     is_other || hidden.is_some_and(|hidden| files.all(|file| file.starts_with(hidden)))
 }
 
+/// A directory of a data set that the launcher mounts for the job.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DataMount {
+    pub(crate) source: PathBuf,
+    /// Relative to the parent of [`WORKSPACE_PATH`], without links.
+    pub(crate) place: String,
+}
+
+/// The mounts as the job sees them.
+pub(crate) fn mounts(
+    attacher: Attacher,
+    directory: &AttemptDirectory,
+) -> io::Result<Vec<DataMount>> {
+    let name = Path::new(Path::new(WORKSPACE_PATH).file_name().unwrap_or_default());
+    let visible = |(place, source): (PathBuf, PathBuf)| {
+        let in_work = place.strip_prefix(directory.work().canonicalize()?);
+        let place = match in_work {
+            Ok(path) => name.join(path),
+            Err(_beside_it) => (place.strip_prefix(directory.temporary().canonicalize()?))
+                .map_err(io::Error::other)?
+                .to_owned(),
+        };
+        let place = place.to_string_lossy().into_owned(); // The paths of trees are text.
+        Ok(DataMount { source, place })
+    };
+    attacher.mounts.into_iter().map(visible).collect()
+}
+
 /// Lays the data sets out: by links to the blobs, or as copies.
 pub(crate) fn prepare(
     start: &StartAttempt,
     directory: &AttemptDirectory,
     (may_link, account): (bool, Option<&Account>),
+    attacher: &mut Attacher,
 ) -> Result<(), LayoutError> {
     for data in start.data.iter().chain(&start.prerequisites) {
         let place = root(directory).join(&data.used.name);
@@ -82,7 +115,7 @@ pub(crate) fn prepare(
                 directory,
             );
             linked
-                .and_then(|(base, path)| lead_there(&place, &base, &path))
+                .and_then(|(base, path)| attacher.attach(&place, &base, &path))
                 .map_err(|source| LayoutError::Make {
                     path: data.used.written_path(),
                     source,
@@ -170,75 +203,6 @@ fn set_directory_modes(
         std::fs::set_permissions(directory, Permissions::from_mode(mode))?;
     }
     Ok(())
-}
-
-/// Links `path`, relative to the directory in which the command starts, to a data set.
-pub(crate) fn lead_there(place: &Path, work: &Path, path: &str) -> io::Result<()> {
-    if path == "." {
-        for entry in std::fs::read_dir(place)? {
-            let entry = entry?;
-            lead_there(&entry.path(), work, &entry.file_name().to_string_lossy())?;
-        }
-        return Ok(());
-    }
-    let link = work.join(path);
-    let mut existing = link
-        .ancestors()
-        .skip(1)
-        .filter_map(|path| path.canonicalize().ok()); // The rest is created.
-    let work = work.canonicalize()?;
-    if !existing
-        .next()
-        .is_some_and(|parent| parent.starts_with(&work))
-    {
-        return Err(io::Error::other(
-            "a link leads out of the working directory",
-        ));
-    }
-    if let Some(parent) = link.parent() {
-        std::fs::create_dir_all(parent)?;
-    }
-    link_over(place, &link)
-}
-
-/// Replaces a placeholder, or a file of the code that the data set has too, with a link. A directory that holds real files gets links to the entries of the data set instead.
-fn link_over(target: &Path, link: &Path) -> io::Result<()> {
-    let Ok(found) = link.symlink_metadata() else {
-        return symlink(target, link);
-    };
-    let is_same_kind = found.is_file() && target.is_file();
-    if is_same_kind || is_placeholder(link)? {
-        match found.is_dir() {
-            true => std::fs::remove_dir_all(link)?,
-            false => std::fs::remove_file(link)?,
-        }
-        return symlink(target, link);
-    }
-    if !found.is_dir() || !target.symlink_metadata()?.is_dir() {
-        let name = link.file_name().unwrap_or_default().display();
-        let message = format!("both the code and the data set have {name}");
-        return Err(io::Error::new(io::ErrorKind::AlreadyExists, message));
-    }
-    for entry in std::fs::read_dir(target)? {
-        let entry = entry?;
-        link_over(&entry.path(), &link.join(entry.file_name()))?;
-    }
-    Ok(())
-}
-
-/// A file that only keeps a directory in git, or a directory of such files.
-fn is_placeholder(path: &Path) -> io::Result<bool> {
-    if !path.symlink_metadata()?.is_dir() {
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let names = [".gitkeep", ".keep", ".gitignore", ".placeholder", ".empty"];
-        return Ok(names.contains(&&*name) || name.to_lowercase().starts_with("readme"));
-    }
-    for entry in std::fs::read_dir(path)? {
-        if !is_placeholder(&entry?.path())? {
-            return Ok(false);
-        }
-    }
-    Ok(true)
 }
 
 /// What tells a job where its data sets are.
@@ -341,13 +305,17 @@ mod tests {
         }
         let work = at.path().join("work");
         std::fs::create_dir(&work).unwrap();
-        lead_there(&at.path().join("linked"), &work, "data/cells").unwrap();
+        Attacher::default()
+            .attach(&at.path().join("linked"), &work, "data/cells")
+            .unwrap();
         assert_eq!(
             std::fs::read(work.join("data/cells/deep/a.bin")).unwrap(),
             b"cells"
         );
         assert!(
-            lead_there(&blob, &work, "data/cells").is_err(),
+            Attacher::default()
+                .attach(&blob, &work, "data/cells")
+                .is_err(),
             "it is taken"
         );
     }

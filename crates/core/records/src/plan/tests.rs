@@ -227,16 +227,16 @@ fn abandoned_points_are_cut_although_the_main_curve_lost_its_buffer() {
         (Source::Client, Source::File),
     ] {
         let logged = [
-            (1, main, "a", 0..2),
+            (1, main, "a", 0..3),
             (1, other, "best", 1..2),
-            (1, other, "best", 4..5),
-            (1, other, "batch", 3..5),
-            (2, main, "a", 2..6),
-            (2, other, "batch", 8..9),
+            (1, other, "best", 5..6),
+            (1, other, "batch", 4..6),
+            (2, main, "a", 3..7),
+            (2, other, "batch", 9..10),
         ];
         assert_eq!(
             result(&[None, Some(1)], &logged),
-            "a0@1 a1@1 best1@1 batch3@1 batch4@1 a2@2 a3@2 a4@2 a5@2 batch8@2"
+            "a0@1 a1@1 a2@1 best1@1 batch4@1 batch5@1 a3@2 a4@2 a5@2 a6@2 batch9@2"
         );
     }
 }

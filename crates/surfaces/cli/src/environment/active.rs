@@ -189,8 +189,14 @@ pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
             return declared;
         }
     };
-    let Ok(mut own) = live::describe_needed(&live, root) else {
-        return declared; // A local package is too large, and the files may name it.
+    let mut own = match live::describe_needed(&live, root) {
+        Ok(own) => own,
+        // A local package is too large, and the files may name it.
+        Err(error) => {
+            let warning = format!("the job does not get the packages of your environment: {error}");
+            declared.warnings.push(warning);
+            return declared;
+        }
     };
     keep_editable(spec, &live, root);
     let spec = &spec.clone();
@@ -202,26 +208,32 @@ pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
     let requirements = requirements_of(spec);
     let conflicts = conflicts(&live, &needs, &requirements);
     let imported = left_out(&live, &needs, &requirements);
-    let forks = forks(&live, root, spec, &requirements);
     let is_open = [EnvironmentKind::Requirements, EnvironmentKind::Project].contains(&spec.kind)
         && !declared.summary.contains("with hashes");
     let has_its_python = (0..=40)
         .any(|patch| python_fits(&spec.python, &format!("{}.{patch}", live.python)) != Some(false));
     let files = String::from_iter(declared.summary.split(',').take(1));
 
-    let lacking = [imported.clone(), forks].concat();
-    if !is_open && !lacking.is_empty() {
-        own.summary += &format!(", because {files} lacks {}", api::abridged(&lacking));
+    let is_absent = |name: &&String| live.packages.iter().all(|package| package.name != **name);
+    let absent = Vec::from_iter(requirements.keys().filter(is_absent).filter(|_| is_open));
+
+    // The files are no fallback here: the index may have a stranger's package of that name.
+    let copies = own_copies(&live, root, spec, &requirements);
+    if !copies.is_empty() {
+        own.summary += &format!(
+            ", because {files} lacks your copy of {}",
+            api::abridged(&copies)
+        );
+        return with_names(own.clone(), absent.into_iter()).or_else(own);
+    }
+    if !is_open && !imported.is_empty() {
+        own.summary += &format!(", because {files} lacks {}", api::abridged(&imported));
         return own.or_else(declared);
     }
     if active.is_own && is_open && (!conflicts.is_empty() || !has_its_python) {
         own.summary += &format!(", because they differ from {files}");
-        let lacking = requirements
-            .keys()
-            .filter(|name| live.packages.iter().all(|package| package.name != **name));
-        return with_names(own.clone(), lacking)
-            .or_else(own)
-            .or_else(declared);
+        let completed = with_names(own.clone(), absent.into_iter());
+        return completed.or_else(own).or_else(declared);
     }
     let python = (!has_its_python).then_some(live.python.as_str());
     declared
@@ -230,14 +242,11 @@ pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
     if !is_open || !has_its_python {
         return with_names(declared, imported.iter().filter(|_| is_open)).or_else(own);
     }
-    let has_all = requirements
-        .keys()
-        .all(|name| live.packages.iter().any(|package| package.name == *name));
     let summary = format!(
         "{}, with the versions and further packages of your environment where they fit",
         declared.summary
     );
-    let combined = match has_all && conflicts.is_empty() && is_plain_list(spec) {
+    let combined = match absent.is_empty() && conflicts.is_empty() && is_plain_list(spec) {
         // Projects that share an environment then share its build too.
         true => own.spec.clone(),
         false => own.spec.as_ref().map(|own| combined(spec, own, &conflicts)),
@@ -297,27 +306,28 @@ fn left_out(live: &Live, needs: &Needs, requirements: &BTreeMap<String, String>)
         .collect()
 }
 
-/// The packages in use that the files ask for by version, and that the environment has from their source instead.
-fn forks(
+/// The packages in use that the files would take from an index, and that the environment has from their source.
+fn own_copies(
     live: &Live,
     root: &Path,
     spec: &EnvironmentSpecV1,
     requirements: &BTreeMap<String, String>,
 ) -> Vec<String> {
-    let is_fork = |package: &&Installed| {
+    let is_copy = |package: &&Installed| {
         let is_outside =
-            (package.directory()).is_some_and(|place| !Path::new(&place).starts_with(root));
-        // Locks have versions for the project's own packages too. That of uv is compared elsewhere.
-        let is_replaced = spec.kind == EnvironmentKind::Requirements && package.is_from_source()
-            || spec.kind != EnvironmentKind::UvLock && is_outside;
+            || (package.directory()).is_some_and(|place| !Path::new(&place).starts_with(root));
+        let is_replaced = match spec.kind {
+            EnvironmentKind::Requirements => package.is_from_source(),
+            // That lock is compared elsewhere.
+            EnvironmentKind::UvLock => false,
+            // These name the packages inside the code too.
+            _ => is_outside(),
+        };
         let wanted = requirements.get(&package.name);
-        package.used
-            && is_replaced
-            && wanted.is_none_or(|wanted| !wanted.starts_with('@'))
-            && (wanted.is_some() || is_outside)
+        package.used && is_replaced && wanted.is_some_and(|wanted| !wanted.starts_with('@'))
     };
-    let forks = live.packages.iter().filter(is_fork);
-    Vec::from_iter(forks.map(|package| format!("your copy of {}", package.name)))
+    let copies = live.packages.iter().filter(is_copy);
+    Vec::from_iter(copies.map(|package| package.name.clone()))
 }
 
 /// Makes the local requirements editable that are so in the environment. A copy would not find the files beside its source.
