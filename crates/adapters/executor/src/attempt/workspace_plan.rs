@@ -13,11 +13,18 @@ use types::{WORKSPACE_PATH, codec};
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::stored::MAX_STORED_BYTES;
 use crate::os::durable_file;
-use crate::workspace::data::DataMount;
 
 const FILE: &str = "workspace";
 /// The fields that release 0.2 does not know.
 const ADDITIONS: &str = "workspace-additions";
+
+/// A directory of a data set that the launcher mounts for the job.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DataMount {
+    pub(crate) source: PathBuf,
+    /// Relative to the parent of [`WORKSPACE_PATH`], without links.
+    pub(crate) place: String,
+}
 
 /// Written by the node before the supervisor starts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

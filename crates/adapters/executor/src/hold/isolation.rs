@@ -21,10 +21,11 @@ use sys_mount::{Mount, MountFlags, PropagationType};
 
 use types::WORKSPACE_PATH;
 
+use crate::attempt::workspace_plan::DataMount;
 use crate::os::beneath;
 use crate::sandbox::gpu_devices::{self, DEVICES};
 use crate::sandbox::protection::Confinement;
-use crate::workspace::data::{DataMount, PARENT_MARK};
+use crate::workspace::data::PARENT_MARK;
 
 /// Room for the cover: some directory names.
 const COVER_OPTIONS: &str = "size=64k,mode=0755";

@@ -9,11 +9,11 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use rustix::process::geteuid;
-use serde::{Deserialize, Serialize};
 use types::{BlobHash, DataUse, SourceTree, TreeEntryKind, WORKSPACE_PATH};
 
 pub(crate) use self::attach::Attacher;
 use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::attempt::workspace_plan::DataMount;
 use crate::os::accounts::Account;
 use crate::sandbox::protection::Confinement;
 use crate::workspace::layout::{LayoutError, copy_file, lay_out_by};
@@ -60,14 +60,6 @@ pub(crate) fn may_link(confinement: &Confinement, data: &[Data]) -> bool {
     let mut files = data.iter().flat_map(|data| data.files.values());
     let hidden = confinement.hidden.as_ref();
     is_other || hidden.is_some_and(|hidden| files.all(|file| file.starts_with(hidden)))
-}
-
-/// A directory of a data set that the launcher mounts for the job.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct DataMount {
-    pub(crate) source: PathBuf,
-    /// Relative to the parent of [`WORKSPACE_PATH`], without links.
-    pub(crate) place: String,
 }
 
 /// The mounts as the job sees them.

@@ -189,7 +189,7 @@ pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
             return declared;
         }
     };
-    let mut own = match live::describe_needed(&live, root) {
+    let own = match live::describe_needed(&live, root) {
         Ok(own) => own,
         // A local package is too large, and the files may name it.
         Err(error) => {
@@ -199,15 +199,27 @@ pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
         }
     };
     keep_editable(spec, &live, root);
-    let spec = &spec.clone();
     if spec.kind == EnvironmentKind::Conda {
         declared.summary +=
             "; --env-mode live uses the Python packages of your environment instead";
         return declared.or_else(own);
     }
+    choose(declared, own, (active, &live), (root, &needs))
+}
+
+/// Decides between the declared packages, those of the environment, and their combination.
+fn choose(
+    mut declared: Found,
+    mut own: Found,
+    (active, live): (&Active, &Live),
+    (root, needs): (&Path, &Needs),
+) -> Found {
+    let Some(spec) = &declared.spec else {
+        return declared;
+    };
     let requirements = requirements_of(spec);
-    let conflicts = conflicts(&live, &needs, &requirements);
-    let imported = left_out(&live, &needs, &requirements);
+    let conflicts = conflicts(live, needs, &requirements);
+    let imported = left_out(live, needs, &requirements);
     let is_open = [EnvironmentKind::Requirements, EnvironmentKind::Project].contains(&spec.kind)
         && !declared.summary.contains("with hashes");
     let has_its_python = (0..=40)
@@ -218,7 +230,7 @@ pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
     let absent = Vec::from_iter(requirements.keys().filter(is_absent).filter(|_| is_open));
 
     // The files are no fallback here: the index may have a stranger's package of that name.
-    let copies = own_copies(&live, root, spec, &requirements);
+    let copies = own_copies(live, root, spec, &requirements);
     if !copies.is_empty() {
         own.summary += &format!(
             ", because {files} lacks your copy of {}",

@@ -56,7 +56,8 @@ fn pairs_of(found: &Captures<'_>) -> Option<String> {
         let named = items.iter().filter(|item| parts(item).any(is_one));
         named.count() > 1
     };
-    if !lists(is_result) && !lists(is_split) && !(is_plain_list && names.contains(',')) {
+    let is_list = lists(is_result) || lists(is_split) || is_plain_list && names.contains(',');
+    if !is_list {
         // `loss acc: 0.5 0.9` has two names, and `mse loss: 0.5 0.9` has one.
         let is_ambiguous = are_decimals && count(is_result).max(count(is_split)) == values.len();
         return is_ambiguous.then_some(unreadable);

@@ -148,7 +148,7 @@ async fn run_against(node: &TestNode, line: &[&str]) -> Result<ExitCode, Error> 
             browser: None,
         },
     };
-    run(arguments(line).unwrap(), &session).await
+    Box::pin(run(arguments(line).unwrap(), &session)).await
 }
 
 #[tokio::test]
