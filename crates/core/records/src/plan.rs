@@ -223,7 +223,9 @@ impl Resume {
         // A crash loses buffered points, so the curve may have got further than it shows. Later attempts then tell the unit.
         let is_comparable = other.last.step <= last.saturating_add(interval)
             || reach <= self.reach.saturating_add(interval);
-        let is_of_earlier_stage = other.last.order() < self.curve.first.order();
+        // A buffered file's points have the time at which they were read, so the order alone does not show a stage.
+        let goes_on = reach > other.last.step;
+        let is_of_earlier_stage = !goes_on && other.last.order() < self.curve.first.order();
         // What was measured at the step itself may precede the checkpoint.
         (is_comparable && !is_of_earlier_stage).then(|| self.step.saturating_add(1))
     }

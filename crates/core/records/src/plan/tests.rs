@@ -240,3 +240,21 @@ fn abandoned_points_are_cut_although_the_main_curve_lost_its_buffer() {
         );
     }
 }
+
+#[test]
+fn a_metric_that_goes_on_is_of_no_earlier_stage_although_the_main_curve_was_read_late() {
+    for other in [Source::Printed, Source::Client] {
+        let logged = [
+            (1, other, "best", 0..1),
+            (1, other, "best", 2..3),
+            (1, other, "pre", 2..3),
+            (1, Source::File, "a", 0..3),
+            (2, Source::File, "a", 1..4),
+            (2, other, "best", 3..4),
+        ];
+        assert_eq!(
+            result(&[None, Some(1)], &logged),
+            "best0@1 pre2@1 a0@1 a1@2 a2@2 a3@2 best3@2"
+        );
+    }
+}

@@ -88,13 +88,15 @@ impl Scan<'_> {
 
     /// Notes the files that a pattern without a fixed directory finds, such as `*.csv`, and that are not submitted.
     fn glob(&mut self, directory: &Path, pattern: &str) {
-        let parts = Vec::from_iter(pattern.trim_start_matches("./").split('/'));
+        let below = pattern.trim_start_matches("./").trim_start_matches("../");
+        let base = normalized(&self.start.join(&pattern[..pattern.len() - below.len()]));
+        let parts = Vec::from_iter(below.split('/'));
         // A bare `*` also finds environments and results.
         if !parts[0].contains(['*', '?']) || parts.last() == Some(&"*") {
             return;
         }
         let mut budget = MAX_GLOB_ENTRIES;
-        let found = matches(&self.start, &parts, &mut budget).into_iter();
+        let found = matches(&base, &parts, &mut budget).into_iter();
         let found = found.filter(|path| !self.is_submitted(path));
         let names = found.map(|path| relative(&self.start, &path));
         let names = names.filter(|name| {
