@@ -133,6 +133,21 @@ fn near_numbers_other_ends_and_what_cannot_be_compared_are_told_apart() {
     assert!(text.contains("at step 1"), "{text}");
     let (code, _, _) = against(&exact, &near, &["--tolerance-of", "loss=1e-6"]);
     assert_eq!(code, 0);
+    let reports = lab.path().to_str().unwrap();
+    let warnings = |options: &str| {
+        let command = ["verify", &exact, "--against", &near, "--report", reports];
+        let options = Vec::from_iter(options.split(' '));
+        node.muster(&[&command[..], &options].concat()).err
+    };
+    let said = warnings("--tolerance-of los=0 --ignore log/*");
+    for option in ["--tolerance-of los", "--ignore log/*"] {
+        assert!(
+            said.contains(&format!("{option} matches nothing")),
+            "{said}"
+        );
+    }
+    let said = warnings("--tolerance-of loss=0 --ignore lo*");
+    assert!(!said.contains("warning"), "{said}");
 
     let failed = submit("echo 'metric: loss=0.5 step=1'; exit 3");
     let (code, text, _) = against(&exact, &failed, &[]);

@@ -347,3 +347,22 @@ fn an_editable_installation_wins_over_what_the_requirements_name() {
         assert_eq!(is_copy, requirements.starts_with("lab"), "{}", job.said);
     }
 }
+
+#[test]
+fn python_runs_on_a_node_that_only_has_python3() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("train.py", "print('trained')")]);
+    let programs = lab.path().join("programs");
+    std::fs::create_dir(&programs).unwrap();
+    let mut ask = Command::new("python3");
+    let python = run(
+        ask.args(["-c", "import sys; print(sys.executable)"]),
+        "python3",
+    )
+    .success();
+    std::os::unix::fs::symlink(python.trim(), programs.join("python3")).unwrap();
+    let line = format!("--env PATH={} python train.py", programs.display());
+    let job = ran(&node, &root, &line, &[]);
+    assert!(job.log.contains("trained"), "{}{}", job.said, job.log);
+}

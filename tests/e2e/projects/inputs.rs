@@ -415,7 +415,9 @@ fn inputs_are_named_wherever_the_code_looks_for_them() {
         ("sh log.sh", "`mkdir -p logs`"),
         ("true @arguments.txt", "--include ../scans`"),
     ] {
-        let said = ran(&node, &root, line, &[("STUDY_FOLD", "3")]).said;
+        // Otherwise the notebook would have the node download this machine's IPython.
+        let line = format!("--env-mode none {line}");
+        let said = ran(&node, &root, &line, &[("STUDY_FOLD", "3")]).said;
         assert!(said.contains(expected), "{line}: {said}");
     }
 }

@@ -21,7 +21,7 @@ fn of_program(kind: &CauseKind) -> &'static [&'static str] {
         CauseKind::ExitCode(code) => of_code(*code),
         CauseKind::Signal(signal) => of_signal(*signal),
         CauseKind::CommandNotFound { command } if command == "python" => &[
-            "that node may only have `python3`: use that name, or add a requirements.txt, whose environment has `python`",
+            "that node or image may only have `python3`: use that name, or add a requirements.txt, whose environment has `python`",
         ],
         CauseKind::CommandNotFound { .. } => &[
             "check the spelling, and that the program is installed on that node; your own programs need `./` before their name",

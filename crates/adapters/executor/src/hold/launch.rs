@@ -177,7 +177,7 @@ fn become_job(
         let what = (confinement, container, secrets);
         return container::run((directory, &plan), order, what, &working_directory, holder);
     }
-    let mut command = Command::new(program);
+    let mut command = Command::new(installed_name(program, order));
     command
         .args(arguments)
         .env_clear()
@@ -198,6 +198,19 @@ fn become_job(
         true => LaunchError::NotAllowed { error },
         false => LaunchError::Command { error },
     })
+}
+
+/// Debian and Ubuntu install Python only as `python3`, whereas most users' shells also have `python`.
+fn installed_name<'a>(program: &'a str, order: &OrderV1) -> &'a str {
+    let path = order.variables.iter().rfind(|(name, _)| name == "PATH");
+    let is_installed = |name: &str| {
+        let mut directories = path.into_iter().flat_map(|(_, path)| path.split(':'));
+        directories.any(|directory| Path::new(directory).join(name).is_file())
+    };
+    match program == "python" && !is_installed("python") && is_installed("python3") {
+        true => "python3",
+        false => program,
+    }
 }
 
 /// The first entry is the node's; a later one would be the experiment's.

@@ -109,8 +109,12 @@ fn report(
             summary.blobs
         ),
     };
+    let verdict = match summary.missing_blobs {
+        0 => "whole",
+        _ => "undamaged, but some code, logs, metrics or files are missing",
+    };
     terminal.print(&format!(
-        "{}: whole\ncluster {} incarnation {} up to log index {}, made {} on {}\nstate, {} archives, {blobs}; {} in all\nhash {hash}\n",
+        "{}: {verdict}\ncluster {} incarnation {} up to log index {}, made {} on {}\nstate, {} archives, {blobs}; {} in all\nhash {hash}\n",
         plain(&file.display().to_string()),
         &header.cluster.to_string()[..12],
         header.incarnation.0,

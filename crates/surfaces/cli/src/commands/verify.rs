@@ -4,7 +4,9 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use api::{ExperimentDetail, RerunRequest, SignedVerification, SubmitReply};
+use api::{
+    ExperimentDetail, RerunRequest, SignedVerification, SubmitReply, Tolerances, Verification,
+};
 
 use super::{READ_WINDOW, Session};
 use crate::client::{Request, encode, parse};
@@ -114,6 +116,10 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<Exit
             .terminal
             .print(&output::verification(&signed.verification, &look))?;
     }
+    for option in unused_options(&signed.verification) {
+        let warning = format!("{} matches nothing in these runs", plain(&option));
+        session.terminal.warn(&warning);
+    }
     for file in files {
         session
             .terminal
@@ -124,6 +130,29 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<Exit
         "nothing-to-compare" => ExitCode::from(NOTHING),
         _ => ExitCode::from(DIFFERENT),
     })
+}
+
+/// The options that name no metric or output. A misspelled `--tolerance-of` leaves its metric with the general tolerance.
+fn unused_options(verification: &Verification) -> Vec<String> {
+    let metrics = || verification.metrics.iter().map(|metric| &metric.name);
+    let outputs = verification.outputs.iter().map(|output| &output.path);
+    let names = Vec::from_iter(metrics().chain(outputs));
+    let is_used = |pattern: &&String| match pattern.strip_suffix('*') {
+        Some(start) => names.iter().any(|name| name.starts_with(start)),
+        None => names.contains(pattern),
+    };
+    let Tolerances {
+        metrics: own,
+        ignored,
+        ..
+    } = &verification.tolerances;
+    let own = own
+        .iter()
+        .filter(|(name, _)| metrics().all(|known| known != name));
+    let ignored = ignored.iter().filter(|pattern| !is_used(pattern));
+    (own.map(|(name, _)| format!("--tolerance-of {name}")))
+        .chain(ignored.map(|pattern| format!("--ignore {pattern}")))
+        .collect()
 }
 
 async fn look(session: &Session, experiment: &str) -> Result<ExperimentDetail, Error> {

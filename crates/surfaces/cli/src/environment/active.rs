@@ -229,7 +229,7 @@ fn choose(
     let is_absent = |name: &&String| live.packages.iter().all(|package| package.name != **name);
     let absent = Vec::from_iter(requirements.keys().filter(is_absent).filter(|_| is_open));
 
-    // The files are no fallback here: the index may have a stranger's package of that name.
+    // The files are no fallback here: the index may have an unrelated package of that name.
     let copies = own_copies(live, root, spec, &requirements);
     if !copies.is_empty() {
         own.summary += &format!(

@@ -69,20 +69,27 @@ impl Code {
         let mut needs = Needs::default();
         let words = self.command.iter().flat_map(|word| word.split_whitespace());
         let named = BTreeSet::from_iter(words.filter_map(|word| self.script_named(word)));
-        for script in self.scripts.iter().take(MAX_FILES) {
-            let is_small = std::fs::metadata(script).is_ok_and(|file| file.len() <= MAX_FILE_BYTES);
-            // One that is gone by now was captured before: what it imports others import too, or its build says.
-            let text = is_small.then(|| std::fs::read(script).unwrap_or_default());
-            let mut text = String::from_utf8_lossy(&text.unwrap_or_default()).into_owned();
-            if script
-                .extension()
-                .is_some_and(|extension| extension == "ipynb")
-            {
-                needs.all.insert(NOTEBOOKS.to_owned());
-                // Its lines are texts of JSON.
-                text = text.replace("\\n", "\n").replace('"', "\n");
-            }
+        let is_notebook = |path: &Path| path.extension().is_some_and(|ending| ending == "ipynb");
+        let (notebooks, modules): (Vec<_>, Vec<_>) =
+            (self.scripts.iter().take(MAX_FILES)).partition(|script| is_notebook(script));
+
+        // A command that names no script may run anything.
+        let mut runs_notebooks =
+            named.is_empty() || self.command.iter().any(|word| word.contains("ipynb"));
+        let mut searched = Vec::new();
+        for script in modules {
+            let text = text_of(script);
+            runs_notebooks |= text.contains("ipynb");
             needs.take(&text, named.contains(script));
+            if named.contains(script) {
+                searched.extend(self.search_path(script, &text));
+            }
+        }
+        for notebook in notebooks.into_iter().filter(|_| runs_notebooks) {
+            needs.all.insert(NOTEBOOKS.to_owned());
+            // Its lines are JSON strings.
+            let text = text_of(notebook).replace("\\n", "\n").replace('"', "\n");
+            needs.take(&text, named.contains(notebook));
         }
         for word in &self.command {
             needs.take(word, true);
@@ -97,10 +104,33 @@ impl Code {
         if let Some(program) = program.filter(|_| !needs.is_empty()) {
             needs.all.insert(format!("!{program}"));
         }
-        let own = self.own_modules(root);
-        needs.vital.retain(|module| !own.contains(module.as_str()));
-        needs.own = own.into_iter().map(str::to_owned).collect();
+        let is_searched = |module: &&String| {
+            let has_it = |place: &PathBuf| {
+                let mut files = place
+                    .join(module)
+                    .read_dir()
+                    .into_iter()
+                    .flatten()
+                    .flatten();
+                place.join(format!("{module}.py")).is_file()
+                    || files.any(|file| Self::is_script(&file.path()))
+            };
+            searched.iter().any(has_it)
+        };
+        let outside = needs.vital.iter().filter(is_searched).cloned();
+        let inside = self.own_modules(root).into_iter().map(str::to_owned);
+        needs.own = inside.chain(outside).collect();
+        needs.vital.retain(|module| !needs.own.contains(module));
         needs
+    }
+
+    /// The directories that a script may add to `sys.path`. A line that names none may derive one from `__file__`.
+    fn search_path(&self, script: &Path, text: &str) -> Vec<PathBuf> {
+        let lines = text.lines().filter(|line| line.contains("sys.path"));
+        let written =
+            lines.map(|line| PathBuf::from_iter(line.split(['"', '\'']).skip(1).step_by(2)));
+        let bases = || (script.ancestors().skip(1).take(3)).chain([self.start.as_path()]);
+        Vec::from_iter(written.flat_map(|path| bases().map(move |base| base.join(&path))))
     }
 
     /// The script at this path. A command may change its directory, so else it is the only one whose path ends so.
@@ -132,6 +162,13 @@ impl Code {
             .filter_map(|name| name.to_str())
             .collect()
     }
+}
+
+/// Empty if the file is too large, or was removed after its capture.
+fn text_of(script: &Path) -> String {
+    let is_small = std::fs::metadata(script).is_ok_and(|file| file.len() <= MAX_FILE_BYTES);
+    let bytes = is_small.then(|| std::fs::read(script).unwrap_or_default());
+    String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned()
 }
 
 /// First names of the modules that lines of Python import, and whether that is inside of something else.
@@ -199,7 +236,7 @@ mod tests {
             active: None,
             scripts: vec![
                 write("train.py", train),
-                write("helper.py", "import yaml"),
+                write("helper.py", "import yaml\nrun('look.ipynb')"),
                 write("model/net.py", ""),
                 write("look.ipynb", notebook),
             ],
@@ -230,6 +267,36 @@ mod tests {
         assert_eq!(needs.all, expected.map(str::to_owned).into());
         let vital = ["jax", "os", "torch"];
         assert_eq!(needs.vital, vital.map(str::to_owned).into());
+    }
+
+    #[test]
+    fn a_script_needs_neither_an_unrelated_notebook_nor_a_package_for_its_search_path() {
+        let parent = tempfile::tempdir().unwrap();
+        let root = parent.path().join("code");
+        let train = "import sys\nsys.path.append('..')\nsys.path.append('../lib')\nimport common, util, torch";
+        for (name, text) in [
+            ("code/train.py", train),
+            ("code/look.ipynb", r#"{"source":["import pandas"]}"#),
+            ("common/net.py", ""),
+            ("lib/util.py", ""),
+        ] {
+            let path = parent.path().join(name);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, text).unwrap();
+        }
+        let needs = |command: [&str; 2]| {
+            let code = Code {
+                scripts: vec![root.join("train.py"), root.join("look.ipynb")],
+                command: command.map(str::to_owned).to_vec(),
+                start: root.clone(),
+                ..Code::default()
+            };
+            code.needs(&root)
+        };
+        let script = needs(["python", "train.py"]);
+        assert_eq!(Vec::from_iter(&script.vital), ["sys", "torch"]);
+        assert!(!script.all.contains("pandas") && !script.all.contains(NOTEBOOKS));
+        assert!(needs(["sh", "all.sh"]).all.contains("pandas"));
     }
 
     #[test]

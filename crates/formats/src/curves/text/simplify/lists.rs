@@ -4,13 +4,17 @@ use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 
-use crate::curves::names::{is_result, is_split, parts};
-use crate::curves::text::{COUNTER, compiled};
+use crate::curves::names::{is_among, is_result, is_split, parts};
+use crate::curves::text::{COUNTER, NOISE, compiled};
 
 const NUMBER: &str = r"[-+]?(?:\d+\.?\d*(?:e[-+]?\d+)?|nan|inf)%?";
 const SEPARATOR: &str = r" *[,|&;] *| +(?:-|and|vs\.?) +| *[(\[]";
 /// It stands for values that cannot be paired with names. As a fraction, it is reported as skipped.
 const UNREADABLE: &str = "0/0 |";
+/// Words that may stand before the name of a result.
+const MODIFIERS: &str = "avg average mean total final best last running max";
+/// Names whose kind may follow in brackets, as in `loss (mse)`.
+const GENERIC: &str = "loss cost error err score acc accuracy";
 
 /// Words, two or more numbers, and the letter or bracket that follows.
 static LIST: LazyLock<Regex> = LazyLock::new(|| {
@@ -65,9 +69,28 @@ fn pairs_of(found: &Captures<'_>) -> Option<String> {
 
     let paired = match lists(is_split) && count(is_result) == 1 {
         true => by_splits(names, &values),
+        false if names.contains(['(', '[']) && names_its_kind(&items) => None,
         false => by_names(&items, &values),
     };
     Some(paired.map_or(unreadable, |pairs| pairs + next_word.unwrap_or_default()))
+}
+
+/// Whether the last item only says which kind of result the one before it is. The second number is then a running mean.
+fn names_its_kind(items: &[&str]) -> bool {
+    let is_generic = |item: &str| parts(item).any(|word| is_among(word, GENERIC));
+    matches!(items, [.., outer, inner] if is_generic(outer) && !is_generic(inner))
+}
+
+/// Whether an item is a name, unlike `computing accuracy` or `best acc updated`.
+fn is_name(item: &str) -> bool {
+    let is_part = |word: &str| {
+        word.len() <= 3
+            || is_result(word)
+            || is_split(word)
+            || is_among(word, MODIFIERS)
+            || is_among(word, NOISE)
+    };
+    !item.trim().contains(' ') || item.split(' ').all(is_part)
 }
 
 /// One result with a value for each split.
@@ -75,6 +98,11 @@ fn by_splits(names: &str, values: &[&str]) -> Option<String> {
     let words = names.split(|letter: char| " ,/|&;()[]".contains(letter));
     let words = words.filter(|word| !["", "-", "and", "vs"].contains(word));
     let (splits, name): (Vec<_>, Vec<_>) = words.partition(|word| is_split(word));
+    // In `eval (val)` and `evaluation | test`, the first word is the activity and not another split.
+    let training = splits.iter().filter(|split| split.starts_with("train"));
+    if training.count() != 1 && names.contains(['(', '[', '|', '-']) {
+        return None;
+    }
     let name = name.join(" ");
     let pairs = splits.iter().zip(values);
     let pairs = pairs.map(|(split, value)| format!(" | {split} {name}: {value}"));
@@ -86,6 +114,6 @@ fn by_names(items: &[&str], values: &[&str]) -> Option<String> {
     let (before, names) = items.split_at(items.len().checked_sub(values.len())?);
     let pairs = names.iter().zip(values);
     let pairs = pairs.map(|(name, value)| format!(" | {name}: {value}"));
-    (!before.iter().any(|item| is_result(item)))
+    (names.iter().all(|name| is_name(name)) && !before.iter().any(|item| is_result(item)))
         .then(|| before.join(", ") + &String::from_iter(pairs))
 }

@@ -29,6 +29,33 @@ fn names_are_paired_with_values_whatever_separates_them() {
 }
 
 #[test]
+fn words_that_describe_a_line_or_a_name_get_no_value() {
+    for line in [
+        "best acc updated | mse: 0.25 | 0.93",
+        "computing accuracy, loss: 0.25, 12.5",
+        "Eval (val) loss: 0.5 (0.4)",
+        "evaluation | test loss: 0.5 | 0.4",
+        "Training [train] loss: 0.5 [0.4]",
+        "Loss (MSE): 0.5 (0.4)",
+        "accuracy [top1]: 0.5 [0.4]",
+    ] {
+        let mut curves = super::TextCurves::new(false);
+        assert_eq!(curves.read(&format!("epoch 3 {line}")), [], "{line}");
+        assert!(curves.skipped().is_some(), "{line}");
+    }
+    for (line, expected) in [
+        ("val/test acc: 0.5/0.4", "val_acc@3=0.5 test_acc@3=0.4"),
+        ("RMSE (MAE): 3.5 (1.5)", "rmse@3=3.5 mae@3=1.5"),
+        (
+            "INFO avg loss, val acc: 0.5, 0.4",
+            "avg_loss@3=0.5 val_acc@3=0.4",
+        ),
+    ] {
+        assert_eq!(read(&format!("epoch 3 {line}")), expected, "{line}");
+    }
+}
+
+#[test]
 fn a_number_that_is_part_of_a_name_or_of_a_value_gives_no_point() {
     for line in [
         "accuracy 10-fold 0.3",
