@@ -2,7 +2,9 @@
 
 mod boxes;
 mod fields;
+mod gaps;
 pub mod json;
+mod kinds;
 pub mod lines;
 mod names;
 mod steps;

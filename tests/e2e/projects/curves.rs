@@ -197,17 +197,25 @@ fn a_malformed_or_cut_off_row_gives_no_point_and_ends_no_curve() {
     let script = r#"printf 'epoch,loss,note\n1,2,\n2,1,lr drop, saved\n3,50,\n4,1.25' > log.csv
 printf 'epoch,dice,note\n1,0.5,"open\n2,0.6,\n' > results.csv
 printf 'step,acc\n1,0.5\n2,1.25' > metrics.csv
-printf 'metric: step=1 auc=0.5\nmetric: step=2 auc=1.25'; exit 137"#;
+printf 'epoch 1 mae 0.5\nepoch 2 mae 1.25' >&2
+printf '{"step": 1, "mse": 0.5}\n{"step": 2, "mse": null}\n'
+printf 'metric: step=1 auc=0.5\nmetric: step=2 auc=1.25'; exit 1"#;
     let root = checkout(&lab, &[("train.sh", script)]);
     let id = node.submit_code(&root, &["--", "sh", "train.sh"]);
     node.wait_end(&id);
-    for (name, expected) in [("loss", "1=2 3=50"), ("acc", "1=0.5"), ("auc", "1=0.5")] {
+    for (name, expected) in [
+        ("loss", "1=2 3=50"),
+        ("acc", "1=0.5"),
+        ("auc", "1=0.5"),
+        ("mae", "1=0.5"),
+    ] {
         assert_eq!(points(&node, &[&id, name]), expected, "{name}");
     }
     let log = format!("{:?}", node.muster(&["logs", &id]));
     assert!(log.contains("line 3 has 4 cells"), "{log}");
     assert!(log.contains("a quote is not closed"), "{log}");
-    assert_eq!(log.matches("may be cut off").count(), 3, "{log}");
+    assert_eq!(log.matches("may be cut off").count(), 4, "{log}");
+    assert!(log.contains("no number for mse"), "{log}");
 }
 
 #[test]
@@ -261,4 +269,18 @@ done
             "{base}"
         );
     }
+}
+
+#[test]
+fn a_hidden_curve_and_steps_out_of_order_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = r"for i in 1 2; do for e in 1 2; do echo iteration $i epoch $e loss 0.5 acc 0.9; done; done
+printf 'epoch,loss\n4,9.9\n' > results.csv";
+    let root = checkout(&lab, &[("train.sh", script)]);
+    let job = ran(&node, &root, "sh train.sh", &[]);
+    let log = format!("{:?}", node.muster(&["logs", &job.id]));
+    assert!(log.contains("within another counter"), "{log}");
+    let said = node.muster(&["metrics", &job.id]).err;
+    assert!(said.contains("hides the curve of loss;"), "{said}");
 }

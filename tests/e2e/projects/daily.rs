@@ -191,3 +191,36 @@ fn an_included_directory_is_a_directory_and_no_link() {
         );
     }
 }
+
+#[test]
+fn a_job_has_pwd_and_variables_of_a_launcher_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "import os\nprint('same', os.environ['PWD'] == os.getcwd())\nos.getenv('RANK'), os.getenv('SLURM_ARRAY_TASK_ID')";
+    let root = checkout(&lab, &[("sub/train.py", script)]);
+    let shell = [("RANK", "2"), ("SLURM_ARRAY_TASK_ID", "3")];
+    for (start, line) in [("sub", "python3 train.py"), ("", "python3 sub/train.py")] {
+        let job = ran(&node, &root.join(start), line, &shell);
+        assert!(job.log.contains("same True"), "{}", job.log);
+        let options = "`--env RANK --env SLURM_ARRAY_TASK_ID`";
+        assert!(job.said.contains(options), "{}", job.said);
+    }
+}
+
+#[test]
+fn get_writes_the_longest_names_and_touches_no_other_file() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let long = "n".repeat(255);
+    let root = checkout(
+        &lab,
+        &[("train.sh", &format!("echo 1 > {long}; echo 2 > a"))],
+    );
+    let job = ran(&node, &root, "sh train.sh", &[]);
+    std::fs::write(root.join("a.partial"), "mine").unwrap();
+    let to = root.to_str().unwrap();
+    node.muster(&["get", &job.id, "--to", to]).success();
+    for (name, text) in [(&*long, "1\n"), ("a", "2\n"), ("a.partial", "mine")] {
+        assert_eq!(std::fs::read_to_string(root.join(name)).unwrap(), text);
+    }
+}

@@ -1,5 +1,6 @@
 //! Which attempts and sources have points of each metric.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use types::Source;
@@ -142,6 +143,21 @@ impl Survey {
                 .iter()
                 .filter(|(stream, _)| (1..attempt).contains(&stream.attempt));
             earlier.any(|(stream, _)| plan.replaces(name, *stream))
+        });
+        all.map(|(name, _)| name.as_str())
+    }
+
+    /// The metrics of which `plan` has a single point, whose source takes precedence over a whole curve.
+    pub fn hidden_curves<'a>(&'a self, plan: &'a Plan) -> impl Iterator<Item = &'a str> {
+        let all = self.metrics.iter().filter(|(name, streams)| {
+            let shown = plan.source(name).map(Source::precedence);
+            let count = |order: Ordering| {
+                let has_order =
+                    |stream: &Stream| Some(stream.source.precedence()).cmp(&shown) == order;
+                let found = streams.iter().filter(|(stream, _)| has_order(stream));
+                found.map(|(_, extent)| extent.all.count).max()
+            };
+            count(Ordering::Equal) == Some(1) && count(Ordering::Less) > Some(2)
         });
         all.map(|(name, _)| name.as_str())
     }

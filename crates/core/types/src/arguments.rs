@@ -33,6 +33,21 @@ fn is_switch(name: &str) -> bool {
     SWITCHES.contains(&name) || name.starts_with("no-") || name.starts_with("no_")
 }
 
+/// Whether a word such as `lr=0.1` after this option is its value, and no setting of its own.
+fn takes_as_text(option: &str, word: &str) -> bool {
+    let endings = [
+        "name",
+        "tag",
+        "comment",
+        "ckpt",
+        "checkpoint",
+        "dir",
+        "path",
+    ];
+    let is_text = endings.iter().any(|ending| option.ends_with(ending));
+    !is_switch(option) && (is_text || word.ends_with(".ckpt") && word.matches('=').count() > 1)
+}
+
 fn is_path(word: &str) -> bool {
     word.contains(['.', '/'])
 }
@@ -76,7 +91,11 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
                     let is_named = word.split_once('=').is_some_and(|(name, _)| is_name(name));
                     !(word.starts_with('-') || is_positional || is_named)
                 };
-                let count = numbers.max(usize::from(rest.first().is_some_and(is_value)));
+                let is_text = |word: &String| {
+                    let is_taken = option.is_some_and(|option| takes_as_text(option, word));
+                    is_value(word) || is_taken && !word.starts_with('-')
+                };
+                let count = numbers.max(usize::from(rest.first().is_some_and(is_text)));
                 // In `--sites bern oslo`, the second word may be a value or a positional argument. A path after a name is the latter.
                 if let [first, second, ..] = rest
                     && numbers == 0
@@ -224,7 +243,11 @@ mod tests {
                 "python a.py --sites bern oslo --skip a --skip=b --in a.csv b.csv --n 1 --n 2 --arch vit /data",
                 "n=2 arch=vit",
             ),
-            ("python a.py --lr 0.1 --run-name lr=0.1_bs=32", "lr=0.1"),
+            ("python a.py --lr 0.1 --label lr=0.1_bs=32", "lr=0.1"),
+            (
+                "python a.py --name lr=0.1 --from epoch=3-step=9.ckpt --no-tag wd=1",
+                "name=lr=0.1 from=epoch=3-step=9.ckpt wd=1",
+            ),
             ("yolo train imgsz=64", "imgsz=64"),
             ("sh -c a=1;b", ""),
         ] {

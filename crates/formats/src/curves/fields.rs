@@ -11,8 +11,8 @@ const STEP: &str = "step";
 pub(super) struct Fields {
     pub(super) step: Option<i64>,
     pub(super) values: Vec<(String, f64)>,
-    /// Some field was skipped.
-    pub(super) has_odd: bool,
+    /// The names of the fields that have no number.
+    pub(super) blanks: Vec<String>,
 }
 
 impl Fields {
@@ -26,7 +26,7 @@ impl Fields {
             } else if let Ok(value) = text.parse() {
                 fields.values.push((name.to_owned(), value));
             } else {
-                fields.has_odd = true;
+                fields.blanks.push(name.to_owned());
             }
         }
         if has_bad_step {
@@ -52,7 +52,7 @@ fn step_of(text: &str) -> Option<i64> {
 }
 
 /// Strips quotes, punctuation and wrappers such as `tensor(0.5)` or `np.float64(0.5)`.
-fn bare(text: &str) -> &str {
+pub(super) fn bare(text: &str) -> &str {
     let wrapped = text
         .split_once('(')
         .filter(|(name, _)| name == &"tensor" || name.starts_with("np."));

@@ -2,15 +2,13 @@
 
 use serde_json::{Map, Value};
 
+use super::fields::{Fields, bare};
+use super::names::is_result;
+
 /// Objects within objects that are looked into; their names are joined by `/`.
 const MAX_DEPTH: usize = 4;
-/// Bare words of Python, and the numbers that stand for them until they are read. A string cannot be one of them: it is no
-/// number.
-const BARE_WORDS: [(&str, f64); 3] = [
-    ("-Infinity", f64::NEG_INFINITY),
-    ("Infinity", f64::INFINITY),
-    ("NaN", f64::NAN),
-];
+/// What Python writes for numbers that JSON lacks.
+const BARE_WORDS: [&str; 3] = ["-Infinity", "Infinity", "NaN"];
 /// Marks a bare word where it was put into quotes.
 const MARK: char = '\u{1}';
 
@@ -27,7 +25,7 @@ pub fn read(line: &str) -> Option<Map<String, Value>> {
 /// Turns the marks of [`with_quotes`] into bare words again.
 #[must_use]
 pub fn without_quotes(text: String) -> String {
-    BARE_WORDS.iter().fold(text, |text, (word, _)| {
+    BARE_WORDS.iter().fold(text, |text, word| {
         text.replace(&format!("\"\\u0001{word}\""), word)
     })
 }
@@ -38,8 +36,8 @@ pub fn with_quotes(line: &str) -> Option<String> {
     let (mut quoted, mut rest) = (String::with_capacity(line.len() + 16), line);
     let (mut is_string, mut is_escaped, mut found) = (false, false, false);
     while let Some(letter) = rest.chars().next() {
-        let word = BARE_WORDS.iter().find(|(word, _)| rest.starts_with(word));
-        if let Some((word, _)) = word.filter(|_| !is_string) {
+        let word = BARE_WORDS.iter().find(|word| rest.starts_with(**word));
+        if let Some(word) = word.filter(|_| !is_string) {
             quoted.push_str(&format!("\"\\u0001{word}\""));
             rest = &rest[word.len()..];
             found = true;
@@ -65,31 +63,25 @@ pub(super) fn whole(value: &Value) -> Option<i64> {
     value.as_i64().or(exact)
 }
 
-fn number(value: &Value) -> Option<f64> {
-    match value {
-        Value::Number(number) => number.as_f64(),
-        Value::String(text) => {
-            let word = text.strip_prefix(MARK)?;
-            let known = BARE_WORDS.iter().find(|(known, _)| *known == word);
-            known.map(|(_, number)| *number)
-        }
-        _ => None,
-    }
+/// Strict JSON has no NaN, so loggers quote it, and some quote every result. Other quoted digits may be an id or a date.
+fn number(name: &str, value: &Value) -> Option<f64> {
+    let Some(text) = value.as_str() else {
+        return value.as_f64();
+    };
+    let text = text.trim_start_matches(MARK);
+    let is_word = BARE_WORDS.contains(&text) || ["nan", "inf", "-inf"].contains(&text);
+    let is_number = is_word || is_result(&name.to_ascii_lowercase());
+    bare(text).parse().into_iter().find(|_| is_number)
 }
 
-/// The numbers of an object, by name.
-pub(super) fn numbers(object: &Map<String, Value>) -> Vec<(String, f64)> {
-    let mut numbers = Vec::new();
-    collect(object, "", 0, &mut numbers);
-    numbers
+/// The fields of an object. Its step is among their values.
+pub(super) fn fields(object: &Map<String, Value>) -> Fields {
+    let mut fields = Fields::default();
+    collect(object, "", 0, &mut fields);
+    fields
 }
 
-fn collect(
-    object: &Map<String, Value>,
-    above: &str,
-    depth: usize,
-    points: &mut Vec<(String, f64)>,
-) {
+fn collect(object: &Map<String, Value>, above: &str, depth: usize, fields: &mut Fields) {
     for (key, value) in object {
         let name = match above {
             "" => key.clone(),
@@ -98,9 +90,11 @@ fn collect(
         if let Value::Object(inner) = value
             && depth + 1 < MAX_DEPTH
         {
-            collect(inner, &name, depth + 1, points);
-        } else if let Some(number) = number(value) {
-            points.push((name, number));
+            collect(inner, &name, depth + 1, fields);
+        } else if let Some(number) = number(&name, value) {
+            fields.values.push((name, number));
+        } else {
+            fields.blanks.push(name);
         }
     }
 }

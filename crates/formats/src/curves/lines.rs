@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 
 use super::fields::{self, Fields};
-use super::steps::{Epochs, Position, Steps};
+use super::gaps::Gaps;
+use super::kinds::{Kinds, in_split};
+use super::steps::{Epochs, INVERTED, Position, Steps};
 use super::text::{TextCurves, position_in};
 use super::trainer::Trainer;
 use super::{json, names, tables};
@@ -52,6 +54,8 @@ pub struct LineMetrics {
     /// For each plain name, the first name with a split that it has had.
     first_splits: BTreeMap<String, String>,
     text: TextCurves,
+    gaps: Gaps,
+    kinds: Kinds,
     /// For each stream, the previous line if it ended in a carriage return.
     redrawn: [String; 2],
     trainer: Trainer,
@@ -106,6 +110,19 @@ impl LineMetrics {
             base: of_text.base.or(of_dicts.base),
             length: of_text.length.or(of_dicts.length),
         }
+    }
+
+    /// Whether this line alone would give a point.
+    #[must_use]
+    pub fn has_points(text: &str) -> bool {
+        let mut metrics = Self::default();
+        metrics.read(Line {
+            text,
+            is_stdout: true,
+            is_redrawn: false,
+            at_ms: 0,
+        });
+        !metrics.take(u64::MAX).is_empty()
     }
 
     /// Reads no line that the patterns do not match.
@@ -197,6 +214,25 @@ impl LineMetrics {
         self.text.skipped()
     }
 
+    /// A warning if some points are not in the order in which they were printed.
+    #[must_use]
+    pub fn disorder(&self) -> Option<String> {
+        if self.steps.is_inverted || self.text.steps.is_inverted {
+            return Some(INVERTED.to_owned());
+        }
+        let name = self.text.disordered()?;
+        Some(format!(
+            "the steps of {name} go back, so its points are shown in another order than they were printed"
+        ))
+    }
+
+    /// The results that had a number in every line, until the latest ones.
+    #[must_use]
+    pub fn ended(&self) -> Vec<&str> {
+        let is_result = |name: &&str| names::is_result(&name.to_ascii_lowercase());
+        self.gaps.ended().filter(is_result).collect()
+    }
+
     /// `None` if the line has no form that reports metrics.
     fn read_stated(&mut self, text: &str, line: Line<'_>) -> Option<bool> {
         if line.is_stdout
@@ -204,7 +240,10 @@ impl LineMetrics {
             && text.starts_with('{')
             && let Some(object) = json::read(text)
         {
-            let mut values = json::numbers(&object);
+            let Fields {
+                mut values, blanks, ..
+            } = json::fields(&object);
+            self.gaps.see(&values, &blanks);
             let whole = |step: &serde_json::Value| match step.as_str() {
                 Some(quoted) => quoted.parse().ok(),
                 None => json::whole(step),
@@ -238,15 +277,26 @@ impl LineMetrics {
         }
         let is_odd = found
             .iter()
-            .any(|fields| fields.has_odd || fields.values.is_empty());
-        for Fields { step, values, .. } in found {
+            .any(|fields| !fields.blanks.is_empty() || fields.values.is_empty());
+        for Fields {
+            step,
+            values,
+            blanks,
+        } in found
+        {
+            self.gaps.see(&values, &blanks);
             self.add(values, step, Form::Stated);
         }
         Some(!is_odd || !text.starts_with(PREFIX))
     }
 
     fn read_dict(&mut self, text: &str, at_ms: u64) -> Option<bool> {
-        let Fields { step, values, .. } = fields::python_dict(text)?;
+        let Fields {
+            step,
+            values,
+            blanks,
+        } = fields::python_dict(text)?;
+        self.gaps.see(&values, &blanks);
         let (before, items) = text.split_once("{'")?;
         let mut own = tables::position(&values).0;
         // The Trainer's epoch is a float or a string, and its steps come from its progress bar.
@@ -263,14 +313,18 @@ impl LineMetrics {
             && values.iter().any(|(name, _)| names::is_result(name))
             && position_in(before) != Position::default();
 
+        if step.is_none() && !is_result && !is_labelled {
+            return None;
+        }
+        let values = self
+            .kinds
+            .named(if is_of_trainer { "" } else { before }, values);
         if let Some(step) = step {
             self.add_stated(text, values, step);
             return Some(true);
         }
         let values = in_split(text, values);
-        if !is_result && !is_labelled {
-            return None;
-        } else if is_of_trainer && values.iter().any(|(name, _)| name == "epoch") {
+        if is_of_trainer && values.iter().any(|(name, _)| name == "epoch") {
             self.trainer.add_line(values, at_ms);
         } else if let Some(step) = self.steps.of(own) {
             self.add_at(values, step, Form::Counted);
@@ -325,19 +379,6 @@ impl LineMetrics {
         *next += 1;
         *next - 1
     }
-}
-
-/// Names the values of a line after the part of the data that it names, as in `val/loss`.
-fn in_split(line: &str, mut values: Vec<(String, f64)>) -> Vec<(String, f64)> {
-    if let Some(split) = names::split_field(line) {
-        for (name, _) in values
-            .iter_mut()
-            .filter(|(name, _)| name != "epoch" && !names::parts(name).any(names::is_split))
-        {
-            *name = format!("{split}/{name}");
-        }
-    }
-    values
 }
 
 /// Cuts console output into lines, whatever pieces it arrives in.

@@ -11,6 +11,9 @@ use crate::log_directory::is_later_sibling;
 const MAX_CURVES_OF_NAME: usize = 64;
 const MAX_CURVES: usize = 1_000;
 
+/// The warning for [`Steps::is_inverted`].
+pub(super) const INVERTED: &str = "the epochs start over within another counter, so the steps of their curves are out of order; log one `step` that counts through both";
+
 /// The counters of a line or row.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Position {
@@ -19,6 +22,16 @@ pub(super) struct Position {
     pub(super) step: Option<i64>,
     /// The 600 of `100/600`.
     pub(super) total: Option<i64>,
+}
+
+impl Position {
+    pub(super) const fn within(outer: i64, inner: i64) -> Self {
+        Self {
+            epoch: Some(outer),
+            step: Some(inner),
+            total: None,
+        }
+    }
 }
 
 /// A counter that appears together with the epoch.
@@ -31,6 +44,8 @@ struct InnerCounter {
     stride: i64,
     /// The steps of earlier epochs.
     offset: i64,
+    /// It kept its only value when this epoch began.
+    stood_still: bool,
 }
 
 /// What the start of a program's log shows of its epochs, and the lines after a resume do not.
@@ -58,6 +73,8 @@ pub(super) struct Steps {
     pub(super) epochs: Epochs,
     /// The length of an epoch in an earlier attempt.
     earlier_length: Option<i64>,
+    /// The epochs start over within the other counter, so the steps mean nothing.
+    pub(super) is_inverted: bool,
 }
 
 impl Steps {
@@ -97,12 +114,14 @@ impl Steps {
             highest: step,
             stride: 1,
             offset: epochs_before.saturating_mul(length),
+            stood_still: false,
         };
         if self.counters.len() >= MAX_CURVES {
             self.counters.clear();
         }
         let counter = self.counters.entry(total).or_insert_with(start);
         if epoch < counter.epoch {
+            self.is_inverted |= counter.stood_still && step > counter.highest;
             *counter = start();
         } else if epoch > counter.epoch {
             let has_started_over = step < counter.highest || step == counter.first;
@@ -123,7 +142,12 @@ impl Steps {
             let offset = counter
                 .offset
                 .saturating_add(per_epoch.saturating_mul(epoch - counter.epoch));
-            *counter = InnerCounter { offset, ..start() };
+            let stood_still = step == counter.first && step == counter.highest;
+            *counter = InnerCounter {
+                offset,
+                stood_still,
+                ..start()
+            };
         }
         if step > counter.highest {
             (counter.stride, counter.highest) = (step.saturating_sub(counter.highest), step);
@@ -157,6 +181,8 @@ pub(super) struct Curves {
     pub(super) earlier: BTreeSet<String>,
     /// Some values were dropped, because there are too many curves.
     pub(super) is_full: bool,
+    /// The first curve whose steps went back without starting over.
+    pub(super) disordered: Option<String>,
 }
 
 /// Whether earlier attempts had a name such as `fold1/loss`, or its predecessor. The plain name then belongs to another curve.
@@ -217,6 +243,9 @@ impl Curves {
             );
         }
         let curve = self.curves.get_mut(&key)?;
+        if step < curve.last_step {
+            self.disordered.get_or_insert_with(|| curve.tag.clone());
+        }
         curve.last_step = step;
         Some(Scalar::new(curve.tag.clone(), step, value))
     }

@@ -17,7 +17,7 @@ use self::groups::{Repeats, grouped_values};
 use self::rows::{Format, Row};
 use super::json;
 use super::names::{is_among, is_result, parts};
-use super::steps::{Position, Steps, continues};
+use super::steps::{INVERTED, Position, Steps, continues};
 use crate::events::Scalar;
 
 /// The Trainer writes its whole history into each checkpoint, under this name.
@@ -409,6 +409,9 @@ impl Reader {
             true => (self.next_count, ""),
             false => (self.steps.of(at)?, column),
         };
+        if self.steps.is_inverted {
+            self.content.note_fault("inverted", || INVERTED.to_owned());
+        }
         self.next_count = step.saturating_add(1);
         Some((step, column))
     }
@@ -472,6 +475,10 @@ pub(super) fn position(numbers: &[(String, f64)]) -> (Position, &'static str) {
         .iter()
         .enumerate()
         .find_map(|(rank, column)| Some((rank, *column, whole(column)?)));
+    // A round of federated or active learning contains epochs.
+    if let (Some((_, "round", round)), Some(epoch)) = (step, whole("epoch")) {
+        return (Position::within(round, epoch), "epoch");
+    }
     let position = Position {
         epoch: whole("epoch").filter(|_| step.is_none_or(|(rank, ..)| rank >= GLOBAL_COLUMNS)),
         step: step.map(|(.., step)| step),

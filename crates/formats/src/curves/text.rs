@@ -26,7 +26,7 @@ const MAX_SUMMARIES: usize = 64;
 /// Of one heading, and of those that were skipped.
 const MAX_NAMES: usize = 256;
 /// Words of log prefixes and units, which are no part of a name.
-const NOISE: &str = "info debug warning warn root am pm utc db ms us sec secs seconds min it samples batches steps eta \
+pub(super) const NOISE: &str = "info debug warning warn root am pm utc db ms us sec secs seconds min it samples batches steps eta \
     mon tue wed thu fri sat sun jan feb mar apr may jun jul aug sep oct nov dec";
 
 fn compiled(pattern: &str) -> Regex {
@@ -93,6 +93,10 @@ impl TextCurves {
 
     pub(super) const fn is_full(&self) -> bool {
         self.curves.is_full
+    }
+
+    pub(super) fn disordered(&self) -> Option<&str> {
+        self.curves.disordered.as_deref()
     }
 
     /// A result that lacks the number of some line. Without a counter or a curve, that may be a setting.
@@ -308,6 +312,7 @@ fn number(found: Option<regex::Match<'_>>) -> Option<i64> {
 fn take_counters(line: &str) -> (Counters, String) {
     let mut fraction = None;
     let (mut position, mut is_setting, mut is_global) = (Position::default(), false, false);
+    let (mut round, mut epoch_total) = (None, None);
     let rest = COUNTER.replace_all(line, |found: &Captures<'_>| {
         let (name, value, total) = (
             &found["name"],
@@ -324,7 +329,10 @@ fn take_counters(line: &str) -> (Counters, String) {
             .concat();
             fraction = fraction.or(text.parse().into_iter().find(|_| name == "epoch"));
         } else if ["epoch", "ep"].contains(&name) {
-            position.epoch = position.epoch.or(value);
+            (position.epoch, epoch_total) = (position.epoch.or(value), epoch_total.or(total));
+            is_setting = total.is_none() && !found["sign"].is_empty();
+        } else if name == "round" && position.epoch.is_none() {
+            round = round.or(value);
             is_setting = total.is_none() && !found["sign"].is_empty();
         } else if position.step.is_none() || name.starts_with("global") && !is_global {
             is_global = name.starts_with("global");
@@ -335,27 +343,15 @@ fn take_counters(line: &str) -> (Counters, String) {
             found.name("split").map_or("", |split| split.as_str())
         )
     });
+    // A round of federated or active learning contains epochs or steps. With both, each round starts its curves over.
+    let has_epoch = position.epoch.is_some();
+    position.epoch = position.epoch.or(round);
     if position.step.is_none() {
-        let mut unnamed = Vec::new();
-        for found in PROGRESS.captures_iter(&rest.replace("][", "] [")) {
-            unnamed.extend(
-                [1, 2]
-                    .into_iter()
-                    .filter_map(|group| Some((number(found.get(group))?, None))),
-            );
-            let fraction = number(found.get(3)).zip(number(found.get(4)));
-            unnamed.extend(
-                fraction
-                    .filter(|(done, total)| done <= total)
-                    .map(|(done, total)| (done, Some(total))),
-            );
-        }
-        if position.epoch.is_none() && unnamed.len() > 1 {
-            position.epoch = Some(unnamed.remove(0).0);
-        }
-        if let Some((step, total)) = unnamed.first() {
-            (position.step, position.total) = (Some(*step), *total);
-        }
+        add_unnamed_counters(&mut position, &rest);
+    }
+    if round.is_some() && has_epoch && position.step.is_none() {
+        (position.epoch, position.step) = (round, position.epoch);
+        position.total = epoch_total;
     }
     (
         Counters {
@@ -365,6 +361,30 @@ fn take_counters(line: &str) -> (Counters, String) {
         },
         rest.into_owned(),
     )
+}
+
+/// Takes the step, and perhaps the epoch, from the numbers of [`PROGRESS`].
+fn add_unnamed_counters(position: &mut Position, line: &str) {
+    let mut unnamed = Vec::new();
+    for found in PROGRESS.captures_iter(&line.replace("][", "] [")) {
+        unnamed.extend(
+            [1, 2]
+                .into_iter()
+                .filter_map(|group| Some((number(found.get(group))?, None))),
+        );
+        let fraction = number(found.get(3)).zip(number(found.get(4)));
+        unnamed.extend(
+            fraction
+                .filter(|(done, total)| done <= total)
+                .map(|(done, total)| (done, Some(total))),
+        );
+    }
+    if position.epoch.is_none() && unnamed.len() > 1 {
+        position.epoch = Some(unnamed.remove(0).0);
+    }
+    if let Some((step, total)) = unnamed.first() {
+        (position.step, position.total) = (Some(*step), *total);
+    }
 }
 
 #[cfg(test)]

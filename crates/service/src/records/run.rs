@@ -331,7 +331,8 @@ impl Run<'_> {
             .collect()
     }
 
-    /// Names the metrics that have lost points to a later attempt or to a client outside the job, and those that the last attempt lacks.
+    /// Names the metrics that have lost points to a later attempt or to a client outside the job, those that the last attempt lacks,
+    /// and curves that one value hides.
     /// With `metric`, only that one is considered.
     pub(crate) fn replacement_notes(&self, metric: Option<&str>) -> Vec<String> {
         if self.only.is_some() {
@@ -344,21 +345,30 @@ impl Run<'_> {
                 .names()
                 .filter(|name| of_job.source(name) != self.plan.source(name)),
         );
+        let by_attempt = "--attempt N shows what each attempt recorded";
         [
-            ("a later attempt replaced points of", replaced),
+            ("a later attempt replaced points of", replaced, by_attempt),
             (
                 "only an earlier attempt has points that count for",
                 Vec::from_iter(self.plan.inherited(self.attempt)),
+                by_attempt,
             ),
-            ("points logged from outside the job hide its own of", hidden),
+            (
+                "points logged from outside the job hide its own of",
+                hidden,
+                by_attempt,
+            ),
+            (
+                "a single value from another source hides the curve of",
+                Vec::from_iter(self.survey.hidden_curves(&of_job)),
+                "give that value another name, or read printed lines with --metric-pattern",
+            ),
         ]
         .into_iter()
-        .filter_map(|(what, mut names)| {
+        .filter_map(|(what, mut names, remedy)| {
             names.retain(|name| metric.is_none_or(|metric| metric == *name));
             let names = (!names.is_empty()).then(|| api::abridged(&names))?;
-            Some(format!(
-                "{what} {names}; --attempt N shows what each attempt recorded"
-            ))
+            Some(format!("{what} {names}; {remedy}"))
         })
         .collect()
     }

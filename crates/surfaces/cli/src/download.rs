@@ -45,9 +45,9 @@ impl Download {
                 Err(Error::FileExists { path })
             };
         }
-        let mut draft = path.clone().into_os_string();
-        draft.push(".partial");
-        let draft = PathBuf::from(draft);
+        // The name may already have the greatest length, and the user may have a file that ends in `.partial`.
+        let id = blake3::hash(name.as_bytes()).to_hex();
+        let draft = path.with_file_name(format!(".muster-{}.partial", &id[..16]));
         remove_left_over(&draft)?;
         let mode = if entry.executable { 0o777 } else { 0o666 };
         let file = OpenOptions::new()

@@ -418,7 +418,7 @@ impl Console {
                 );
             }
         }
-        let waiting = self.lines.waiting(u64::MAX);
+        let waiting = self.lines.finish();
         self.take_told(waiting, recorder);
         self.files.finish(was_killed);
         while let Ok(batch) = self.files.batches.recv() {

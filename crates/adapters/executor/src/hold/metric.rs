@@ -101,7 +101,8 @@ impl RecordLines {
     }
 
     pub(super) fn has_unfinished_metrics(&self, stream: ConsoleStream) -> bool {
-        states_metrics(self.buffers[usize::from(stream != ConsoleStream::Stdout)].rest())
+        let rest = self.buffers[usize::from(stream != ConsoleStream::Stdout)].rest();
+        states_metrics(rest) || LineMetrics::has_points(&String::from_utf8_lossy(rest))
     }
 
     /// The points that waited for their step, and wait no longer at this time.
@@ -115,6 +116,21 @@ impl RecordLines {
         {
             let line = format!(
                 "warning: a line gave no point of {name}, because its number is in an unknown form; --metric-pattern can read it (shown once)"
+            );
+            told.push(Told::Warning(line.into()));
+        }
+        told
+    }
+
+    /// The remaining points and warnings at the end of the job.
+    pub(super) fn finish(&mut self) -> Vec<Told> {
+        let mut told = self.waiting(u64::MAX);
+        let disorder = self.metrics.disorder();
+        told.extend(disorder.map(|text| Told::Warning(format!("warning: {text}").into())));
+        let names = self.metrics.ended().join(", ");
+        if !names.is_empty() {
+            let line = format!(
+                "warning: the last lines have no number for {names}, so the last value shown is an earlier one. The run may have diverged"
             );
             told.push(Told::Warning(line.into()));
         }

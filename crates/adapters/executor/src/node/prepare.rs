@@ -208,6 +208,8 @@ pub(super) fn prepare(
         .extend(checkpoints::variables(start, directory, &root));
     order.variables.extend(data::variables(start, directory));
     let below = root.join(&order.working_directory);
+    let here = below.to_string_lossy().trim_end_matches('/').to_owned();
+    order.variables.insert(0, ("PWD".to_owned(), here));
     super::slurm::add_to(&mut order.variables, start, &directory.temporary(), &below);
     if !plan.is_mounted {
         // The command line rewrites paths into the checkout to the usual mount.

@@ -31,6 +31,12 @@ static INTERVAL: LazyLock<Regex> =
 static OPERATING_POINT: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)\b([a-z]\w*)(?: at | ?@ ?)(\d+(?:\.\d+)?) ?% ([a-z]+)( ?[:=])")
 });
+/// `map@iou=0.5:`, `ap at iou 0.75 =` and `map (iou=0.5):`, where the first number is a condition.
+static CONDITION: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)\b([a-z]\w*)(?: at | ?[@(\[] ?)([a-z]+) ?[= ] ?(\d*\.\d+|\d+ ?%)[)\]]?( ?[:=] *[-+]?(?:\.?\d|nan\b))",
+    )
+});
 /// `Accuracy of the network on the 10000 test images:`.
 static PHRASE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)\b(accuracy|loss|error|cost) (?:of|on) ((?:\w+ ){0,8}\w+) ?:")
@@ -72,9 +78,12 @@ static SUM: LazyLock<Regex> =
 /// The deviation over folds, which `XGBoost` and `LightGBM` write as `mean + deviation`.
 static DEVIATION: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b((?:cv_agg's [\w @-]+|(?:train|test)-[\w@-]+): ?-?[\d.]+(?:e[-+]\d+)?) ?\+ ?[\d.]+(?:e[-+]\d+)?",
+        r"(?-u)\b((?:\w+'s [\w @-]+|(?:train|test)-[\w@-]+): ?-?[\d.]+(?:e[-+]\d+)?) ?\+ ?[\d.]+(?:e[-+]\d+)?",
     )
 });
+/// `iter-100`, unless it is part of a longer name.
+static HYPHENATED: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)(^| )(epoch|iter|iteration|step)-(\d+)([ \t:,;|]|$)"));
 /// `after 100 iterations`, which is `at iteration 100`.
 static AFTER: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)\bafter (\d+) (epoch|step|iteration|episode)s? ?:"));
@@ -103,10 +112,20 @@ fn qualified(found: &Captures<'_>) -> String {
     Vec::from_iter([name].into_iter().chain(parts(&words))).join("_") + sign
 }
 
+/// Joins the words of [`CONDITION`] to the name, unless they are a counter.
+fn with_condition(found: &Captures<'_>) -> String {
+    let (whole, [name, word, limit, value]) = found.extract();
+    match COUNTER.is_match(&format!("{word} 1")) {
+        true => whole.to_owned(),
+        false => format!("{name}@{word}{}{value}", limit.trim_end_matches([' ', '%'])),
+    }
+}
+
 /// Removes the time, and joins to their names the numbers that belong to those.
 pub(super) fn simplified(line: &str) -> String {
     let line = line.replace('\u{2212}', "-");
     let line = COCO.replace(&line, "$1@$2/$3/$4");
+    let line = HYPHENATED.replace_all(&line, "$1$2 $3$4");
     let line = FINISHED_BAR.replace(&line, "$1 |");
     let line = OTHER_COUNTER.replace_all(&line, "|$1");
     let line = ON_SPLIT.replace_all(&line, "$1 ($2)$3");
@@ -116,6 +135,7 @@ pub(super) fn simplified(line: &str) -> String {
     let line = numbers::plain(&line);
     let line = INTERVAL.replace_all(&line, "| interval");
     let line = OPERATING_POINT.replace_all(&line, "$1@${2}_$3$4");
+    let line = CONDITION.replace_all(&line, with_condition);
     let line = lists::paired(&line);
     let line = PHRASE.replace_all(&line, |found: &Captures<'_>| {
         let words = Vec::from_iter(found[2].split(' ').filter(|word| {

@@ -1,4 +1,5 @@
 mod phrasings;
+mod rounds;
 
 use super::*;
 
@@ -263,7 +264,7 @@ fn settings_sentences_and_source_code_give_nothing() {
         "Epoch 3: val_loss improved from 0.5 to 0.4",
         "epoch 3: loss 0.5 -> 0.4, acc 98/100, cost 12s",
         "  File \"train.py\", line 3, in main\n    loss = 0.5",
-        "HTTP Error 404\nerror: 1.5",
+        "HTTP Error 404\nerror: 1.5 is too large",
         "Epoch 1:  50%|##  | 1/2 [00:01<00:01, loss=0.5]",
         "downloaded 12.5 MB in 3 files",
     ] {

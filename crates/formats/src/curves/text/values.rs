@@ -15,7 +15,7 @@ const RATES: [&str; 2] = ["lr", "learning_rate"];
 
 static VALUE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b(?<name>[a-z][\w@/.()'-]*(?: +[a-z][\w@/.()'-]*)*?)(?:[ \t]*[:=][ \t]*|[ \t]+)(?:tensor\(|np\.float\d+\(|\[ *)?(?:\d+/\d+ (?:\(|= ))?(?<value>[-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan\b|inf(?:inity)?\b))",
+        r"(?-u)\b(?<name>[a-z][\w@/.()'-]*(?: +[a-z][\w@/.()'-]*)*?)(?:[ \t]*[:=][ \t]*|[ \t]+)(?:(?:tf\.|meta)?tensor\(|array\(|np\.float\d+\(|\[ *)?(?:\d+/\d+ (?:\(|= ))?(?<value>[-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan\b|inf(?:inity)?\b))",
     )
 });
 
@@ -25,6 +25,12 @@ static CONTINUATION: LazyLock<Regex> = LazyLock::new(|| {
         r"^(?:\s*(?:/|\*|\^|×|\+ |\+[\d.]|--?>|=>|→)\s*[-.]*\d|\+\d| e[-+]\d| (?:k|thousand|million|billion)\s*(?:$|[,;|]))",
     )
 });
+/// The real value after a threshold that ends a name, as in `specificity 95%: 0.6`.
+static LATER_VALUE: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)^ ?%?[)\]]? ?[:=] *[-+]?(?:\.?\d|nan\b)"));
+/// The end of the line, or another name with its number.
+static FIELD_OR_END: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)^\]?(?:\s*$|[\s,;|]+[a-z_]+ ?[:=] ?\[?-?\d)"));
 /// What shows that a whole number is no value: more digits as in `2 934.5`, a total as in `15 of 100`, or the rest of a word.
 static AFTER_WHOLE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)^(?: \d{3}(?:[., ]|\r?$)| (?:out of|of|in) \d|-[a-z]+(?: |$))")
@@ -113,7 +119,9 @@ pub(super) fn values_in(
         };
         let is_whole =
             text.bytes().all(|byte| byte.is_ascii_digit()) && !after.trim_start().starts_with('%');
-        if is_whole && !has_counter && is_ambiguous(&name) && !has_curve(&name) {
+        if !has_counter && is_message(&name, text, after)
+            || is_whole && !has_counter && is_ambiguous(&name) && !has_curve(&name)
+        {
             continue;
         }
         let is_in_list = line[..end - text.len()].trim_end().ends_with('[')
@@ -167,6 +175,12 @@ fn is_ambiguous(name: &str) -> bool {
             && !parts(name).any(is_split)
 }
 
+/// Whether it may be source code or a message such as `error: 3.11 is too old`, unlike `error: 0.25` or `error: 0.25 acc: 0.9`.
+fn is_message(name: &str, value: &str, after: &str) -> bool {
+    let is_result = value.contains(['.', 'e']) && FIELD_OR_END.is_match(after);
+    name == "return" || ["error", "err"].contains(&name) && !is_result
+}
+
 /// In `0.11 loss 91.5 accuracy`, each value stands before its name.
 fn ends_with_fraction(text: &str) -> bool {
     let last = text
@@ -212,7 +226,7 @@ fn stands_alone(after: &str) -> bool {
         (Some(first), _) => first.is_alphanumeric() || first == '_' || after.starts_with("***"),
         (None, _) => false,
     };
-    !goes_on && !CONTINUATION.is_match(after)
+    !goes_on && !CONTINUATION.is_match(after) && !LATER_VALUE.is_match(after)
 }
 
 /// Whether the name goes on after a number, up to a colon that the number itself lacks.
@@ -230,7 +244,11 @@ fn name_of(written: &str, has_counter: bool) -> Option<String> {
         .collect();
     words.pop_if(|word| ["is", "of", "was"].contains(word));
     if let Some(at) = words.iter().rposition(|word| is_among(word, PROSE)) {
-        words.drain(..=at);
+        // `change in loss` and `std of the reward` are other quantities than their last word.
+        let link = at - usize::from(at > 0 && is_among(words[at], "the a an"));
+        let is_derived = link > 0 && is_among(words[link], "of in to from than");
+        let qualifier = is_derived.then(|| [words[link - 1], words[link]]);
+        words.splice(..=at, qualifier.into_iter().flatten());
         words.retain(|_| has_counter);
     }
     let name = words.join("_");
@@ -242,9 +260,8 @@ fn name_of(written: &str, has_counter: bool) -> Option<String> {
         }
         _ => false,
     };
-    let is_code = !has_counter && ["return", "error", "err"].contains(&name.as_str());
     let is_whole = name.matches('(').count() == name.matches(')').count();
-    (ends_in_result && is_whole && words.len() <= 4 && is_result(&name) && !is_code
+    (ends_in_result && is_whole && words.len() <= 4 && is_result(&name)
         || RATES.contains(&name.as_str()))
     .then_some(name)
 }

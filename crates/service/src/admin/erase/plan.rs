@@ -334,15 +334,11 @@ impl Handle {
             Err(error) if error.code == "blobs-missing" => {}
             found => return found.map(Some),
         }
-        for node in self
-            .member_facts()
-            .keys()
-            .filter(|node| *node != self.node_id())
-        {
-            if self.bulk_stream(node).await.is_err() {
+        for (node, facts) in self.member_facts() {
+            if node != *self.node_id() && self.bulk_stream(&node).await.is_err() {
                 let message = format!(
                     "nothing was erased: a list of files may be on node {}, which does not answer",
-                    node.short()
+                    facts.name
                 );
                 return Err(
                     ServiceError::new(ErrorKind::Conflict, "blobs-missing", message)

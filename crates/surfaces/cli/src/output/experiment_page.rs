@@ -83,12 +83,30 @@ pub(crate) fn experiment_page(
     page.text
 }
 
-fn with_exit_code(cause: &CauseView) -> String {
+/// Causes whose exit code is only what `muster wait` returns, because the command did not start or its end was not seen.
+const WITHOUT_EXIT: [&str; 10] = [
+    "source-tree",
+    "secret-missing",
+    "checkpoint-missing",
+    "environment-build",
+    "refused-by-node",
+    "node-lost",
+    "node-restarted",
+    "lease-expired",
+    "holder-failed",
+    "history-replaced",
+];
+
+/// The exit code, if it adds something to the cause's text.
+fn exit_code(cause: &CauseView) -> Option<String> {
     let code = format!("exit code {}", cause.exit_code);
-    if cause.text == code {
-        code
-    } else {
-        format!("{}, {code}", cause.text)
+    (cause.text != code && !WITHOUT_EXIT.contains(&cause.kind.as_str())).then_some(code)
+}
+
+fn with_exit_code(cause: &CauseView) -> String {
+    match exit_code(cause) {
+        Some(code) => format!("{}, {code}", cause.text),
+        None => cause.text.clone(),
     }
 }
 
@@ -266,10 +284,9 @@ impl Page {
     }
 
     fn cause(&mut self, name: &str, cause: &CauseView) {
-        let code = format!("exit code {}", cause.exit_code);
-        match cause.text == code {
-            true => self.field(name, &code),
-            false => self.field(name, &format!("{} ({code})", cause.text)),
+        match exit_code(cause) {
+            Some(code) => self.field(name, &format!("{} ({code})", cause.text)),
+            None => self.field(name, &cause.text),
         }
         for evidence in &cause.evidence {
             self.field("  evidence", evidence);

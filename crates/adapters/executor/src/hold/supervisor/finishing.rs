@@ -27,8 +27,8 @@ impl Supervisor {
         self.sampler.see_console(self.console.take_written());
         let sample = self.sampler.finish(&self.cgroups, boottime_ms());
         self.recorder.append(sample);
-        // A shell reports its child's death by a signal as a code above 128.
-        let was_killed = !matches!(self.job.exit, Some(Exit::Code(..=128)));
+        // A launcher such as torchrun reports a killed worker with an ordinary exit code.
+        let was_killed = !matches!(self.job.exit, Some(Exit::Code(0)));
         self.console.close(&mut self.recorder, was_killed);
         self.apply_rule_to_last_points();
         // Now: how long ago something was said counts, and a disk may take its time.

@@ -72,6 +72,7 @@ fn a_number_that_is_part_of_a_name_or_of_a_value_gives_no_point() {
         "reward: 1.5 million",
         "precision recall f1: 0.9 0.5 0.6",
         "loss/dice: 0.5, 0.4",
+        "sensitivity 95%: 0.63",
     ] {
         assert_eq!(read(&format!("epoch 3 {line}")), "", "{line}");
     }
@@ -83,12 +84,25 @@ fn remarks_and_units_leave_a_value_as_it_is() {
         ("Loss (MSE): 0.3", "loss_mse@3=0.3"),
         ("acc (%): 93.5, MAE [mm]: 3.5", "acc@3=93.5 mae_mm@3=3.5"),
         ("PSNR: 33.5 dB SSIM: 0.9", "psnr@3=33.5 ssim@3=0.9"),
+        ("mAP@IoU=0.5: 0.63", "map@iou0.5@3=0.63"),
+        ("mAP (IoU=0.5): 0.63", "map@iou0.5@3=0.63"),
+        ("AP at IoU 0.75 = 0.63", "ap@iou0.75@3=0.63"),
+        (
+            "specificity at sensitivity 95%: 0.63",
+            "specificity@sensitivity95@3=0.63",
+        ),
+        ("loss tf.Tensor(0.5, shape=(), dtype=float32)", "loss@3=0.5"),
+        ("loss array(0.5, dtype=float32)", "loss@3=0.5"),
+        ("change in loss: 0.5", "change_in_loss@3=0.5"),
+        ("std of the reward: 0.5", "std_of_reward@3=0.5"),
+        ("done with loss 0.5", "loss@3=0.5"),
         ("mse loss 0.5 (0.4)", "mse_loss@3=0.5"),
         ("[test] val loss: 0.5 - 12 batches", "val_loss@3=0.5"),
         (
             "train-rmse:0.5+0.01\ttest-rmse:0.75+0.02",
             "train-rmse@3=0.5 test-rmse@3=0.75",
         ),
+        ("valid's auc: 0.5 + 0.01", "valid's_auc@3=0.5"),
         ("cv_agg's valid auc: 0.5 + 0.01", "cv_agg's_valid_auc@3=0.5"),
         (
             "loss on train: 0.5, loss on test: 0.75",
@@ -108,6 +122,9 @@ fn remarks_and_units_leave_a_value_as_it_is() {
     }
     assert!(read("train/val epoch 3/10 loss 0.5").ends_with("loss@3=0.5"));
     assert_eq!(read("loss (epoch 3): 0.5"), "loss@3=0.5");
+    let lines =
+        "Error:0.25 Prediction:0.5\nERROR: 3.11 is too old\nerror: 2\nError:1e-05\nerror: 1.2.3";
+    assert_eq!(read(lines), "error@0=0.25 error@1=0.00001");
 }
 
 #[test]

@@ -162,7 +162,7 @@ Attempt 1
   records       2 KiB in 2 sealed segments
   outputs       1 file, 4 KiB
     not kept    log.txt (it is not there)
-  ended         the node was lost (exit code 1)
+  ended         the node was lost
     evidence    no report for 45 s
     advice      look at its power
     also        memory leak suspected: memory grew by 1 MiB per minute

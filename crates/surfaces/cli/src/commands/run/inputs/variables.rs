@@ -23,8 +23,8 @@ pub(super) const OF_RUNTIME: [&str; 7] = [
 ];
 /// Jobs get these from their node, or they describe the user's terminal.
 const PROVIDED: &str = "PATH HOME USER LOGNAME LANG PWD OLDPWD SHELL SHLVL TERM TMPDIR TMP TEMP HOSTNAME DISPLAY COLUMNS LINES EDITOR \
-    NO_COLOR VIRTUAL_ENV PYTHONUNBUFFERED OMP_NUM_THREADS CUDA_VISIBLE_DEVICES CUDA_HOME LD_LIBRARY_PATH HF_HOME TORCH_HOME RANK LOCAL_RANK \
-    WORLD_SIZE MASTER_ADDR MASTER_PORT";
+    NO_COLOR VIRTUAL_ENV PYTHONUNBUFFERED OMP_NUM_THREADS CUDA_VISIBLE_DEVICES CUDA_HOME LD_LIBRARY_PATH HF_HOME TORCH_HOME \
+    MASTER_ADDR MASTER_PORT";
 const PROVIDED_PREFIXES: [&str; 8] = [
     "MUSTER_",
     "MLFLOW_TRACKING_",
@@ -44,7 +44,7 @@ pub(super) fn variable_warnings(names: &BTreeSet<String>) -> Vec<String> {
             || name.to_ascii_lowercase().ends_with("_proxy")
             || PROVIDED_PREFIXES
                 .iter()
-                .any(|prefix| name.starts_with(prefix))
+                .any(|prefix| name.starts_with(prefix) && name != "SLURM_ARRAY_TASK_ID")
     };
     let exported = names.iter().filter(|name| {
         !is_provided(name) && std::env::var_os(name).is_some_and(|value| !value.is_empty())

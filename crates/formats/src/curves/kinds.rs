@@ -1,0 +1,113 @@
+//! Keeps apart the printed dicts that have the same keys, such as those of training and validation.
+
+use std::collections::BTreeMap;
+
+use super::names::{is_among, is_split, parts, split_field};
+use super::text::NOISE;
+
+/// More names are a mistake.
+const MAX_NAMES: usize = 1_000;
+/// Words before a dict that do not tell its kind.
+const NEUTRAL: &str = "epoch ep step iter iteration batch of at metrics results stats logs";
+
+/// For each name, the words before the first dict that had it.
+#[derive(Debug, Default)]
+pub(super) struct Kinds(BTreeMap<String, Vec<String>>);
+
+impl Kinds {
+    /// Puts before each name the words of `label` that its first dict lacked, as in `student/loss`.
+    pub(super) fn named(
+        &mut self,
+        label: &str,
+        mut values: Vec<(String, f64)>,
+    ) -> Vec<(String, f64)> {
+        let label = label.to_ascii_lowercase();
+        let is_telling = |word: &&str| {
+            word.starts_with(char::is_alphabetic)
+                && word.len() > 1
+                && !(is_split(word) || is_among(word, NOISE) || is_among(word, NEUTRAL))
+        };
+        // The text of a progress bar varies, and tells nothing about a dict that follows it.
+        let words = parts(&label)
+            .filter(is_telling)
+            .filter(|_| !label.contains("%|"));
+        let words = Vec::from_iter(words.map(str::to_owned));
+        let split = split_before(&label).unwrap_or_default();
+
+        for (name, _) in values.iter_mut().filter(|(name, _)| name != "epoch") {
+            let key = format!("{split}/{name}");
+            if self.0.len() >= MAX_NAMES && !self.0.contains_key(&key) {
+                continue;
+            }
+            let first = self.0.entry(key).or_insert_with(|| words.clone());
+            let own = words.iter().filter(|word| !first.contains(word)).take(3);
+            let own = Vec::from_iter(own.map(String::as_str)).join("_");
+            if !own.is_empty() {
+                *name = format!("{own}/{name}");
+            } else if *first != words {
+                name.push_str("/2");
+            }
+        }
+        values
+    }
+}
+
+/// The last split in the lower-case text before a dict. Training is what a plain name means.
+fn split_before(label: &str) -> Option<&str> {
+    let last = parts(label).filter(|word| is_split(word)).last();
+    last.filter(|split| !split.starts_with("train"))
+}
+
+/// Names the values of a line after the part of the data that it names, as in `val/loss`.
+pub(super) fn in_split(line: &str, mut values: Vec<(String, f64)>) -> Vec<(String, f64)> {
+    let label = line.split_once('{').map_or("", |(label, _)| label);
+    let label = label.to_ascii_lowercase();
+    if let Some(split) = split_field(line).or_else(|| split_before(&label)) {
+        let is_plain = |name: &str| name != "epoch" && !parts(name).any(is_split);
+        for (name, _) in values.iter_mut().filter(|(name, _)| is_plain(name)) {
+            *name = format!("{split}/{name}");
+        }
+    }
+    values
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::curves::lines::{Line, LineMetrics};
+
+    #[test]
+    fn dicts_with_different_labels_never_share_a_curve() {
+        for (labels, expected) in [
+            (["Epoch 3 train:", "Epoch 3 val:"], "loss val/loss"),
+            (["[Validation]", "[Train]"], "validation/loss loss"),
+            (["teacher", "student"], "loss student/loss"),
+            (["ema:", ""], "loss loss/2"),
+            (["Mon 10:00 INFO epoch 3", "Tue 11:00 INFO"], "loss loss"),
+            (
+                ["", " 10%|#  | 1/10 [00:01<00:09, 9.9it/s, lr=1]"],
+                "loss loss",
+            ),
+        ] {
+            for dict in ["{'loss': 0.5}", "{'loss': 0.5, 'step': 3}"] {
+                let mut metrics = LineMetrics::default();
+                let mut names = Vec::new();
+                for label in labels {
+                    metrics.read(Line {
+                        text: &format!("{label} {dict}"),
+                        is_stdout: true,
+                        is_redrawn: false,
+                        at_ms: 0,
+                    });
+                    // A stated point also keeps its plain name, in a form that yields to others.
+                    let points = metrics.take(u64::MAX).into_iter();
+                    names.extend(
+                        points
+                            .max_by_key(|(_, form)| *form)
+                            .map(|(point, _)| point.tag),
+                    );
+                }
+                assert_eq!(names.join(" "), expected, "{labels:?} {dict}");
+            }
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! Loops within loops.
+
+use super::{TextCurves, read};
+use crate::curves::tables;
+
+/// Two outer loops `O` with two inner ones `I` each.
+fn nested(form: &str) -> String {
+    let line = |(outer, inner)| form.replace('O', outer).replace('I', inner) + "\n";
+    String::from_iter([("1", "1"), ("1", "2"), ("2", "1"), ("2", "2")].map(line))
+}
+
+#[test]
+fn epochs_are_counted_through_rounds() {
+    for form in [
+        "round O, epoch I, loss 0.5",
+        "round O/3 epoch I/2 loss 0.5",
+        "round O batch I loss 0.5",
+        "epoch O round I loss 0.5",
+        "epoch-O, iter-I loss: 0.5",
+    ] {
+        let expected = "loss@1=0.5 loss@2=0.5 loss@3=0.5 loss@4=0.5";
+        assert_eq!(read(&nested(form)), expected, "{form}");
+    }
+    let summaries = read(&nested("round O epoch I loss 0.5\nround O acc 0.75"));
+    assert!(summaries.ends_with("loss@4=0.5 acc@2=0.75"), "{summaries}");
+
+    let table = format!("round,epoch,loss\n{}", nested("O,I,0.5"));
+    let content = tables::read("log.csv", &table, &tables::Earlier::default(), true).unwrap();
+    let losses = content.scalars().filter(|point| point.tag == "loss");
+    assert_eq!(Vec::from_iter(losses.map(|point| point.step)), [1, 2, 3, 4]);
+}
+
+#[test]
+fn steps_that_lose_the_printed_order_are_noticed() {
+    let noticed = |lines: &str| {
+        let mut curves = TextCurves::new(false);
+        lines.lines().for_each(|line| drop(curves.read(line)));
+        (curves.steps.is_inverted, curves.disordered().is_some())
+    };
+    assert!(noticed(&nested("iteration O epoch I loss 0.5")).0);
+    assert_eq!(
+        noticed(&nested("epoch O iter I loss 0.5").repeat(2)),
+        (false, false)
+    );
+    assert_eq!(
+        noticed("epoch 0 loss 1\nepoch 9 loss 1\nepoch 5 loss 1"),
+        (false, true)
+    );
+}
