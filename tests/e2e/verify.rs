@@ -131,6 +131,8 @@ fn near_numbers_other_ends_and_what_cannot_be_compared_are_told_apart() {
     assert_eq!(code, 0, "{text}");
     assert!(text.starts_with("within-tolerance: 1 of 1"), "{text}");
     assert!(text.contains("at step 1"), "{text}");
+    let kept = fs::read_dir(lab.path().join("reports")).unwrap();
+    assert_eq!(kept.count(), 4, "the report with the other verdict is gone");
     let (code, _, _) = against(&exact, &near, &["--tolerance-of", "loss=1e-6"]);
     assert_eq!(code, 0);
     let reports = lab.path().to_str().unwrap();

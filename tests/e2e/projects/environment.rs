@@ -141,10 +141,23 @@ fn a_command_or_script_may_name_the_checkouts_own_environment() {
             "launch.sh",
             "set -e\n. .venv/bin/activate\npython show.py\n",
         ),
+        (
+            "path.sh",
+            "export PATH=\"$PWD/.venv/bin:$PATH\"\npython show.py\n",
+        ),
+        (
+            "variable.sh",
+            "V=\"${VENV_DIR:-.venv}\"\n. \"$V/bin/activate\"\npython show.py\n",
+        ),
     ];
     let root = checkout(&lab, &files);
     environment(&index, &root.join(".venv"));
-    for line in [".venv/bin/python show.py", "bash launch.sh"] {
+    for line in [
+        ".venv/bin/python show.py",
+        "bash launch.sh",
+        "bash path.sh",
+        "bash variable.sh",
+    ] {
         let job = ran(&node, &root, line, &[]);
         assert!(
             job.log.contains("got 1.0 1.0") && !job.said.contains("warning"),
@@ -365,4 +378,19 @@ fn python_runs_on_a_node_that_only_has_python3() {
     let line = format!("--env PATH={} python train.py", programs.display());
     let job = ran(&node, &root, &line, &[]);
     assert!(job.log.contains("trained"), "{}{}", job.said, job.log);
+}
+
+#[test]
+fn a_poetry_project_without_a_lock_gets_the_versions_of_the_active_environment() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let path = environment(&index, &lab.path().join("env"));
+    let project = "[tool.poetry]\nname = 'study'\nversion = '1'\npackage-mode = false\n\
+        [tool.poetry.dependencies]\ntiny = '*'\nextra = '>=1'\nother = '*'\n";
+    let script = format!("{SHOW}if True:\n    import other\n");
+    let root = checkout(&lab, &[("pyproject.toml", project), ("show.py", &script)]);
+    let job = ran(&node, &root, "python show.py", &[("PATH", &path)]);
+    assert!(job.log.contains("got 1.0 1.0"), "{}{}", job.said, job.log);
+    assert_eq!(node.show(&job.id).summary.state, "finished");
 }

@@ -315,6 +315,12 @@ fn a_node_that_returns_brings_the_late_points_of_a_job_but_nothing_of_an_erased_
         (fs::read(&done).unwrap_or_default().len() == 2).then_some(())
     });
     leader.muster(&["stop", &late, &erased]).success();
+    // Also a read that is under way when the attempt is declared lost must warn.
+    wait_until(PATIENCE, "the job has ended", || {
+        let read = leader.muster(&["metrics", &late]);
+        assert_ne!(read.err, "", "{read:?}");
+        read.err.contains("has not reported").then_some(())
+    });
     leader.wait_end(&late);
     leader.wait_end(&erased);
     let with_late_point = || names(leader, &["--where", "metrics.loss = 2"]).len();

@@ -426,3 +426,15 @@ open('events.out.tfevents.1', 'wb').write(scalar(1, b'dice', 0.1, 1700000001.5) 
     let media = node.muster(&["media", &id, "--json"]).success();
     assert!(media.contains("1700000001500"), "{media}");
 }
+
+#[test]
+fn equal_printed_points_are_all_in_a_clients_history() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let id = node.submit(&["--", "printf", &"metric: correct=1 step=5\\n".repeat(20)]);
+    node.wait_end(&id);
+    let path = format!("/api/2.0/mlflow/metrics/get-history?metric_key=correct&run_id={id}");
+    let (_, text) = Client::of(&node).send("GET", &path, "");
+    let history: Value = serde_json::from_str(&text).unwrap();
+    assert_eq!(history["metrics"].as_array().unwrap().len(), 20, "{text}");
+}

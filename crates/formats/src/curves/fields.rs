@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use super::lines::PREFIX;
+use super::text::plain_number;
 
 const STEP: &str = "step";
 
@@ -23,7 +24,7 @@ impl Fields {
             if name == STEP {
                 fields.step = step_of(text);
                 has_bad_step = fields.step.is_none();
-            } else if let Ok(value) = text.parse() {
+            } else if let Ok(value) = text.parse().or_else(|_| plain_number(text).parse()) {
                 fields.values.push((name.to_owned(), value));
             } else {
                 fields.blanks.push(name.to_owned());
@@ -32,6 +33,7 @@ impl Fields {
         if has_bad_step {
             // Only lines that name no step are counted: these values would land at another one.
             fields.values.clear();
+            fields.blanks.push(STEP.to_owned());
         }
         fields
     }

@@ -7,6 +7,8 @@ const MAX_NAMES: usize = 1_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
+    /// No line had a number for it.
+    Blank,
     /// Every line that named it had a number.
     Complete,
     /// It was complete, and the latest lines have none.
@@ -27,13 +29,19 @@ impl Gaps {
             let next = match (known, has_number) {
                 (None | Some(State::Complete), true) => State::Complete,
                 (Some(State::Complete | State::Ended), false) => State::Ended,
-                (None | Some(State::Sparse), false)
-                | (Some(State::Ended | State::Sparse), true) => State::Sparse,
+                (None | Some(State::Blank), false) => State::Blank,
+                (Some(State::Sparse), _) | (Some(State::Blank | State::Ended), true) => {
+                    State::Sparse
+                }
             };
             if known != Some(next) && (known.is_some() || self.0.len() < MAX_NAMES) {
                 self.0.insert(name.clone(), next);
             }
         }
+    }
+
+    pub(super) fn has_had_number(&self, name: &str) -> bool {
+        self.0.get(name).is_some_and(|state| *state != State::Blank)
     }
 
     pub(super) fn ended(&self) -> impl Iterator<Item = &str> {

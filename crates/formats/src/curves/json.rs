@@ -64,34 +64,41 @@ pub(super) fn whole(value: &Value) -> Option<i64> {
 }
 
 /// Strict JSON has no NaN, so loggers quote it, and some quote every result. Other quoted digits may be an id or a date.
-fn number(name: &str, value: &Value) -> Option<f64> {
+fn number(value: &Value, is_metric: impl FnOnce() -> bool) -> Option<f64> {
     let Some(text) = value.as_str() else {
         return value.as_f64();
     };
-    let text = text.trim_start_matches(MARK);
-    let is_word = BARE_WORDS.contains(&text) || ["nan", "inf", "-inf"].contains(&text);
-    let is_number = is_word || is_result(&name.to_ascii_lowercase());
-    bare(text).parse().into_iter().find(|_| is_number)
+    let text = text
+        .strip_prefix(MARK)
+        .or_else(|| is_metric().then_some(text))?;
+    bare(text).parse().ok() // It is other text.
 }
 
-/// The fields of an object. Its step is among their values.
-pub(super) fn fields(object: &Map<String, Value>) -> Fields {
+/// The fields of an object. Its step is among their values. Quoted numbers count for results, and for the names that `is_known`.
+pub(super) fn fields(object: &Map<String, Value>, is_known: &dyn Fn(&str) -> bool) -> Fields {
     let mut fields = Fields::default();
-    collect(object, "", 0, &mut fields);
+    collect(object, "", 0, is_known, &mut fields);
     fields
 }
 
-fn collect(object: &Map<String, Value>, above: &str, depth: usize, fields: &mut Fields) {
+fn collect(
+    object: &Map<String, Value>,
+    above: &str,
+    depth: usize,
+    is_known: &dyn Fn(&str) -> bool,
+    fields: &mut Fields,
+) {
     for (key, value) in object {
         let name = match above {
             "" => key.clone(),
             above => format!("{above}/{key}"),
         };
+        let is_metric = || is_known(&name) || is_result(&name.to_ascii_lowercase());
         if let Value::Object(inner) = value
             && depth + 1 < MAX_DEPTH
         {
-            collect(inner, &name, depth + 1, fields);
-        } else if let Some(number) = number(&name, value) {
+            collect(inner, &name, depth + 1, is_known, fields);
+        } else if let Some(number) = number(value, is_metric) {
             fields.values.push((name, number));
         } else {
             fields.blanks.push(name);

@@ -1,8 +1,11 @@
 //! Metrics in console output: `metric: loss=0.25 step=120`, JSON with a step, a Python dict, a match of the user's own patterns, or
 //! a line for people.
 
+mod buffer;
+
 use std::collections::BTreeMap;
 
+pub use self::buffer::LineBuffer;
 use super::fields::{self, Fields};
 use super::gaps::Gaps;
 use super::kinds::{Kinds, in_split};
@@ -56,6 +59,8 @@ pub struct LineMetrics {
     text: TextCurves,
     gaps: Gaps,
     kinds: Kinds,
+    /// The first group of a pattern that matched something other than a number.
+    unparsed: Option<String>,
     /// For each stream, the previous line if it ended in a carriage return.
     redrawn: [String; 2],
     trainer: Trainer,
@@ -163,6 +168,7 @@ impl LineMetrics {
         if (text.contains(':') || !self.patterns.is_empty())
             && let Some(is_valid) = self.read_stated(&text, line)
         {
+            self.read_start(&text, line);
             return is_valid;
         }
         if line.is_stdout && !line.is_redrawn {
@@ -187,6 +193,22 @@ impl LineMetrics {
                 .extend(scalars.into_iter().map(|scalar| (scalar, Form::Text)));
         }
         true
+    }
+
+    /// Reads the results before the dict or the `metric:` of a line.
+    fn read_start(&mut self, text: &str, line: Line<'_>) {
+        let ends = [text.find('{'), text.find(PREFIX)];
+        let start = &text[..ends.into_iter().flatten().min().unwrap_or(0)];
+        // A mere label would be taken for a heading.
+        if !start.is_empty()
+            && self.patterns.is_empty()
+            && !line.is_redrawn
+            && Self::has_points(start)
+        {
+            let scalars = self.text.read(start).into_iter();
+            self.found
+                .extend(scalars.map(|scalar| (scalar, Form::Text)));
+        }
     }
 
     /// Looks at text that no line break has ended yet, which may be a progress bar.
@@ -214,16 +236,19 @@ impl LineMetrics {
         self.text.skipped()
     }
 
-    /// A warning if some points are not in the order in which they were printed.
+    /// A warning if some points are not in the order in which they were printed, or belong to different curves.
     #[must_use]
     pub fn disorder(&self) -> Option<String> {
         if self.steps.is_inverted || self.text.steps.is_inverted {
             return Some(INVERTED.to_owned());
         }
-        let name = self.text.disordered()?;
-        Some(format!(
-            "the steps of {name} go back, so its points are shown in another order than they were printed"
-        ))
+        self.text.disorder()
+    }
+
+    /// A warning about the first match of a pattern that was no number.
+    #[must_use]
+    pub fn unparsed(&self) -> Option<&str> {
+        self.unparsed.as_deref()
     }
 
     /// The results that had a number in every line, until the latest ones.
@@ -242,7 +267,7 @@ impl LineMetrics {
         {
             let Fields {
                 mut values, blanks, ..
-            } = json::fields(&object);
+            } = json::fields(&object, &|name| self.gaps.has_had_number(name));
             self.gaps.see(&values, &blanks);
             let whole = |step: &serde_json::Value| match step.as_str() {
                 Some(quoted) => quoted.parse().ok(),
@@ -261,16 +286,16 @@ impl LineMetrics {
                 return Some(true);
             }
         }
-        let matched = self
-            .patterns
-            .iter()
-            .map(|pattern| Fields::of(pattern.fields(text)));
-        let mut found: Vec<Fields> = matched.filter(|fields| !fields.values.is_empty()).collect();
+        let mut found = self.matches(text);
         if found.is_empty() && self.has_only_patterns {
             return None;
         }
         if found.is_empty() {
             found = fields::metric_lines(text);
+            // In `loss: 0.5, val metric: 0.2`, the word is no prefix.
+            found.retain(|fields| {
+                text.starts_with(PREFIX) || fields.step.is_some() || !fields.values.is_empty()
+            });
         }
         if found.is_empty() {
             return self.read_dict(text, line.at_ms);
@@ -288,6 +313,25 @@ impl LineMetrics {
             self.add(values, step, Form::Stated);
         }
         Some(!is_odd || !text.starts_with(PREFIX))
+    }
+
+    /// The fields of each pattern that gives a value.
+    fn matches(&mut self, text: &str) -> Vec<Fields> {
+        let mut found = Vec::new();
+        for pattern in &self.patterns {
+            let groups = pattern.fields(text);
+            let fields = Fields::of(groups.iter().copied());
+            let is_unparsed = |(name, text): &&(&str, &str)| {
+                !text.is_empty() && fields.blanks.iter().any(|blank| blank == name)
+            };
+            if let Some((name, text)) = groups.iter().find(is_unparsed) {
+                self.unparsed.get_or_insert_with(|| {
+                    format!("--metric-pattern found `{text:.40}` as {name}, which is no number and gives no point")
+                });
+            }
+            found.extend(Some(fields).filter(|fields| !fields.values.is_empty()));
+        }
+        found
     }
 
     fn read_dict(&mut self, text: &str, at_ms: u64) -> Option<bool> {
@@ -381,37 +425,6 @@ impl LineMetrics {
     }
 }
 
-/// Cuts console output into lines, whatever pieces it arrives in.
-#[derive(Debug, Default)]
-pub struct LineBuffer(Vec<u8>);
-
-impl LineBuffer {
-    /// Longest line that is read. JSON may have whole texts beside its numbers.
-    pub const MAX_BYTES: usize = 1 << 20;
-
-    /// Passes each line that `bytes` complete, and whether it ends in a carriage return. One that is too long is cut after one byte
-    /// more than [`Self::MAX_BYTES`].
-    pub fn add(&mut self, bytes: &[u8], mut take: impl FnMut(&[u8], bool)) {
-        let is_end = |byte: &u8| matches!(byte, b'\n' | b'\r');
-        for piece in bytes.split_inclusive(is_end) {
-            let end = piece.last().filter(|byte| is_end(byte));
-            let text = &piece[..piece.len() - usize::from(end.is_some())];
-            self.0
-                .extend(text.iter().take(Self::MAX_BYTES + 1 - self.0.len()));
-            if let Some(end) = end {
-                take(&self.0, *end == b'\r');
-                self.0.clear();
-            }
-        }
-    }
-
-    /// The unfinished line.
-    #[must_use]
-    pub fn rest(&self) -> &[u8] {
-        &self.0
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -455,6 +468,49 @@ mod tests {
                 .into_iter()
                 .find(|(point, _)| point.tag == name);
             assert_eq!(found.map(|(point, _)| point.step), expected, "{text}");
+        }
+    }
+
+    fn read(metrics: &mut LineMetrics, lines: &str) -> String {
+        for text in lines.lines() {
+            metrics.read(Line {
+                text,
+                is_stdout: true,
+                is_redrawn: false,
+                at_ms: 0,
+            });
+        }
+        let points = metrics.take(u64::MAX).into_iter();
+        Vec::from_iter(points.map(|(one, _)| format!("{}@{}={}", one.tag, one.step, one.value)))
+            .join(" ")
+    }
+
+    #[test]
+    fn the_results_before_a_dict_or_the_word_metric_count() {
+        for (end, more) in [
+            (", val metric: 0.2", ""),
+            (" metric: auc=0.2 step=2", "auc@2=0.2 "),
+            (" | val metrics: {'acc': 0.2}", "val/acc@2=0.2 "),
+        ] {
+            let lines =
+                format!("Epoch 1 loss: 0.9\nEpoch 2 loss: 0.5{end}\nNew best! Epoch 3 loss: 0.4");
+            let expected = format!("loss@1=0.9 {more}loss@2=0.5 loss@3=0.4");
+            assert_eq!(read(&mut LineMetrics::default(), &lines), expected);
+        }
+    }
+
+    #[test]
+    fn a_match_of_a_pattern_gives_a_point_or_a_warning() {
+        for (line, expected, warns) in [
+            ("it 1,000: L 1,234.5", "loss@1000=1234.5", false),
+            ("it 1: L ", "", false),
+            ("it 1: L 0,5", "", true),
+            ("it x: L 0.5", "", true),
+        ] {
+            let pattern = r"it (?<step>\S+): L ?(?<loss>\S*)".parse().unwrap();
+            let mut metrics = LineMetrics::only_patterns(vec![pattern]);
+            assert_eq!(read(&mut metrics, line), expected);
+            assert_eq!(metrics.unparsed().is_some(), warns, "{line}");
         }
     }
 }

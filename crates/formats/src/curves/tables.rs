@@ -1,6 +1,7 @@
 //! Curves in tables with a row for each epoch or step: CSV, JSON lines, and the history of the Hugging Face Trainer.
 
 mod batches;
+mod counters;
 mod gaps;
 mod groups;
 mod numbers;
@@ -12,6 +13,8 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use self::batches::{counts_batches, with_batch_step};
+use self::counters::STEP_COLUMNS;
+pub(super) use self::counters::position;
 use self::gaps::Gaps;
 use self::groups::{Repeats, grouped_values};
 use self::rows::{Format, Row};
@@ -26,23 +29,6 @@ pub const TRAINER_STATE: &str = "trainer_state.json";
 /// Words in the names of logs. Other tables need a column that is named like a result.
 const LOG_NAMES: &str =
     "log logs metric metrics result results history progress summary stats scalars";
-/// In order of preference. The first six count through all epochs.
-const STEP_COLUMNS: [&str; 13] = [
-    "global_step",
-    "_step",
-    "total_timesteps",
-    "time/total_timesteps",
-    "timesteps",
-    "total_steps",
-    "step",
-    "iteration",
-    "iter",
-    "batch_idx",
-    "update",
-    "episode",
-    "round",
-];
-const GLOBAL_COLUMNS: usize = 6;
 const MAX_FAULTS: usize = 10;
 const MAX_CURVES: usize = 1_000;
 
@@ -222,7 +208,18 @@ pub fn read(
         reader.add(row);
     }
 
-    let content = reader.finish();
+    let mut content = reader.finish();
+    // A resumed job repeats steps.
+    let may_be_mixed = is_final && earlier.metrics.is_empty();
+    if let Some(name) = may_be_mixed
+        .then(|| groups::mixed_curve(&content))
+        .flatten()
+    {
+        let fault = format!(
+            "several rows have the same step and share the curve {name:?}; if a column tells them apart, name it `subset`"
+        );
+        content.note_fault("mixed", || fault);
+    }
     let has_result = || {
         content
             .names
@@ -461,30 +458,6 @@ impl Reader {
         }
         self.content
     }
-}
-
-/// The counters of a row, and the column that gives its step.
-pub(super) fn position(numbers: &[(String, f64)]) -> (Position, &'static str) {
-    let whole = |column: &str| {
-        let (_, number) = numbers
-            .iter()
-            .find(|(name, _)| name.eq_ignore_ascii_case(column))?;
-        json::whole(&Value::from(*number))
-    };
-    let step = STEP_COLUMNS
-        .iter()
-        .enumerate()
-        .find_map(|(rank, column)| Some((rank, *column, whole(column)?)));
-    // A round of federated or active learning contains epochs.
-    if let (Some((_, "round", round)), Some(epoch)) = (step, whole("epoch")) {
-        return (Position::within(round, epoch), "epoch");
-    }
-    let position = Position {
-        epoch: whole("epoch").filter(|_| step.is_none_or(|(rank, ..)| rank >= GLOBAL_COLUMNS)),
-        step: step.map(|(.., step)| step),
-        total: None,
-    };
-    (position, step.map_or("epoch", |(_, column, _)| column))
 }
 
 #[cfg(test)]

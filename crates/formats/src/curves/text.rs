@@ -3,6 +3,7 @@
 //! Only a number that directly follows the name of a result counts. The other words of a line tell its kind, so that the
 //! losses of a batch, an epoch and a test do not end up in one curve.
 
+mod mixtures;
 mod simplify;
 mod values;
 
@@ -11,6 +12,7 @@ use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 
+use self::mixtures::Mixtures;
 use self::simplify::simplified;
 use self::values::{Reported, values_in};
 use super::boxes::{Boxes, Read};
@@ -54,6 +56,7 @@ static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
 pub(super) struct TextCurves {
     pub(super) steps: Steps,
     curves: Curves,
+    mixtures: Mixtures,
     /// The last epoch and step that were printed. They apply to lines that have none.
     epoch: Option<i64>,
     step: Option<i64>,
@@ -95,8 +98,14 @@ impl TextCurves {
         self.curves.is_full
     }
 
-    pub(super) fn disordered(&self) -> Option<&str> {
-        self.curves.disordered.as_deref()
+    /// A warning if a curve is out of order, or mixes several.
+    pub(super) fn disorder(&self) -> Option<String> {
+        let mixed = self.mixtures.first.as_ref().map(|name| {
+            format!("different lines share the curve {name}, which has several values at each step; --metric-pattern can read them apart")
+        });
+        mixed.or(self.curves.disordered.as_ref().map(|name| {
+            format!("the steps of {name} go back, so its points are shown in another order than they were printed")
+        }))
     }
 
     /// A result that lacks the number of some line. Without a counter or a curve, that may be a setting.
@@ -160,6 +169,7 @@ impl TextCurves {
             mut values,
             mut words,
             skipped,
+            label,
         } = values_in(&line, has_counter, |name| self.curves.has(name));
         let room = MAX_NAMES.saturating_sub(self.skipped.len());
         for name in skipped.into_iter().take(room) {
@@ -190,6 +200,20 @@ impl TextCurves {
         if self.is_second_summary(own, &words) {
             words.push("after_epoch".to_owned());
         }
+        let scalars = self.add(&values, &words, step);
+        for scalar in &scalars {
+            self.mixtures.see(&scalar.tag, scalar.step, &label);
+        }
+        scalars
+    }
+
+    /// A name that a line repeats is another curve.
+    fn add(
+        &mut self,
+        values: &[(String, f64)],
+        words: &[String],
+        step: Option<i64>,
+    ) -> Vec<Scalar> {
         let mut scalars = Vec::new();
         for (at, (name, value)) in values.iter().enumerate() {
             let repeats = values[..at]
@@ -197,7 +221,7 @@ impl TextCurves {
                 .filter(|(other, _)| other == name)
                 .count();
             let words = [
-                words.clone(),
+                words.to_vec(),
                 Vec::from_iter((repeats > 0).then(|| (repeats + 1).to_string())),
             ]
             .concat();
@@ -295,6 +319,11 @@ struct Counters {
     is_setting: bool,
     /// An epoch such as 1.5.
     fraction: Option<f64>,
+}
+
+/// A number without the separators of its digits.
+pub(super) fn plain_number(text: &str) -> String {
+    simplify::numbers::plain(&format!(" {text}")).split_off(1)
 }
 
 /// The counters in the text before a dict.

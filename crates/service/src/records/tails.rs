@@ -147,7 +147,9 @@ impl Handle {
             };
             match reply {
                 Ok(BulkReply::Tail { frames, ended, .. }) => {
-                    let owner_error = (Some(node) != owner && !ended).then_some(last);
+                    // A mirror also ends when it is sealed because the owner is lost. An owner that answers has released the attempt.
+                    let may_lag = !ended || last.kind == ErrorKind::Unavailable;
+                    let owner_error = (Some(node) != owner && may_lag).then_some(last);
                     return Ok(Tail {
                         frames,
                         has_ended: ended,

@@ -316,17 +316,17 @@ impl Tracker {
     ) -> Result<(Vec<Sample>, Option<String>), ServiceError> {
         let page = Page::new(Axis::Time, Range::ALL, cursor, limit);
         let mut page = page.ok_or_else(|| invalid("this is not the token of a page of points"))?;
-        self.open(Kind::Run, text)
-            .await?
-            .1
-            .fill(name, &mut page)
-            .await?;
+        let (_, run) = self.open(Kind::Run, text).await?;
+        run.fill(name, &mut page).await?;
         let (points, cursor) = page.finish();
         let mut samples: Vec<_> = points
             .into_iter()
             .map(|(point, _)| point.sample())
             .collect();
-        samples.dedup();
+        // Only a client sends a point twice. Equal printed lines are separate points.
+        if run.source(name) == Some(types::Source::Client) {
+            samples.dedup();
+        }
         Ok((samples, cursor))
     }
 

@@ -30,6 +30,19 @@ pub(crate) fn write(directory: &Path, signed: &SignedVerification) -> Result<[Pa
     let name = format!("verification-{}-{}", original.id, repeat.id);
     let json = directory.join(format!("{name}.json"));
     let html = directory.join(format!("{name}.html"));
+    // An earlier report of the same runs with another verdict is evidence too.
+    if let Ok(SignedVerification {
+        verification: earlier,
+        ..
+    }) = read(&json)
+        && earlier.verdict != signed.verification.verdict
+    {
+        for path in [&json, &html].into_iter().filter(|path| path.exists()) {
+            let ending = path.extension().unwrap_or_default().display();
+            let kept = directory.join(format!("{name}-{}.{ending}", earlier.made_at));
+            std::fs::rename(path, kept).map_err(|source| broken("rename", path, source))?;
+        }
+    }
     let mut text = serde_json::to_vec_pretty(signed).expect("it has text keys only");
     text.push(b'\n');
     put(&json, &text)?;

@@ -125,8 +125,16 @@ impl RecordLines {
     /// The remaining points and warnings at the end of the job.
     pub(super) fn finish(&mut self) -> Vec<Told> {
         let mut told = self.waiting(u64::MAX);
-        let disorder = self.metrics.disorder();
-        told.extend(disorder.map(|text| Told::Warning(format!("warning: {text}").into())));
+        let warnings = [
+            self.metrics.disorder(),
+            self.metrics.unparsed().map(str::to_owned),
+        ];
+        told.extend(
+            warnings
+                .into_iter()
+                .flatten()
+                .map(|text| Told::Warning(format!("warning: {text}").into())),
+        );
         let names = self.metrics.ended().join(", ");
         if !names.is_empty() {
             let line = format!(
@@ -260,7 +268,7 @@ mod tests {
         let text =
             br#"{"step": 3, "loss": 0.5, "val": {"acc": 1e-1, "n": 7}, "note": "x", "ok": true}
 {"loss": 0.5}
-{"step": 4, "loss": NaN, "scale": -Infinity, "text": "NaN"}
+{"step": 4, "loss": NaN, "scale": -Infinity, "text": "NaN", "val": {"n": "NaN"}}
 {"step": "five", "loss": 1}
 {"step": 1.5, "loss": 1}
 {"step": 6.0, "loss": 2
@@ -277,6 +285,7 @@ not {"step": 7, "loss": 3}
                 scalar("val/n", 3, 7.0),
                 scalar("loss", 4, f64::NAN),
                 scalar("scale", 4, f64::NEG_INFINITY),
+                scalar("val/n", 4, f64::NAN),
             ];
             let expected = expected.map(|scalar| format!("{scalar:?}"));
             assert_eq!(found, expected, "cut at {cut}");

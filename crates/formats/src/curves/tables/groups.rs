@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use super::Content;
 use super::rows::Row;
-use crate::curves::names::{is_among, is_split};
+use crate::curves::names::{is_among, is_result, is_split};
 use crate::curves::steps::continues;
 
 const GROUP_COLUMNS: &str = "split phase mode stage set subset fold seed trial run model";
@@ -44,6 +44,24 @@ pub(super) fn grouped_values(row: Row) -> (String, Vec<(String, f64)>) {
         numbers[0].0.clone_from(given);
     }
     (group, numbers)
+}
+
+/// A result that has different values at several of its steps, as when a column such as `site` tells its rows apart.
+pub(super) fn mixed_curve(content: &Content) -> Option<&str> {
+    let are_results =
+        Vec::from_iter((content.names.iter()).map(|name| is_result(&name.to_ascii_lowercase())));
+    let mut values = HashMap::new();
+    let mut first_mixed = HashMap::new();
+    let mut points = content
+        .points
+        .iter()
+        .filter(|point| are_results[point.curve]);
+    let point = points.find(|point| {
+        let bits = point.value.to_bits();
+        *values.entry((point.curve, point.step)).or_insert(bits) != bits
+            && *first_mixed.entry(point.curve).or_insert(point.step) != point.step
+    })?;
+    Some(&content.names[point.curve])
 }
 
 /// Names the curves of a step log. Its columns keep their names, except for a group that repeats the steps of another: a `stage`

@@ -174,7 +174,7 @@ fn history_rows(text: &str) -> impl Iterator<Item = Row> {
 fn object_row(line: u64, object: &Map<String, Value>) -> Row {
     let mut row = Row {
         line,
-        numbers: json::fields(object).values,
+        numbers: json::fields(object, &|_| false).values,
         ..Row::default()
     };
     for (name, value) in object {

@@ -1,7 +1,7 @@
 //! Rewrites common phrasings of a lower-case line into the form `name: value`.
 
 mod lists;
-mod numbers;
+pub(super) mod numbers;
 mod splits;
 
 use std::sync::LazyLock;
@@ -84,6 +84,13 @@ static DEVIATION: LazyLock<Regex> = LazyLock::new(|| {
 /// `iter-100`, unless it is part of a longer name.
 static HYPHENATED: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)(^| )(epoch|iter|iteration|step)-(\d+)([ \t:,;|]|$)"));
+/// A subgroup such as `age >= 65`.
+static SUBGROUP: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)\b([a-z]+) ?([<>])=? ?(\d+)([ :,|\])])"));
+/// `epoch, loss: 3 0.35`.
+static COUNTER_IN_LIST: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)\b(epoch|step|iter|iteration),? ([a-z_]+):? +(\d+),? +(-?\d*\.\d)")
+});
 /// `after 100 iterations`, which is `at iteration 100`.
 static AFTER: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)\bafter (\d+) (epoch|step|iteration|episode)s? ?:"));
@@ -115,7 +122,8 @@ fn qualified(found: &Captures<'_>) -> String {
 /// Joins the words of [`CONDITION`] to the name, unless they are a counter.
 fn with_condition(found: &Captures<'_>) -> String {
     let (whole, [name, word, limit, value]) = found.extract();
-    match COUNTER.is_match(&format!("{word} 1")) {
+    let is_measure = is_result(name) || is_among(name, "fpr tpr fnr ppv npv");
+    match !is_measure || COUNTER.is_match(&format!("{word} 1")) {
         true => whole.to_owned(),
         false => format!("{name}@{word}{}{value}", limit.trim_end_matches([' ', '%'])),
     }
@@ -123,9 +131,19 @@ fn with_condition(found: &Captures<'_>) -> String {
 
 /// Removes the time, and joins to their names the numbers that belong to those.
 pub(super) fn simplified(line: &str) -> String {
-    let line = line.replace('\u{2212}', "-");
+    // This remark makes no other kind of line.
+    let line = line.replace('\u{2212}', "-").replace("new best!", "|");
     let line = COCO.replace(&line, "$1@$2/$3/$4");
     let line = HYPHENATED.replace_all(&line, "$1$2 $3$4");
+    let line = COUNTER_IN_LIST.replace(&line, "$1 $3 $2: $4");
+    let line = SUBGROUP.replace_all(&line, |found: &Captures<'_>| {
+        let (whole, [name, sign, limit, end]) = found.extract();
+        let relation = if sign == "<" { "under" } else { "over" };
+        match is_result(name) {
+            true => whole.to_owned(),
+            false => format!("{name} {relation}{limit} |{end}"),
+        }
+    });
     let line = FINISHED_BAR.replace(&line, "$1 |");
     let line = OTHER_COUNTER.replace_all(&line, "|$1");
     let line = ON_SPLIT.replace_all(&line, "$1 ($2)$3");

@@ -26,14 +26,18 @@ static CONTINUATION: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 /// The real value after a threshold that ends a name, as in `specificity 95%: 0.6`.
-static LATER_VALUE: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)^ ?%?[)\]]? ?[:=] *[-+]?(?:\.?\d|nan\b)"));
+static LATER_VALUE: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)^ ?%?[)\]]? ?[:=] *[-+]?(?:\d*\.\d|\d+(?: ?%|\s*$|[,;])|nan\b)")
+});
 /// The end of the line, or another name with its number.
 static FIELD_OR_END: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)^\]?(?:\s*$|[\s,;|]+[a-z_]+ ?[:=] ?\[?-?\d)"));
-/// What shows that a whole number is no value: more digits as in `2 934.5`, a total as in `15 of 100`, or the rest of a word.
+/// What shows that a whole number is no value: more digits as in `2 934.5`, a total as in `15 of 100`, the rest of a word,
+/// or the real value after a counter, as in `loss 250 0.35`.
 static AFTER_WHOLE: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(r"(?-u)^(?: \d{3}(?:[., ]|\r?$)| (?:out of|of|in) \d|-[a-z]+(?: |$))")
+    compiled(
+        r"(?-u)^(?: \d{3}(?:[., ]|\r?$)| (?:out of|of|in) \d|-[a-z]+(?: |$)|,?\s+(?:\[|tensor\(|nan\b|-?\d*\.\d+(?:e[-+]?\d+)?(?:[\s,)]*$|[\s,]+[-\d])))",
+    )
 });
 /// The rest of a name that has a number in it, as in `auc 30 day: 0.9` or `accuracy 5-way 1-shot: 0.9`.
 static REST_OF_NAME: LazyLock<Regex> =
@@ -73,6 +77,8 @@ pub(super) struct Reported {
     pub(super) words: Vec<String>,
     /// The names whose numbers are not understood.
     pub(super) skipped: Vec<String>,
+    /// The text before the first result, and the letters after it.
+    pub(super) label: String,
 }
 
 pub(super) fn values_in(
@@ -89,11 +95,7 @@ pub(super) fn values_in(
             return reported;
         }
         (end, count) = (whole.end(), count + 1);
-        // Words in any language tell lines apart.
-        let words = before.split(|letter: char| !letter.is_alphanumeric());
-        for word in words.filter(|word| {
-            word.starts_with(char::is_alphabetic) && word.len() > 1 && !is_among(word, NOISE)
-        }) {
+        for word in telling_words(before) {
             // Any word may head a group of results, as in `val: loss 1 | external: loss 2`.
             let is_label = !written.is_empty() && before.trim_end().ends_with(&format!("{word}:"));
             if is_split(word) || is_label {
@@ -131,6 +133,13 @@ pub(super) fn values_in(
         match text.parse() {
             Ok(value) if !is_in_list && !is_part && stands_alone(after) => {
                 result_end = end;
+                if written
+                    .iter()
+                    .all(|one: &Written<'_>| RATES.contains(&one.name.as_str()))
+                {
+                    let later = after.chars().filter(|letter| letter.is_alphabetic());
+                    reported.label = line[..whole.start()].chars().chain(later).collect();
+                }
                 written.push(Written { name, value, split });
             }
             _ => reported.skipped.push(name),
@@ -166,6 +175,19 @@ impl Reported {
         }
         self
     }
+}
+
+/// The words, in any language, that tell lines apart. A single letter counts after another word, as in `site b`.
+fn telling_words(text: &str) -> impl Iterator<Item = &str> {
+    let words = text.split(|letter: char| !letter.is_alphanumeric());
+    let previous = std::iter::once("").chain(words.clone());
+    let is_word = |word: &str| {
+        word.starts_with(char::is_alphabetic) && word.len() > 1 && !is_among(word, NOISE)
+    };
+    let is_letter = |word: &str| word.len() == 1 && word.starts_with(char::is_alphabetic);
+    (words.zip(previous))
+        .filter(move |(word, previous)| is_word(word) || is_letter(word) && is_word(previous))
+        .map(|(word, _)| word)
 }
 
 /// With a whole number and no counter it may be a setting or a code, as in `mixed precision: 16` or `HTTP error 404`.

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use types::{EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, python_fits};
 
 use super::declared::{fits, requirements_of, split_requirement};
+use super::describe::UNLOCKED_POETRY;
 use super::imports::{Code, Needs};
 use super::live::{self, Installed, Live};
 use super::local::Local;
@@ -40,11 +41,12 @@ impl Active {
         }
 
         let is_started = code.contains("python") || code.contains(".py");
-        let words =
-            code.split(|letter: char| letter.is_whitespace() || "\"';&|=()".contains(letter));
-        let named = words
-            .filter_map(|word| word.rsplit_once("/bin/"))
-            .find_map(|(written, _)| {
+        // A variable may hold the directory alone, as in `VENV=.venv` and `$VENV/bin/python`.
+        let bare = shell_words(&code).filter(|_| code.contains("/bin"));
+        let named = shell_words(&code)
+            .filter_map(before_bin)
+            .chain(bare.map(|word| word.trim_start_matches('-').trim_end_matches('}')))
+            .find_map(|written| {
                 let inside = Path::new(written)
                     .strip_prefix(root)
                     .ok()
@@ -120,11 +122,7 @@ pub(crate) fn outside_warning(
     let first_active = std::env::split_paths(&std::env::var_os("PATH")?)
         .find(|place| place.join("python").is_file());
     let first_active = first_active.and_then(|place| place.canonicalize().into_iter().next());
-    let words = code.split(|letter: char| letter.is_whitespace() || "\"';&|=():".contains(letter));
-    let prefixes = words.filter_map(|word| {
-        word.strip_suffix("/bin")
-            .or(word.rsplit_once("/bin/").map(|(prefix, _)| prefix))
-    });
+    let prefixes = shell_words(&code).filter_map(before_bin);
     let mut places = prefixes.flat_map(|prefix| start.join(prefix).canonicalize());
     let place = places.find(|place| {
         place.join("pyvenv.cfg").is_file()
@@ -135,6 +133,17 @@ pub(crate) fn outside_warning(
         "the command uses the environment {}, which is outside the checkout and only on this machine; activate it before `muster run` to give the job its packages",
         place.display()
     ))
+}
+
+fn shell_words(code: &str) -> impl Iterator<Item = &str> {
+    let words = code.split(|letter: char| letter.is_whitespace() || "\"';&|=():".contains(letter));
+    words.filter(|word| !word.is_empty())
+}
+
+/// The environment in a word such as `.venv/bin` or `.venv/bin/python`.
+fn before_bin(word: &str) -> Option<&str> {
+    let inner = word.rsplit_once("/bin/").map(|(prefix, _)| prefix);
+    word.strip_suffix("/bin").or(inner)
 }
 
 /// The command, and the scripts or the Makefile that it names, without comments.
@@ -221,7 +230,8 @@ fn choose(
     let conflicts = conflicts(live, needs, &requirements);
     let imported = left_out(live, needs, &requirements);
     let is_open = [EnvironmentKind::Requirements, EnvironmentKind::Project].contains(&spec.kind)
-        && !declared.summary.contains("with hashes");
+        && !declared.summary.contains("with hashes")
+        || (spec.requirements.iter()).any(|path| path.ends_with(UNLOCKED_POETRY));
     let has_its_python = (0..=40)
         .any(|patch| python_fits(&spec.python, &format!("{}.{patch}", live.python)) != Some(false));
     let files = String::from_iter(declared.summary.split(',').take(1));

@@ -16,6 +16,9 @@ use super::workspace::{
 use super::{Found, active_python, conda, locks, poetry, problem, uv_settings};
 use crate::error::Error;
 
+/// The list that is made of a Poetry project without a lock.
+pub(super) const UNLOCKED_POETRY: &str = "poetry-requirements.txt";
+
 /// Reads what the file `path` says.
 pub(super) fn describe(
     root: &Path,
@@ -140,7 +143,7 @@ impl Listing<'_> {
                 let listed = poetry::unlocked(&without_credentials(&self.project), extras)?;
                 self.python = Some(listed.python).filter(|python| !python.is_empty());
                 self.requirements.clear();
-                self.require("poetry-requirements.txt", &(listed.lines.join("\n") + "\n"));
+                self.require(UNLOCKED_POETRY, &(listed.lines.join("\n") + "\n"));
                 Ok("of poetry, not locked".to_owned())
             }
             EnvironmentKind::Project if !has_dependencies(&self.project) => {

@@ -17,7 +17,7 @@ static POWER: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)(\d) ?(?:x|\*|(?u:\x{d7})) ?10(?:\^|\*\*)\(?([-+]?\d+)\)?"));
 
 /// Removes separators of digits, and writes powers of ten with `e`.
-pub(super) fn plain(line: &str) -> String {
+pub(in crate::curves::text) fn plain(line: &str) -> String {
     let mut line = line.to_owned();
     while DIGIT_SEPARATOR.is_match(&line) {
         line = DIGIT_SEPARATOR.replace_all(&line, "$1$2").into_owned();

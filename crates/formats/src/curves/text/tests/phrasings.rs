@@ -73,6 +73,8 @@ fn a_number_that_is_part_of_a_name_or_of_a_value_gives_no_point() {
         "precision recall f1: 0.9 0.5 0.6",
         "loss/dice: 0.5, 0.4",
         "sensitivity 95%: 0.63",
+        "loss 250 0.35",
+        "loss 250, 0.35, 0.9",
     ] {
         assert_eq!(read(&format!("epoch 3 {line}")), "", "{line}");
     }
@@ -93,6 +95,16 @@ fn remarks_and_units_leave_a_value_as_it_is() {
         ),
         ("loss tf.Tensor(0.5, shape=(), dtype=float32)", "loss@3=0.5"),
         ("loss array(0.5, dtype=float32)", "loss@3=0.5"),
+        ("model (loss 0.25): 12 s", "loss@3=0.25"),
+        ("reward 200, 12.5 s", "reward@3=200"),
+        (
+            "[site A] dice 0.7\nepoch 3 [site B] dice 0.3",
+            "dice@3=0.7 b/dice@3=0.3",
+        ),
+        (
+            "age<65 AUC: 0.9\nepoch 3 age >= 65 AUC: 0.5",
+            "auc@3=0.9 over65/auc@3=0.5",
+        ),
         ("change in loss: 0.5", "change_in_loss@3=0.5"),
         ("std of the reward: 0.5", "std_of_reward@3=0.5"),
         ("done with loss 0.5", "loss@3=0.5"),
@@ -121,6 +133,7 @@ fn remarks_and_units_leave_a_value_as_it_is() {
         assert_eq!(read(&format!("epoch 3 {line}")), expected, "{line}");
     }
     assert!(read("train/val epoch 3/10 loss 0.5").ends_with("loss@3=0.5"));
+    assert_eq!(read("Epoch, Loss: 3 0.5"), "loss@3=0.5");
     assert_eq!(read("loss (epoch 3): 0.5"), "loss@3=0.5");
     let lines =
         "Error:0.25 Prediction:0.5\nERROR: 3.11 is too old\nerror: 2\nError:1e-05\nerror: 1.2.3";

@@ -35,7 +35,7 @@ fn steps_that_lose_the_printed_order_are_noticed() {
     let noticed = |lines: &str| {
         let mut curves = TextCurves::new(false);
         lines.lines().for_each(|line| drop(curves.read(line)));
-        (curves.steps.is_inverted, curves.disordered().is_some())
+        (curves.steps.is_inverted, curves.disorder().is_some())
     };
     assert!(noticed(&nested("iteration O epoch I loss 0.5")).0);
     assert_eq!(
@@ -46,4 +46,33 @@ fn steps_that_lose_the_printed_order_are_noticed() {
         noticed("epoch 0 loss 1\nepoch 9 loss 1\nepoch 5 loss 1"),
         (false, true)
     );
+}
+
+#[test]
+fn groups_that_share_a_curve_are_noticed() {
+    for (form, is_mixed) in [
+        ("epoch O site I auc 0.I", true),
+        ("epoch O lr 0.I auc 0.I", true),
+        ("epoch O loss 0.I", false),
+        ("epoch O 0.OIs loss 0.I", false),
+    ] {
+        let mut curves = TextCurves::new(false);
+        nested(form)
+            .lines()
+            .for_each(|line| drop(curves.read(line)));
+        assert_eq!(curves.disorder().is_some(), is_mixed, "{form}");
+    }
+    for (path, rows, is_mixed) in [
+        ("metrics.csv", nested("I,O,0.I"), true),
+        ("metrics.csv", nested("I,O,0.O"), false),
+        (
+            "results.csv",
+            "a,1,1\na,2,1\na,3,1\nb,2,2\nb,3,2\n".to_owned(),
+            true,
+        ),
+    ] {
+        let table = format!("site,step,auc\n{rows}");
+        let content = tables::read(path, &table, &tables::Earlier::default(), true).unwrap();
+        assert_eq!(content.faults.contains_key("mixed"), is_mixed, "{table}");
+    }
 }

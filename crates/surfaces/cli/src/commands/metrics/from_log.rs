@@ -144,6 +144,9 @@ async fn curves_of(
     // The last lines may lack their line breaks.
     add(true, "\n", last_at);
     add(false, "\n", last_at);
+    if let Some(warning) = metrics.unparsed() {
+        session.terminal.warn(warning);
+    }
     Ok(curves)
 }
 

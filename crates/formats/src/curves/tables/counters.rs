@@ -1,0 +1,48 @@
+//! The columns that give the step of a row.
+
+use serde_json::Value;
+
+use crate::curves::json;
+use crate::curves::steps::Position;
+
+/// In order of preference. The first six count through all epochs.
+pub(super) const STEP_COLUMNS: [&str; 13] = [
+    "global_step",
+    "_step",
+    "total_timesteps",
+    "time/total_timesteps",
+    "timesteps",
+    "total_steps",
+    "step",
+    "iteration",
+    "iter",
+    "batch_idx",
+    "update",
+    "episode",
+    "round",
+];
+const GLOBAL_COLUMNS: usize = 6;
+
+/// The counters of a row, and the column that gives its step.
+pub(in crate::curves) fn position(numbers: &[(String, f64)]) -> (Position, &'static str) {
+    let whole = |column: &str| {
+        let (_, number) = numbers
+            .iter()
+            .find(|(name, _)| name.eq_ignore_ascii_case(column))?;
+        json::whole(&Value::from(*number))
+    };
+    let step = STEP_COLUMNS
+        .iter()
+        .enumerate()
+        .find_map(|(rank, column)| Some((rank, *column, whole(column)?)));
+    // A round of federated or active learning contains epochs.
+    if let (Some((_, "round", round)), Some(epoch)) = (step, whole("epoch")) {
+        return (Position::within(round, epoch), "epoch");
+    }
+    let position = Position {
+        epoch: whole("epoch").filter(|_| step.is_none_or(|(rank, ..)| rank >= GLOBAL_COLUMNS)),
+        step: step.map(|(.., step)| step),
+        total: None,
+    };
+    (position, step.map_or("epoch", |(_, column, _)| column))
+}
