@@ -128,7 +128,7 @@ fn clones_and_reruns_that_cannot_be_say_why() {
     let useless = again(&a, &["clone", &id, "--param", "lr=1"]);
     let warned = useless.warnings.join("\n");
     assert!(
-        warned.contains("lr is not a submitted parameter and does not appear in the command: it is passed only as the variable MUSTER_PARAM_LR"),
+        warned.contains("the parameter lr does not appear in the command: it is passed only as the variable MUSTER_PARAM_LR"),
         "{warned}"
     );
 }

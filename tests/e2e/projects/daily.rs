@@ -31,6 +31,8 @@ fn arguments_are_parameters_that_clones_and_sweeps_change() {
     assert_eq!(clone.warnings, Vec::<String>::new());
     node.muster(&["wait", &clone.id]).success();
     assert!(node.logs(&clone.id).contains("<--lr><0.5><betas=0.9>"));
+    let other: SubmitReply = node.ask(&["clone", &clone.id, "--", "sh", "train.sh"]);
+    assert!(other.warnings[0].contains("MUSTER_PARAM_LR"), "{other:?}");
 
     let sweep = [
         "clone",

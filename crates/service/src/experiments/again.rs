@@ -232,7 +232,9 @@ impl Handle {
     ) -> Result<Vec<String>, ServiceError> {
         let task = self.parameter_source(id).await?;
         let is_known = |name: &str| {
+            // A new command may have dropped the placeholder through which the script got it.
             original.parameters.iter().any(|(known, _)| known == name)
+                && !original.has_placeholder(name)
                 || is_read_from(task.as_ref(), name)
         };
         let mut warnings = surprises(clone);

@@ -65,7 +65,7 @@ pub(crate) fn useless_parameters(
     let warning = |name: &String| {
         let variable = parameter_variable(name);
         format!(
-            "{name} is not a submitted parameter and does not appear in the command: it is passed only as the variable {variable}"
+            "the parameter {name} does not appear in the command: it is passed only as the variable {variable}"
         )
     };
     useless.take(MAX_WARNINGS).map(warning).collect()
