@@ -10,6 +10,8 @@ use crate::curves::steps::continues;
 const GROUP_COLUMNS: &str = "split phase mode stage set subset fold seed trial run model";
 /// In a table with one value per row, the columns that name it.
 pub(super) const NAME_COLUMNS: &str = "metric name tag key";
+/// Bounds the memory of the search for repeated steps.
+const MAX_COMPARED: usize = 500_000;
 
 fn is_in(name: &str, list: &str) -> bool {
     is_among(&name.to_ascii_lowercase(), list)
@@ -55,7 +57,8 @@ pub(super) fn mixed_curve(content: &Content) -> Option<&str> {
     let mut points = content
         .points
         .iter()
-        .filter(|point| are_results[point.curve]);
+        .filter(|point| are_results[point.curve])
+        .take(MAX_COMPARED);
     let point = points.find(|point| {
         let bits = point.value.to_bits();
         *values.entry((point.curve, point.step)).or_insert(bits) != bits

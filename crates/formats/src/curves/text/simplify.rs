@@ -84,12 +84,11 @@ static DEVIATION: LazyLock<Regex> = LazyLock::new(|| {
 /// `iter-100`, unless it is part of a longer name.
 static HYPHENATED: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)(^| )(epoch|iter|iteration|step)-(\d+)([ \t:,;|]|$)"));
-/// A subgroup such as `age >= 65`.
-static SUBGROUP: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)\b([a-z]+) ?([<>])=? ?(\d+)([ :,|\])])"));
 /// `epoch, loss: 3 0.35`.
 static COUNTER_IN_LIST: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(r"(?-u)\b(epoch|step|iter|iteration),? ([a-z_]+):? +(\d+),? +(-?\d*\.\d)")
+    compiled(
+        r"(?-u)\b(epoch|step|iter|iteration), (loss|cost|acc|accuracy):? +(\d+),? +(-?\d*\.\d)",
+    )
 });
 /// `after 100 iterations`, which is `at iteration 100`.
 static AFTER: LazyLock<Regex> =
@@ -136,14 +135,6 @@ pub(super) fn simplified(line: &str) -> String {
     let line = COCO.replace(&line, "$1@$2/$3/$4");
     let line = HYPHENATED.replace_all(&line, "$1$2 $3$4");
     let line = COUNTER_IN_LIST.replace(&line, "$1 $3 $2: $4");
-    let line = SUBGROUP.replace_all(&line, |found: &Captures<'_>| {
-        let (whole, [name, sign, limit, end]) = found.extract();
-        let relation = if sign == "<" { "under" } else { "over" };
-        match is_result(name) {
-            true => whole.to_owned(),
-            false => format!("{name} {relation}{limit} |{end}"),
-        }
-    });
     let line = FINISHED_BAR.replace(&line, "$1 |");
     let line = OTHER_COUNTER.replace_all(&line, "|$1");
     let line = ON_SPLIT.replace_all(&line, "$1 ($2)$3");

@@ -36,7 +36,7 @@ static FIELD_OR_END: LazyLock<Regex> =
 /// or the real value after a counter, as in `loss 250 0.35`.
 static AFTER_WHOLE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)^(?: \d{3}(?:[., ]|\r?$)| (?:out of|of|in) \d|-[a-z]+(?: |$)|,?\s+(?:\[|tensor\(|nan\b|-?\d*\.\d+(?:e[-+]?\d+)?(?:[\s,)]*$|[\s,]+[-\d])))",
+        r"(?-u)^(?: \d{3}(?:[., ]|\r?$)| (?:out of|of|in) \d|-[a-z]+(?: |$)|,?\s+(?:\[-?\d*\.\d+\]|tensor\(|nan\s*$|-?\d*\.\d+(?:e[-+]?\d+)?(?:[\s,)]*$|[\s,]+[-\d])))",
     )
 });
 /// The rest of a name that has a number in it, as in `auc 30 day: 0.9` or `accuracy 5-way 1-shot: 0.9`.
@@ -77,7 +77,7 @@ pub(super) struct Reported {
     pub(super) words: Vec<String>,
     /// The names whose numbers are not understood.
     pub(super) skipped: Vec<String>,
-    /// The text before the first result, and the letters after it.
+    /// The text before the first result, and the words after it.
     pub(super) label: String,
 }
 
@@ -137,8 +137,8 @@ pub(super) fn values_in(
                     .iter()
                     .all(|one: &Written<'_>| RATES.contains(&one.name.as_str()))
                 {
-                    let later = after.chars().filter(|letter| letter.is_alphabetic());
-                    reported.label = line[..whole.start()].chars().chain(later).collect();
+                    let later = String::from_iter(telling_words(after));
+                    reported.label = line[..whole.start()].to_owned() + &later;
                 }
                 written.push(Written { name, value, split });
             }

@@ -101,10 +101,8 @@ fn remarks_and_units_leave_a_value_as_it_is() {
             "[site A] dice 0.7\nepoch 3 [site B] dice 0.3",
             "dice@3=0.7 b/dice@3=0.3",
         ),
-        (
-            "age<65 AUC: 0.9\nepoch 3 age >= 65 AUC: 0.5",
-            "auc@3=0.9 over65/auc@3=0.5",
-        ),
+        ("reward 200 [best]", "reward@3=200"),
+        ("step time: 12 0.5 loss 0.2", "loss@3=0.2"),
         ("change in loss: 0.5", "change_in_loss@3=0.5"),
         ("std of the reward: 0.5", "std_of_reward@3=0.5"),
         ("done with loss 0.5", "loss@3=0.5"),

@@ -53,7 +53,8 @@ fn groups_that_share_a_curve_are_noticed() {
     for (form, is_mixed) in [
         ("epoch O site I auc 0.I", true),
         ("epoch O lr 0.I auc 0.I", true),
-        ("epoch O loss 0.I", false),
+        ("epoch O age<6I auc 0.I", true),
+        ("epoch O loss 0.I acc Ie-I", false),
         ("epoch O 0.OIs loss 0.I", false),
     ] {
         let mut curves = TextCurves::new(false);
