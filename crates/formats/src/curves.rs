@@ -6,10 +6,12 @@ mod gaps;
 pub mod json;
 mod kinds;
 pub mod lines;
+mod mixtures;
 mod names;
 mod steps;
 pub mod tables;
 mod text;
 mod trainer;
+mod unread;
 
 pub use self::steps::{Epochs, starts_over};

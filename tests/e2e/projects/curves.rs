@@ -35,6 +35,21 @@ printf 'epoch,case,dice\\n1,a,0.5\\n1,b,0.6\\n' > cases.csv; printf '3,0.5' >> r
 }
 
 #[test]
+fn a_pattern_takes_no_point_from_the_cut_line_of_a_stored_log() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("train.sh", r"printf 'v 92.5\nv 9'; exit $1")]);
+    for (exit_code, expected) in [("0", 2), ("1", 1)] {
+        let id = node.submit_code(&root, &["--", "sh", "train.sh", exit_code]);
+        node.wait_end(&id);
+        let pattern = r"v (?<v>[\d.]+)";
+        let read = node.muster(&["metrics", &id, "v", "--csv", "--metric-pattern", pattern]);
+        assert_eq!(read.err.contains("cut off"), expected == 1);
+        assert_eq!(read.success().lines().skip(1).count(), expected);
+    }
+}
+
+#[test]
 fn a_stop_rule_sees_the_last_row_of_a_table() {
     let lab = Lab::new();
     let node = lab.one();

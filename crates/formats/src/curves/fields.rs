@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 
 use super::lines::PREFIX;
-use super::text::plain_number;
 
 const STEP: &str = "step";
 
@@ -24,7 +23,7 @@ impl Fields {
             if name == STEP {
                 fields.step = step_of(text);
                 has_bad_step = fields.step.is_none();
-            } else if let Ok(value) = text.parse().or_else(|_| plain_number(text).parse()) {
+            } else if let Ok(value) = text.parse() {
                 fields.values.push((name.to_owned(), value));
             } else {
                 fields.blanks.push(name.to_owned());

@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 pub use self::buffer::LineBuffer;
 use super::fields::{self, Fields};
 use super::gaps::Gaps;
-use super::kinds::{Kinds, in_split};
+use super::kinds::{Kinds, in_split, own_label};
+use super::mixtures::Mixtures;
 use super::steps::{Epochs, INVERTED, Position, Steps};
-use super::text::{TextCurves, position_in};
+use super::text::{TextCurves, plain_number, position_in};
 use super::trainer::Trainer;
 use super::{json, names, tables};
 use crate::events::Scalar;
@@ -59,6 +60,7 @@ pub struct LineMetrics {
     text: TextCurves,
     gaps: Gaps,
     kinds: Kinds,
+    mixtures: Mixtures,
     /// The first group of a pattern that matched something other than a number.
     unparsed: Option<String>,
     /// For each stream, the previous line if it ended in a carriage return.
@@ -221,6 +223,9 @@ impl LineMetrics {
         for (values, step) in self.trainer.ready(now_ms) {
             self.add(values, step, Form::Counted);
         }
+        for (point, form) in &self.found {
+            self.mixtures.see(point, *form);
+        }
         std::mem::take(&mut self.found)
     }
 
@@ -230,10 +235,9 @@ impl LineMetrics {
         self.text.is_full()
     }
 
-    /// A curve of lines for people that got no point from a line with a number for it.
-    #[must_use]
-    pub fn skipped(&self) -> Option<&str> {
-        self.text.skipped()
+    /// The new warnings about numbers that look like results and are in no curve.
+    pub fn take_warnings(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.text.unread.warnings)
     }
 
     /// A warning if some points are not in the order in which they were printed, or belong to different curves.
@@ -242,7 +246,10 @@ impl LineMetrics {
         if self.steps.is_inverted || self.text.steps.is_inverted {
             return Some(INVERTED.to_owned());
         }
-        self.text.disorder()
+        let mixed = self.mixtures.first().map(|name| {
+            format!("{name} has several values at one step; if they are of different splits or groups, give them different names")
+        });
+        mixed.or_else(|| self.text.disorder())
     }
 
     /// A warning about the first match of a pattern that was no number.
@@ -275,14 +282,15 @@ impl LineMetrics {
             };
             if let Some(step) = object.get("step").and_then(whole) {
                 values.retain(|(name, _)| name != "step");
-                self.add_stated(text, values, step);
+                self.add_stated("", text, values, step);
                 return Some(true);
             }
             if self.patterns.is_empty()
                 && fields::are_results(&values)
                 && let Some(step) = self.steps.of(tables::position(&values).0)
             {
-                self.add_at(in_split(text, values), step, Form::Text);
+                let label = self.label_of("");
+                self.add_at(in_split(&label, text, values), step, Form::Text);
                 return Some(true);
             }
         }
@@ -320,7 +328,9 @@ impl LineMetrics {
         let mut found = Vec::new();
         for pattern in &self.patterns {
             let groups = pattern.fields(text);
-            let fields = Fields::of(groups.iter().copied());
+            let numbers = Vec::from_iter(groups.iter().map(|(_, text)| plain_number(text)));
+            let names = groups.iter().map(|(name, _)| *name);
+            let fields = Fields::of(names.zip(numbers.iter().map(String::as_str)));
             let is_unparsed = |(name, text): &&(&str, &str)| {
                 !text.is_empty() && fields.blanks.iter().any(|blank| blank == name)
             };
@@ -360,14 +370,16 @@ impl LineMetrics {
         if step.is_none() && !is_result && !is_labelled {
             return None;
         }
-        let values = self
-            .kinds
-            .named(if is_of_trainer { "" } else { before }, values);
+        let used = Vec::from_iter(values.iter().map(|(_, value)| *value));
+        self.text.unread.see(&text[before.len()..], &used, true);
+
+        let label = self.label_of(before);
+        let values = (self.kinds).named(if is_of_trainer { "" } else { &label }, values);
         if let Some(step) = step {
-            self.add_stated(text, values, step);
+            self.add_stated(&label, text, values, step);
             return Some(true);
         }
-        let values = in_split(text, values);
+        let values = in_split(&label, text, values);
         if is_of_trainer && values.iter().any(|(name, _)| name == "epoch") {
             self.trainer.add_line(values, at_ms);
         } else if let Some(step) = self.steps.of(own) {
@@ -378,10 +390,20 @@ impl LineMetrics {
         Some(true)
     }
 
+    /// What describes a dict: the text between any results and the dict, or else a heading.
+    fn label_of(&mut self, before: &str) -> String {
+        let label = own_label(before);
+        let heading = self
+            .text
+            .take_heading()
+            .filter(|_| before.trim().is_empty());
+        heading.unwrap_or(label)
+    }
+
     /// Release 0.2 named these values without their split, and stop rules and filters use those names. So the first split with a name
     /// also gives the plain one, in a form that yields to the lines of training.
-    fn add_stated(&mut self, text: &str, values: Vec<(String, f64)>, step: i64) {
-        let named = in_split(text, values.clone());
+    fn add_stated(&mut self, label: &str, text: &str, values: Vec<(String, f64)>, step: i64) {
+        let named = in_split(label, text, values.clone());
         for ((plain, value), (name, _)) in values.into_iter().zip(&named) {
             if plain != *name && self.first_splits.len() < MAX_COUNTED {
                 let first = self.first_splits.entry(plain.clone());
@@ -497,6 +519,11 @@ mod tests {
             let expected = format!("loss@1=0.9 {more}loss@2=0.5 loss@3=0.4");
             assert_eq!(read(&mut LineMetrics::default(), &lines), expected);
         }
+    }
+
+    #[test]
+    fn a_comma_in_a_stated_value_is_not_guessed_at() {
+        assert_eq!(read(&mut LineMetrics::default(), "metric: loss=1,234"), "");
     }
 
     #[test]

@@ -37,7 +37,12 @@ pub(super) fn is_result(name: &str) -> bool {
     };
     // Without its cut-off, a hit rate is too like hours and cache hits.
     let is_hit_rate = name.contains('@') && parts(name).any(|part| is_among(part, "hr hit hits"));
-    (is_hit_rate || parts(name).any(names_one)) && !parts(name).any(|part| is_among(part, SETTINGS))
+    (is_hit_rate || parts(name).any(names_one)) && !is_setting(name)
+}
+
+/// Whether a lower-case name is that of a setting or a duration.
+pub(super) fn is_setting(name: &str) -> bool {
+    parts(name).any(|part| is_among(part, SETTINGS))
 }
 
 /// A quick test: false only if a line has neither the name of a result, nor an epoch, nor a word for a part of the data.

@@ -448,10 +448,10 @@ impl Reader {
             };
             self.content.note_fault("ended", fault);
         }
-        let stepless = self
-            .stepless
-            .iter()
-            .filter(|(name, _)| is_curve(&self.content, name));
+        let has_points = !self.content.points.is_empty();
+        let stepless = self.stepless.iter().filter(|(name, _)| {
+            is_curve(&self.content, name) || has_points && is_result(&name.to_ascii_lowercase())
+        });
         if let Some(line) = stepless.map(|(_, line)| *line).min() {
             let fault = || format!("line {line} has no step or epoch, and is skipped");
             self.content.note_fault("step", fault);

@@ -3,7 +3,6 @@
 //! Only a number that directly follows the name of a result counts. The other words of a line tell its kind, so that the
 //! losses of a batch, an epoch and a test do not end up in one curve.
 
-mod mixtures;
 mod simplify;
 mod values;
 
@@ -12,26 +11,27 @@ use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 
-use self::mixtures::Mixtures;
 use self::simplify::simplified;
+pub(super) use self::simplify::{without_remarks, without_times};
 use self::values::{Reported, values_in};
 use super::boxes::{Boxes, Read};
 use super::json;
 use super::names::{is_among, is_split, may_have_result, parts, split_field};
 use super::steps::{Curves, Position, Steps};
+use super::unread::Unread;
 use crate::events::Scalar;
 
 /// Longer lines are data or settings.
 const MAX_LINE_BYTES: usize = 1_000;
 /// Kinds of finished progress bars in one epoch.
 const MAX_SUMMARIES: usize = 64;
-/// Of one heading, and of those that were skipped.
+/// Of one heading.
 const MAX_NAMES: usize = 256;
 /// Words of log prefixes and units, which are no part of a name.
 pub(super) const NOISE: &str = "info debug warning warn root am pm utc db ms us sec secs seconds min it samples batches steps eta \
     mon tue wed thu fri sat sun jan feb mar apr may jun jul aug sep oct nov dec";
 
-fn compiled(pattern: &str) -> Regex {
+pub(super) fn compiled(pattern: &str) -> Regex {
     Regex::new(pattern).expect("the tests compile every pattern")
 }
 
@@ -56,7 +56,7 @@ static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
 pub(super) struct TextCurves {
     pub(super) steps: Steps,
     curves: Curves,
-    mixtures: Mixtures,
+    pub(super) unread: Unread,
     /// The last epoch and step that were printed. They apply to lines that have none.
     epoch: Option<i64>,
     step: Option<i64>,
@@ -70,8 +70,6 @@ pub(super) struct TextCurves {
     /// The counters of the last line with results.
     last_position: Position,
     pub(super) boxes: Boxes,
-    /// Names that got no point from a line with a number for them, and whether such a line had a counter.
-    skipped: BTreeMap<String, bool>,
     /// The previous line announced the best iteration, which this one repeats.
     is_repetition: bool,
 }
@@ -98,21 +96,17 @@ impl TextCurves {
         self.curves.is_full
     }
 
-    /// A warning if a curve is out of order, or mixes several.
+    /// A warning if a curve is out of order.
     pub(super) fn disorder(&self) -> Option<String> {
-        let mixed = self.mixtures.first.as_ref().map(|name| {
-            format!("different lines share the curve {name}, which has several values at each step; --metric-pattern can read them apart")
-        });
-        mixed.or(self.curves.disordered.as_ref().map(|name| {
+        self.curves.disordered.as_ref().map(|name| {
             format!("the steps of {name} go back, so its points are shown in another order than they were printed")
-        }))
+        })
     }
 
-    /// A result that lacks the number of some line. Without a counter or a curve, that may be a setting.
-    pub(super) fn skipped(&self) -> Option<&str> {
-        let mut names = self.skipped.iter();
-        let (name, _) = names.find(|(name, has_counter)| **has_counter || self.curves.has(name))?;
-        Some(name)
+    /// The split of a heading, if no line with results has followed it yet.
+    pub(super) fn take_heading(&mut self) -> Option<String> {
+        let (split, _) = self.heading.take_if(|(_, names)| names.is_empty())?;
+        Some(split)
     }
 
     pub(super) fn read(&mut self, line: &str) -> Vec<Scalar> {
@@ -152,41 +146,42 @@ impl TextCurves {
         if self.is_ignored(line) {
             return Vec::new();
         }
-        let line = line.to_ascii_lowercase();
-        if !may_have_result(line.as_bytes()) || RESTORED.is_match(&line) {
+        let lower = line.to_ascii_lowercase();
+        if !may_have_result(lower.as_bytes()) || RESTORED.is_match(&lower) {
             return Vec::new();
         }
-        let (
-            Counters {
-                own,
-                is_setting,
-                fraction,
-            },
-            line,
-        ) = take_counters(&simplified(&line));
+        let (counters, rest) = take_counters(&simplified(&lower));
+        let has_counter = counters.own != Position::default() || counters.fraction.is_some();
+        let scalars = self.read_results(&counters, &rest);
+        let used = Vec::from_iter(scalars.iter().map(|scalar| scalar.value));
+        self.unread.see(line, &used, has_counter);
+        scalars
+    }
+
+    /// `line` is simplified, and without its counters.
+    fn read_results(&mut self, counters: &Counters, line: &str) -> Vec<Scalar> {
+        let &Counters {
+            own,
+            is_setting,
+            fraction,
+        } = counters;
         let has_counter = own != Position::default();
         let Reported {
             mut values,
             mut words,
-            skipped,
-            label,
-        } = values_in(&line, has_counter, |name| self.curves.has(name));
-        let room = MAX_NAMES.saturating_sub(self.skipped.len());
-        for name in skipped.into_iter().take(room) {
-            *self.skipped.entry(name).or_default() |= has_counter;
-        }
+        } = values_in(line, has_counter, |name| self.curves.has(name));
         // Steps are whole, so a curve of epochs shows where these points are.
         let fraction = fraction.filter(|_| !has_counter && !values.is_empty());
         values.extend(fraction.map(|epoch| ("epoch".to_owned(), epoch)));
         if values.is_empty() {
-            self.read_announcement(own, is_setting, &line);
+            self.read_announcement(own, is_setting, line);
             return Vec::new();
         }
         self.epoch = own.epoch.or(self.epoch);
         let heading = self
             .heading_of(own, &values)
-            .filter(|_| !parts(&line).any(is_split));
-        words.extend(heading.or_else(|| split_field(&line).map(str::to_owned)));
+            .filter(|_| !parts(line).any(is_split));
+        words.extend(heading.or_else(|| split_field(line).map(str::to_owned)));
         let is_indented = line.starts_with([' ', '\t']);
         if is_indented && !has_counter && self.epoch.or(self.step).is_none() {
             return Vec::new();
@@ -200,11 +195,7 @@ impl TextCurves {
         if self.is_second_summary(own, &words) {
             words.push("after_epoch".to_owned());
         }
-        let scalars = self.add(&values, &words, step);
-        for scalar in &scalars {
-            self.mixtures.see(&scalar.tag, scalar.step, &label);
-        }
-        scalars
+        self.add(&values, &words, step)
     }
 
     /// A name that a line repeats is another curve.

@@ -38,7 +38,6 @@ pub(super) struct RecordLines {
     metrics: LineMetrics,
     has_had_long_line: bool,
     was_full: bool,
-    has_named_skipped: bool,
 }
 
 impl RecordLines {
@@ -111,14 +110,8 @@ impl RecordLines {
         if self.metrics.is_full() && !std::mem::replace(&mut self.was_full, true) {
             told.push(Told::Warning("warning: too many different lines look like metrics, so further kinds give none; --metric-pattern selects them".into()));
         }
-        if let Some(name) = self.metrics.skipped()
-            && !std::mem::replace(&mut self.has_named_skipped, true)
-        {
-            let line = format!(
-                "warning: a line gave no point of {name}, because its number is in an unknown form; --metric-pattern can read it (shown once)"
-            );
-            told.push(Told::Warning(line.into()));
-        }
+        let warnings = self.metrics.take_warnings().into_iter();
+        told.extend(warnings.map(|text| Told::Warning(format!("warning: {text}").into())));
         told
     }
 
@@ -286,6 +279,7 @@ not {"step": 7, "loss": 3}
                 scalar("loss", 4, f64::NAN),
                 scalar("scale", 4, f64::NEG_INFINITY),
                 scalar("val/n", 4, f64::NAN),
+                Told::Warning(r#"warning: no curve has 2 from `{"step": 6.0, "loss": 2` and lines like it; --metric-pattern can read them"#.into()),
             ];
             let expected = expected.map(|scalar| format!("{scalar:?}"));
             assert_eq!(found, expected, "cut at {cut}");

@@ -192,6 +192,7 @@ fn whatever_is_skipped_in_a_curve_is_a_fault() {
             "in line 2 is not a number",
         ),
         (r#"{"loss": 1}"#, "line 2 has no step"),
+        (r#"{"test_acc": 1}"#, "line 2 has no step"),
     ];
     let json = json.map(|(row, fault)| {
         let text = format!("{{\"step\": 1, \"loss\": 5}}\n{row}\n{{\"step\": 3, \"loss\": 4}}\n");

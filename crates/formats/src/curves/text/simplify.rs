@@ -128,10 +128,21 @@ fn with_condition(found: &Captures<'_>) -> String {
     }
 }
 
+/// Removes the marks that some lines of a kind have and others lack.
+pub(in crate::curves) fn without_remarks(line: &str) -> String {
+    static REMARK: LazyLock<Regex> =
+        LazyLock::new(|| compiled(r"(?-u)new best!|(\d:?) *[(\[](?:new )?best[)\]]"));
+    REMARK.replace_all(line, "$1 |").into_owned()
+}
+
+/// Removes times of day, and writes numbers plainly.
+pub(in crate::curves) fn without_times(line: &str) -> String {
+    numbers::plain(&TIME.replace_all(line, "|"))
+}
+
 /// Removes the time, and joins to their names the numbers that belong to those.
 pub(super) fn simplified(line: &str) -> String {
-    // This remark makes no other kind of line.
-    let line = line.replace('\u{2212}', "-").replace("new best!", "|");
+    let line = without_remarks(line).replace('\u{2212}', "-");
     let line = COCO.replace(&line, "$1@$2/$3/$4");
     let line = HYPHENATED.replace_all(&line, "$1$2 $3$4");
     let line = COUNTER_IN_LIST.replace(&line, "$1 $3 $2: $4");
@@ -140,8 +151,7 @@ pub(super) fn simplified(line: &str) -> String {
     let line = ON_SPLIT.replace_all(&line, "$1 ($2)$3");
     let line = THRESHOLDS.replace_all(&line, "$1-$2");
     let line = CORRECT.replace_all(&line, "% |");
-    let line = TIME.replace_all(&line, "|");
-    let line = numbers::plain(&line);
+    let line = without_times(&line);
     let line = INTERVAL.replace_all(&line, "| interval");
     let line = OPERATING_POINT.replace_all(&line, "$1@${2}_$3$4");
     let line = CONDITION.replace_all(&line, with_condition);

@@ -523,26 +523,3 @@ fn a_curve_loses_no_value_to_what_stands_around_it() {
         assert_eq!(read(lines), expected, "{lines}");
     }
 }
-
-#[test]
-fn a_number_that_a_curve_does_not_get_is_noted() {
-    for (line, expected) in [
-        ("epoch 2 val loss 0.5 -> 0.4", Some("val_loss")),
-        ("epoch 2 val loss 0.5k", Some("val_loss")),
-        ("epoch 2 val loss 0.5, acc 9/10", Some("acc")),
-        ("val loss 0.5, acc 9/10", None),
-        ("epoch 2 accuracy 5-shot: 0.3", Some("accuracy")),
-        ("epoch 2 loss acc: 0.9 0.5", Some("loss_acc")),
-        ("epoch 2: val loss improved from 0.5 to 0.4", None),
-    ] {
-        let mut curves = TextCurves::new(false);
-        curves.read("epoch 1 val loss 0.6");
-        curves.read(line);
-        assert_eq!(curves.skipped(), expected, "{line}");
-
-        let mut curves = TextCurves::new(false);
-        curves.read(line);
-        curves.read("epoch 3 val loss 0.6");
-        assert_eq!(curves.skipped(), expected, "{line}");
-    }
-}

@@ -75,10 +75,6 @@ pub(super) struct Reported {
     pub(super) values: Vec<(String, f64)>,
     /// The words that tell its kind: those before the first result, and a split after the last.
     pub(super) words: Vec<String>,
-    /// The names whose numbers are not understood.
-    pub(super) skipped: Vec<String>,
-    /// The text before the first result, and the words after it.
-    pub(super) label: String,
 }
 
 pub(super) fn values_in(
@@ -130,19 +126,13 @@ pub(super) fn values_in(
             && !after.trim_start_matches([' ', '%']).starts_with(']');
         let has_sign = whole.as_str().contains([':', '=']);
         let is_part = is_whole && (AFTER_WHOLE.is_match(after) || !has_sign && is_in_name(after));
-        match text.parse() {
-            Ok(value) if !is_in_list && !is_part && stands_alone(after) => {
-                result_end = end;
-                if written
-                    .iter()
-                    .all(|one: &Written<'_>| RATES.contains(&one.name.as_str()))
-                {
-                    let later = String::from_iter(telling_words(after));
-                    reported.label = line[..whole.start()].to_owned() + &later;
-                }
-                written.push(Written { name, value, split });
-            }
-            _ => reported.skipped.push(name),
+        if let Ok(value) = text.parse()
+            && !is_in_list
+            && !is_part
+            && stands_alone(after)
+        {
+            result_end = end;
+            written.push(Written { name, value, split });
         }
     }
 
@@ -153,28 +143,15 @@ pub(super) fn values_in(
     reported.values = with_splits(&written);
     // A name without a value at the end shows that each value stands before its name.
     let is_reversed = rest.starts_with(' ') && is_among(rest.trim(), "loss acc accuracy");
-    let is_unreadable = is_reversed || !has_counter && count > MAX_VALUES_WITHOUT_COUNTER;
-    reported.without_settings(has_counter, is_unreadable, has_curve)
-}
-
-impl Reported {
-    /// A learning rate counts only beside a result and a counter.
-    fn without_settings(
-        mut self,
-        has_counter: bool,
-        is_unreadable: bool,
-        has_curve: impl Fn(&str) -> bool,
-    ) -> Self {
-        let is_rate = |(name, _): &(String, f64)| RATES.contains(&name.as_str());
-        if is_unreadable || !has_counter || self.values.iter().all(is_rate) {
-            self.values.retain(|value| !is_rate(value));
-        }
-        if is_unreadable {
-            let names = self.values.drain(..).map(|(name, _)| name);
-            self.skipped.extend(names.filter(|name| has_curve(name)));
-        }
-        self
+    if is_reversed || !has_counter && count > MAX_VALUES_WITHOUT_COUNTER {
+        reported.values.clear();
     }
+    // A learning rate counts only beside a result and a counter.
+    let is_rate = |(name, _): &(String, f64)| RATES.contains(&name.as_str());
+    if !has_counter || reported.values.iter().all(is_rate) {
+        reported.values.retain(|value| !is_rate(value));
+    }
+    reported
 }
 
 /// The words, in any language, that tell lines apart. A single letter counts after another word, as in `site b`.

@@ -41,7 +41,7 @@ fn words_that_describe_a_line_or_a_name_get_no_value() {
     ] {
         let mut curves = super::TextCurves::new(false);
         assert_eq!(curves.read(&format!("epoch 3 {line}")), [], "{line}");
-        assert!(curves.skipped().is_some(), "{line}");
+        assert!(!curves.unread.warnings.is_empty(), "{line}");
     }
     for (line, expected) in [
         ("val/test acc: 0.5/0.4", "val_acc@3=0.5 test_acc@3=0.4"),

@@ -49,20 +49,7 @@ fn steps_that_lose_the_printed_order_are_noticed() {
 }
 
 #[test]
-fn groups_that_share_a_curve_are_noticed() {
-    for (form, is_mixed) in [
-        ("epoch O site I auc 0.I", true),
-        ("epoch O lr 0.I auc 0.I", true),
-        ("epoch O age<6I auc 0.I", true),
-        ("epoch O loss 0.I acc Ie-I", false),
-        ("epoch O 0.OIs loss 0.I", false),
-    ] {
-        let mut curves = TextCurves::new(false);
-        nested(form)
-            .lines()
-            .for_each(|line| drop(curves.read(line)));
-        assert_eq!(curves.disorder().is_some(), is_mixed, "{form}");
-    }
+fn groups_that_share_a_curve_of_a_table_are_noticed() {
     for (path, rows, is_mixed) in [
         ("metrics.csv", nested("I,O,0.I"), true),
         ("metrics.csv", nested("I,O,0.O"), false),

@@ -7,6 +7,7 @@ use api::{
 };
 use bytes::Bytes;
 use formats::curves::lines::{Line, LineBuffer, LineMetrics};
+use formats::metric_pattern::MetricPattern;
 
 use super::{Arguments, PLOT_POINTS, ROWS, single};
 use crate::client::{encode, parse};
@@ -36,7 +37,10 @@ pub(super) async fn read(
         rank: last.map(|_| rank),
         ..LogQuery::all_of(&experiment)
     };
-    let mut curves = curves_of(&query, &arguments.patterns, session).await?;
+    let chosen = (detail.attempts.iter()).find(|one| Some(one.number) == attempt);
+    let is_complete =
+        chosen.is_none_or(|one| (one.cause.as_ref()).is_some_and(|cause| cause.kind == "finished"));
+    let mut curves = curves_of(&query, &arguments.patterns, is_complete, session).await?;
     for points in curves.values_mut() {
         points.sort_by_key(|point| axis(arguments, point));
     }
@@ -98,14 +102,16 @@ fn rows(points: &[PointView], arguments: &Arguments, is_for_people: bool) -> Vec
     points.chunks(per_row).map(summary).collect()
 }
 
+/// `is_complete`: the job finished, so a last line without a line break is not cut off.
 async fn curves_of(
     query: &LogQuery,
     patterns: &[String],
+    is_complete: bool,
     session: &Session,
 ) -> Result<BTreeMap<String, Vec<PointView>>, Error> {
-    let patterns: Vec<_> = patterns.iter().flat_map(|text| text.parse()).collect(); // The option checked them.
+    let patterns: Vec<MetricPattern> = patterns.iter().flat_map(|text| text.parse()).collect(); // The option checked them.
     let (mut metrics, mut buffers) = (
-        LineMetrics::only_patterns(patterns),
+        LineMetrics::only_patterns(patterns.clone()),
         <[LineBuffer; 2]>::default(),
     );
     let (mut curves, mut last_at) = (BTreeMap::<String, Vec<PointView>>::new(), 0);
@@ -141,9 +147,17 @@ async fn curves_of(
             _ => {}
         }
     }
-    // The last lines may lack their line breaks.
-    add(true, "\n", last_at);
-    add(false, "\n", last_at);
+    if is_complete {
+        add(true, "\n", last_at);
+        add(false, "\n", last_at);
+    }
+    let mut rests = buffers
+        .iter()
+        .map(|buffer| String::from_utf8_lossy(buffer.rest()));
+    if rests.any(|rest| patterns.iter().any(|one| !one.fields(&rest).is_empty())) {
+        let warning = "the last line has no line break and may be cut off, so it gives no metrics";
+        session.terminal.warn(warning);
+    }
     if let Some(warning) = metrics.unparsed() {
         session.terminal.warn(warning);
     }

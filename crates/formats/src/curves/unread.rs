@@ -1,0 +1,272 @@
+//! Finds the printed numbers that look like results and are in no curve.
+//!
+//! It compares each line with the values that were taken from it, and shares no grammar with the readers. So it also notices a
+//! phrasing that they misread, since the real value is then left over.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+use super::names::{is_among, is_result, is_setting, parts};
+use super::text::{compiled, without_times};
+
+/// Kinds of lines that get a warning.
+const MAX_WARNINGS: usize = 5;
+/// Kinds of lines whose numbers are remembered.
+const MAX_SHAPES: usize = 1_000;
+/// Longer lines are data.
+const MAX_LINE_BYTES: usize = 4_000;
+/// Between the name of a result and its number.
+const MAX_WORDS_AFTER_NAME: usize = 4;
+const COUNTERS: &str = "epoch ep iter iteration itr batch episode round fold trial seed";
+const UNITS: &str = "s ms us ns sec secs second seconds min mins minutes m h hours it iter batch batches step steps samples \
+    examples img imgs images tok tokens fps x b kb mb gb g mib gib";
+/// Beside those of settings, these words name numbers that are no results.
+const OTHER_NUMBERS: &str = "lr rate epsilon elapsed eta took duration runtime remaining speed throughput fps data mem memory \
+    norm progress pid ms sec";
+/// Without a counter, these may be part of a message or of source code.
+const AMBIGUOUS: &str = "error err return cost map ap ar precision score";
+
+static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)(?<number>(?:\d+(?:\.\d+)*|\.\d+)(?:e[-+]?\d+)?|\b(?:nan|inf)\b)|(?<word>[a-z_][\w@/.-]*)|[,;|:=\t]",
+    )
+});
+/// It repeats results that other lines report.
+static REMARK: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)\b(?:improv|decreas|increas|sav(?:ed|ing)|stopp)"));
+
+/// A number that no point has.
+struct Unused<'a> {
+    /// Its place among the numbers of its line.
+    slot: usize,
+    text: &'a str,
+    /// It follows the name of a result that got no value.
+    is_named: bool,
+    /// As in `45/50`.
+    is_in_ratio: bool,
+}
+
+/// The name of a result whose value is still to come.
+#[derive(Default)]
+struct OpenName {
+    /// Where the numbers after it start, among the unused ones.
+    first: usize,
+    words: usize,
+    signs: usize,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Unread {
+    /// For each line without its digits, the unused numbers that it first had, by their place.
+    shapes: HashMap<String, HashMap<usize, String>>,
+    reported: BTreeSet<String>,
+    pub(super) warnings: Vec<String>,
+}
+
+impl Unread {
+    /// Warns of an unused number that follows the name of a result, or that changes between lines of one kind.
+    pub(super) fn see(&mut self, line: &str, used: &[f64], has_counter: bool) {
+        if self.reported.len() == MAX_WARNINGS || line.len() > MAX_LINE_BYTES {
+            return;
+        }
+        let plain = without_times(&line.to_ascii_lowercase());
+        let is_of_results = has_counter || !used.is_empty() || parts(&plain).any(is_result);
+        if !is_of_results || used.is_empty() && REMARK.is_match(&plain) {
+            return;
+        }
+        let (shape, unused) = scan(&plain, used, has_counter);
+        if unused.is_empty() || self.reported.contains(&shape) {
+            return;
+        }
+
+        if self.shapes.len() == MAX_SHAPES {
+            self.shapes.clear();
+        }
+        let first = self.shapes.entry(shape.clone()).or_default();
+        let is_suspect = |number: &&Unused<'_>| {
+            let earlier = first.entry(number.slot);
+            let has_changed = earlier.or_insert_with(|| number.text.to_owned()) != number.text;
+            // Settings are mostly round numbers.
+            let is_round = number.text.trim_matches(['-', '0', '.']).len() < 2;
+            has_changed || number.is_named && (has_counter || !is_round)
+        };
+        let numbers = Vec::from_iter(unused.iter().filter(is_suspect).map(|one| one.text));
+        if !numbers.is_empty() {
+            self.reported.insert(shape);
+            self.warnings.push(format!(
+                "no curve has {:.60} from `{:.160}` and lines like it; --metric-pattern can read them",
+                numbers.join(", "),
+                line.trim()
+            ));
+        }
+    }
+}
+
+/// The line without its digits, and those of its numbers that could be results or counters and are not among `used`.
+fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unused<'a>>) {
+    let (mut shape, mut unused) = (String::new(), Vec::<Unused<'a>>::new());
+    let (mut name, mut last_word, mut slot) = (None::<OpenName>, "", 0);
+    for token in TOKEN.captures_iter(line) {
+        let whole = token.get(0).expect("a match has group 0");
+        let text = whole.as_str();
+        if token.name("number").is_none() {
+            shape.extend(text.chars().filter(|letter| !letter.is_ascii_digit()));
+            if !matches!(text, ":" | "=") {
+                last_word = text;
+            }
+            name = after_token(name, text, has_counter, unused.len());
+            continue;
+        }
+
+        shape.push('#');
+        slot += 1;
+        let Ok(value) = text.parse::<f64>() else {
+            continue; // It is a version or an address.
+        };
+        let is_same = |other: &f64| other.abs().total_cmp(&value).is_eq();
+        if used.iter().any(is_same) {
+            // Numbers between a name and its value are part of the name.
+            let first = name.take().map_or(unused.len(), |name| name.first);
+            let mut between = unused.split_off(first);
+            between.retain_mut(|number| {
+                number.is_named = false;
+                !number.is_in_ratio
+            });
+            unused.append(&mut between);
+            continue;
+        }
+        let (before, after) = (&line[..whole.start()], &line[whole.end()..]);
+        let is_in_ratio = before.ends_with('/') || after.starts_with('/');
+        let is_fraction = !text.bytes().all(|byte| byte.is_ascii_digit());
+        // Where the points are merely counted, a whole number may be their step or their group.
+        let may_count = !has_counter && !used.is_empty() && !is_in_ratio;
+        let is_other = is_setting(last_word)
+            || parts(last_word).any(|part| is_among(part, OTHER_NUMBERS) || part == "epoch");
+        if !has_unit(after) && (name.is_some() || !is_other && (is_fraction || may_count)) {
+            let is_negative = before
+                .strip_suffix('-')
+                .is_some_and(|rest| rest.ends_with([' ', ':', '=']));
+            unused.push(Unused {
+                slot,
+                text: &line[whole.start() - usize::from(is_negative)..whole.end()],
+                is_named: name.is_some(),
+                is_in_ratio,
+            });
+        }
+        // A counter names one number, whereas a duration also names its mean, as in `time 0.5 (0.4)`.
+        if last_word == "step" || is_among(last_word, COUNTERS) {
+            last_word = "";
+        }
+    }
+    (shape, unused)
+}
+
+/// The name that is open after a word or a sign. `unused` numbers came before it.
+fn after_token(
+    name: Option<OpenName>,
+    token: &str,
+    has_counter: bool,
+    unused: usize,
+) -> Option<OpenName> {
+    let token = token.trim_end_matches('.');
+    // In `loss=mse`, the second word is the value.
+    let is_value = (name.as_ref()).is_some_and(|name| name.signs > 0 && name.first == unused);
+    if !is_value && is_result(token) && (has_counter || !is_among(token, AMBIGUOUS)) {
+        let first = name.map_or(unused, |name| name.first);
+        return Some(OpenName {
+            first,
+            ..OpenName::default()
+        });
+    }
+    let mut name = name?;
+    match token {
+        "," | ";" | "|" => return None,
+        ":" | "=" => name.signs += 1,
+        _ if is_setting(token) || is_among(token, COUNTERS) => return None,
+        // In `loss=mse dropout=0.25`, the second sign starts another field.
+        _ if name.signs > 0 && !token.contains("tensor") && token != "array" => return None,
+        _ => name.words += 1,
+    }
+    (name.words <= MAX_WORDS_AFTER_NAME).then_some(name)
+}
+
+fn has_unit(after: &str) -> bool {
+    let after = after.strip_prefix(' ').unwrap_or(after);
+    let mut words = after.split(|letter: char| !letter.is_ascii_alphabetic());
+    let unit = words.next().unwrap_or_default();
+    // In `0.5 step 3`, the word starts another field.
+    let rest = after[unit.len()..].trim_start_matches([' ', ':', '=']);
+    is_among(unit, UNITS) && !rest.starts_with(|letter: char| letter.is_ascii_digit())
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::curves::lines::{Line, LineMetrics};
+
+    /// The warnings for two lines of this form, in which `N` is 1 and then 2.
+    fn warnings(form: &str) -> Vec<String> {
+        let mut metrics = LineMetrics::default();
+        for number in ["1", "2"] {
+            metrics.read(Line {
+                text: &form.replace('N', number),
+                is_stdout: true,
+                is_redrawn: false,
+                at_ms: 0,
+            });
+        }
+        metrics.take_warnings()
+    }
+
+    #[test]
+    fn a_result_that_no_curve_gets_is_named_with_its_line() {
+        for (form, numbers) in [
+            ("epoch N val loss 0.5 -> 0.4", "0.5, 0.4"),
+            ("epoch N val loss 0.5k", "0.5"),
+            ("epoch N val loss 0.5, acc 9/10", "9, 10"),
+            ("epoch N accuracy 5-shot: 0.3", "5, 0.3"),
+            ("loss N50 0.35", "150, 0.35"),
+            ("AUC (<65): 0.83", "65, 0.83"),
+            ("  accuracy: 0.93", "0.93"),
+            (r#"{"test_acc": 0.85}"#, "0.85"),
+            ("loss array([0.25, 0.5])", "0.25"),
+            ("epoch N loss 0.5 mcc -0.N", "-0.2"),
+            ("Epoch N: 2.7N", "2.72"),
+            ("N00: loss 0.5", "200"),
+            ("site N auc 0.5", "2"),
+            ("loss N00: 0.9", "200"),
+            ("{'step': N, 'loss': 0.5, 'acc': [0.25, 0.75]}", "0.25"),
+        ] {
+            let found = warnings(form);
+            let start = format!("no curve has {numbers} from `");
+            assert!(
+                matches!(&found[..], [only] if only.starts_with(&start)),
+                "{form}: {found:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn durations_settings_and_remarks_get_no_warning() {
+        for form in [
+            "iter N: loss 2.3N, time 1N.5ms, lr 0.00N, grad norm 0.N",
+            "2026-03-01 10:00:0N,123 INFO epoch N/9 loss=-1,234.5 (0.Ns) 1N.5 it/s mem: 1.N GB",
+            "9/9 [=====] - 1s 1Nms/step - loss: 0.N - val_acc: 0.5",
+            "Test set: Average loss: 0.0N, Accuracy: 980N/10000 (98%)",
+            "Epoch N: val_loss improved from 0.5N to 0.4N, saving model to m-0.4N.h5",
+            "epoch N mAP (IoU=0.5): 0.6N",
+            "loss=mse dropout=0.25 loss_weight=0.75",
+            "  box_loss: 0.5",
+            "{'loss': 'mse', 'dropout': 0.25}",
+            "HTTP error 404",
+            "[Info] Start training from score -0.125",
+            "epoch N | ms/batch 1N.5 | loss 0.5",
+            "ERROR: Python 3.11 is too old",
+            "{'loss': 0.N, 'grad_norm': 1.N, 'epoch': 0.N}",
+            "Downloading: 1N.5%",
+        ] {
+            assert_eq!(warnings(form), [""; 0], "{form}");
+        }
+    }
+}
