@@ -1,6 +1,7 @@
 """Fills a real MLflow server, imports it, and compares what the real client reads from both."""
 
 import contextlib
+import faulthandler
 import http.server
 import json
 import math
@@ -262,5 +263,7 @@ def main(url):
     assert str(cluster.create_model_version("segmenter", "s3://bucket/next").version) == "6"
 
 
+# Shows where it is shortly before the test's timeout.
+faulthandler.dump_traceback_later(450)
 with real_server() as address:
     main(address)

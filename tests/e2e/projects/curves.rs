@@ -257,12 +257,12 @@ fn the_log_says_if_a_line_gives_no_point_of_a_curve() {
         &[],
     );
     let log = node.muster(&["logs", &job.id]);
-    assert_eq!(
-        (log.out + &log.err)
-            .matches("gave no point of loss")
-            .count(),
-        1
+    let log = log.out + &log.err;
+    assert!(
+        log.contains("no curve has 0.5, 0.4 from `epoch 2 loss 0.5 -> 0.4`"),
+        "{log}"
     );
+    assert_eq!(log.matches("no curve has").count(), 1);
 }
 
 #[test]

@@ -168,6 +168,18 @@ fn a_command_or_script_may_name_the_checkouts_own_environment() {
         assert_eq!(node.show(&job.id).attempts[0].outputs, []);
     }
 
+    std::fs::write(root.join("outer.sh"), ". ./path.sh\n").unwrap();
+    let said = ran(&node, &root, "bash outer.sh", &[]).said;
+    assert!(said.contains(".venv, which is not active"), "{said}");
+    std::fs::create_dir(lab.path().join("other")).unwrap();
+    std::fs::write(lab.path().join("other/pyvenv.cfg"), "").unwrap();
+    let line = format!("{}/other/bin/python show.py", lab.path().display());
+    let said = ran(&node, &root, &line, &[]).said;
+    assert!(
+        said.contains("other, which is outside the checkout"),
+        "{said}"
+    );
+
     let script = root.join(".venv/bin/activate");
     std::fs::write(
         &script,
@@ -365,7 +377,13 @@ fn an_editable_installation_wins_over_what_the_requirements_name() {
 fn python_runs_on_a_node_that_only_has_python3() {
     let lab = Lab::new();
     let node = lab.one();
-    let root = checkout(&lab, &[("train.py", "print('trained')")]);
+    let root = checkout(
+        &lab,
+        &[
+            ("train.py", "print('trained')"),
+            ("job.sh", "python train.py"),
+        ],
+    );
     let programs = lab.path().join("programs");
     std::fs::create_dir(&programs).unwrap();
     let mut ask = Command::new("python3");
@@ -375,9 +393,11 @@ fn python_runs_on_a_node_that_only_has_python3() {
     )
     .success();
     std::os::unix::fs::symlink(python.trim(), programs.join("python3")).unwrap();
-    let line = format!("--env PATH={} python train.py", programs.display());
-    let job = ran(&node, &root, &line, &[]);
-    assert!(job.log.contains("trained"), "{}{}", job.said, job.log);
+    for command in ["python train.py", "/bin/sh job.sh"] {
+        let line = format!("--env PATH={} {command}", programs.display());
+        let job = ran(&node, &root, &line, &[]);
+        assert!(job.log.contains("trained"), "{}{}", job.said, job.log);
+    }
 }
 
 #[test]

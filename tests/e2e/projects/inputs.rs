@@ -211,6 +211,20 @@ print("USE_EMA" in os.environ, os.environ.get(
 }
 
 #[test]
+fn a_file_of_an_ignored_repository_can_be_included() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(
+        &lab,
+        &[(".gitignore", "third\n"), ("third/a.txt", "vendored")],
+    );
+    let mut git = std::process::Command::new("git");
+    run(git.arg("init").arg(root.join("third")), "git").success();
+    let job = ran(&node, &root, "--include third/a.txt cat third/a.txt", &[]);
+    assert!(job.log.contains("vendored"), "{}{}", job.said, job.log);
+}
+
+#[test]
 fn a_directory_that_is_partly_ignored_is_named_and_can_be_included() {
     let lab = Lab::new();
     let node = lab.one();
@@ -351,7 +365,13 @@ fn ignored_files_that_a_glob_or_a_one_line_import_finds_are_named() {
 }
 
 const PLACES: &[(&str, &str)] = &[
-    (".gitignore", "local.yaml\nlogs\n"),
+    (".gitignore", "local.yaml\nlogs\ncorpus\ndata/*.csv\n"),
+    ("corpus/a.txt", "a"),
+    ("bare.sh", "true --texts corpus"),
+    ("submit", "srun python3 -u -m by_name"),
+    ("data/README", ""),
+    ("data/lab_results.csv", "1"),
+    ("listing.py", "import os; os.listdir('data')"),
     ("../scans/a.csv", "1"),
     ("logs/old.log", ""),
     (
@@ -413,6 +433,9 @@ fn inputs_are_named_wherever_the_code_looks_for_them() {
         ("sh cd.sh", "--include exp"),
         ("sh here.sh", "--include ../scans`"),
         ("sh log.sh", "`mkdir -p logs`"),
+        ("bash submit", "--env STUDY_FOLD`"),
+        ("sh bare.sh", "--include corpus`"),
+        ("python3 listing.py", "--include data/lab_results.csv`"),
         ("true @arguments.txt", "--include ../scans`"),
     ] {
         // Otherwise the notebook would have the node download this machine's IPython.

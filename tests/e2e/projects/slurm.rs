@@ -37,7 +37,7 @@ fn a_job_array_is_a_sweep_whose_jobs_have_slurms_variables_and_srun() {
 fn what_sbatch_would_take_from_a_script_is_applied_or_named() {
     let lab = Lab::new();
     let node = lab.one();
-    let script = "#!/bin/bash -e\n#SBATCH -t 5\necho lines=$(srun --input=job.sh wc -l)\n";
+    let script = "#!/bin/bash -e\n#SBATCH -t 5 --export=ALL,FOLD=4\necho fold=$FOLD lines=$(srun --input=job.sh wc -l)\n";
     let job = ran(
         &node,
         &checkout(&lab, &[("job.sh", script)]),
@@ -49,7 +49,7 @@ fn what_sbatch_would_take_from_a_script_is_applied_or_named() {
         "{}",
         job.said
     );
-    assert!(job.log.contains("lines=3"), "{}", job.log);
+    assert!(job.log.contains("fold=4 lines=3"), "{}", job.log);
 
     let root = checkout(&lab, &[("job.sh", SCRIPT)]);
     let said = ran(&node, &root, "sbatch job.sh", &[]).said;

@@ -103,6 +103,8 @@ for kind, *given in attempts[number - 1]:
         mlflow("set-tag", run_id=run, key=given[0], value=given[1])
     elif kind == "draft":
         print(post("/v2.23/tasks.create", {"name": "draft"})["data"]["id"])
+    elif kind == "use_draft":
+        run = post("/v2.23/tasks.create", {"name": given[0], "parent": run})["data"]["id"]
     elif kind == "scalar":
         os.makedirs(given[0], exist_ok=True)
         with open(f"{given[0]}/events.out.tfevents.{time.time_ns()}", "wb") as file:

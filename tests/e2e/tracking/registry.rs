@@ -112,7 +112,9 @@ fn a_version_of_an_earlier_attempt_is_never_taken_for_the_last_or_for_another_nu
     assert_eq!(get("seg@2", "shard-2").success(), r#""2""#);
     get("seg@2", "shard-1").failure(1);
 
-    node.muster(&["model", "alias", "seg", "1", "2"]).success();
+    let numeric = node.muster(&["model", "alias", "seg", "1", "2"]);
+    assert!(numeric.err.contains("seg@1 still means version 1"));
+    numeric.success();
     assert_eq!(get("seg@1", "model.pt").success(), "1");
 
     node.muster(&["purge", &job]).success();

@@ -353,6 +353,8 @@ impl Entity {
     pub const LOGGED_TO: &str = "logged_to/";
     /// Prefix of a job's attributes that name the experiments, sweeps and data sets that it submitted.
     pub const SUBMITTED: &str = "submitted/";
+    /// Prefix of a job's attributes: the id of a run or model that it created follows. The value is `purged` or `erased`.
+    pub const REMOVED: &str = "removed/";
     /// Attribute: the job that created it.
     pub const CREATED_BY: &str = "created_by";
     /// Attribute: the job that created it, once a later attempt of that job has logged to it. A model lists every job whose later

@@ -268,15 +268,10 @@ pub fn parse_gpus(text: &str) -> Result<u64, ParseResourceError> {
 pub(crate) fn parse_milli(text: &str) -> Option<u64> {
     let (whole, part) = text.split_once('.').unwrap_or((text, ""));
     let digits = |s: &str| s.bytes().all(|b| b.is_ascii_digit());
-    if whole.is_empty() || part.len() > 3 || !digits(whole) || !digits(part) {
+    if whole.len() + part.len() == 0 || part.len() > 3 || !digits(whole) || !digits(part) {
         return None;
     }
-    let part: u64 = format!("{part:0<3}").parse().ok()?; // not digits: refused above, so only a bug gets here
-    whole
-        .parse::<u64>()
-        .ok()?
-        .checked_mul(1_000)?
-        .checked_add(part)
+    format!("{whole}{part:0<3}").parse().ok() // It is too large.
 }
 
 #[cfg(test)]
@@ -293,10 +288,12 @@ mod tests {
             assert_eq!(parse_bytes(text), Ok(16 << 30), "{text}");
         }
         assert_eq!(parse_cpus("0.5"), Ok(500));
+        assert_eq!(parse_cpus(".2"), Ok(200));
         assert_eq!(parse_gpus("2"), Ok(2_000));
         for bad in [
             "",
             "x",
+            ".",
             "1.2345",
             "-1",
             "1e3",

@@ -240,16 +240,17 @@ impl LineMetrics {
         std::mem::take(&mut self.text.unread.warnings)
     }
 
-    /// A warning if some points are not in the order in which they were printed, or belong to different curves.
+    /// Warnings if some points are not in the order in which they were printed, or belong to different curves.
     #[must_use]
-    pub fn disorder(&self) -> Option<String> {
+    pub fn disorder(&self) -> Vec<String> {
         if self.steps.is_inverted || self.text.steps.is_inverted {
-            return Some(INVERTED.to_owned());
+            return vec![INVERTED.to_owned()];
         }
-        let mixed = self.mixtures.first().map(|name| {
-            format!("{name} has several values at one step; if they are of different splits or groups, give them different names")
+        let names = Vec::from_iter(self.mixtures.mixed.iter().map(String::as_str)).join(", ");
+        let mixed = (!names.is_empty()).then(|| {
+            format!("one step has several values of {names:.400}; if they are of different splits or groups, give them different names")
         });
-        mixed.or_else(|| self.text.disorder())
+        Vec::from_iter(mixed.into_iter().chain(self.text.disorder()))
     }
 
     /// A warning about the first match of a pattern that was no number.

@@ -1,6 +1,6 @@
 //! Finds curves that get several values at their steps, as those of two sites or splits do if nothing tells their lines apart.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::lines::Form;
 use crate::events::Scalar;
@@ -8,48 +8,24 @@ use crate::events::Scalar;
 /// More names are a mistake.
 const MAX_CURVES: usize = 2_000;
 
-#[derive(Debug)]
-struct Curve {
-    step: i64,
-    /// The first value at that step.
-    bits: u64,
-    has_several: bool,
-    /// Whether the step before it had several values, if there was one.
-    had_several: Option<bool>,
-}
-
 #[derive(Debug, Default)]
 pub(super) struct Mixtures {
-    curves: BTreeMap<(String, Form), Curve>,
-    first: Option<String>,
+    /// The last step and value of each curve.
+    last: BTreeMap<(String, Form), (i64, u64)>,
+    /// The curves that got different values at one step.
+    pub(super) mixed: BTreeSet<String>,
 }
 
 impl Mixtures {
     pub(super) fn see(&mut self, point: &Scalar, form: Form) {
-        if self.first.is_some() || self.curves.len() == MAX_CURVES || point.tag == "epoch" {
+        if self.last.len() == MAX_CURVES || point.tag == "epoch" {
             return;
         }
-        let start = |had_several| Curve {
-            step: point.step,
-            bits: point.value.to_bits(),
-            has_several: false,
-            had_several,
-        };
-        let key = (point.tag.clone(), form);
-        let curve = self.curves.entry(key).or_insert_with(|| start(None));
-        if curve.step != point.step {
-            *curve = start(Some(curve.has_several));
+        let bits = point.value.to_bits();
+        let last = (self.last).insert((point.tag.clone(), form), (point.step, bits));
+        if last.is_some_and(|(step, last_bits)| step == point.step && last_bits != bits) {
+            self.mixed.insert(point.tag.clone());
         }
-        curve.has_several |= curve.bits != point.value.to_bits();
-        if curve.has_several && curve.had_several == Some(true) {
-            self.first = Some(point.tag.clone());
-        }
-    }
-
-    /// A curve with several values at two steps in a row, or at its last step, whose value then depends on their order.
-    pub(super) fn first(&self) -> Option<&str> {
-        let at_end = self.curves.iter().find(|(_, curve)| curve.has_several);
-        (self.first.as_deref()).or(at_end.map(|((name, _), _)| name.as_str()))
     }
 }
 
@@ -83,7 +59,7 @@ mod tests {
                 }
             }
             metrics.take(u64::MAX);
-            assert_eq!(metrics.disorder().is_some(), is_mixed, "{form}");
+            assert_eq!(metrics.disorder().len(), usize::from(is_mixed), "{form}");
         }
     }
 }

@@ -20,6 +20,8 @@ const MAX_LINE_BYTES: usize = 4_000;
 /// Between the name of a result and its number.
 const MAX_WORDS_AFTER_NAME: usize = 4;
 const COUNTERS: &str = "epoch ep iter iteration itr batch episode round fold trial seed";
+/// Their numbers become part of a name.
+const GROUPS: &str = "top fold trial seed class rank run split task client";
 const UNITS: &str = "s ms us ns sec secs second seconds min mins minutes m h hours it iter batch batches step steps samples \
     examples img imgs images tok tokens fps x b kb mb gb g mib gib";
 /// Beside those of settings, these words name numbers that are no results.
@@ -141,7 +143,8 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
         let is_in_ratio = before.ends_with('/') || after.starts_with('/');
         let is_fraction = !text.bytes().all(|byte| byte.is_ascii_digit());
         // Where the points are merely counted, a whole number may be their step or their group.
-        let may_count = !has_counter && !used.is_empty() && !is_in_ratio;
+        let may_count =
+            !has_counter && !used.is_empty() && !is_in_ratio && !is_among(last_word, GROUPS);
         let is_other = is_setting(last_word)
             || parts(last_word).any(|part| is_among(part, OTHER_NUMBERS) || part == "epoch");
         if !has_unit(after) && (name.is_some() || !is_other && (is_fraction || may_count)) {

@@ -71,6 +71,34 @@ impl Handle {
         })
     }
 
+    /// Tells the job that created a run or model that its results are no longer complete, so that it cannot be verified without them.
+    pub(crate) async fn note_removal(
+        &self,
+        author: &Author,
+        entity: &Entity,
+        how: &str,
+    ) -> Result<(), ServiceError> {
+        let Ok(job) = entity.attribute(Entity::CREATED_BY).parse() else {
+            return Ok(());
+        };
+        if self.data_level() < 9 || self.entity(job, Vec::new()).await?.is_none() {
+            return Ok(());
+        }
+        let track = Track {
+            level: Requires,
+            target: Target::Any(job),
+            edits: vec![Edit::attribute(
+                &format!("{}{}", Entity::REMOVED, entity.id),
+                how,
+            )],
+            audited: true,
+            submit: None,
+            detail: Since(format!("{}, which it created, is {how}", entity.id)),
+        };
+        let command = Command::Track(Box::new(track));
+        self.propose(author, None, command).await.map(drop)
+    }
+
     /// Removes the uploads of a run, of the ended runs that it started, and of their models. Returns their blobs.
     async fn remove_uploads(
         &self,
@@ -109,6 +137,9 @@ impl Handle {
             entity
                 .files
                 .retain(|path, _| versions.naming(path).is_none());
+            if !entity.files.is_empty() && entity.attribute(Entity::CREATED_BY) != id.to_string() {
+                self.note_removal(author, &entity, "purged").await?;
+            }
             purged.extend(entity.files.values().map(|file| file.hash));
             let paths = entity.files.into_keys();
             let edits: Vec<_> = paths.map(|path| Edit::File(path, None)).collect();

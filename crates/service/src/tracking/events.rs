@@ -69,6 +69,7 @@ impl Tracker {
             Entity::CREATED_BY,
             Entity::CONTINUED_BY,
             Entity::CLIENT,
+            Entity::QUEUE,
         ]
         .map(|name| Part::Attributes(name.to_owned()));
         let Some(run) = self.handle.entity(id, parts.into()).await? else {
@@ -96,6 +97,7 @@ impl Tracker {
             None if run.attributes.contains_key(Entity::EDITED) => {
                 return self.audit_replacements(id, events).await.map(|()| None);
             }
+            None if self.handle.is_left_open(&run) => true,
             None => return Ok((!run.status.is_final()).then_some(false)),
         };
         // A job's console is the one that muster recorded, so nobody sees what a client adds.

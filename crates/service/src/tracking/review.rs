@@ -24,6 +24,8 @@ const LOGGED: &str = "logged/";
 pub(super) struct Before {
     pub(super) entity: Entity,
     execution: Option<std::sync::Arc<Experiment>>,
+    /// The change is one of results, and the job that created the run has ended without ending the run.
+    is_left_open: bool,
 }
 
 /// A change as it is committed.
@@ -40,7 +42,8 @@ impl Before {
     /// A run that muster executes is over when its job is, whatever a client says.
     fn is_over(&self) -> bool {
         let of_job = self.execution.as_ref().map(|job| !job.is_live());
-        self.entity.kind == Kind::Run && of_job.unwrap_or(self.entity.status.is_final())
+        self.entity.kind == Kind::Run
+            && of_job.unwrap_or(self.entity.status.is_final() || self.is_left_open)
     }
 
     /// Whether values that it already has belong to an earlier life of the run.
@@ -73,6 +76,7 @@ impl Handle {
     ) -> Result<Before, ServiceError> {
         parts.extend(
             [
+                Entity::CREATED_BY,
                 Entity::EDITED,
                 Entity::QUEUE,
                 Entity::IMPORTED,
@@ -87,7 +91,11 @@ impl Handle {
                 .map(|id| experiment_in(index, state, id))
                 .transpose()?
                 .flatten();
-            Ok(entity.map(|entity| Before { entity, execution }))
+            Ok(entity.map(|entity| Before {
+                entity,
+                execution,
+                is_left_open: false,
+            }))
         });
         found
             .await?
@@ -108,6 +116,11 @@ impl Handle {
                     .filter(|_| job.is_live()),
             );
         }
+        let is_left_open = self.is_left_open(&before.entity)
+            && edits
+                .iter()
+                .any(|edit| changes_result(&before.entity, edit));
+        before.is_left_open = is_left_open;
         let has_files = edits.iter().any(|edit| matches!(edit, Edit::File(..)));
         let is_registry = matches!(kind, Kind::RegisteredModel | Kind::ModelVersion)
             || kind == Kind::Model && before.entity.status.is_final();
@@ -128,7 +141,10 @@ impl Handle {
                 self.refresh_metrics(Some(vec![id])).await?;
                 parts.push(Part::Metrics);
             }
-            before = self.before(id, parts).await?;
+            before = Before {
+                is_left_open,
+                ..self.before(id, parts).await?
+            };
         }
         if has_files {
             before.entity.files = self.replaced_files((id, kind), &edits).await?;
@@ -179,13 +195,29 @@ impl Handle {
         run.is_over() && !job.is_some_and(|job| job.is_live())
     }
 
+    /// Whether the job that created a run has ended, and has neither ended the run nor put it into a queue.
+    pub(super) fn is_left_open(&self, run: &Entity) -> bool {
+        let state = self.inner.consensus.state();
+        let has_ended = |job| state.experiment(job).is_none_or(|job| !job.is_live());
+        run.kind == Kind::Run
+            && !run.status.is_final()
+            && run.execution.is_none()
+            && run.attribute(Entity::QUEUE).is_empty()
+            && run
+                .attribute(Entity::CREATED_BY)
+                .parse()
+                .is_ok_and(has_ended)
+    }
+
     /// `run`, if it exists and a change of its results is an edit.
     pub(super) async fn settled_run(&self, run: Option<Id>) -> Result<Option<Id>, ServiceError> {
         let Some(id) = run else {
             return Ok(None);
         };
         match self.before(id, Vec::new()).await {
-            Ok(before) => Ok(run.filter(|_| self.is_settled(&before))),
+            Ok(before) => {
+                Ok(run.filter(|_| self.is_settled(&before) || self.is_left_open(&before.entity)))
+            }
             Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
@@ -289,6 +321,16 @@ impl Handle {
                 "cannot add {path} beside the file {other}: a path is either a file or a directory"
             ))),
         }
+    }
+}
+
+/// A draft may be a template, whose settings and status are there to be changed.
+fn changes_result(run: &Entity, edit: &Edit) -> bool {
+    match edit {
+        Edit::File(..) | Edit::ClearEvents => true,
+        Edit::Set(Section::Parameter, ..) | Edit::Parent(_) => run.status != Status::Draft,
+        Edit::Status(status) => status.is_final() && run.status != Status::Draft,
+        _ => false,
     }
 }
 

@@ -177,11 +177,12 @@ fn become_job(
         let what = (confinement, container, secrets);
         return container::run((directory, &plan), order, what, &working_directory, holder);
     }
-    let mut command = Command::new(installed_name(program, order));
+    let mut command = Command::new(program);
     command
         .args(arguments)
         .env_clear()
         .envs(order.variables.iter().map(|(name, value)| (name, value)))
+        .envs(path_with_python(order, &kept[1]).map(|path| ("PATH", path)))
         .current_dir(working_directory);
     command.stdin(input(order).map_err(|error| failed(&error))?);
     command.envs(delivery::variables(secrets));
@@ -200,17 +201,22 @@ fn become_job(
     })
 }
 
-/// Debian and Ubuntu install Python only as `python3`, whereas most users' shells also have `python`.
-fn installed_name<'a>(program: &'a str, order: &OrderV1) -> &'a str {
-    let path = order.variables.iter().rfind(|(name, _)| name == "PATH");
-    let is_installed = |name: &str| {
-        let mut directories = path.into_iter().flat_map(|(_, path)| path.split(':'));
-        directories.any(|directory| Path::new(directory).join(name).is_file())
+/// The job's `PATH` with a link to `python3` at its end, if it has no `python`. Debian and Ubuntu install Python only under the first
+/// name, whereas most users' shells have both.
+fn path_with_python(order: &OrderV1, temporary: &Path) -> Option<String> {
+    let (_, path) = order.variables.iter().rfind(|(name, _)| name == "PATH")?;
+    let find = |name: &str| {
+        let mut files = path
+            .split(':')
+            .map(|directory| Path::new(directory).join(name));
+        files.find(|file| file.is_absolute() && file.is_file())
     };
-    match program == "python" && !is_installed("python") && is_installed("python3") {
-        true => "python3",
-        false => program,
-    }
+    let python3 = find("python3").filter(|_| find("python").is_none())?;
+    let directory = temporary.join(".muster-python");
+    let linked = std::fs::create_dir(&directory)
+        .and_then(|()| std::os::unix::fs::symlink(python3, directory.join("python")));
+    linked.ok()?; // The job then reports that the command is missing.
+    Some(format!("{path}:{}", directory.display()))
 }
 
 /// The first entry is the node's; a later one would be the experiment's.

@@ -118,16 +118,9 @@ impl RecordLines {
     /// The remaining points and warnings at the end of the job.
     pub(super) fn finish(&mut self) -> Vec<Told> {
         let mut told = self.waiting(u64::MAX);
-        let warnings = [
-            self.metrics.disorder(),
-            self.metrics.unparsed().map(str::to_owned),
-        ];
-        told.extend(
-            warnings
-                .into_iter()
-                .flatten()
-                .map(|text| Told::Warning(format!("warning: {text}").into())),
-        );
+        let warnings = self.metrics.disorder().into_iter();
+        let warnings = warnings.chain(self.metrics.unparsed().map(str::to_owned));
+        told.extend(warnings.map(|text| Told::Warning(format!("warning: {text}").into())));
         let names = self.metrics.ended().join(", ");
         if !names.is_empty() {
             let line = format!(

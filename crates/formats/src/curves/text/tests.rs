@@ -516,6 +516,19 @@ fn a_curve_loses_no_value_to_what_stands_around_it() {
             "loss@3=0.5",
         ),
         (
+            "epoch 3: val acc 0.25 loss 0.5 (train)",
+            "val_acc@3=0.25 loss@3=0.5",
+        ),
+        (
+            "epoch 3: loss 0.25 [val] loss 0.5 [train]",
+            "val_loss@3=0.25 loss@3=0.5",
+        ),
+        (
+            "epoch 3 | loss 1 / acc 0.5 (train) | loss 2 / acc 0.25 (val)",
+            "loss@3=1 acc@3=0.5 val_loss@3=2 val_acc@3=0.25",
+        ),
+        ("best so far: epoch 1. now epoch 3: loss 0.5", "loss@3=0.5"),
+        (
             "epoch 3 loss 0.25: 100%|##| 9/9 [00:01<00:00]",
             "loss@3=0.25",
         ),

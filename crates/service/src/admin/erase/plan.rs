@@ -41,14 +41,14 @@ impl Handle {
         {
             return Ok((id, Vec::new()));
         }
-        let subject = self.find_subject(text, Vec::new()).await?;
+        let subject = self.find_subject(text, Entity::origin_parts()).await?;
         let id = subject.id;
         if id.to_string() != text {
             return Err(invalid(&format!(
                 "erasing cannot be undone, so it needs the whole id: {id}"
             )));
         }
-        if subject.entity.is_some_and(|run| {
+        if subject.entity.as_ref().is_some_and(|run| {
             run.execution.is_none() && matches!(run.status, Status::Queued | Status::Running)
         }) {
             return Err(invalid(&format!(
@@ -87,6 +87,9 @@ impl Handle {
             .map_err(|error| blob_error(&error))?;
         self.copy_to_storage(&manifest, &[manifest]).await?;
         self.remove_aliases_of(author, ids.clone()).await?;
+        if let Some(run) = subject.entity.filter(|run| run.execution.is_none()) {
+            self.note_removal(author, &run, "erased").await?;
+        }
         let erase = Erase {
             level: Requires,
             experiment: id,

@@ -77,6 +77,7 @@ impl Handle {
             .subject(caller, &id.to_string(), parts(), ReadOptions::default())
             .await?;
         refuse_if_replaced(&subject, job)?;
+        refuse_if_incomplete(&subject)?;
         let last = job.attempts.last();
         for (rank, _) in last.iter().flat_map(|attempt| attempt.numbered()) {
             self.add_points_of(
@@ -103,7 +104,16 @@ impl Handle {
             results.add_outputs(self.outputs_if_any(caller, id, attempt).await?, "");
         }
         let own = subject.entity.as_ref();
-        let mut runs = self.further_runs(caller, (id, job)).await?;
+        let (mut runs, others) = self.further_runs(caller, (id, job)).await?;
+        let unnamed = others
+            .iter()
+            .filter(|run| !own.is_some_and(|own| external::names(own, run.id)));
+        results.left_out.extend(unnamed.map(|run| {
+            format!(
+                "the run {} (unfinished in an earlier attempt, or run by itself)",
+                run.name
+            )
+        }));
         results
             .left_out
             .extend(own.iter().flat_map(|own| external::other_work(own, &runs)));
@@ -165,22 +175,23 @@ impl Handle {
         Ok(())
     }
 
-    /// The runs that the job started, nested ones included, except those that an earlier attempt left unfinished and that are not marked.
+    /// The runs that the job started, nested ones included, and apart from them those that it created and that are not its results.
     async fn further_runs(
         &self,
         caller: &Caller,
         (id, job): (Id, &Experiment),
-    ) -> Result<Vec<Entity>, ServiceError> {
+    ) -> Result<(Vec<Entity>, Vec<Entity>), ServiceError> {
         let Some(last) = job
             .attempts
             .last()
             .filter(|_| self.require_tracking().is_ok())
         else {
-            return Ok(Vec::new());
+            return Ok(Default::default());
         };
+        let is_created = |run: &Entity| run.attribute(Entity::CREATED_BY) == job.id.to_string();
         let is_result = |run: &Entity| {
             let is_own = run.execution.is_none()
-                && run.status != Status::Draft
+                && (run.status != Status::Draft || is_created(run))
                 && last.end.as_ref().is_none_or(|end| run.created <= end.at);
             let is_marked = run.tags.contains_key(Entity::DISCARDED_ATTEMPT);
             is_own && (is_marked || run.status == Status::Finished || run.created >= last.placed_at)
@@ -203,8 +214,8 @@ impl Handle {
         let mut moved = self.search_pages(caller, made).await?.entities;
         moved.retain(|run| is_edited(run) && runs.iter().all(|known| known.id != run.id));
         runs.extend(moved);
-        runs.retain(is_result);
-        Ok(runs)
+        runs.retain(|run| is_result(run) || is_created(run));
+        Ok(runs.into_iter().partition(is_result))
     }
 
     async fn add_points_of(
@@ -313,8 +324,23 @@ fn refuse_if_replaced(subject: &Subject, job: &Experiment) -> Result<(), Service
     )))
 }
 
+fn refuse_if_incomplete(subject: &Subject) -> Result<(), ServiceError> {
+    let mut removed = (subject.entity.iter()).flat_map(|own| own.attributes_under(Entity::REMOVED));
+    let Some((id, how)) = removed.next() else {
+        return Ok(());
+    };
+    let message = format!(
+        "some results of {} are gone: {id}, which it created, was {how}",
+        subject.id
+    );
+    let error = ServiceError::new(ErrorKind::NotFound, "outputs-gone", message);
+    Err(error.hint("`muster compare` still compares their metrics"))
+}
+
 fn parts() -> Vec<Part> {
     let attributes = [
+        Entity::CREATED_BY,
+        Entity::REMOVED,
         Entity::EDITED,
         Entity::LOGGED_TO,
         Entity::SUBMITTED,
@@ -341,7 +367,11 @@ fn details_of(run: &Entity) -> Parameters {
         run.attributes_under(prefix)
             .map(move |(name, value)| (format!("{noun} {name}"), value.to_owned()))
     });
-    tags.chain(others).chain(external::metadata(run)).collect()
+    let notes = (!run.notes.is_empty()).then(|| ("notes".to_owned(), run.notes.clone()));
+    tags.chain(notes)
+        .chain(others)
+        .chain(external::metadata(run))
+        .collect()
 }
 
 fn is_edited(run: &Entity) -> bool {

@@ -129,19 +129,55 @@ impl Checkout {
         ];
         arguments.extend(patterns.iter().map(String::as_str));
         let output = git(&self.root, &arguments, LISTING_LIMIT_BYTES)?;
-        let paths = output
-            .split(|&byte| byte == 0)
-            .filter(|path| !path.is_empty());
-        listing.paths.extend(paths.map(|path| ListedPath {
-            bytes: path.to_vec(),
-            untracked: true,
-        }));
+        for path in records(&output) {
+            // git names an ignored repository in place of the files in it.
+            let files = match path.ends_with(b"/") {
+                true => self.matches_in_repository(path, patterns)?,
+                false => vec![path.to_vec()],
+            };
+            listing
+                .paths
+                .extend(files.into_iter().map(|bytes| ListedPath {
+                    bytes,
+                    untracked: true,
+                }));
+        }
         if listing.paths.len() > MAX_TREE_ENTRIES {
             return Err(Error::TooManyFiles {
                 limit: MAX_TREE_ENTRIES,
             });
         }
         Ok(())
+    }
+
+    /// The files that the patterns match in the repository at `prefix`, which ends in a slash.
+    fn matches_in_repository(
+        &self,
+        prefix: &[u8],
+        patterns: &[String],
+    ) -> Result<Vec<Vec<u8>>, Error> {
+        let directory = String::from_utf8_lossy(prefix);
+        let inner = patterns.iter().filter_map(|pattern| {
+            let (magic, path) = pattern.split_once(')')?;
+            let rest = path
+                .strip_prefix(&*directory)
+                .or(path.starts_with("**/").then_some(path))?;
+            Some(format!("{magic}){rest}"))
+        });
+        let inner = Vec::from_iter(inner);
+        if inner.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut arguments = vec!["ls-files", "-z", "--cached", "--others", "--"];
+        arguments.extend(inner.iter().map(String::as_str));
+        let output = git(
+            &self.root.join(OsStr::from_bytes(prefix)),
+            &arguments,
+            LISTING_LIMIT_BYTES,
+        )?;
+        Ok(Vec::from_iter(
+            records(&output).map(|path| [prefix, path].concat()),
+        ))
     }
 
     fn list_below(&self, prefix: &[u8], depth: usize, listing: &mut Listing) -> Result<(), Error> {
@@ -375,6 +411,12 @@ fn unless_silent(answer: Result<Vec<u8>, Error>) -> Result<Vec<u8>, Error> {
         Err(Error::Git { message, .. }) if message.is_empty() => Ok(Vec::new()),
         other => other,
     }
+}
+
+fn records(output: &[u8]) -> impl Iterator<Item = &[u8]> {
+    output
+        .split(|&byte| byte == 0)
+        .filter(|path| !path.is_empty())
 }
 
 /// A record of `git ls-files -z -t -s`.

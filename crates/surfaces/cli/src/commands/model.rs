@@ -90,6 +90,9 @@ pub(super) async fn run(command: &Command, session: &Session) -> Result<(), Erro
                 .change(|| Request::json(&path, &AliasRequest { version: *version }))
                 .await?;
             session.terminal.note(&plain(&match version {
+                Some(version) if alias.parse::<u64>().is_ok() => format!(
+                    "the alias {alias} is version {version} for MLflow clients; in muster's commands, {name}@{alias} still means version {alias}"
+                ),
                 Some(version) => format!("{name}@{alias} is version {version}"),
                 None => format!("{name}@{alias} is removed"),
             }));

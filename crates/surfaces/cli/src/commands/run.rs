@@ -25,7 +25,7 @@ use crate::capture::{Capture, CaptureOptions, Content, capture};
 use crate::client::{Client, Request, header_value, parse};
 use crate::environment::{
     Active, CapturedEnvironment, Code, EnvironmentOptions, Mode, activation_warning, active_python,
-    find, outside_warning,
+    find, inactive_warning, outside_warning,
 };
 use crate::error::Error;
 use crate::inside::need_terminal;
@@ -175,6 +175,16 @@ async fn store_environment(
         return Ok(None);
     }
     let link = active.as_ref().and_then(|active| active.link.clone());
+    let is_detected =
+        packages.mode == Mode::Auto && packages.file.is_none() && packages.extras.is_empty();
+    let of_inactive = source.filter(|_| is_detected).and_then(|code| {
+        inactive_warning(
+            &code.root,
+            &code.working_directory,
+            &arguments.command,
+            active.as_ref(),
+        )
+    });
     let of_activation = active.as_ref().and_then(activation_warning);
     let options = EnvironmentOptions {
         mode: arguments.packages.mode,
@@ -203,7 +213,12 @@ async fn store_environment(
     let mut found = tokio::task::spawn_blocking(move || find(&options))
         .await
         .map_err(Error::Worker)??;
-    for warning in found.warnings.iter().chain(&outside).chain(&of_activation) {
+    for warning in found
+        .warnings
+        .iter()
+        .chain(&outside.or(of_inactive))
+        .chain(&of_activation)
+    {
         session.terminal.warn(&plain(warning));
     }
     session

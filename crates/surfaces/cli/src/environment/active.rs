@@ -1,10 +1,13 @@
 //! The environment in which the user runs the code, and what it adds to the project's own list of packages.
 
+mod warnings;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use types::{EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, python_fits};
 
+pub(crate) use self::warnings::{activation_warning, inactive_warning, outside_warning};
 use super::declared::{fits, requirements_of, split_requirement};
 use super::describe::UNLOCKED_POETRY;
 use super::imports::{Code, Needs};
@@ -33,10 +36,7 @@ impl Active {
     /// The one that the command names, or else the shell's. A command that uses uv chooses its own.
     pub(crate) fn find(root: &Path, working_directory: &str, command: &[String]) -> Option<Self> {
         let code = shell_code(&root.join(working_directory), command);
-        if ["uv run", "uv sync", "uv venv", "-m venv", "virtualenv "]
-            .iter()
-            .any(|words| code.contains(words))
-        {
+        if makes_environment(&code) {
             return None;
         }
 
@@ -94,45 +94,9 @@ impl Active {
     }
 }
 
-/// Names the variables that the user has added to the activation script of the environment that the command names.
-pub(crate) fn activation_warning(active: &Active) -> Option<String> {
-    active.link.as_ref()?;
-    let script = formats::text::read(&active.python.with_file_name("activate")).unwrap_or_default(); // Then it sets none.
-    let exported = script
-        .lines()
-        .filter_map(|line| line.strip_prefix("export ")?.split_once('='));
-    let added = exported
-        .filter(|(name, _)| !name.starts_with("VIRTUAL_ENV") && !["PATH", "PS1"].contains(name));
-    let names = Vec::from_iter(added.map(|(name, _)| name)).join(", ");
-    (!names.is_empty()).then(|| format!("your environment's activation script exports {names}, and the job's does not; use --env"))
-}
-
-/// Names an environment outside the checkout that the command or its script uses, and that is not active in the shell.
-pub(crate) fn outside_warning(
-    root: &Path,
-    working_directory: &str,
-    command: &[String],
-) -> Option<String> {
-    let start = root.join(working_directory);
-    let home = std::env::var("HOME").unwrap_or_default();
-    let code = shell_code(&start, command)
-        .replace("${HOME}", &home)
-        .replace("$HOME", &home)
-        .replace("~/", &format!("{home}/"));
-    let first_active = std::env::split_paths(&std::env::var_os("PATH")?)
-        .find(|place| place.join("python").is_file());
-    let first_active = first_active.and_then(|place| place.canonicalize().into_iter().next());
-    let prefixes = shell_words(&code).filter_map(before_bin);
-    let mut places = prefixes.flat_map(|prefix| start.join(prefix).canonicalize());
-    let place = places.find(|place| {
-        place.join("pyvenv.cfg").is_file()
-            && !place.starts_with(root)
-            && first_active != Some(place.join("bin"))
-    })?;
-    Some(format!(
-        "the command uses the environment {}, which is outside the checkout and only on this machine; activate it before `muster run` to give the job its packages",
-        place.display()
-    ))
+fn makes_environment(code: &str) -> bool {
+    let commands = ["uv run", "uv sync", "uv venv", "-m venv", "virtualenv "];
+    commands.iter().any(|words| code.contains(words))
 }
 
 fn shell_words(code: &str) -> impl Iterator<Item = &str> {
@@ -254,7 +218,11 @@ fn choose(
     }
     if active.is_own && is_open && (!conflicts.is_empty() || !has_its_python) {
         own.summary += &format!(", because they differ from {files}");
-        let completed = with_names(own.clone(), absent.into_iter());
+        let mut completed = with_names(own.clone(), absent.iter().copied());
+        if !absent.is_empty() {
+            completed.summary +=
+                &format!("; its {} other packages come in any version", absent.len());
+        }
         return completed.or_else(own).or_else(declared);
     }
     let python = (!has_its_python).then_some(live.python.as_str());

@@ -59,7 +59,8 @@ export function count(amount: number, noun: string): string {
 }
 
 export function capitalized(text: string): string {
-  return text.charAt(0).toUpperCase() + text.slice(1);
+  const startsWithId = /^\S*\d/.test(text);
+  return startsWithId ? text : text.charAt(0).toUpperCase() + text.slice(1);
 }
 
 /** Sorts `gpu2` before `gpu10`. */

@@ -97,7 +97,9 @@ impl Selection {
 
     pub(super) fn add_temporary(&mut self, temporary: &Path) {
         let mut files = files_in(temporary, |_| true);
-        files.retain(|(path, _)| !SCRATCH.iter().any(|start| path.starts_with(start)));
+        files.retain(|(path, _)| {
+            !SCRATCH.iter().any(|start| path.starts_with(start)) && !path.ends_with(".cache")
+        });
         let models = files.iter().filter(|(path, _)| is_surely_model(path));
         let beside: BTreeSet<_> = models
             .map(|(path, _)| directory_of(path).to_owned())

@@ -24,8 +24,8 @@ static BRACKETED_SPLITS: LazyLock<Regex> = LazyLock::new(|| {
     ))
 });
 
-/// Puts each split of [`BRACKETED_SPLITS`] before the name.
-fn with_split_first(found: &Captures<'_>) -> String {
+/// Puts each split of [`BRACKETED_SPLITS`] before the name. `before` is the start of the line.
+fn with_split_first(found: &Captures<'_>, before: &str) -> String {
     let text = |group: &str| found.name(group).map_or("", |text| text.as_str());
     let pairs = [
         (text("first"), text("value")),
@@ -37,19 +37,45 @@ fn with_split_first(found: &Captures<'_>) -> String {
     if !is_result(name) || parts(name).any(is_split) || !pairs.iter().all(is_known) {
         return found[0].to_owned();
     }
+    // After another split, a plain name would get that one.
+    let is_training_plain = parts(before).all(|word| !is_split(word) || word.starts_with("train"));
     let pairs = pairs.into_iter().filter(|(_, value)| !value.is_empty());
     let pairs = pairs.map(
         |(split, value)| match split.is_empty() || split.starts_with("train") {
-            true => format!("{name}: {value}"),
+            true if split.is_empty() || is_training_plain => format!("{name}: {value}"),
+            true => format!("train: {name}: {value}"),
             false => format!("{split}_{name}: {value}"),
         },
     );
     Vec::from_iter(pairs).join(" | ") + text("end")
 }
 
+/// Moves each split before its group of results, in a line such as `loss 1.1 acc 0.4 (val) loss 0.9 acc 0.5 (train)`.
+fn with_labels_first(line: &str) -> Option<String> {
+    static LABEL: LazyLock<Regex> =
+        LazyLock::new(|| compiled(r"(?-u)([\d%]|nan) ?[(\[](\w+)[)\]]"));
+    static WORD: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)[a-z][\w@/-]*"));
+    let (mut groups, mut end) = (Vec::new(), 0);
+    for found in LABEL
+        .captures_iter(line)
+        .filter(|found| is_split(&found[2]))
+    {
+        let group = &line[end..found.get(1)?.end()];
+        let name = WORD
+            .find_iter(group)
+            .find(|word| is_result(word.as_str()))?;
+        let (start, results) = group.split_at(name.start());
+        groups.push(format!("{start} | {}: {results}", &found[2]));
+        end = found.get(0)?.end();
+    }
+    // Otherwise the labels may stand before their groups.
+    (groups.len() > 1 && line[end..].trim().is_empty()).then(|| groups.concat())
+}
+
 /// Gives each value a name of its own, with its split.
 pub(super) fn beside_names(line: &str) -> String {
-    let line = TWO_SPLITS.replace_all(line, |found: &Captures<'_>| {
+    let moved = with_labels_first(line);
+    let line = TWO_SPLITS.replace_all(moved.as_deref().unwrap_or(line), |found: &Captures<'_>| {
         let (whole, [name, first, value, second, next]) = found.extract();
         match is_result(name) && is_split(first) && is_split(second) {
             true => format!("{name}_{first}: {value} | {name}_{second}: {next}"),
@@ -64,7 +90,10 @@ pub(super) fn beside_names(line: &str) -> String {
             .is_some_and(|end| end.as_str().trim().is_empty());
         match is_last && has_one_split() {
             true => found[0].to_owned(),
-            false => with_split_first(found),
+            false => with_split_first(
+                found,
+                &line[..found.get(0).map_or(0, |whole| whole.start())],
+            ),
         }
     });
     line.into_owned()

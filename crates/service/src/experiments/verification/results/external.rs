@@ -1,6 +1,6 @@
 //! What a job records about files that muster does not hold, and about other experiments.
 
-use ::tracking::Entity;
+use ::tracking::{Entity, Id};
 use api::ClientVariables;
 use serde_json::Value;
 
@@ -56,4 +56,12 @@ pub(super) fn other_work(job: &Entity, runs: &[Entity]) -> Vec<String> {
         .map(|(id, _)| format!("what it logged to the run {id}"))
         .chain(submitted.map(|(what, _)| format!("{what}, which it submitted")))
         .collect()
+}
+
+/// Whether [`other_work`] names this run.
+pub(super) fn names(job: &Entity, run: Id) -> bool {
+    let mut named = [Entity::LOGGED_TO, Entity::SUBMITTED]
+        .into_iter()
+        .flat_map(|prefix| job.attributes_under(prefix));
+    named.any(|(what, _)| what.contains(&run.to_string()))
 }

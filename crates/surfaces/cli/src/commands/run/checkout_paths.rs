@@ -302,7 +302,10 @@ impl Checkout<'_> {
                 left -= 1;
                 let name = entry.file_name().to_string_lossy().into_owned();
                 let is_built = BUILT.iter().any(|ending| name.ends_with(ending));
-                if name.starts_with('.') || is_built || inputs::has_output_word(&name) {
+                if name.starts_with('.')
+                    || is_built
+                    || inputs::is_output_in(directory, &entry.path())
+                {
                     continue;
                 }
                 if entry.file_type().is_ok_and(|kind| kind.is_dir()) {

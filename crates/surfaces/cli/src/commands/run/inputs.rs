@@ -14,8 +14,8 @@ use std::path::{Path, PathBuf};
 
 use api::SubmitRequest;
 
-pub(super) use self::lines::has_output_word;
-use self::lines::{identifier, is_loaded};
+pub(super) use self::lines::is_output_in;
+use self::lines::{has_output_word, identifier, is_loaded};
 use self::source::{extension, is_script, source_of};
 use self::variables::{OF_RUNTIME, READERS, variable_warnings};
 use super::included::{normalized, relative};
@@ -208,8 +208,8 @@ impl Scan<'_> {
         let start = self.start.clone();
         for (at, word) in command.iter().enumerate() {
             self.follow_words(word);
-            if at > 0 && command[at - 1] == "-m" {
-                self.follow_module(&start, word);
+            if at > 0 {
+                self.follow_started(&command[at - 1], word);
             }
             if at > 0 && command[at - 1] == "-c" {
                 self.shell_line(word);
@@ -264,11 +264,13 @@ impl Scan<'_> {
             && path
                 .metadata()
                 .is_ok_and(|file| file.len() <= MAX_JSON_BYTES);
-        if (is_text || is_small_json)
-            && self.files.len() < MAX_FILES
-            && self.is_submitted(&path)
-            && !self.files.contains(&path)
-        {
+        if is_text || is_small_json {
+            self.add_file(path);
+        }
+    }
+
+    fn add_file(&mut self, path: PathBuf) {
+        if self.files.len() < MAX_FILES && self.is_submitted(&path) && !self.files.contains(&path) {
             self.files.push(path);
         }
     }
@@ -378,17 +380,15 @@ impl Scan<'_> {
                 .take(MAX_FILES);
             let (submitted, ignored): (Vec<_>, Vec<_>) =
                 inside.partition(|entry| self.is_submitted(entry));
-            let is_ignored_data = submitted.len() <= 2
-                && ignored
-                    .iter()
-                    .any(|entry| !has_output_word(&relative(&path, entry)));
+            let is_ignored_data =
+                submitted.len() <= 2 && ignored.iter().any(|entry| !is_output_in(&path, entry));
             // Otherwise the caller looks for an ignored file in it.
             self.read
                 .extend((!is_ignored_data && path.is_dir()).then(|| path.clone()));
             self.read.extend(
                 ignored
                     .into_iter()
-                    .filter(|entry| is_ignored_data && !has_output_word(&relative(&path, entry))),
+                    .filter(|entry| is_ignored_data && !is_output_in(&path, entry)),
             );
         } else if path.is_file()
             || path

@@ -204,6 +204,15 @@ fn set(options: &mut Options, name: &str, value: &str) -> Option<()> {
             }
             Some(())
         }
+        "--export" => {
+            // Any other word selects among the shell's variables, which a job does not get.
+            let items = value.split(',').filter(|item| *item != "ALL");
+            let pairs: Option<Vec<_>> = items.map(|item| item.split_once('=')).collect();
+            for (name, value) in pairs.filter(|pairs| !pairs.is_empty())? {
+                add_variable(options, name, value);
+            }
+            Some(())
+        }
         "--exclusive" => {
             needs.exclusive = true;
             Some(())

@@ -33,6 +33,11 @@ function withUniqueNames(runs: Summary[]): Summary[] {
     .map((run) => (isShared(run) ? { ...run, name: `${run.name} ${run.id}` } : run));
 }
 
+function EditedNote({ runs }: { runs: Summary[] }): ReactNode {
+  const names = runs.filter((run) => run.edited).map((run) => run.name);
+  return names.length > 0 && <Note tone="warn" title={`Edited after the end: ${names.join(", ")}`} />;
+}
+
 export function ComparePage(): ReactNode {
   const [params, change] = useView();
   const group = params.get("sweep") ?? undefined;
@@ -58,6 +63,7 @@ export function ComparePage(): ReactNode {
           ) : (
             <>
               {more > 0 && <Note tone="info" title={`Only the first ${MAX_RUNS} experiments are shown.`} />}
+              <EditedNote runs={runs} />
               <nav className="tabs" aria-label="Comparison">
                 {TABS.map(([name, title]) => (
                   <button

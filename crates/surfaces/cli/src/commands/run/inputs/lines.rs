@@ -46,14 +46,32 @@ pub(super) fn joined_paths(line: &str, parts: &[&str]) -> Vec<String> {
     paths
 }
 
-pub(in super::super) fn has_output_word(text: &str) -> bool {
+fn is_output_word(word: &str) -> bool {
+    let mut known = OUTPUT_WORDS.split_ascii_whitespace();
+    known.any(|known| known.eq_ignore_ascii_case(word))
+}
+
+pub(super) fn has_output_word(text: &str) -> bool {
     let mut words = text.split(|letter: char| !letter.is_ascii_alphabetic());
-    text.contains(".to_")
-        || words.any(|word| {
-            OUTPUT_WORDS
-                .split_ascii_whitespace()
-                .any(|known| known.eq_ignore_ascii_case(word))
-        })
+    text.contains(".to_") || words.any(is_output_word)
+}
+
+/// Whether an entry of a directory looks like a result. Among data, `results.csv` does, but `lab_results.csv` does not.
+pub(in super::super) fn is_output_in(directory: &Path, entry: &Path) -> bool {
+    let name = |path: &Path| {
+        path.file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .to_lowercase()
+    };
+    let entry = name(entry);
+    match name(directory).contains("data") && !entry.contains("cache") {
+        true => entry
+            .split('.')
+            .next()
+            .is_some_and(|stem| stem.len() > 2 && is_output_word(stem)),
+        false => has_output_word(&entry),
+    }
 }
 
 /// Whether the line `context` reads the file or directory at `path`, which it names as `text`.

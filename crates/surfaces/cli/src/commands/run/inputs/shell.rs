@@ -9,6 +9,10 @@ use crate::commands::run::included::normalized;
 /// What scripts write for the directory in which they start.
 const HERE: [&str; 4] = ["PWD", "pwd", "SLURM_SUBMIT_DIR", "PBS_O_WORKDIR"];
 
+const SHELLS: [&str; 5] = ["sh", "bash", "zsh", "source", "."];
+/// A bare word after these commands is no input, even if a directory has its name.
+const NO_INPUTS: [&str; 7] = ["echo", "printf", "mkdir", "rm", "module", "conda", "pip"];
+
 /// A path that starts with a variable, as a relative one, if the variable is the start directory or the path leads above it.
 fn without_variable(word: &str) -> &str {
     let relative = word.split_once('/').filter(|(first, rest)| {
@@ -20,13 +24,21 @@ fn without_variable(word: &str) -> &str {
 
 impl Scan<'_> {
     pub(super) fn follow_words(&mut self, text: &str) {
-        for word in text
-            .split([' ', '\t', '=', '"', '\'', ';'])
-            .filter(|word| word.contains('.'))
-        {
+        let words = text.split([' ', '\t', '=', '"', '\'', ';']);
+        for word in words.filter(|word| !word.is_empty()) {
             for place in self.places.clone() {
                 self.follow(&place.join(without_variable(word)));
             }
+        }
+    }
+
+    /// Follows a module after `-m`, and a script of any name after a shell.
+    pub(super) fn follow_started(&mut self, before: &str, word: &str) {
+        let path = normalized(&self.start.join(word));
+        if before == "-m" {
+            self.follow_module(&self.start.clone(), word);
+        } else if SHELLS.contains(&before) && path.is_file() {
+            self.add_file(path);
         }
     }
 
@@ -51,13 +63,25 @@ impl Scan<'_> {
             .extend(assigned.map(|(name, _)| name.to_owned()));
         self.directories_of(line);
         self.follow_words(line);
-        let words: Vec<_> = line.split([' ', '=', '"', '\'', ';']).collect();
-        for (before, word) in words
-            .iter()
-            .zip(&words[1..])
-            .filter(|(before, word)| word.contains(['/', '.']) && !before.contains('>'))
-        {
-            self.path(&self.start.clone(), without_variable(word), before);
+        for command in line.split([';', '&', '|']) {
+            self.arguments_of(command);
+        }
+    }
+
+    /// Notes the paths among the words of one command.
+    fn arguments_of(&mut self, command: &str) {
+        let words = command.split([' ', '\t', '=', '"', '\'']);
+        let words = Vec::from_iter(words.filter(|word| !word.is_empty()));
+        let takes_names = words
+            .first()
+            .is_some_and(|first| !NO_INPUTS.contains(first));
+        // A command may itself be a path, and a line may continue the arguments of the one before.
+        for (at, word) in words.iter().enumerate() {
+            let before = at.checked_sub(1).map_or("", |at| words[at]);
+            self.follow_started(before, word);
+            if (word.contains(['/', '.']) || takes_names && at > 0) && !before.contains('>') {
+                self.path(&self.start.clone(), without_variable(word), before);
+            }
         }
     }
 

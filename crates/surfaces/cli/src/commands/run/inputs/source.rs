@@ -34,7 +34,7 @@ pub(super) fn source_of(path: &Path) -> (&str, String) {
         "" if text
             .lines()
             .next()
-            .is_some_and(|line| line.contains("python")) =>
+            .is_some_and(|line| line.starts_with("#!") && line.contains("python")) =>
         {
             ("py", text)
         }
