@@ -112,6 +112,14 @@ pub struct Tolerances {
     pub ignored: Vec<String>,
 }
 
+impl Tolerances {
+    /// Whether an item of [`Self::ignored`] stands for this name.
+    #[must_use]
+    pub fn covers(pattern: &str, name: &str) -> bool {
+        (pattern.strip_suffix('*')).map_or(pattern == name, |start| name.starts_with(start))
+    }
+}
+
 /// What came of a repetition.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

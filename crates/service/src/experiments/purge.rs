@@ -88,7 +88,7 @@ impl Handle {
             level: Requires,
             target: Target::Any(job),
             edits: vec![Edit::attribute(
-                &format!("{}{}", Entity::REMOVED, entity.id),
+                format!("{}{}", Entity::REMOVED, entity.id),
                 how,
             )],
             audited: true,

@@ -116,11 +116,10 @@ impl Handle {
                     .filter(|_| job.is_live()),
             );
         }
-        let is_left_open = self.is_left_open(&before.entity)
+        before.is_left_open = self.is_left_open(&before.entity)
             && edits
                 .iter()
                 .any(|edit| changes_result(&before.entity, edit));
-        before.is_left_open = is_left_open;
         let has_files = edits.iter().any(|edit| matches!(edit, Edit::File(..)));
         let is_registry = matches!(kind, Kind::RegisteredModel | Kind::ModelVersion)
             || kind == Kind::Model && before.entity.status.is_final();
@@ -128,23 +127,7 @@ impl Handle {
         let is_described =
             (is_registry || before.has_history()) && !edits.iter().all(Edit::is_bookkeeping);
         if is_described {
-            let has_attribute = |edit: &Edit| matches!(edit, Edit::Set(Section::Attribute, name, _) if is_of_client(name));
-            let changes_status = edits
-                .iter()
-                .any(|edit| matches!(edit, Edit::Status(_) | Edit::ClearEvents));
-            let mut parts = if is_registry || changes_status || edits.iter().any(has_attribute) {
-                Part::metadata()
-            } else {
-                vec![Part::Parameters, Part::Tags]
-            };
-            if changes_status {
-                self.refresh_metrics(Some(vec![id])).await?;
-                parts.push(Part::Metrics);
-            }
-            before = Before {
-                is_left_open,
-                ..self.before(id, parts).await?
-            };
+            before = self.with_old_values(&before, &edits, is_registry).await?;
         }
         if has_files {
             before.entity.files = self.replaced_files((id, kind), &edits).await?;
@@ -185,6 +168,33 @@ impl Handle {
             reviewed.edits.push(Edit::attribute(Entity::REPLACED, text));
         }
         Ok(reviewed)
+    }
+
+    /// The entity again, with the parts that describe what the edits replace.
+    async fn with_old_values(
+        &self,
+        before: &Before,
+        edits: &[Edit],
+        is_registry: bool,
+    ) -> Result<Before, ServiceError> {
+        let id = before.entity.id;
+        let has_attribute = |edit: &Edit| matches!(edit, Edit::Set(Section::Attribute, name, _) if is_of_client(name));
+        let changes_status = edits
+            .iter()
+            .any(|edit| matches!(edit, Edit::Status(_) | Edit::ClearEvents));
+        let mut parts = if is_registry || changes_status || edits.iter().any(has_attribute) {
+            Part::metadata()
+        } else {
+            vec![Part::Parameters, Part::Tags]
+        };
+        if changes_status {
+            self.refresh_metrics(Some(vec![id])).await?;
+            parts.push(Part::Metrics);
+        }
+        Ok(Before {
+            is_left_open: before.is_left_open,
+            ..self.before(id, parts).await?
+        })
     }
 
     /// Whether a change of a run's results is an edit. A job may add to the runs that it has started for as long as it runs.

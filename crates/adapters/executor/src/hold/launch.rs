@@ -193,11 +193,9 @@ fn become_job(
             Err(error) => error,
         },
     };
-    let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
-    let error = error.to_string();
-    Err(match is_denied {
-        true => LaunchError::NotAllowed { error },
-        false => LaunchError::Command { error },
+    Err(match (error.kind(), error.to_string()) {
+        (io::ErrorKind::PermissionDenied, error) => LaunchError::NotAllowed { error },
+        (_, error) => LaunchError::Command { error },
     })
 }
 

@@ -58,19 +58,7 @@ impl Handle {
         let (mut ids, mut not_reached) = self.related(id).await?;
         not_reached.extend(self.evaluated_models(ids.clone()).await?);
         not_reached.extend(self.reached_by_jobs(ids.clone()).await?);
-        // The points in journals become segments, which the plan then lists.
-        let writers = self.with_index(|index, _| index.writers()).await?;
-        let seals = writers
-            .iter()
-            .filter(|(id, _)| ids.contains(id))
-            .map(|(id, writer)| self.close_journal_on(writer, *id));
-        for error in join_all(seals.collect::<Vec<_>>())
-            .await
-            .into_iter()
-            .filter_map(Result::err)
-        {
-            tracing::debug!(%error, "a journal is discarded when its node erases");
-        }
+        self.seal_journals_of(&ids).await?;
         let state = self.inner.consensus.state();
         let mut own = self.tracked_blobs(&state, &mut ids).await?;
         own.extend(self.scheduled_blobs(ids.clone()).await?);
@@ -102,6 +90,23 @@ impl Handle {
             .await?;
         not_reached.extend(describe_shared(shared));
         Ok((id, not_reached))
+    }
+
+    /// The points in journals become segments, which the plan then lists.
+    async fn seal_journals_of(&self, ids: &[Id]) -> Result<(), ServiceError> {
+        let writers = self.with_index(|index, _| index.writers()).await?;
+        let seals = writers
+            .iter()
+            .filter(|(id, _)| ids.contains(id))
+            .map(|(id, writer)| self.close_journal_on(writer, *id));
+        for error in join_all(seals.collect::<Vec<_>>())
+            .await
+            .into_iter()
+            .filter_map(Result::err)
+        {
+            tracing::debug!(%error, "a journal is discarded when its node erases");
+        }
+        Ok(())
     }
 
     /// The run, the runs that it started, their logged models and their registered versions; and what is derived from them and stays.

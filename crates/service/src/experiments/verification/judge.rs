@@ -42,11 +42,7 @@ impl Limits {
     }
 
     fn ignores(&self, name: &str) -> bool {
-        let fits = |pattern: &String| match pattern.strip_suffix('*') {
-            Some(start) => name.starts_with(start),
-            None => pattern == name,
-        };
-        self.ignored.iter().any(fits)
+        (self.ignored.iter()).any(|pattern| Tolerances::covers(pattern, name))
     }
 
     pub(crate) fn view(&self) -> Tolerances {

@@ -77,7 +77,12 @@ impl Handle {
             .subject(caller, &id.to_string(), parts(), ReadOptions::default())
             .await?;
         refuse_if_replaced(&subject, job)?;
-        refuse_if_incomplete(&subject)?;
+        // A task that was enqueued again has a job with an id of its own, which holds the notes about that job.
+        let noted = match id == job.id {
+            true => subject.entity.clone(),
+            false => self.entity(job.id, parts()).await?,
+        };
+        refuse_if_incomplete(id, noted.as_ref())?;
         let last = job.attempts.last();
         for (rank, _) in last.iter().flat_map(|attempt| attempt.numbered()) {
             self.add_points_of(
@@ -105,18 +110,7 @@ impl Handle {
         }
         let own = subject.entity.as_ref();
         let (mut runs, others) = self.further_runs(caller, (id, job)).await?;
-        let unnamed = others
-            .iter()
-            .filter(|run| !own.is_some_and(|own| external::names(own, run.id)));
-        results.left_out.extend(unnamed.map(|run| {
-            format!(
-                "the run {} (unfinished in an earlier attempt, or run by itself)",
-                run.name
-            )
-        }));
-        results
-            .left_out
-            .extend(own.iter().flat_map(|own| external::other_work(own, &runs)));
+        (results.left_out).extend(external::other_work(noted.as_ref(), &runs, &others));
         results.leave_out_discarded(job, &mut runs);
         results
             .parameters
@@ -324,15 +318,14 @@ fn refuse_if_replaced(subject: &Subject, job: &Experiment) -> Result<(), Service
     )))
 }
 
-fn refuse_if_incomplete(subject: &Subject) -> Result<(), ServiceError> {
-    let mut removed = (subject.entity.iter()).flat_map(|own| own.attributes_under(Entity::REMOVED));
+fn refuse_if_incomplete(job: Id, noted: Option<&Entity>) -> Result<(), ServiceError> {
+    let mut removed = noted
+        .into_iter()
+        .flat_map(|own| own.attributes_under(Entity::REMOVED));
     let Some((id, how)) = removed.next() else {
         return Ok(());
     };
-    let message = format!(
-        "some results of {} are gone: {id}, which it created, was {how}",
-        subject.id
-    );
+    let message = format!("some results of {job} are gone: {id}, which it created, was {how}");
     let error = ServiceError::new(ErrorKind::NotFound, "outputs-gone", message);
     Err(error.hint("`muster compare` still compares their metrics"))
 }

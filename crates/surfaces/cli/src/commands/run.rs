@@ -158,6 +158,30 @@ async fn store_code(
     }
 }
 
+/// About the environments that the command may use here, and that the job lacks.
+fn environment_warnings(
+    arguments: &Arguments,
+    source: Option<&Capture>,
+    active: Option<&Active>,
+) -> Vec<String> {
+    let (packages, command) = (&arguments.packages, &arguments.command);
+    let is_detected =
+        packages.mode == Mode::Auto && packages.file.is_none() && packages.extras.is_empty();
+    let unused = source
+        .filter(|_| packages.mode != Mode::None)
+        .and_then(|code| {
+            let (root, directory) = (&code.root, &code.working_directory);
+            let inactive =
+                || inactive_warning(root, directory, command, active).filter(|_| is_detected);
+            outside_warning(root, directory, command).or_else(inactive)
+        });
+    Vec::from_iter(
+        unused
+            .into_iter()
+            .chain(active.and_then(activation_warning)),
+    )
+}
+
 /// Finds the packages, says in a line which, and brings their description to the node.
 async fn store_environment(
     arguments: &Arguments,
@@ -175,17 +199,7 @@ async fn store_environment(
         return Ok(None);
     }
     let link = active.as_ref().and_then(|active| active.link.clone());
-    let is_detected =
-        packages.mode == Mode::Auto && packages.file.is_none() && packages.extras.is_empty();
-    let of_inactive = source.filter(|_| is_detected).and_then(|code| {
-        inactive_warning(
-            &code.root,
-            &code.working_directory,
-            &arguments.command,
-            active.as_ref(),
-        )
-    });
-    let of_activation = active.as_ref().and_then(activation_warning);
+    let warnings = environment_warnings(arguments, source, active.as_ref());
     let options = EnvironmentOptions {
         mode: arguments.packages.mode,
         file: arguments.packages.file.clone(),
@@ -207,18 +221,10 @@ async fn store_environment(
             .collect(),
         active_python,
     };
-    let outside = source
-        .filter(|_| packages.mode != Mode::None)
-        .and_then(|code| outside_warning(&code.root, &code.working_directory, &arguments.command));
     let mut found = tokio::task::spawn_blocking(move || find(&options))
         .await
         .map_err(Error::Worker)??;
-    for warning in found
-        .warnings
-        .iter()
-        .chain(&outside.or(of_inactive))
-        .chain(&of_activation)
-    {
+    for warning in found.warnings.iter().chain(&warnings) {
         session.terminal.warn(&plain(warning));
     }
     session

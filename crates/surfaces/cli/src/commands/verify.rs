@@ -137,10 +137,7 @@ fn unused_options(verification: &Verification) -> Vec<String> {
     let metrics = || verification.metrics.iter().map(|metric| &metric.name);
     let outputs = verification.outputs.iter().map(|output| &output.path);
     let names = Vec::from_iter(metrics().chain(outputs));
-    let is_used = |pattern: &&String| match pattern.strip_suffix('*') {
-        Some(start) => names.iter().any(|name| name.starts_with(start)),
-        None => names.contains(pattern),
-    };
+    let is_used = |pattern: &&String| names.iter().any(|name| Tolerances::covers(pattern, name));
     let Tolerances {
         metrics: own,
         ignored,

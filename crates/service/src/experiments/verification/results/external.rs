@@ -1,6 +1,6 @@
 //! What a job records about files that muster does not hold, and about other experiments.
 
-use ::tracking::{Entity, Id};
+use ::tracking::Entity;
 use api::ClientVariables;
 use serde_json::Value;
 
@@ -47,21 +47,23 @@ pub(super) fn metadata(run: &Entity) -> impl Iterator<Item = (String, String)> {
     })
 }
 
-/// What a job logged to other runs than `runs`, and what it submitted. Neither is compared.
-pub(super) fn other_work(job: &Entity, runs: &[Entity]) -> Vec<String> {
-    let logged = job.attributes_under(Entity::LOGGED_TO);
-    let logged = logged.filter(|(id, _)| runs.iter().all(|run| run.id.to_string() != *id));
-    let submitted = job.attributes_under(Entity::SUBMITTED);
-    logged
-        .map(|(id, _)| format!("what it logged to the run {id}"))
-        .chain(submitted.map(|(what, _)| format!("{what}, which it submitted")))
-        .collect()
-}
-
-/// Whether [`other_work`] names this run.
-pub(super) fn names(job: &Entity, run: Id) -> bool {
-    let mut named = [Entity::LOGGED_TO, Entity::SUBMITTED]
-        .into_iter()
-        .flat_map(|prefix| job.attributes_under(prefix));
-    named.any(|(what, _)| what.contains(&run.to_string()))
+/// What a job logged to other runs than `runs`, what it submitted, and the `others` that it created. None of it is compared.
+pub(super) fn other_work(job: Option<&Entity>, runs: &[Entity], others: &[Entity]) -> Vec<String> {
+    let noted = |prefix| {
+        job.into_iter()
+            .flat_map(move |job| job.attributes_under(prefix))
+    };
+    let logged = noted(Entity::LOGGED_TO)
+        .filter(|(id, _)| runs.iter().all(|run| run.id.to_string() != *id))
+        .map(|(id, _)| format!("what it logged to the run {id}"));
+    let submitted = noted(Entity::SUBMITTED).map(|(what, _)| format!("{what}, which it submitted"));
+    let named = Vec::from_iter(logged.chain(submitted));
+    let is_unnamed = |run: &&Entity| named.iter().all(|text| !text.contains(&run.id.to_string()));
+    let others = others.iter().filter(is_unnamed).map(|run| {
+        format!(
+            "the run {} (unfinished in an earlier attempt, or enqueued)",
+            run.name
+        )
+    });
+    [others.collect(), named].concat()
 }
