@@ -434,6 +434,13 @@ fn inputs_are_named_wherever_the_code_looks_for_them() {
         ("sh here.sh", "--include ../scans`"),
         ("sh log.sh", "`mkdir -p logs`"),
         ("bash submit", "--env STUDY_FOLD`"),
+        ("true --train data/*.csv", "--include data/lab_results.csv`"),
+        ("true cfg=[conf/list.yaml,exp/local.yaml]", "exp/local.yaml"),
+        (
+            "--param c=local true exp/{c}.yaml",
+            "--include exp/local.yaml`",
+        ),
+        ("true */*.csv", "--include data/lab_results.csv`"),
         ("sh bare.sh", "--include corpus`"),
         ("python3 listing.py", "--include data/lab_results.csv`"),
         ("true @arguments.txt", "--include ../scans`"),

@@ -41,7 +41,7 @@ fn what_sbatch_would_take_from_a_script_is_applied_or_named() {
     let job = ran(
         &node,
         &checkout(&lab, &[("job.sh", script)]),
-        "bash -o pipefail -u job.sh",
+        "env A=1 bash -o pipefail -u job.sh",
         &[],
     );
     assert!(

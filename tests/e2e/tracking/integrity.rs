@@ -401,6 +401,36 @@ fn the_job_of_a_removed_user_loses_its_token() {
 }
 
 #[test]
+fn a_log_that_a_removed_user_follows_ends() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let added: Value = node.ask(&["user", "add", "member1", "--role", "member"]);
+    let id = node.submit(&["--", "sh", "-c", "while sleep 0.1; do echo line; done"]);
+    let (mut follow, path) = (node.program(), lab.path().join("followed"));
+    follow.env("MUSTER_TOKEN", added["token"].as_str().unwrap());
+    follow.args([
+        "--node",
+        &variables(&node)["MLFLOW_TRACKING_URI"],
+        "logs",
+        "-f",
+        &id,
+    ]);
+    let mut follower = follow
+        .stdout(std::fs::File::create(&path).unwrap())
+        .spawn()
+        .unwrap();
+    wait_until(PATIENCE, "a line", || {
+        std::fs::read_to_string(&path)
+            .unwrap()
+            .contains("line")
+            .then_some(())
+    });
+    node.muster(&["user", "remove", "member1"]).success();
+    let status = wait_until(PATIENCE, "its end", || follower.try_wait().unwrap());
+    assert_eq!(status.code(), Some(1));
+}
+
+#[test]
 fn the_end_of_a_run_replicates_the_points_of_every_node_and_an_export_has_them_all() {
     let lab = Lab::new();
     let nodes = lab.three();

@@ -70,6 +70,8 @@ for kind, *given in attempts[number - 1]:
         name, content = given or ("m", time.time())
         model = post("/api/2.0/mlflow/logged-models", {"experiment_id": "0", "name": name})["model"]["info"]["model_id"]
         post(f"/api/2.0/mlflow-artifacts/artifacts/0/models/{model}/artifacts/model.pt", content, "PUT")
+    elif kind == "register":
+        post("/api/2.0/mlflow/model-versions/create", {"name": given[0], "source": f"runs:/{run}/model", "run_id": run})
     elif kind == "log_model":
         log_model(run, *given)
     elif kind == "evaluate":

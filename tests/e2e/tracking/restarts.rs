@@ -148,6 +148,36 @@ fn tags_inputs_and_models_of_a_discarded_attempt_are_set_aside() {
 }
 
 #[test]
+fn the_versions_and_clearml_models_of_a_discarded_attempt_are_marked() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    client.mlflow("registered-models/create", &json!({"name": "net"}));
+    let attempt = json!([
+        ["start", "train"],
+        ["weights", "s3://bucket/w.pt"],
+        ["register", "net"]
+    ]);
+    let id = finished_job(&node, &[], &json!([attempt, attempt]));
+    assert_eq!(node.show(&id).models.len(), 1);
+
+    let listed = node.muster(&["model", "ls"]).success();
+    assert_eq!(
+        listed
+            .matches("(attempt 1, which was started over)")
+            .count(),
+        1,
+        "{listed}"
+    );
+    let (_, models) = client.send("POST", "/v2.23/models.get_all", "{}");
+    assert_eq!(
+        models.matches("muster.discarded_attempt").count(),
+        1,
+        "{models}"
+    );
+}
+
+#[test]
 fn a_run_whose_last_attempt_only_uploads_has_the_files_and_model_of_that_attempt() {
     let lab = Lab::new();
     let node = lab.one();

@@ -285,6 +285,20 @@ fn verify_pairs_the_last_attempt_and_sees_the_plots_of_models_and_the_steps_of_i
 }
 
 #[test]
+fn a_tag_on_one_job_does_not_make_its_parameters_differ() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = json!([[["print", "loss", 0, 1]]]);
+    let [first, second] = [(); 2].map(|()| finished_job(&node, &["--param", "lr=1"], &script));
+    node.muster(&["edit", &first, "--tag", "ok"]).success();
+    let report = lab.path().to_str().unwrap();
+    let verdict = node
+        .muster(&["verify", &first, "--against", &second, "--report", report])
+        .success();
+    assert!(!verdict.contains("parameter lr"), "{verdict}");
+}
+
+#[test]
 fn verify_reads_every_page_of_a_jobs_models() {
     let lab = Lab::new();
     let node = lab.one();

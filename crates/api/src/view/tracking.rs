@@ -103,6 +103,9 @@ pub struct ModelVersionView {
     pub aliases: Vec<String>,
     /// The experiment that made it; empty if unknown.
     pub experiment: String,
+    /// The attempt that registered it, if the experiment started over afterwards and so shows other results.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub discarded_attempt: Option<u32>,
     /// Where its files are.
     pub source: String,
     /// Who registered it.

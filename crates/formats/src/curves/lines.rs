@@ -276,6 +276,9 @@ impl LineMetrics {
             let Fields {
                 mut values, blanks, ..
             } = json::fields(&object, &|name| self.gaps.has_had_number(name));
+            if fields::are_settings(&values) {
+                return Some(true);
+            }
             self.gaps.see(&values, &blanks);
             let whole = |step: &serde_json::Value| match step.as_str() {
                 Some(quoted) => quoted.parse().ok(),
@@ -350,7 +353,7 @@ impl LineMetrics {
             step,
             values,
             blanks,
-        } = fields::python_dict(text)?;
+        } = fields::python_dict(text).filter(|dict| !fields::are_settings(&dict.values))?;
         self.gaps.see(&values, &blanks);
         let (before, items) = text.split_once("{'")?;
         let mut own = tables::position(&values).0;
@@ -478,6 +481,13 @@ mod tests {
             (r#"{"step": 2, "split": "val", "acc": 0.5}"#, "acc", Some(2)),
             (r#"{"step": "3", "mix": 0.5}"#, "mix", Some(3)),
             ("{'epoch': 100, 'dice': 0.5}", "dice", None),
+            ("{'lr': 0.1, 'step': 2, 'epochs': 6, 'seed': 1}", "lr", None),
+            (
+                r#"{"lr": 0.1, "step": 2, "epochs": 6, "gamma": 0.5}"#,
+                "lr",
+                None,
+            ),
+            ("{'lr': 0.1, 'step': 2, 'batch_size': 6}", "lr", Some(2)),
         ] {
             let mut metrics = LineMetrics::default();
             metrics.read(Line {

@@ -273,6 +273,7 @@ struct Reader {
     /// The first row without a step that had each column.
     stepless: BTreeMap<String, u64>,
     repeats: Repeats,
+    rivals: counters::Rivals,
     /// Only for a file that will not grow.
     gaps: Option<Gaps>,
 }
@@ -288,6 +289,9 @@ impl Reader {
             }
             return;
         };
+        if let Some(fault) = self.rivals.see(&row.numbers, step, column) {
+            self.content.note_fault("rival", || fault);
+        }
         for (name, text) in &row.texts {
             if !rows::is_missing(text) && !self.texts.contains_key(name) {
                 self.texts.insert(name.clone(), (text.clone(), row.line));

@@ -43,7 +43,7 @@ static RESTORED: LazyLock<Regex> = LazyLock::new(|| {
 });
 static COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)(?:^|[ \t|,;:(\[*>=-])(?<name>epoch|ep|global[_ ]step|step|iteration|iter|itr|batch|update|episode|round)(?:\((?<split>\w+)\))? *(?<sign>[:=#]?) *\[? *(?<value>\d{1,3}(?:[,_]\d{3})+\b|\d+(?:\.\d+)?(?:e\+?\d+|k)\b|\d+)(?<rest>\.\d+|[a-z]+)?(?: *(?:/|of) *(?<total>\d+))?",
+        r"(?-u)(?:^|[ \t|,;:(\[*>=-])(?<name>epoch|ep|global[_ ]step|step|iteration|iter|itr|batch|update|episode|round)(?:\((?<split>\w+)\))? *(?<sign>[:=#]?) *\[? *(?<value>\d{1,3}(?:[,_]\d{3})+\b|\d+(?:\.\d+)?(?:e\+?\d+|k|m)\b|\d+)(?<rest>\.\d+|[a-z]+)?(?: *(?:/|of) *(?<total>\d+))?",
     )
 });
 /// `100/600`, and at the start of a line `[3]`, `[3, 2000]` and `3 |`.
@@ -322,9 +322,13 @@ pub(super) fn position_in(text: &str) -> Position {
     take_counters(&simplified(&text.to_ascii_lowercase())).0.own
 }
 
-/// `1,000`, `1e+06` or `1.5k`.
+/// `1,000`, `1e+06`, `1.5k` or `1.5m`.
 fn number(found: Option<regex::Match<'_>>) -> Option<i64> {
-    let text = found?.as_str().replace([',', '_'], "").replace('k', "e3");
+    let text = found?
+        .as_str()
+        .replace([',', '_'], "")
+        .replace('k', "e3")
+        .replace('m', "e6");
     json::whole(&text.parse::<f64>().ok()?.into()) // The patterns match only numbers.
 }
 
@@ -340,7 +344,8 @@ fn take_counters(line: &str) -> (Counters, String) {
             number(found.name("total")),
         );
         let is_size = name == "batch" && &found["sign"] == "=" && total.is_none();
-        if found.name("rest").is_some() || is_size {
+        let is_minutes = found["value"].ends_with('m') && !name.ends_with("step");
+        if found.name("rest").is_some() || is_size || is_minutes {
             // It is a fraction, or has a unit.
             let text = [
                 &found["value"],

@@ -130,6 +130,22 @@ impl Handle {
         })
     }
 
+    /// For a request that stays open: a check that fails once the caller's token is revoked. Only a replica can tell.
+    pub(crate) fn token_check(
+        &self,
+        caller: &Caller,
+    ) -> impl Fn() -> Result<(), ServiceError> + use<> {
+        let id = match &caller.proof {
+            CallerProof::Token { id, .. } => self.user_token_here(id).map(|_| id.clone()),
+            CallerProof::Socket => None,
+        };
+        let handle = self.clone();
+        move || match (id.as_ref()).is_some_and(|id| handle.user_token_here(id).is_none()) {
+            true => Err(refused("unauthenticated", "this token was revoked")),
+            false => Ok(()),
+        }
+    }
+
     /// A user token as this node's state knows it.
     pub(crate) fn user_token_here(&self, id: &TokenId) -> Option<KnownUserToken> {
         let state = self.inner.consensus.state();

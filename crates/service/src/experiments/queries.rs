@@ -182,14 +182,16 @@ impl Handle {
         body: &mut ExperimentDetail,
         entity: Entity,
     ) -> Result<(), ServiceError> {
-        let models = Query::all(Kind::Model, vec![Field::Parent.equals(entity.id)]);
+        let models =
+            Query::all(Kind::Model, vec![Field::Parent.equals(entity.id)]).with(vec![Part::Tags]);
         let found = self.with_index(move |index, state| {
             Ok((
                 Row::load(index, state, entity.clone())?,
                 index.search(&models)?,
             ))
         });
-        let (row, models) = found.await?;
+        let (row, mut models) = found.await?;
+        (models.entities).retain(|model| !model.tags.contains_key(Entity::DISCARDED_ATTEMPT));
         body.summary = self.summarise_row(state, &row);
         let entity = row.entity;
         if entity.execution.is_none() {

@@ -7,8 +7,8 @@ use std::pin::Pin;
 use std::sync::Mutex;
 
 use api::LogItem;
-use futures::Stream;
 use futures::future::try_join_all;
+use futures::{Stream, StreamExt as _};
 use state_machine::{Attempt, Experiment, ExperimentPhase};
 use text::Texts;
 use tokio::sync::mpsc;
@@ -86,9 +86,9 @@ impl Handle {
             (None, Some(entity)) => drop(tokio::spawn(reader.run_tracked(entity, options))),
             (None, None) => {}
         }
-        Ok(Box::pin(tokio_stream::wrappers::ReceiverStream::new(
-            receiver,
-        )))
+        let check_token = self.token_check(caller);
+        let items = tokio_stream::wrappers::ReceiverStream::new(receiver);
+        Ok(Box::pin(items.map(move |item| check_token().and(item))))
     }
 }
 

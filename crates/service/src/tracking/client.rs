@@ -129,7 +129,7 @@ impl Tracker {
         self.check_source_run(kind, &edits, None).await?;
         let job = self
             .job()
-            .filter(|_| matches!(kind, Kind::Run | Kind::Model));
+            .filter(|_| matches!(kind, Kind::Run | Kind::Model | Kind::ModelVersion));
         edits.extend(job.map(|job| Edit::attribute(Entity::CREATED_BY, job.to_string())));
         self.handle
             .change(&self.caller, Target::New(kind), edits, None)

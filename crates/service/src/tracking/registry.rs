@@ -219,6 +219,8 @@ fn version_view(model: &Entity, version: &Entity) -> ModelVersionView {
         version: version.attribute(VERSION).parse().unwrap_or(0),
         aliases: aliases_of(model, version),
         experiment: experiment_of(version).to_owned(),
+        discarded_attempt: (version.tags.get(Entity::DISCARDED_ATTEMPT))
+            .and_then(|number| number.parse().into_iter().next()),
         source: version.attribute(SOURCE).to_owned(),
         user: version.user.clone(),
         created_at: version.created.0,

@@ -28,10 +28,10 @@ impl Tracker {
         Ok((job.attempts.last()).is_some_and(|last| last.restored.is_none()))
     }
 
-    /// Marks the runs and models that the earlier attempts of `job` created.
+    /// Marks the runs, models and model versions that the earlier attempts of `job` created.
     pub(super) async fn discard_earlier(&self, job: &Experiment) -> Result<(), ServiceError> {
         let created = Field::Attribute(Entity::CREATED_BY.to_owned()).equals(job.id);
-        for kind in [Kind::Run, Kind::Model] {
+        for kind in [Kind::Run, Kind::Model, Kind::ModelVersion] {
             let query = Query::all(kind, vec![created.clone()]).with(vec![Part::Tags]);
             for entity in self.search(query).await?.entities {
                 let edits = discard(job, &entity);

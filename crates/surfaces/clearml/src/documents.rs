@@ -102,7 +102,7 @@ pub(crate) fn document(entity: &Entity, defaults: Value) -> Value {
     document["tags"] = entity
         .tags
         .iter()
-        .filter(|(_, value)| value.is_empty())
+        .filter(|(name, value)| value.is_empty() || *name == Entity::DISCARDED_ATTEMPT)
         .map(|(name, _)| name.as_str())
         .collect();
     let common = json!({
@@ -220,7 +220,9 @@ impl<'a> Edits<'a> {
             let dropped = labels.filter(|(name, _)| texts(&input["tags"]).all(|tag| tag != *name));
             self.list
                 .extend(dropped.map(|(name, _)| Edit::unset(Section::Tag, name)));
-            for tag in texts(&input["tags"]).filter(|tag| !tag.is_empty()) {
+            // A client sends back the tags that it has read, and the mark must keep its value.
+            let is_label = |tag: &&str| !["", Entity::DISCARDED_ATTEMPT].contains(tag);
+            for tag in texts(&input["tags"]).filter(is_label) {
                 self.set_text(Section::Tag, tag.to_owned(), Some(String::new()));
             }
         }

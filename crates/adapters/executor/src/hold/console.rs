@@ -424,6 +424,9 @@ impl Console {
         while let Ok(batch) = self.files.batches.recv() {
             self.take_batch(batch, recorder);
         }
+        if let Some(line) = self.sources.warning() {
+            say(recorder, &line);
+        }
         self.warn_of_unused_rule(recorder);
         for allowance in &mut self.allowances {
             mark(recorder, allowance.take_dropped());

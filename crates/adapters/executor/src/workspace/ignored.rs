@@ -32,9 +32,13 @@ pub(crate) fn explain((work, below): (&Path, &str), console: &[&str]) -> Option<
         .filter_map(|path| from_root(&path, work, below));
     paths.find_map(|path| {
         let rule = ignoring_rule(work, &path).filter(|_| !work.join(&path).exists())?;
+        // The option takes a path from the start directory.
+        let up = "../".repeat(Path::new(below).iter().count());
+        let from_start = path.strip_prefix(below).map_or_else(|_| Path::new(&up).join(&path), Path::to_owned);
         Some(format!(
-            "{0} is git-ignored (by `{rule}`), so it was not submitted. If it is an input, add `--include {0}`, or `!{0}` to .musterignore",
-            path.display()
+            "{0} is git-ignored (by `{rule}`), so it was not submitted. If it is an input, add `--include {1}`, or `!{0}` to .musterignore",
+            path.display(),
+            from_start.display()
         ))
     })
 }
@@ -162,6 +166,8 @@ mod tests {
                 "{line}"
             );
         }
+        assert!(explained("../data/a not found").contains("`--include ../data/a`"));
+        assert!(explained("a.bin not found").contains("`--include a.bin`"));
         for line in [
             "../here.bin not found",
             "/etc/x.bin not found",

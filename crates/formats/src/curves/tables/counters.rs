@@ -46,3 +46,30 @@ pub(in crate::curves) fn position(numbers: &[(String, f64)]) -> (Position, &'sta
     };
     (position, step.map_or("epoch", |(_, column, _)| column))
 }
+
+/// Notices a column that is named like a counter and is none, such as the `step` that holds the length of each `episode`.
+#[derive(Default)]
+pub(super) struct Rivals {
+    /// The step of the previous row, and its other counter.
+    last: Option<(i64, f64)>,
+}
+
+impl Rivals {
+    /// A fault if the step falls while another counter of the row rises.
+    pub(super) fn see(
+        &mut self,
+        numbers: &[(String, f64)],
+        step: i64,
+        column: &str,
+    ) -> Option<String> {
+        let is_rival =
+            |name: &str| name != column && ["episode", "iteration", "iter"].contains(&name);
+        let (name, count) = numbers
+            .iter()
+            .find(|(name, _)| is_rival(&name.to_ascii_lowercase()))?;
+        let (last_step, last_count) = self.last.replace((step, *count))?;
+        (step < last_step && *count > last_count).then(|| {
+            format!("its steps come from the column {column:?}, which falls while {name:?} rises, so the last value may not be the last row's; if it is no counter, rename it")
+        })
+    }
+}

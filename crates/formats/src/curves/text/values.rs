@@ -19,10 +19,10 @@ static VALUE: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
-/// What shows that a number is only part of a value: an operation or a change, an exponent, or a multiplier.
+/// What shows that a number is only part of a value: an operation or a change, an exponent, a multiplier or a unit of time.
 static CONTINUATION: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"^(?:\s*(?:/|\*|\^|×|\+ |\+[\d.]|--?>|=>|→)\s*[-.]*\d|\+\d| e[-+]\d| (?:k|thousand|million|billion)\s*(?:$|[,;|]))",
+        r"^(?:\s*(?:/|\*|\^|×|\+ |\+[\d.]|--?>|=>|→)\s*[-.]*\d|\+\d| e[-+]\d| (?:k|thousand|million|billion|m?s|secs?|seconds?|minutes?)\s*(?:$|[,;|]))",
     )
 });
 /// The real value after a threshold that ends a name, as in `specificity 95%: 0.6`.

@@ -112,9 +112,7 @@ impl Handle {
         let (mut runs, others) = self.further_runs(caller, (id, job)).await?;
         (results.left_out).extend(external::other_work(noted.as_ref(), &runs, &others));
         results.leave_out_discarded(job, &mut runs);
-        results
-            .parameters
-            .push(own.map(|own| own.parameters.clone()).unwrap_or_default());
+        results.parameters.push(own_parameters(own, job));
         let details = match self.require_tracking() {
             Ok(()) => {
                 self.details_with_models(caller, (job, own), "", &mut results)
@@ -332,6 +330,7 @@ fn refuse_if_incomplete(job: Id, noted: Option<&Entity>) -> Result<(), ServiceEr
 
 fn parts() -> Vec<Part> {
     let attributes = [
+        Entity::CLIENT,
         Entity::CREATED_BY,
         Entity::REMOVED,
         Entity::EDITED,
@@ -365,6 +364,16 @@ fn details_of(run: &Entity) -> Parameters {
         .chain(others)
         .chain(external::metadata(run))
         .collect()
+}
+
+/// A job that no client reports for gets a record with its submitted parameters only once somebody edits it, so they do not count.
+fn own_parameters(own: Option<&Entity>, job: &Experiment) -> Parameters {
+    let mut parameters = own.map(|own| own.parameters.clone()).unwrap_or_default();
+    if own.is_some_and(|own| own.attribute(Entity::CLIENT).is_empty()) {
+        let submitted = job.spec.parameters_and_arguments();
+        parameters.retain(|name, value| !submitted.contains(&(name.clone(), value.clone())));
+    }
+    parameters
 }
 
 fn is_edited(run: &Entity) -> bool {

@@ -61,11 +61,10 @@ pub(super) fn requirements_of(spec: &EnvironmentSpecV1) -> BTreeMap<String, Stri
             ))
         }));
     }
-    let mut requirements = BTreeMap::<String, String>::new();
+    let (mut requirements, mut first_pins) = (BTreeMap::new(), BTreeMap::new());
     for (name, wanted) in lines.iter().filter_map(|line| split_requirement(line)) {
-        let is_repeated = requirements
-            .get(&name)
-            .is_some_and(|known| known.starts_with("==") && known != wanted);
+        let is_repeated =
+            wanted.starts_with("==") && *first_pins.entry(name.clone()).or_insert(wanted) != wanted;
         // Markers, or the several versions of a lock, may be for other machines.
         let wanted = if wanted.contains(';') || is_repeated {
             ""

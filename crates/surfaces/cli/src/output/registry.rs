@@ -52,7 +52,13 @@ pub(crate) fn models(models: &[ModelView], look: &Look) -> String {
                 cell(&model.name),
                 cell(version.version.to_string()),
                 cell(version.aliases.join(",")),
-                cell(&version.experiment),
+                cell(match version.discarded_attempt {
+                    Some(number) => format!(
+                        "{} (attempt {number}, which was started over)",
+                        version.experiment
+                    ),
+                    None => version.experiment.clone(),
+                }),
                 cell(&version.user),
                 cell(ago(look.now_ms, version.created_at)),
                 cell(&version.source),

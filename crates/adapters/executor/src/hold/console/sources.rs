@@ -11,6 +11,8 @@ struct Best {
     source: Source,
     count: usize,
     last: f64,
+    /// The points of lesser sources.
+    hidden: usize,
 }
 
 #[derive(Debug)]
@@ -39,21 +41,42 @@ impl Sources {
             source,
             count: 1,
             last: f64::from_bits(value_bits),
+            hidden: 0,
         };
         let has_room = self.by_name.len() < MetricPoint::MAX_NAMES;
         match self.by_name.get_mut(name) {
-            Some(best) if best.source.precedence() > source.precedence() => return false,
+            Some(best) if best.source.precedence() > source.precedence() => {
+                best.hidden += 1;
+                return false;
+            }
             Some(best) if best.source == source => {
                 *best = Best {
                     count: best.count + 1,
+                    hidden: best.hidden,
                     ..new
                 }
             }
-            Some(best) => *best = new,
+            Some(best) => {
+                let is_lesser = best.source.precedence() < source.precedence();
+                let hidden = best.hidden.max(if is_lesser { best.count } else { 0 });
+                *best = Best { hidden, ..new };
+            }
             None if has_room => drop(self.by_name.insert(name.to_owned(), new)),
             None => {}
         }
         true
+    }
+
+    /// Names the metrics whose best source has far fewer points than a lesser one, and so may hold something else.
+    pub(super) fn warning(&self) -> Option<String> {
+        let short = self
+            .by_name
+            .iter()
+            .filter(|(_, best)| best.hidden > 2 * best.count);
+        let names = Vec::from_iter(short.map(|(name, _)| name.as_str())).join(", ");
+        (!names.is_empty()).then(|| format!(
+            "warning: a table, dict or log file with far fewer points hides the printed values of {names:.400}; give them different names, or read the lines with --metric-pattern"
+        ))
     }
 
     /// Drops the curves of a saved history that end before their printed ones, which they would hide.

@@ -49,6 +49,18 @@ fn steps_that_lose_the_printed_order_are_noticed() {
 }
 
 #[test]
+fn a_step_column_that_is_no_counter_is_noticed() {
+    for (rows, is_noticed) in [
+        ("1,12,1\n2,197,2\n3,143,3\n", true),
+        ("1,12,1\n2,209,2\n3,352,3\n", false),
+    ] {
+        let table = format!("episode,step,reward\n{rows}");
+        let content = tables::read("log.csv", &table, &tables::Earlier::default(), true).unwrap();
+        assert_eq!(content.faults.contains_key("rival"), is_noticed, "{table}");
+    }
+}
+
+#[test]
 fn groups_that_share_a_curve_of_a_table_are_noticed() {
     for (path, rows, is_mixed) in [
         ("metrics.csv", nested("I,O,0.I"), true),

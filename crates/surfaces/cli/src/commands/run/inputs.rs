@@ -210,6 +210,10 @@ impl Scan<'_> {
             self.follow_words(word);
             if at > 0 {
                 self.follow_started(&command[at - 1], word);
+                let pieces = word
+                    .split(['=', ',', '[', ']'])
+                    .filter(|piece| piece.contains(['/', '.', '*']));
+                pieces.for_each(|piece| self.argument(&command[at - 1], piece));
             }
             if at > 0 && command[at - 1] == "-c" {
                 self.shell_line(word);

@@ -37,13 +37,14 @@ pub(super) fn apply(arguments: &mut Arguments) -> Vec<String> {
             .is_ok_and(|file| file.is_file() && file.len() <= MAX_SCRIPT_BYTES);
         is_small.then(|| formats::text::read(&path).ok())?
     };
-    let has_shell = (arguments.command.first())
-        .is_some_and(|program| program.ends_with("sh") && read(program).is_none());
-    let leading = if has_shell {
-        SHELL_WORDS
-    } else {
-        LEADING_WORDS
+    // The shell may follow a prefix such as `env NAME=1`.
+    let is_shell = |program: &String| {
+        ["sh", "bash", "zsh", "dash", "ksh"]
+            .contains(&program.rsplit('/').next().unwrap_or_default())
     };
+    let shell = (arguments.command.iter().take(SHELL_WORDS)).position(is_shell);
+    let has_shell = shell.is_some();
+    let leading = shell.map_or(LEADING_WORDS, |at| at + SHELL_WORDS);
     let Some(script) = arguments.command.iter().take(leading).find_map(read) else {
         return Vec::new();
     };

@@ -87,7 +87,7 @@ impl Scan<'_> {
     }
 
     /// Notes the files that a pattern without a fixed directory finds, such as `*.csv`, and that are not submitted.
-    fn glob(&mut self, directory: &Path, pattern: &str) {
+    pub(super) fn glob(&mut self, directory: &Path, pattern: &str) {
         let below = pattern.trim_start_matches("./").trim_start_matches("../");
         let base = normalized(&self.start.join(&pattern[..pattern.len() - below.len()]));
         let parts = Vec::from_iter(below.split('/'));

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::Scan;
-use super::lines::identifier;
+use super::lines::{has_output_word, identifier};
 use crate::commands::run::included::normalized;
 
 /// What scripts write for the directory in which they start.
@@ -72,16 +72,25 @@ impl Scan<'_> {
     fn arguments_of(&mut self, command: &str) {
         let words = command.split([' ', '\t', '=', '"', '\'']);
         let words = Vec::from_iter(words.filter(|word| !word.is_empty()));
-        let takes_names = words
-            .first()
-            .is_some_and(|first| !NO_INPUTS.contains(first));
+        let end_of_names = words.iter().position(|word| NO_INPUTS.contains(word));
         // A command may itself be a path, and a line may continue the arguments of the one before.
         for (at, word) in words.iter().enumerate() {
             let before = at.checked_sub(1).map_or("", |at| words[at]);
             self.follow_started(before, word);
-            if (word.contains(['/', '.']) || takes_names && at > 0) && !before.contains('>') {
-                self.path(&self.start.clone(), without_variable(word), before);
+            let may_be_name = at > 0 && end_of_names.is_none_or(|end| at < end);
+            if (word.contains(['/', '.']) || may_be_name) && !before.contains('>') {
+                self.argument(before, without_variable(word));
             }
+        }
+    }
+
+    /// Notes a path or a pattern that follows the word `before`.
+    pub(super) fn argument(&mut self, before: &str, word: &str) {
+        let start = self.start.clone();
+        self.path(&start, word, before);
+        if word.contains('*') && !has_output_word(before) && !["rm", "-f", "-rf"].contains(&before)
+        {
+            self.glob(&start, word);
         }
     }
 
