@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 
 use super::lines::PREFIX;
-use super::names::{is_among, is_result};
 
 const STEP: &str = "step";
 
@@ -113,15 +112,6 @@ pub(super) fn are_results(values: &[(String, f64)]) -> bool {
     let has = |test: fn(&str) -> bool| values.iter().any(|(name, _)| test(name));
     has(|name| name.ends_with("loss"))
         || has(|name| name == "epoch") && has(|name| name.starts_with("eval_"))
-}
-
-/// Whether these are the settings of a program, among which `step` is one too, as in `print(vars(args))`.
-pub(super) fn are_settings(values: &[(String, f64)]) -> bool {
-    const USUAL: &str = "epochs n_epochs num_epochs max_epochs batch_size seed workers num_workers weight_decay dropout gamma";
-    let names = || values.iter().map(|(name, _)| name.to_ascii_lowercase());
-    names().filter(|name| is_among(name, USUAL)).count() >= 2
-        && names().any(|name| name.ends_with("epochs") || name == "seed")
-        && !names().any(|name| is_result(&name))
 }
 
 /// Removes the control sequences of colours and nested progress bars.

@@ -115,7 +115,7 @@ mod tests {
             (["acc: 0.5 |", "acc: nan |"], "loss loss"),
             (["[train] acc 0.5", "[val] acc 0.5"], "loss val/loss"),
             (["acc 0.5 train:", "acc 0.5 val:"], "loss val/loss"),
-            (["Train\n", "Validation\n"], "loss validation/loss"),
+            (["", "Evaluation done\n"], "loss loss"),
             (["Mon 10:00 INFO epoch 3", "Tue 11:00 INFO"], "loss loss"),
             (
                 ["", " 10%|#  | 1/10 [00:01<00:09, 9.9it/s, lr=1]"],

@@ -276,9 +276,6 @@ impl LineMetrics {
             let Fields {
                 mut values, blanks, ..
             } = json::fields(&object, &|name| self.gaps.has_had_number(name));
-            if fields::are_settings(&values) {
-                return Some(true);
-            }
             self.gaps.see(&values, &blanks);
             let whole = |step: &serde_json::Value| match step.as_str() {
                 Some(quoted) => quoted.parse().ok(),
@@ -353,7 +350,7 @@ impl LineMetrics {
             step,
             values,
             blanks,
-        } = fields::python_dict(text).filter(|dict| !fields::are_settings(&dict.values))?;
+        } = fields::python_dict(text)?;
         self.gaps.see(&values, &blanks);
         let (before, items) = text.split_once("{'")?;
         let mut own = tables::position(&values).0;
@@ -377,7 +374,8 @@ impl LineMetrics {
         let used = Vec::from_iter(values.iter().map(|(_, value)| *value));
         self.text.unread.see(&text[before.len()..], &used, true);
 
-        let label = self.label_of(before);
+        // The names of points with a step are those of release 0.2, whatever line is above them.
+        let label = step.map_or_else(|| self.label_of(before), |_| own_label(before));
         let values = (self.kinds).named(if is_of_trainer { "" } else { &label }, values);
         if let Some(step) = step {
             self.add_stated(&label, text, values, step);
@@ -481,13 +479,11 @@ mod tests {
             (r#"{"step": 2, "split": "val", "acc": 0.5}"#, "acc", Some(2)),
             (r#"{"step": "3", "mix": 0.5}"#, "mix", Some(3)),
             ("{'epoch': 100, 'dice': 0.5}", "dice", None),
-            ("{'lr': 0.1, 'step': 2, 'epochs': 6, 'seed': 1}", "lr", None),
             (
-                r#"{"lr": 0.1, "step": 2, "epochs": 6, "gamma": 0.5}"#,
-                "lr",
-                None,
+                r#"{"step": 2, "seed": 1, "epochs": 6, "hd": 3}"#,
+                "hd",
+                Some(2),
             ),
-            ("{'lr': 0.1, 'step': 2, 'batch_size': 6}", "lr", Some(2)),
         ] {
             let mut metrics = LineMetrics::default();
             metrics.read(Line {
@@ -528,6 +524,17 @@ mod tests {
             let lines =
                 format!("Epoch 1 loss: 0.9\nEpoch 2 loss: 0.5{end}\nNew best! Epoch 3 loss: 0.4");
             let expected = format!("loss@1=0.9 {more}loss@2=0.5 loss@3=0.4");
+            assert_eq!(read(&mut LineMetrics::default(), &lines), expected);
+        }
+    }
+
+    #[test]
+    fn a_heading_names_only_a_dict_without_a_step() {
+        for (dict, expected) in [
+            ("{'loss': 0.5}", "validation/loss@0=0.5"),
+            ("{'loss': 0.5, 'step': 3}", "loss@3=0.5"),
+        ] {
+            let lines = format!("Validation\n{dict}");
             assert_eq!(read(&mut LineMetrics::default(), &lines), expected);
         }
     }

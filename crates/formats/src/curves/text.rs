@@ -280,8 +280,12 @@ impl TextCurves {
         if own.total.is_none() && self.epoch.is_none() {
             self.step = self.step.max(own.step);
         }
-        let is_heading =
-            words.len() <= 5 && !is_start && !line.contains(|letter: char| letter.is_ascii_digit());
+        let is_end =
+            (words.iter()).any(|word| is_among(word, "done finished complete completed ended end"));
+        let is_heading = words.len() <= 5
+            && !is_start
+            && !is_end
+            && !line.contains(|letter: char| letter.is_ascii_digit());
         self.heading = is_heading.then(|| ((*split).to_owned(), BTreeSet::new()));
     }
 

@@ -67,7 +67,7 @@ static ON_SPLIT: LazyLock<Regex> = LazyLock::new(|| {
 /// Counters that are not the line's own: `avg step 120`, `next eval at step 500`, and `best so far: epoch 1` before another epoch.
 static OTHER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b(?:avg|average|mean)\.? step[ :=]+[\d.]+|\bnext (?:\w+ ){0,2}(?:at|in) (?:step|epoch|iter\w*) \d+|\b(?:best|previous|last)[a-z _:(]{0,12}[ _(]epoch[ :=]+\d+((?u:.)*\bepoch[ :=]+\d)",
+        r"(?-u)\b(?:avg|average|mean)\.? step[ :=]+[\d.]+|\bnext (?:\w+ ){0,2}(?:at|in) (?:step|epoch|iter\w*) \d+|\bbest[a-z _:(]{0,12}[ _(]epoch[ :=]+\d+((?u:.)*\bepoch[ :=]+\d)",
     )
 });
 /// The percentage of tqdm, after a description that ends in a value.

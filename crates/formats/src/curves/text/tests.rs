@@ -528,6 +528,7 @@ fn a_curve_loses_no_value_to_what_stands_around_it() {
             "loss@3=1 acc@3=0.5 val_loss@3=2 val_acc@3=0.25",
         ),
         ("loss 0.5, time per epoch: 2m 5s", "loss@0=0.5"),
+        ("last epoch 3 loss 0.5, best epoch 1", "loss@3=0.5"),
         ("step 1.5M reward 3.5", "reward@1500000=3.5"),
         ("epoch 4 | avg step 120 | reward 4.5", "reward@4=4.5"),
         ("epoch 4: computed loss in 0.12 seconds", ""),
