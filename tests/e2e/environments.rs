@@ -16,7 +16,7 @@ use crate::secrets::{is_root, leave_out_job_user, node_of_nobody};
 const MAKE_WHEEL: &str = r"
 import base64, hashlib, os, sys, zipfile
 root, name, version, module_version, dependency = sys.argv[1:]
-directory = os.path.join(root, 'simple', name)
+directory = os.path.join(root, 'simple', name.replace('_', '-'))
 os.makedirs(directory, exist_ok=True)
 wheel = f'{name}-{version}-py3-none-any.whl'
 info = f'{name}-{version}.dist-info'

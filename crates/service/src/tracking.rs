@@ -18,7 +18,7 @@ mod watchdog;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::Mutex;
+use std::sync::{Mutex, Weak};
 use std::time::Duration;
 
 use ::tracking::Id;
@@ -46,4 +46,6 @@ pub(crate) struct State {
     seen: Mutex<BTreeMap<Id, Instant>>,
     /// The owners of experiments whose jobs have used their token.
     owners: Mutex<BTreeMap<Id, String>>,
+    /// On the leader: a lock for each entity with a change in progress.
+    changing: Mutex<BTreeMap<Id, Weak<tokio::sync::Mutex<()>>>>,
 }

@@ -300,3 +300,14 @@ printf 'epoch,loss\n4,9.9\n' > results.csv";
     let said = node.muster(&["metrics", &job.id]).err;
     assert!(said.contains("hides the curve of loss;"), "{said}");
 }
+
+#[test]
+fn a_printed_name_that_is_too_long_is_reported() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let line = format!("metric: {}=1 step=1", "a".repeat(129));
+    let id = node.submit(&["--", "echo", &line]);
+    node.wait_end(&id);
+    let log = node.muster(&["logs", &id]);
+    assert!((log.out + &log.err).contains("skipped the metric"));
+}

@@ -226,3 +226,28 @@ fn get_writes_the_longest_names_and_touches_no_other_file() {
         assert_eq!(std::fs::read_to_string(root.join(name)).unwrap(), text);
     }
 }
+
+#[test]
+fn results_above_the_start_directory_and_among_inputs_replace_those_of_the_checkout() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let train = "echo new > ../models/m.txt; mkdir ../logs; echo train > ../logs/log; echo added > runs/b.pt";
+    let evaluate = "echo more >> ../logs/log; cat ../models/m.txt ../logs/log runs/*.pt";
+    let files = [
+        (".gitignore", "runs\n"),
+        ("src/train.sh", train),
+        ("src/evaluate.sh", evaluate),
+        ("src/runs/a.pt", "included\n"),
+        ("models/m.txt", "old\n"),
+    ];
+    let start = checkout(&lab, &files).join("src");
+    let first = ran(&node, &start, "--include runs sh train.sh", &[]).id;
+    let line = format!("--include runs --after {first}:. sh evaluate.sh");
+    let second = ran(&node, &start, &line, &[]);
+    assert_eq!(second.log, "new\ntrain\nmore\nincluded\nadded\n");
+    let outputs = node.muster(&["get", &second.id, "--list"]).success();
+    assert!(
+        outputs.contains("logs/log") && !outputs.contains("m.txt") && !outputs.contains(".pt"),
+        "{outputs}"
+    );
+}

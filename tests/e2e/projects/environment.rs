@@ -414,3 +414,28 @@ fn a_poetry_project_without_a_lock_gets_the_versions_of_the_active_environment()
     assert!(job.log.contains("got 1.0 1.0"), "{}{}", job.said, job.log);
     assert_eq!(node.show(&job.id).summary.state, "finished");
 }
+
+#[test]
+fn two_builds_of_one_package_are_not_installed_over_each_other() {
+    let files = [
+        (".gitignore", ".venv\n"),
+        ("requirements.txt", "tiny-gpu\nother\n"),
+        ("show.py", SHOW),
+    ];
+    for (place, is_own) in [(".venv", true), ("../venv", false)] {
+        let lab = Lab::new();
+        let index = Index::new(&lab);
+        index.offer("tiny_gpu", "1.0");
+        let node = builder(&lab, &index);
+        let root = checkout(&lab, &files);
+        let path = environment(&index, &root.join(place));
+        let job = ran(&node, &root, "python show.py", &[("PATH", &path)]);
+        let packages = node.muster(&["show", &job.id, "--packages"]).success();
+        let builds = Vec::from_iter(packages.lines().filter(|line| line.contains("tiny")));
+        assert!(
+            matches!(builds[..], [only] if only.contains("gpu") != is_own),
+            "{packages}"
+        );
+        assert_eq!(job.said.contains("environment has tiny 1.0"), !is_own);
+    }
+}

@@ -413,6 +413,21 @@ const PLACES: &[(&str, &str)] = &[
         "#!/usr/bin/env python3\nimport os\nos.listdir('../scans')",
     ),
     ("arguments.txt", "--data\n../scans\n"),
+    (
+        "up1.py",
+        "R = Path(__file__).parent\nB: Path = R.parent\nB / 'scans'",
+    ),
+    ("up2.py", "Path.cwd().parent / 'scans' / 'a.csv'"),
+    (
+        "up3.py",
+        "H = dirname(__file__)\njoin(H, os.pardir, 'scans')",
+    ),
+    ("up4.py", "H = dirname(__file__)\njoin(dirname(H), 'scans')"),
+    ("up5.py", "H = dirname(__file__)\nf'{H}/../scans/{n}.csv'"),
+    ("up6.py", "open(os.getcwd() + '/exp/local.yaml')"),
+    ("study.py", "dict(storage='sqlite:///exp/local.yaml?x=1')"),
+    ("conf/study.yaml", "storage: sqlite:///exp/local.yaml"),
+    ("conf/model.gin", "load.path = '../scans'"),
 ];
 
 #[test]
@@ -444,6 +459,16 @@ fn inputs_are_named_wherever_the_code_looks_for_them() {
         ("sh bare.sh", "--include corpus`"),
         ("python3 listing.py", "--include data/lab_results.csv`"),
         ("true @arguments.txt", "--include ../scans`"),
+        ("python3 up1.py", "--include ../scans`"),
+        ("python3 up2.py", "--include ../scans`"),
+        ("python3 up3.py", "--include ../scans`"),
+        ("python3 up4.py", "--include ../scans`"),
+        ("python3 up5.py", "--include ../scans`"),
+        ("python3 up6.py", "--include exp/local.yaml`"),
+        ("python3 study.py", "--include exp/local.yaml`"),
+        ("true conf/study.yaml", "--include exp/local.yaml`"),
+        ("true sqlite:///exp/local.yaml", "--include exp/local.yaml`"),
+        ("true conf/model.gin", "--include ../scans`"),
     ] {
         // Otherwise the notebook would have the node download this machine's IPython.
         let line = format!("--env-mode none {line}");

@@ -24,6 +24,8 @@ fn a_job_array_is_a_sweep_whose_jobs_have_slurms_variables_and_srun() {
         node.ask(&["run", "--source", root.to_str().unwrap(), "bash", "job.sh"]);
     node.muster(&["wait", "folds"]).success();
     assert_eq!(sweep.experiments.len(), 2);
+    let one = ran(&node, &root, "--param array_task=5 bash job.sh", &[]).log;
+    assert!(one.contains("fold 5 of 2"), "{one}");
     for (id, index) in sweep.experiments.iter().zip([1, 5]) {
         let log = node.logs(id);
         assert!(

@@ -151,3 +151,21 @@ fn linking_a_point_of_an_ended_run_to_a_model_is_audited() {
         );
     }
 }
+
+#[test]
+fn every_step_that_a_late_batch_repeats_is_audited_with_its_old_value() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let run = client.start("train");
+    client.log(&run, 1, 0.5);
+    client.log(&run, 2, 0.6);
+    client.finish(&run);
+    let points = [1, 2, 3]
+        .map(|step| json!({"key": "loss", "value": step, "step": step, "timestamp": 9_000}));
+    client.mlflow("runs/log-batch", &json!({"run_id": run, "metrics": points}));
+    let audit = node.muster(&["audit"]).success();
+    for change in ["at step 1: 0.5 -> 1", "at step 2: 0.6 -> 2"] {
+        assert!(audit.contains(change), "{audit}");
+    }
+}

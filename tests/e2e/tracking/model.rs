@@ -69,17 +69,12 @@ fn run_job(node: &Node, random: &mut StdRng) -> Run {
         }
         run.attempts.push(merged(&printed, &logged));
         for (all, new) in [(&mut run.printed, printed), (&mut run.logged, logged)] {
-            if first == 0 {
-                all.clear();
-            }
             for curve in all.values_mut() {
-                curve.retain(|step, _| *step <= first);
+                curve.retain(|step, _| *step < first);
             }
             all.retain(|_, curve| !curve.is_empty());
             for (name, points) in new {
-                let curve = all.entry(name).or_default();
-                curve.retain(|step, _| *step < first);
-                curve.extend(points);
+                all.entry(name).or_default().extend(points);
             }
         }
         script.push(steps);

@@ -407,3 +407,32 @@ fn tags_and_aliases_do_not_change_the_order_of_versions() {
     );
     assert_eq!(first(), "1");
 }
+
+#[test]
+fn concurrent_alias_moves_are_audited_as_one_chain() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let source = format!("runs:/{}/net", client.start("train"));
+    client.mlflow("registered-models/create", &json!({"name": "seg"}));
+    let version = json!({"name": "seg", "source": source});
+    (0..8).for_each(|_| drop(client.mlflow("model-versions/create", &version)));
+    std::thread::scope(|scope| {
+        for version in 1..=8 {
+            let alias = json!({"name": "seg", "alias": "prod", "version": version.to_string()});
+            let client = &client;
+            scope.spawn(move || client.mlflow("registered-models/alias", &alias));
+        }
+    });
+
+    let audit = node.muster(&["audit"]).success();
+    let moves = audit
+        .lines()
+        .filter_map(|line| line.split_once("seg@prod: "));
+    let moves = Vec::from_iter(moves.filter_map(|(_, text)| text.trim().split_once(" -> ")));
+    assert_eq!(moves.len(), 8, "{audit}");
+    assert!(
+        moves.windows(2).all(|pair| pair[0].1 == pair[1].0),
+        "{audit}"
+    );
+}

@@ -394,3 +394,30 @@ fn verify_pairs_models_by_name_and_compares_their_content() {
         );
     }
 }
+
+#[test]
+fn verify_pairs_runs_by_name_and_names_numbers_that_were_rounded() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let sites = |sites: [(&str, f64); 2], own: &str| {
+        let run = |(name, dice)| [json!(["nested", name]), json!(["mlflow", "dice", 0, dice])];
+        let steps = sites.into_iter().flat_map(run);
+        Value::from_iter([json!(["start", own])].into_iter().chain(steps))
+    };
+    let first = sites([("a", 0.9), ("b", 0.6)], "all");
+    let sum = |value: u64| json!([["print", "sum", 0, value]]);
+    for (first, second, code, text) in [
+        (&first, sites([("b", 0.9), ("a", 0.6)], "all"), 3, "dice"),
+        (&first, sites([("b", 0.6), ("a", 0.9)], "all"), 0, "all 2"),
+        (&first, sites([("all", 0.9), ("b", 0.6)], "a"), 0, "2/name"),
+        (&sum(1 << 53), sum((1 << 53) + 1), 0, "last digits of sum"),
+    ] {
+        let [first, second] = [first, &second].map(|one| finished_job(&node, &[], &json!([one])));
+        let report = lab.path().to_str().unwrap();
+        let output = node.muster(&["verify", &first, "--against", &second, "--report", report]);
+        assert!(
+            output.code == code && output.out.contains(text),
+            "{text}: {output:?}"
+        );
+    }
+}

@@ -124,7 +124,7 @@ pub enum CallError {
         to: NodeId,
     },
     /// No answer in time. The request may have been carried out.
-    #[error("{to} did not answer within {} ms", deadline.as_millis())]
+    #[error("{to} did not answer {}", match deadline.as_millis() { 0 => "in time".to_owned(), ms => format!("within {ms} ms") })]
     Timeout {
         /// Node.
         to: NodeId,

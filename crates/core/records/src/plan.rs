@@ -1,5 +1,6 @@
 //! Decides which points make up each metric. `docs/guide/metrics.md` states these rules for users.
 
+use std::cmp::{Reverse, min_by_key};
 use std::collections::BTreeMap;
 
 use types::Source;
@@ -199,9 +200,12 @@ impl Plan {
 }
 
 /// A metric of an attempt, and the step at which a later attempt took it up.
+#[derive(Clone, Copy)]
 struct Resume {
     curve: Bucket,
     step: i64,
+    /// The lowest such step among the metrics that end where this one does.
+    earliest: i64,
     /// The highest step of the metric, in that attempt or a later one.
     reach: i64,
 }
@@ -219,15 +223,25 @@ impl Resume {
     fn abandoned_from(&self, other: &Bucket, reach: i64) -> Option<i64> {
         let (first, last) = (self.curve.first.step, self.curve.last.step);
         let intervals = i64::try_from(self.curve.count - 1).unwrap_or(i64::MAX);
-        let interval = last.saturating_sub(first).checked_div(intervals)?;
+        let interval = last.saturating_sub(first) / intervals.max(1);
         // A crash loses buffered points, so the curve may have got further than it shows. Later attempts then tell the unit.
         let is_comparable = other.last.step <= last.saturating_add(interval)
             || reach <= self.reach.saturating_add(interval);
         // A buffered file's points have the time at which they were read, so the order alone does not show a stage.
         let goes_on = reach > other.last.step;
-        let is_of_earlier_stage = !goes_on && other.last.order() < self.curve.first.order();
-        // What was measured at the step itself may precede the checkpoint.
-        (is_comparable && !is_of_earlier_stage).then(|| self.step.saturating_add(1))
+        // The times of clients are milliseconds, so a stage may end in the one in which the next begins.
+        let (end, start) = (other.last.order(), self.curve.first.order());
+        let is_of_earlier_stage =
+            !goes_on && (end < start || end == start && start < self.curve.last.order());
+        // What was measured at the step itself may precede the checkpoint, unless the job logs it after the curve's point.
+        let (own, theirs) = (self.curve.first, other.first);
+        let follows = theirs.step == own.step
+            && (theirs.is_from_file, theirs.sequence.is_some())
+                == (own.is_from_file, own.sequence.is_some())
+            && theirs.order() >= own.order();
+        let from = self.earliest.saturating_add(1);
+        let from = if follows { from.min(self.step) } else { from };
+        (is_comparable && !is_of_earlier_stage).then_some(from)
     }
 }
 
@@ -237,7 +251,8 @@ fn with_steps(survey: &Survey) -> impl Iterator<Item = &Vec<(Stream, Extent)>> {
         .map(|(_, streams)| streams)
 }
 
-/// For an attempt and whether the points are those of clients: of the metrics that end at each step, the one with the most points.
+/// For an attempt and whether the points are those of clients: of the metrics that end at each step, the one with the most points,
+/// and of those the one that was logged first.
 type Resumes = BTreeMap<(u32, bool), BTreeMap<i64, Resume>>;
 
 /// The times of clients and of files compare poorly, so a curve of the other kind counts only if it has more points.
@@ -263,8 +278,10 @@ fn resumes(survey: &Survey, counts: impl Fn(Stream) -> bool) -> Resumes {
                 .filter(|(other, _)| other.attempt > own.attempt && other.source == own.source);
             // A curve that starts over, in this attempt or the next, may do so for each stage of the job.
             let step = later.filter_map(|(_, later)| start_of(points, later)).min();
-            let Some(step) =
-                step.filter(|step| *step > points.all.first.step && !points.repeats_start)
+            let so_far = (counted.clone())
+                .filter(|(other, _)| other.attempt <= own.attempt && other.source == own.source);
+            let origin = so_far.map(|(_, points)| points.all.first.step).min();
+            let Some(step) = step.filter(|step| Some(*step) > origin && !points.repeats_start)
             else {
                 continue;
             };
@@ -274,12 +291,19 @@ fn resumes(survey: &Survey, counts: impl Fn(Stream) -> bool) -> Resumes {
                 .clone()
                 .filter(|(other, _)| other.source == own.source);
             let reach = reach_of(of_source, own.attempt);
-            if known
-                .get(&curve.last.step)
-                .is_none_or(|known| known.curve.count < curve.count)
-            {
-                known.insert(curve.last.step, Resume { curve, step, reach });
-            }
+            let new = Resume {
+                curve,
+                step,
+                earliest: step,
+                reach,
+            };
+            let known = known.entry(curve.last.step).or_insert(new);
+            let earliest = known.earliest.min(step);
+            let rank = |one: &Resume| (Reverse(one.curve.count), one.curve.first.order(), one.step);
+            *known = Resume {
+                earliest,
+                ..min_by_key(*known, new, rank)
+            };
         }
     }
     found

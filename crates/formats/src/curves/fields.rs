@@ -13,6 +13,8 @@ pub(super) struct Fields {
     pub(super) values: Vec<(String, f64)>,
     /// The names of the fields that have no number.
     pub(super) blanks: Vec<String>,
+    /// The first of those that has several.
+    pub(super) list: Option<String>,
 }
 
 impl Fields {

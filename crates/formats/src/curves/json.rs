@@ -5,8 +5,8 @@ use serde_json::{Map, Value};
 use super::fields::{Fields, bare};
 use super::names::is_result;
 
-/// Objects within objects that are looked into; their names are joined by `/`.
-const MAX_DEPTH: usize = 4;
+/// The names of nested objects are joined by `/`. One with a longer name is not looked into.
+const MAX_PREFIX_BYTES: usize = 256;
 /// What Python writes for numbers that JSON lacks.
 const BARE_WORDS: [&str; 3] = ["-Infinity", "Infinity", "NaN"];
 /// Marks a bare word where it was put into quotes.
@@ -77,14 +77,13 @@ fn number(value: &Value, is_metric: impl FnOnce() -> bool) -> Option<f64> {
 /// The fields of an object. Its step is among their values. Quoted numbers count for results, and for the names that `is_known`.
 pub(super) fn fields(object: &Map<String, Value>, is_known: &dyn Fn(&str) -> bool) -> Fields {
     let mut fields = Fields::default();
-    collect(object, "", 0, is_known, &mut fields);
+    collect(object, "", is_known, &mut fields);
     fields
 }
 
 fn collect(
     object: &Map<String, Value>,
     above: &str,
-    depth: usize,
     is_known: &dyn Fn(&str) -> bool,
     fields: &mut Fields,
 ) {
@@ -95,13 +94,25 @@ fn collect(
         };
         let is_metric = || is_known(&name) || is_result(&name.to_ascii_lowercase());
         if let Value::Object(inner) = value
-            && depth + 1 < MAX_DEPTH
+            && name.len() <= MAX_PREFIX_BYTES
         {
-            collect(inner, &name, depth + 1, is_known, fields);
+            collect(inner, &name, is_known, fields);
         } else if let Some(number) = number(value, is_metric) {
             fields.values.push((name, number));
         } else {
+            if fields.list.is_none() && has_fraction(value) {
+                fields.list = Some(name.clone());
+            }
             fields.blanks.push(name);
         }
+    }
+}
+
+/// Lists of whole numbers are mostly shapes or ids.
+fn has_fraction(value: &Value) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(has_fraction),
+        Value::Object(members) => members.values().any(has_fraction),
+        other => other.is_f64(),
     }
 }

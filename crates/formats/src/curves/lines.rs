@@ -162,6 +162,15 @@ impl LineMetrics {
 
     /// Returns false for a line that starts with [`PREFIX`], and has a field that is not `name=number`.
     pub fn read(&mut self, line: Line<'_>) -> bool {
+        let known = self.found.len();
+        let is_valid = self.read_points(line);
+        for (point, _) in &self.found[known..] {
+            self.text.unread.see_rounding(line.text, point.value);
+        }
+        is_valid
+    }
+
+    fn read_points(&mut self, line: Line<'_>) -> bool {
         self.trainer.watch(line.text, true, line.at_ms);
         let redrawn = &mut self.redrawn[usize::from(line.is_stdout)];
         let previous = std::mem::take(redrawn);
@@ -274,7 +283,10 @@ impl LineMetrics {
             && let Some(object) = json::read(text)
         {
             let Fields {
-                mut values, blanks, ..
+                mut values,
+                blanks,
+                list,
+                ..
             } = json::fields(&object, &|name| self.gaps.has_had_number(name));
             self.gaps.see(&values, &blanks);
             let whole = |step: &serde_json::Value| match step.as_str() {
@@ -282,6 +294,7 @@ impl LineMetrics {
                 None => json::whole(step),
             };
             if let Some(step) = object.get("step").and_then(whole) {
+                self.text.unread.see_list(list);
                 values.retain(|(name, _)| name != "step");
                 self.add_stated("", text, values, step);
                 return Some(true);
@@ -290,6 +303,7 @@ impl LineMetrics {
                 && fields::are_results(&values)
                 && let Some(step) = self.steps.of(tables::position(&values).0)
             {
+                self.text.unread.see_list(list);
                 let label = self.label_of("");
                 self.add_at(in_split(&label, text, values), step, Form::Text);
                 return Some(true);
@@ -316,6 +330,7 @@ impl LineMetrics {
             step,
             values,
             blanks,
+            ..
         } in found
         {
             self.gaps.see(&values, &blanks);
@@ -350,6 +365,7 @@ impl LineMetrics {
             step,
             values,
             blanks,
+            ..
         } = fields::python_dict(text)?;
         self.gaps.see(&values, &blanks);
         let (before, items) = text.split_once("{'")?;

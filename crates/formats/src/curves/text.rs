@@ -12,7 +12,7 @@ use std::sync::LazyLock;
 use regex::{Captures, Regex};
 
 use self::simplify::simplified;
-pub(super) use self::simplify::{without_remarks, without_times};
+pub(super) use self::simplify::{without_other_numbers, without_remarks};
 use self::values::{Reported, values_in};
 use super::boxes::{Boxes, Read};
 use super::json;

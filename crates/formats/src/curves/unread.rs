@@ -8,8 +8,8 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::names::{is_among, is_result, is_setting, parts};
-use super::text::{compiled, without_times};
+use super::names::{is_among, is_result, is_setting, is_split, parts};
+use super::text::{compiled, without_other_numbers};
 
 /// Kinds of lines that get a warning.
 const MAX_WARNINGS: usize = 5;
@@ -35,6 +35,8 @@ static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)(?<number>(?:\d+(?:\.\d+)*|\.\d+)(?:e[-+]?\d+)?|\b(?:nan|inf)\b)|(?<word>[a-z_][\w@/.-]*)|[,;|:=\t]",
     )
 });
+/// As in `loss-0.5`, which would otherwise be one word.
+static JOINED: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)([a-z])-(\d+\.\d+(?:[ ,;|]|$))"));
 /// It repeats results that other lines report.
 static REMARK: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)\b(?:improv|decreas|increas|sav(?:ed|ing)|stopp)"));
@@ -64,16 +66,49 @@ pub(super) struct Unread {
     /// For each line without its digits, the unused numbers that it first had, by their place.
     shapes: HashMap<String, HashMap<usize, String>>,
     reported: BTreeSet<String>,
+    lists: BTreeSet<String>,
+    has_rounded: bool,
     pub(super) warnings: Vec<String>,
 }
 
 impl Unread {
+    /// Warns of a field that holds a list of numbers.
+    pub(super) fn see_list(&mut self, name: Option<String>) {
+        if let Some(name) = name.filter(|_| self.lists.len() < MAX_WARNINGS)
+            && self.lists.insert(name.clone())
+        {
+            let remedy = "give each a field of its own";
+            self.warnings.push(format!(
+                "no curve has the numbers in {name:.100} and lists like it; {remedy}"
+            ));
+        }
+    }
+
+    /// Warns once if `value` is the rounded form of a whole number in `line`.
+    pub(super) fn see_rounding(&mut self, line: &str, value: f64) {
+        if self.has_rounded || value.abs() < 2_f64.powi(53) {
+            return;
+        }
+        let exact = format!("{:.0}", value.abs());
+        let is_rounded = |text: &&str| *text != exact && text.parse() == Ok(value.abs());
+        if let Some(text) = line
+            .split(|letter: char| !letter.is_ascii_digit())
+            .find(is_rounded)
+        {
+            self.has_rounded = true;
+            self.warnings.push(format!(
+                "metrics are 64-bit floats, so {text:.60} is recorded as {exact:.60} (shown once)"
+            ));
+        }
+    }
+
     /// Warns of an unused number that follows the name of a result, or that changes between lines of one kind.
     pub(super) fn see(&mut self, line: &str, used: &[f64], has_counter: bool) {
         if self.reported.len() == MAX_WARNINGS || line.len() > MAX_LINE_BYTES {
             return;
         }
-        let plain = without_times(&line.to_ascii_lowercase());
+        let plain = without_other_numbers(&line.to_ascii_lowercase());
+        let plain = JOINED.replace_all(&plain, "$1 $2");
         let is_of_results = has_counter || !used.is_empty() || parts(&plain).any(is_result);
         if !is_of_results || used.is_empty() && REMARK.is_match(&plain) {
             return;
@@ -92,7 +127,8 @@ impl Unread {
             let has_changed = earlier.or_insert_with(|| number.text.to_owned()) != number.text;
             // Settings are mostly round numbers.
             let is_round = number.text.trim_matches(['-', '0', '.']).len() < 2;
-            has_changed || number.is_named && (has_counter || !is_round)
+            has_changed
+                || number.is_named && (has_counter || !is_round || parts(&plain).any(is_split))
         };
         let numbers = Vec::from_iter(unused.iter().filter(is_suspect).map(|one| one.text));
         if !numbers.is_empty() {
@@ -102,6 +138,10 @@ impl Unread {
                 numbers.join(", "),
                 line.trim()
             ));
+            if self.reported.len() == MAX_WARNINGS {
+                let last = "further kinds of lines are not checked for numbers that no curve has";
+                self.warnings.push(last.to_owned());
+            }
         }
     }
 }
@@ -229,6 +269,12 @@ mod tests {
             ("epoch N val loss 0.5k", "0.5"),
             ("epoch N val loss 0.5, acc 9/10", "9, 10"),
             ("epoch N accuracy 5-shot: 0.3", "5, 0.3"),
+            (r#"{"test_acc": 0.9}"#, "0.9"),
+            (
+                r#"{"step": N, "dice": [0.5, 0.25], "shape": [2, 3]}"#,
+                "the numbers in dice",
+            ),
+            ("Epoch N loss-0.9", "0.9"),
             ("loss N50 0.35", "150, 0.35"),
             ("AUC (<65): 0.83", "65, 0.83"),
             ("  accuracy: 0.93", "0.93"),
@@ -242,11 +288,22 @@ mod tests {
             ("{'step': N, 'loss': 0.5, 'acc': [0.25, 0.75]}", "0.25"),
         ] {
             let found = warnings(form);
-            let start = format!("no curve has {numbers} from `");
+            let start = format!("no curve has {numbers} ");
             assert!(
                 matches!(&found[..], [only] if only.starts_with(&start)),
                 "{form}: {found:?}"
             );
+        }
+    }
+
+    #[test]
+    fn a_whole_number_that_is_rounded_gets_one_warning() {
+        for (form, count) in [
+            ("metric: sum=9007199254740993 step=N", 1),
+            (r#"{"step": N, "sum": -9007199254740993}"#, 1),
+            ("metric: sum=9007199254740992 loss=1e30 step=N", 0),
+        ] {
+            assert_eq!(warnings(form).len(), count, "{form}");
         }
     }
 
@@ -263,6 +320,9 @@ mod tests {
             "  box_loss: 0.5",
             "{'loss': 'mse', 'dropout': 0.25}",
             "HTTP error 404",
+            "Loss after N00 iterations: 0.7",
+            "[N] train-rmse:0.5N+0.0N",
+            "Removing ckpt/eN-val_loss=0.3N.pt",
             "[Info] Start training from score -0.125",
             "epoch N | ms/batch 1N.5 | loss 0.5",
             "ERROR: Python 3.11 is too old",

@@ -1,15 +1,18 @@
 //! Answers tracking requests: reads on any replica, changes on the leader.
 
+use std::sync::{Arc, Weak};
+
 use ::tracking::query::{Page, Query};
 use ::tracking::{Edit, Entity, Id, Kind, Part, Section};
 use api::SubmitRequest;
 use state_machine::{Command, Outcome, Target, Track};
+use tokio::sync::OwnedMutexGuard;
 use types::codec::{Requires, Since};
 use types::{Author, AuthorProof, RequestId, Role};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::experiments::submit::key_reused;
-use crate::handle::Handle;
+use crate::handle::{Handle, lock};
 use crate::rpc::call::ReadOptions;
 use crate::tracking::import::marked;
 use crate::tracking::registry::version_name;
@@ -38,6 +41,42 @@ impl Handle {
         })
     }
 
+    /// Held from a change's review to its commit, so that the audit log gets the values that the change really replaces.
+    async fn lock_entity(&self, target: Target) -> Option<OwnedMutexGuard<()>> {
+        let (Target::Any(id) | Target::Revision(id, _)) = target else {
+            return None;
+        };
+        let mutex = {
+            let mut all = lock(&self.inner.tracking.changing);
+            all.retain(|_, mutex| mutex.strong_count() > 0);
+            let mutex = all.get(&id).and_then(Weak::upgrade).unwrap_or_default();
+            all.insert(id, Arc::downgrade(&mutex));
+            mutex
+        };
+        Some(mutex.lock_owned().await)
+    }
+
+    /// Commits the marks that a change of a model leaves on its runs.
+    async fn mark_runs(
+        &self,
+        author: &Author,
+        marks: Vec<(Id, Vec<Edit>)>,
+    ) -> Result<(), ServiceError> {
+        for (run, edits) in marks {
+            let mark = Track {
+                level: Requires,
+                target: Target::Any(run),
+                edits,
+                audited: true,
+                submit: None,
+                detail: Since(String::new()),
+            };
+            self.propose(author, None, Command::Track(Box::new(mark)))
+                .await?;
+        }
+        Ok(())
+    }
+
     pub(crate) async fn execute_change(
         &self,
         (author, request_id): (&Author, Option<RequestId>),
@@ -50,6 +89,7 @@ impl Handle {
             .iter()
             .try_for_each(Edit::check)
             .map_err(|error| invalid(&error.to_string()))?;
+        let _changing = self.lock_entity(target).await;
         let Reviewed {
             edits,
             audited,
@@ -73,18 +113,7 @@ impl Handle {
             }
         };
         // The marks come first, so that an interruption leaves no change unmarked.
-        for (run, edits) in of_runs {
-            let mark = Track {
-                level: Requires,
-                target: Target::Any(run),
-                edits,
-                audited: true,
-                submit: None,
-                detail: Since(String::new()),
-            };
-            self.propose(author, None, Command::Track(Box::new(mark)))
-                .await?;
-        }
+        self.mark_runs(author, of_runs).await?;
         let mut author = author.clone();
         let submit = match submit {
             Some(request) => {

@@ -172,14 +172,15 @@ impl Console {
     fn take_told(&mut self, all: Vec<Told>, recorder: &mut Recorder) {
         for told in all {
             match told {
-                Told::Scalar(scalar, Form::Stated) => {
-                    self.take_scalar(Source::Printed, (scalar, None), recorder)
-                }
-                Told::Scalar(scalar, Form::Counted) => {
-                    self.take_scalar(Source::Counted, (scalar, None), recorder)
-                }
-                Told::Scalar(scalar, Form::Text) => {
-                    self.take_scalar(Source::Text, (scalar, None), recorder)
+                Told::Scalar(point, form) => {
+                    let source = match form {
+                        Form::Stated => Source::Printed,
+                        Form::Counted => Source::Counted,
+                        Form::Text => Source::Text,
+                    };
+                    if let Some(scalar) = self.scalar_of(point, recorder) {
+                        self.take_scalar(source, (scalar, None), recorder);
+                    }
                 }
                 Told::Unread(line) if self.warned.insert("unread") => {
                     let line: String = line.chars().take(100).collect();

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use formats::curves::json;
 use formats::curves::lines::{Form, Line, LineBuffer, LineMetrics, PREFIX};
 use serde_json::value::RawValue;
-use types::{ConsoleStream, MetricPoint, RecordBody};
+use types::{ConsoleStream, MetricPoint};
 
 use super::printed::{self, Printed};
 use crate::attempt::workspace_plan::WorkspacePlan;
@@ -21,7 +21,7 @@ const MAX_BAR_BYTES: usize = 2_000;
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Told {
     /// A point of a metric.
-    Scalar(RecordBody, Form),
+    Scalar(MetricPoint, Form),
     /// An artifact.
     Artifact(Printed),
     /// A `metric:` line with a field that is not `name=number`.
@@ -79,11 +79,13 @@ impl RecordLines {
             if !is_redrawn && metrics.skips(line, is_stdout, at_ms) {
                 return;
             }
-            let text = &String::from_utf8_lossy(line);
-            if let Some(artifact) = is_stdout.then(|| artifact(text.trim_end())).flatten() {
+            let mut text = String::from_utf8_lossy(line);
+            if let Some((artifact, rest)) = is_stdout.then(|| artifact(text.trim_end())).flatten() {
                 told.push(Told::Artifact(artifact));
-            } else if !metrics.read(Line {
-                text,
+                text = rest.into();
+            }
+            if !metrics.read(Line {
+                text: &text,
                 is_stdout,
                 is_redrawn,
                 at_ms,
@@ -137,14 +139,10 @@ fn states_metrics(line: &[u8]) -> bool {
 }
 
 fn scalars(metrics: &mut LineMetrics, now_ms: u64) -> impl Iterator<Item = Told> + use<> {
-    let named = metrics
-        .take(now_ms)
-        .into_iter()
-        .filter(|(scalar, _)| MetricPoint::is_name(&scalar.tag));
-    named.map(|(scalar, form)| {
+    metrics.take(now_ms).into_iter().map(|(scalar, form)| {
         let (name, step, value_bits) = (scalar.tag, scalar.step, scalar.value.to_bits());
         Told::Scalar(
-            RecordBody::Scalar {
+            MetricPoint {
                 name,
                 step,
                 value_bits,
@@ -154,12 +152,16 @@ fn scalars(metrics: &mut LineMetrics, now_ms: u64) -> impl Iterator<Item = Told>
     })
 }
 
-fn artifact(line: &str) -> Option<Printed> {
-    let object = line.starts_with('{').then(|| json::read(line)).flatten();
-    match object {
-        Some(object) => printed::of_object(&object, || printed_table(line)),
-        None => printed::parse(line).filter(|_| line.len() <= MAX_ARTIFACT_LINE_BYTES),
-    }
+/// The artifact of a line, and the rest of the line, which may have metrics.
+fn artifact(line: &str) -> Option<(Printed, String)> {
+    let Some(mut object) = line.starts_with('{').then(|| json::read(line)).flatten() else {
+        let artifact = printed::parse(line).filter(|_| line.len() <= MAX_ARTIFACT_LINE_BYTES);
+        return Some((artifact?, String::new()));
+    };
+    let artifact = printed::of_object(&object, || printed_table(line))?;
+    object
+        .retain(|key, _| !["artifact", "caption", "name", "table", "text"].contains(&key.as_str()));
+    Some((artifact, serde_json::Value::Object(object).to_string()))
 }
 
 /// The text of the member `table`. Parsing it would round large integers and reorder columns.
@@ -176,7 +178,7 @@ mod tests {
 
     fn scalar(name: &str, step: i64, value: f64) -> Told {
         Told::Scalar(
-            RecordBody::Scalar {
+            MetricPoint {
                 name: name.to_owned(),
                 step,
                 value_bits: value.to_bits(),
@@ -277,6 +279,15 @@ not {"step": 7, "loss": 3}
             let expected = expected.map(|scalar| format!("{scalar:?}"));
             assert_eq!(found, expected, "cut at {cut}");
         }
+    }
+
+    #[test]
+    fn a_line_with_an_artifact_keeps_its_metrics_at_any_depth() {
+        let line = br#"{"step": 5, "name": "t", "table": {"cat": 3}, "a": {"b": {"c": {"d": {"acc": 0.5}}}}}
+"#;
+        let found = RecordLines::default().take(ConsoleStream::Stdout, line);
+        let expected = scalar("a/b/c/d/acc", 5, 0.5);
+        assert!(matches!(&found[..], [Told::Artifact(_), point] if *point == expected));
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! Restores the outputs of an earlier attempt, so that a resumed job finds the files that it wrote.
 
+use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use types::{SourceTree, TreeEntry, TreeEntryKind};
+use types::{BlobHash, SourceTree, TreeEntry, TreeEntryKind};
 
 use crate::os::remove_tree::remove_tree;
 use crate::workspace::checkpoints::Restored;
@@ -34,21 +35,24 @@ pub(crate) fn restore(
             }),
         }
     }
-    for (root, entries) in [(work.join(below), inside), (work.to_owned(), outside)] {
-        for entry in &entries {
-            types::validate_tree_path(&entry.path).map_err(LayoutError::Path)?;
-            clear(&root, entry).map_err(|source| LayoutError::Make {
-                path: entry.path.clone(),
-                source,
-            })?;
-        }
-        lay_out(
-            &SourceTree::V1 { entries, git: None },
-            &outputs.files,
-            &root,
-        )?;
+    replace(inside, &outputs.files, &work.join(below))?;
+    replace(outside, &outputs.files, work)
+}
+
+/// Materializes `entries` below `root`, in place of whatever is there.
+pub(super) fn replace(
+    entries: Vec<TreeEntry>,
+    files: &BTreeMap<BlobHash, PathBuf>,
+    root: &Path,
+) -> Result<(), LayoutError> {
+    for entry in &entries {
+        types::validate_tree_path(&entry.path).map_err(LayoutError::Path)?;
+        clear(root, entry).map_err(|source| LayoutError::Make {
+            path: entry.path.clone(),
+            source,
+        })?;
     }
-    Ok(())
+    lay_out(&SourceTree::V1 { entries, git: None }, files, root)
 }
 
 /// Removes whatever is in the way of `entry`, without following links.

@@ -1,6 +1,7 @@
 //! Data sets beside the work of an attempt: files that nobody can change, without a copy of each where that is safe.
 
 mod attach;
+mod in_place;
 
 use std::collections::BTreeMap;
 use std::fs::Permissions;
@@ -89,7 +90,9 @@ pub(crate) fn prepare(
     (may_link, account): (bool, Option<&Account>),
     attacher: &mut Attacher,
 ) -> Result<(), LayoutError> {
+    in_place::copy_above_start(&start.prerequisites, &directory.work())?;
     for data in start.data.iter().chain(&start.prerequisites) {
+        let data = in_place::with_additions(data, &start.prerequisites);
         let place = root(directory).join(&data.used.name);
         let failed = |source| LayoutError::Make {
             path: data.used.name.clone(),

@@ -258,3 +258,75 @@ fn a_metric_that_goes_on_is_of_no_earlier_stage_although_the_main_curve_was_read
         );
     }
 }
+
+#[test]
+fn what_an_abandoned_step_logged_after_its_first_point_is_dropped() {
+    for source in [Source::Printed, Source::Client] {
+        let logged = [
+            (1, source, "loss", 0..4),
+            (1, source, "best", 0..4),
+            (2, source, "loss", 2..4),
+            (2, source, "best", 3..4),
+        ];
+        assert_eq!(
+            result(&[None, Some(1)], &logged),
+            "loss0@1 loss1@1 best0@1 best1@1 loss2@2 loss3@2 best3@2"
+        );
+    }
+}
+
+#[test]
+fn an_evaluation_before_the_first_abandoned_step_stays() {
+    let source = Source::Printed;
+    let logged = [
+        (1, source, "eval", 0..3),
+        (1, source, "loss", 0..4),
+        (2, source, "loss", 2..3),
+    ];
+    assert_eq!(
+        result(&[None, Some(1)], &logged),
+        "eval0@1 eval1@1 eval2@1 loss0@1 loss1@1 loss2@2"
+    );
+}
+
+/// Every way in which three attempts can follow each other, as the steps of each.
+fn histories() -> Vec<Vec<std::ops::Range<i64>>> {
+    let mut all = vec![Vec::new()];
+    for _attempt in 0..3 {
+        let longer = all.iter().flat_map(|past: &Vec<std::ops::Range<i64>>| {
+            let firsts = 0..=past.last().map_or(0, |steps| steps.end);
+            let next = firsts.flat_map(|first| (1..5).map(move |count| first..first + count));
+            next.map(|steps| [past.clone(), vec![steps]].concat())
+        });
+        all = longer.collect();
+    }
+    all
+}
+
+#[test]
+fn no_point_of_an_abandoned_step_counts_after_any_three_attempts() {
+    for (history, has_best) in histories()
+        .iter()
+        .flat_map(|one| (0..8).map(move |bits| (one, bits)))
+    {
+        let (mut logged, mut expected) = (Vec::new(), Vec::<(i64, String)>::new());
+        for (attempt, steps) in (1..).zip(history) {
+            expected.retain(|(step, _)| *step < steps.start);
+            let count = 1 + usize::from(has_best >> (attempt - 1) & 1 == 1);
+            for name in ["loss", "best"].into_iter().take(count) {
+                logged.push((attempt, Source::Printed, name, steps.clone()));
+                expected.extend(
+                    steps
+                        .clone()
+                        .map(|step| (step, format!("{name}{step}@{attempt}"))),
+                );
+            }
+        }
+        let expected = Vec::from_iter(expected.into_iter().map(|(_, point)| point));
+        assert_eq!(
+            result(&[None; 3], &logged),
+            expected.join(" "),
+            "{logged:?}"
+        );
+    }
+}

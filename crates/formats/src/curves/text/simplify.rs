@@ -14,6 +14,10 @@ use crate::curves::names::{is_among, is_result, is_split, parts};
 static TIME: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)(\d{1,4}[-/]\d\d?([-/]\d{2,4})?[ T])?\d\d?:\d\d(:\d\d([.,]\d+)?)?")
 });
+/// As in `e2-val_loss=0.35.ckpt`.
+static MODEL_FILE: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)[\w./=-]*=[\d.]+[\w.=-]*\.(?:pth?|ckpt|h5|hdf5|keras|safetensors|pkl|npz)\b")
+});
 /// A line of the COCO evaluation, which has its settings between the name and the value.
 static COCO: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
@@ -64,10 +68,20 @@ static AT_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
 static ON_SPLIT: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)(\d%?) on (?:the )?(train\w*|val\w*|test|dev)(?: set| data)?([,;]| *\r?$)")
 });
-/// Counters that are not the line's own: `avg step 120`, `next eval at step 500`, and `best so far: epoch 1` before another epoch.
+/// Counters that are not the line's own: `avg step 120`, `max iter 100`, `next eval at step 500`, and `best so far: epoch 1` before another epoch.
 static OTHER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b(?:avg|average|mean)\.? step[ :=]+[\d.]+|\bnext (?:\w+ ){0,2}(?:at|in) (?:step|epoch|iter\w*) \d+|\bbest[a-z _:(]{0,12}[ _(]epoch[ :=]+\d+((?u:.)*\bepoch[ :=]+\d)",
+        r"(?-u)\b(?:avg|average|mean|max|warmup|decay|lr)\.? (?:step|iter|iteration|epoch)[ :=]+[\d.]+|\bnext (?:\w+ ){0,2}(?:at|in) (?:step|epoch|iter\w*) \d+|\bbest[a-z _:(]{0,12}[ _(]epoch[ :=]+\d+((?u:.)*\bepoch[ :=]+\d)",
+    )
+});
+/// `time per step 12` and `batches per epoch: 100`.
+static PER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)\bper (step|iter|iteration|batch|update|epoch|episode|round)\b")
+});
+/// `step: 12 ms`.
+static DURATION: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)\b(?:step|iter|iteration|batch|update|epoch)[ :=]+\d+ (?:ms|s|secs?|seconds)( *(?:[,;|)\]]|$)| [a-z])",
     )
 });
 /// The percentage of tqdm, after a description that ends in a value.
@@ -135,9 +149,12 @@ pub(in crate::curves) fn without_remarks(line: &str) -> String {
     REMARK.replace_all(line, "$1 |").into_owned()
 }
 
-/// Removes times of day, and writes numbers plainly.
-pub(in crate::curves) fn without_times(line: &str) -> String {
-    numbers::plain(&TIME.replace_all(line, "|"))
+/// Removes times of day, deviations and the names of model files, and writes numbers plainly.
+pub(in crate::curves) fn without_other_numbers(line: &str) -> String {
+    let line = MODEL_FILE.replace_all(line, "|");
+    let line = AFTER.replace(&line, "at $2 $1:");
+    let line = numbers::plain(&TIME.replace_all(&line, "|"));
+    DEVIATION.replace_all(&line, "$1 |").into_owned()
 }
 
 /// Removes the time, and joins to their names the numbers that belong to those.
@@ -147,11 +164,13 @@ pub(super) fn simplified(line: &str) -> String {
     let line = HYPHENATED.replace_all(&line, "$1$2 $3$4");
     let line = COUNTER_IN_LIST.replace(&line, "$1 $3 $2: $4");
     let line = FINISHED_BAR.replace(&line, "$1 |");
+    let line = PER_COUNTER.replace_all(&line, "per_$1");
+    let line = DURATION.replace_all(&line, "|$1");
     let line = OTHER_COUNTER.replace_all(&line, "|$1");
     let line = ON_SPLIT.replace_all(&line, "$1 ($2)$3");
     let line = THRESHOLDS.replace_all(&line, "$1-$2");
     let line = CORRECT.replace_all(&line, "% |");
-    let line = without_times(&line);
+    let line = without_other_numbers(&line);
     let line = INTERVAL.replace_all(&line, "| interval");
     let line = OPERATING_POINT.replace_all(&line, "$1@${2}_$3$4");
     let line = CONDITION.replace_all(&line, with_condition);
@@ -170,10 +189,8 @@ pub(super) fn simplified(line: &str) -> String {
     let line = WINDOW.replace_all(&line, "${1}_last$2$3");
     let line = QUALIFIED.replace_all(&line, qualified);
     let line = NORM.replace_all(&line, "${1}_loss:");
-    let line = DEVIATION.replace_all(&line, "$1 |");
     let line = SUM.replace_all(&line, "$1");
     let line = CUT_OFF.replace_all(&line, "${1}_$2 $3");
-    let line = AFTER.replace(&line, "at $2 $1:");
     let line = AT_COUNTER.replace(&line, "$2 | $1: ");
     let line = NUMBERED.replace_all(&line, |found: &Captures<'_>| match is_result(&found[1]) {
         true => format!("{}_{}{}", &found[1], &found[2], &found[3]),

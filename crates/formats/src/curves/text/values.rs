@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use regex::Regex;
+use regex::{Captures, Regex};
 
 use super::{NOISE, compiled};
 use crate::curves::names::{is_among, is_result, is_split, parts};
@@ -43,6 +43,13 @@ static AFTER_WHOLE: LazyLock<Regex> = LazyLock::new(|| {
 static REST_OF_NAME: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)^((?:[ -][a-z]+| \d+)*[ -][a-z]+) ?[:=] *[-+]?\d"));
 
+/// A name without a value in this line, as in `val_loss: n/a`.
+static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)([\w/@]+)([:= ]+)(?:n/?a|none|null|--+|\?)( *(?:[,;|\t]|$)| +\b)")
+});
+/// Stands for a placeholder, so that the other results get the names that they have beside a number.
+const ABSENT: f64 = 1.5e-307;
+
 /// A result as it is written.
 struct Written<'a> {
     name: String,
@@ -82,6 +89,26 @@ pub(super) fn values_in(
     has_counter: bool,
     has_curve: impl Fn(&str) -> bool,
 ) -> Reported {
+    let line = &*PLACEHOLDER.replace_all(line, |found: &Captures<'_>| {
+        let (whole, [name, sign, after]) = found.extract();
+        // In `loss -- 0.5`, the dashes are a separator.
+        let rest = &line[found.get(0).map_or(0, |all| all.end())..];
+        match is_result(name) && !rest.starts_with(|letter: char| letter.is_ascii_digit()) {
+            true => format!("{name}{sign}{ABSENT:e}{after}"),
+            false => whole.to_owned(),
+        }
+    });
+    let mut reported = all_values_in(line, has_counter, has_curve);
+    (reported.values).retain(|(_, value)| value.to_bits() != ABSENT.to_bits());
+    // A learning rate counts only beside a result and a counter.
+    let is_rate = |(name, _): &(String, f64)| RATES.contains(&name.as_str());
+    if !has_counter || reported.values.iter().all(is_rate) {
+        reported.values.retain(|value| !is_rate(value));
+    }
+    reported
+}
+
+fn all_values_in(line: &str, has_counter: bool, has_curve: impl Fn(&str) -> bool) -> Reported {
     let (mut written, mut reported, mut split) = (Vec::new(), Reported::default(), None);
     let (mut end, mut result_end, mut count) = (0, 0, 0);
     for found in VALUE.captures_iter(line) {
@@ -145,11 +172,6 @@ pub(super) fn values_in(
     let is_reversed = rest.starts_with(' ') && is_among(rest.trim(), "loss acc accuracy");
     if is_reversed || !has_counter && count > MAX_VALUES_WITHOUT_COUNTER {
         reported.values.clear();
-    }
-    // A learning rate counts only beside a result and a counter.
-    let is_rate = |(name, _): &(String, f64)| RATES.contains(&name.as_str());
-    if !has_counter || reported.values.iter().all(is_rate) {
-        reported.values.retain(|value| !is_rate(value));
     }
     reported
 }

@@ -32,6 +32,9 @@ const DETAILS: [(&str, &str); 5] = [
     ("mlflow/dataset_digest/", "data set with the digest"),
 ];
 
+/// A checksum or a seed of this size was rounded when it was recorded.
+const ROUNDED: std::ops::Range<f64> = 9_007_199_254_740_992.0..f64::INFINITY;
+
 type Parameters = BTreeMap<String, String>;
 
 #[derive(Default)]
@@ -47,6 +50,8 @@ pub(super) struct Results {
     pub(super) parameters: Vec<Parameters>,
     /// The tags, configuration objects and data sets of the same runs.
     details: Vec<Parameters>,
+    /// The names of the same runs.
+    names: Vec<String>,
     /// How each run ended.
     pub(super) statuses: BTreeMap<Key, String>,
     /// The metrics that a client logged to the job's own run.
@@ -113,6 +118,8 @@ impl Handle {
         (results.left_out).extend(external::other_work(noted.as_ref(), &runs, &others));
         results.leave_out_discarded(job, &mut runs);
         results.parameters.push(own_parameters(own, job));
+        let name = own.map(|own| own.name.clone());
+        results.names.push(name.unwrap_or_default());
         let details = match self.require_tracking() {
             Ok(()) => {
                 self.details_with_models(caller, (job, own), "", &mut results)
@@ -137,6 +144,7 @@ impl Handle {
     ) -> Result<(), ServiceError> {
         for (number, run) in (2..).zip(runs) {
             results.parameters.push(run.parameters.clone());
+            results.names.push(run.name.clone());
             if is_edited(&run) {
                 let message = format!(
                     "{}, which {} started, was edited after its end",
@@ -269,7 +277,7 @@ impl Handle {
             if job.is_some() && of_clients.contains(&key.1) {
                 results.logged.insert(key.clone());
             }
-            results.points.insert(key, in_step_order(points));
+            results.add_points(key, points);
         }
         if names - of_clients.len() >= MetricPoint::MAX_NAMES {
             results.left_out.push(format!(
@@ -381,6 +389,15 @@ fn is_edited(run: &Entity) -> bool {
 }
 
 impl Results {
+    fn add_points(&mut self, key: Key, points: Vec<Point>) {
+        let is_rounded = |point: &Point| ROUNDED.contains(&point.value.abs());
+        if points.iter().any(is_rounded) {
+            let name = &key.1;
+            (self.left_out).push(format!("the last digits of {name} (beyond 2^53)"));
+        }
+        self.points.insert(key, in_step_order(points));
+    }
+
     /// Leaves out the recognized metrics of a repeat if the original has none, as one from release 0.2 does.
     pub(super) fn leave_out_recognized(&mut self, original: &Self) {
         if original.recognized.is_empty() {

@@ -110,7 +110,50 @@ impl Tracker {
             stored.scan(note).await?;
         }
         let figures = self.earlier_figures(run, events).await?;
-        Ok(describe_events((&old, &figures), &logged, events))
+        let last = describe_events((&old, &figures), &logged, events);
+        let others = self.replaced_points(run, events, &logged).await?;
+        Ok(joined([last].into_iter().chain(others)))
+    }
+
+    /// The old and new values of the other steps that `events` repeat.
+    async fn replaced_points(
+        &self,
+        run: &Entity,
+        events: &[Event],
+        logged: &BTreeMap<String, Summary>,
+    ) -> Result<Vec<String>, ServiceError> {
+        let mut steps = BTreeMap::<&str, BTreeMap<i64, (Option<::records::Point>, f64)>>::new();
+        for event in events {
+            if let Event::Point(name, sample) = event
+                && logged[name].last.step != sample.step
+                && (run.metrics.get(name)).is_some_and(|known| sample.step <= known.last.step)
+            {
+                steps
+                    .entry(name)
+                    .or_default()
+                    .insert(sample.step, (None, sample.value()));
+            }
+        }
+        if !steps.is_empty() {
+            let (_, stored) = self.open(run.kind, &run.id.to_string()).await?;
+            let note = |name: &str, point: ::records::Point| {
+                if let Some((old, _)) = steps.get_mut(name).and_then(|all| all.get_mut(&point.step))
+                    && old.is_none_or(|old| point.is_after(&old))
+                {
+                    *old = Some(point);
+                }
+            };
+            stored.scan(note).await?;
+        }
+        let described = steps.iter().flat_map(|(name, steps)| {
+            steps.iter().filter_map(move |(step, (old, new))| {
+                Some(format!(
+                    "metric {name} at step {step}: {} -> {new}",
+                    (*old)?.value
+                ))
+            })
+        });
+        Ok(described.collect())
     }
 
     /// The content of the figures that `events` replace.

@@ -58,9 +58,13 @@ impl Labels {
         let bytes = session
             .read(&format!("/experiments/{}", encode(original)))
             .await?;
-        let inherited = parse::<ExperimentDetail>(&bytes, "an experiment")?
-            .summary
-            .project;
+        let summary = parse::<ExperimentDetail>(&bytes, "an experiment")?.summary;
+        // Copies keep the name, so it may mean an earlier copy with other parameters.
+        if !summary.id.starts_with(original) {
+            let note = format!("copying {}, the newest experiment of that name", summary.id);
+            session.terminal.note(&note);
+        }
+        let inherited = summary.project;
         Ok(Self {
             project: (self.project.clone()).or((!inherited.is_empty()).then_some(inherited)),
             tags: self.tags.clone(),

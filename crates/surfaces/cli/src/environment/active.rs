@@ -1,5 +1,6 @@
 //! The environment in which the user runs the code, and what it adds to the project's own list of packages.
 
+mod builds;
 mod warnings;
 
 use std::collections::BTreeMap;
@@ -7,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use types::{EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, python_fits};
 
+use self::builds::is_other_build;
 pub(crate) use self::warnings::{activation_warning, inactive_warning, outside_warning};
 use super::declared::{fits, requirements_of, split_requirement};
 use super::describe::UNLOCKED_POETRY;
@@ -192,7 +194,7 @@ fn choose(
     };
     let requirements = requirements_of(spec);
     let conflicts = conflicts(live, needs, &requirements);
-    let imported = left_out(live, needs, &requirements);
+    let mut imported = left_out(live, needs, &requirements);
     let is_open = [EnvironmentKind::Requirements, EnvironmentKind::Project].contains(&spec.kind)
         && !declared.summary.contains("with hashes")
         || (spec.requirements.iter()).any(|path| path.ends_with(UNLOCKED_POETRY));
@@ -200,7 +202,11 @@ fn choose(
         .any(|patch| python_fits(&spec.python, &format!("{}.{patch}", live.python)) != Some(false));
     let files = String::from_iter(declared.summary.split(',').take(1));
 
-    let is_absent = |name: &&String| live.packages.iter().all(|package| package.name != **name);
+    let is_absent = |name: &&String| {
+        let provides =
+            |package: &Installed| package.name == **name || is_other_build(&package.name, name);
+        !live.packages.iter().any(provides)
+    };
     let absent = Vec::from_iter(requirements.keys().filter(is_absent).filter(|_| is_open));
 
     // The files are no fallback here: the index may have an unrelated package of that name.
@@ -225,6 +231,7 @@ fn choose(
         }
         return completed.or_else(own).or_else(declared);
     }
+    imported.retain(|name| conflicts.iter().all(|package| package.name != *name));
     let python = (!has_its_python).then_some(live.python.as_str());
     declared
         .warnings
@@ -251,17 +258,23 @@ fn choose(
     .or_else(own)
 }
 
-/// The installed packages whose versions the requirements rule out. Imported ones come first, since a warning names only a few.
+/// The installed packages that the requirements rule out, by their version or by naming another build. Imported ones come first, since a warning names only a few.
 fn conflicts<'a>(
     live: &'a Live,
     needs: &Needs,
     requirements: &BTreeMap<String, String>,
 ) -> Vec<&'a Installed> {
-    let conflicts = live.packages.iter().filter(|package| {
-        requirements
-            .get(&package.name)
-            .is_some_and(|wanted| !fits(wanted, &package.version))
-    });
+    let is_absent = |name: &&String| live.packages.iter().all(|package| package.name != **name);
+    let absent = Vec::from_iter(requirements.keys().filter(is_absent));
+    let conflicts = live
+        .packages
+        .iter()
+        .filter(|package| match requirements.get(&package.name) {
+            Some(wanted) => !fits(wanted, &package.version),
+            None => absent
+                .iter()
+                .any(|name| is_other_build(&package.name, name)),
+        });
     let mut conflicts: Vec<_> = conflicts.collect();
     conflicts.sort_by_key(|package| (!needs.all.contains(&package.name), package.name.len()));
     conflicts

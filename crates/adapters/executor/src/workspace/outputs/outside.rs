@@ -53,6 +53,7 @@ const SCRATCH: [&str; 12] = [
 /// More files than this that a job adds to its data sets, or larger ones, are data that it has unpacked or converted.
 const MAX_ADDED_FILES: usize = 100;
 const MAX_ADDED_BYTES: u64 = 16 << 20;
+const BELOW_START: &str = "save results below the working directory";
 /// Entries of a real home that are looked at.
 const MAX_HOME_ENTRIES: usize = 5_000;
 
@@ -132,7 +133,7 @@ impl Selection {
                 others.push(path);
             }
         }
-        self.name_outside(&others, "in /tmp, ~ or .., which are deleted");
+        self.name_outside(&others, "in /tmp, ~ or .., which are deleted", BELOW_START);
     }
 
     /// Keeps the models and a few small files that the job has added to its data sets, and names the rest, except caches.
@@ -171,7 +172,11 @@ impl Selection {
                 others.push(path);
             }
         }
-        self.name_outside(&others, "added to a data set, which does not keep them");
+        self.name_outside(
+            &others,
+            "added to a data set, which does not keep them",
+            "save results outside data sets and `--include`d directories",
+        );
     }
 
     /// Names the models that appeared in the directories of a real home since `start`, in seconds since 1970.
@@ -211,10 +216,11 @@ impl Selection {
         self.name_outside(
             &models,
             "written to the home directory while it ran, and still on its node",
+            BELOW_START,
         );
     }
 
-    fn name_outside(&mut self, paths: &[String], place: &str) {
+    fn name_outside(&mut self, paths: &[String], place: &str, remedy: &str) {
         let Some(first) = paths.iter().min() else {
             return;
         };
@@ -223,8 +229,6 @@ impl Selection {
         } else {
             String::new()
         };
-        self.leave_out(&format!(
-            "{first}{more} ({place}): save results below the working directory"
-        ));
+        self.leave_out(&format!("{first}{more} ({place}): {remedy}"));
     }
 }

@@ -1,4 +1,4 @@
-//! Pairs the runs of two jobs by their parameters, and names what differs beside their results.
+//! Pairs the runs of two jobs by their parameters and names, and lists what differs beside their results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,12 +12,18 @@ use crate::experiments::verification::judge::Key;
 use crate::handle::Handle;
 use crate::rpc::caller::Caller;
 
-/// Gives each place to a run with its parameters. The other runs fill the remaining places in their order.
-fn in_places(mut runs: Vec<Entity>, places: &[Parameters]) -> Vec<Entity> {
-    let mut take = |wanted: &Parameters| {
-        Some(runs.remove(runs.iter().position(|run| run.parameters == *wanted)?))
-    };
-    let matched: Vec<_> = places.iter().map(&mut take).collect();
+/// Gives each place to a run with its parameters, preferably one with its name too. The other runs fill the remaining places in their
+/// order.
+fn in_places(mut runs: Vec<Entity>, places: &[Parameters], names: &[String]) -> Vec<Entity> {
+    let mut matched = vec![None; places.len()];
+    for needs_name in [true, false] {
+        let all = matched.iter_mut().zip(places.iter().zip(names));
+        for (place, (parameters, name)) in all.filter(|(place, _)| place.is_none()) {
+            let fits =
+                |run: &Entity| run.parameters == *parameters && (!needs_name || run.name == *name);
+            *place = runs.iter().position(fits).map(|at| runs.remove(at));
+        }
+    }
     let mut rest = runs.into_iter();
     let mut placed: Vec<_> = matched
         .into_iter()
@@ -66,7 +72,8 @@ impl Handle {
         if let Some(place) = swapped {
             places[place] = theirs;
         }
-        self.add_further_runs(caller, job, in_places(runs, &places), &mut results)
+        let runs = in_places(runs, &places, other.names.get(1..).unwrap_or_default());
+        self.add_further_runs(caller, job, runs, &mut results)
             .await?;
         if let Some(place) = swapped {
             results.swap_own_run(place + 1);
@@ -110,6 +117,11 @@ impl Results {
                 names.extend(changed.map(|name| format!("{prefix}{noun}{name}")));
             }
         }
+        // Generated names always differ. One that the other job gives to another run does not by chance.
+        for (number, (own, theirs)) in (1..).zip(self.names.iter().zip(&other.names)) {
+            let is_moved = other.names.contains(own) || self.names.contains(theirs);
+            names.extend((own != theirs && is_moved).then(|| format!("run {number}/name")));
+        }
         names
     }
 
@@ -140,6 +152,7 @@ impl Results {
                 .extend(swapped.filter_map(|(key, status)| Some((key, status?))));
             self.parameters.swap(0, place);
             self.details.swap(0, place);
+            self.names.swap(0, place);
         }
     }
 

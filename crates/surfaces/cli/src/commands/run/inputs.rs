@@ -48,7 +48,7 @@ struct Scan<'a> {
     directories: Vec<PathBuf>,
     /// The start directory, and those that the code changes to or searches for modules.
     places: Vec<PathBuf>,
-    /// Python variables that hold a directory derived from `__file__`.
+    /// Python variables that hold a directory derived from `__file__` or the start directory.
     anchors: BTreeMap<String, PathBuf>,
     makes_directories: bool,
     absent_directories: BTreeSet<PathBuf>,
@@ -260,7 +260,7 @@ impl Scan<'_> {
     fn follow(&mut self, path: &Path) {
         let path = normalized(path);
         let is_text = [
-            "py", "sh", "bash", "sbatch", "slurm", "yaml", "yml", "toml", "ini", "ipynb",
+            "py", "sh", "bash", "sbatch", "slurm", "yaml", "yml", "toml", "ini", "gin", "ipynb",
         ]
         .contains(&extension(&path))
             || is_script(&path);
@@ -327,7 +327,7 @@ impl Scan<'_> {
             match kind {
                 "py" => self.python_line(directory, line),
                 "yaml" | "yml" | "json" => self.yaml_line(directory, line.trim_end_matches(',')),
-                "toml" | "ini" => self.yaml_line(directory, &line.replacen('=', ": ", 1)),
+                "toml" | "ini" | "gin" => self.yaml_line(directory, &line.replacen('=', ": ", 1)),
                 _ => self.shell_line(line),
             }
         }
@@ -335,6 +335,12 @@ impl Scan<'_> {
 
     /// Notes a text that may be a relative path. `context` shows whether the code writes to it.
     fn path(&mut self, directory: &Path, text: &str, context: &str) {
+        let database = text
+            .strip_prefix("sqlite:///")
+            .filter(|_| !context.to_lowercase().contains("tracking"));
+        let text = database
+            .and_then(|url| url.split('?').next())
+            .unwrap_or(text);
         // The part before a placeholder or wildcard may name a directory.
         let text = match text.find(['{', '*', '%', '$']) {
             Some(at) => text[..at].rsplit_once('/').map_or("", |(fixed, _)| fixed),

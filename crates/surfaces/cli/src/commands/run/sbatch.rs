@@ -256,7 +256,11 @@ fn set_array(arguments: &mut Arguments, value: &str) -> Option<()> {
         true => format!("int:{min}..{max}"),
         false => Vec::from_iter(indexes.iter().map(usize::to_string)).join(","),
     };
-    arguments.sweep.sweep = Some(format!("{ARRAY_TASK}={values}"));
+    // `--param array_task=3` runs that task alone.
+    let parameters = &arguments.options.parameters;
+    if parameters.iter().all(|(name, _)| name != ARRAY_TASK) {
+        arguments.sweep.sweep = Some(format!("{ARRAY_TASK}={values}"));
+    }
     let stride = value
         .split(['%', ','])
         .next()?

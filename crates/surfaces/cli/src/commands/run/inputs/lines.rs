@@ -11,7 +11,7 @@ pub(super) fn identifier(text: &str) -> &str {
     &text[..end.unwrap_or(text.len())]
 }
 
-/// The way from a script's directory to the one that the line derives from `__file__`, such as `../`.
+/// The way up that the line takes from a known directory, or from that of `__file__`, such as `../`.
 pub(super) fn levels_above(line: &str) -> String {
     let numbered = line
         .split_once(".parents[")
@@ -19,16 +19,11 @@ pub(super) fn levels_above(line: &str) -> String {
     let steps = line.matches(".parent").count()
         + line.matches("dirname(").count()
         + numbered.unwrap_or(0).min(8);
-    "../".repeat(if line.contains("__file__") {
-        steps.saturating_sub(1)
-    } else {
-        0
-    })
+    "../".repeat(steps.saturating_sub(usize::from(line.contains("__file__"))))
 }
 
-/// The paths of `os.path.join("..", "a")` and `Path(__file__).parent.parent / "a"`. `parts` is the line, split at its quotes.
-pub(super) fn joined_paths(line: &str, parts: &[&str]) -> Vec<String> {
-    let up = levels_above(line);
+/// The paths of `os.path.join("..", "a")` and `ROOT.parent / "a"`, each after `up`. `parts` is the line, split at its quotes.
+pub(super) fn joined_paths(line: &str, up: &str, parts: &[&str]) -> Vec<String> {
     let has_call = line.contains("join(") || line.contains("Path(");
     let mut paths: Vec<String> = Vec::new();
     for (before, literal) in parts.iter().zip(&parts[1..]).step_by(2) {

@@ -116,12 +116,23 @@ impl Scan<'_> {
         if line.contains("load_dotenv(") {
             self.path(directory, ".env", "");
         }
+        let line = &line
+            .replace("os.path.pardir", "'..'")
+            .replace("os.pardir", "'..'");
         let parts: Vec<_> = line.split(['"', '\'']).collect();
-        let base = self.base_of(directory, line, &parts);
-        for path in joined_paths(line, &parts) {
+        let (base, up) = self.base_of(directory, line, &parts);
+        for path in joined_paths(line, up.as_deref().unwrap_or_default(), &parts) {
             self.path(&base, &path, line);
         }
         for (before, literal) in parts.iter().zip(&parts[1..]).step_by(2) {
+            // As in `f"{HERE}/data"`, `"%s/data" % HERE` and `HERE + "/data"`.
+            if let (Some(up), Some((start, rest))) = (&up, literal.split_once('/'))
+                && (start.ends_with('}')
+                    || start == "%s"
+                    || start.is_empty() && before.trim_end().ends_with('+'))
+            {
+                self.path(&base, &format!("{up}{rest}"), line);
+            }
             if before.ends_with("glob(") && !has_output_word(&line.replace(literal, "")) {
                 // The directory in a variable is unknown, and a search of the whole checkout would find too much.
                 let is_known = [
@@ -159,27 +170,41 @@ impl Scan<'_> {
         }
     }
 
-    /// Notes a directory that the line derives from `__file__`, or searches for modules. Returns the one that its paths start from.
-    fn base_of(&mut self, directory: &Path, line: &str, parts: &[&str]) -> PathBuf {
-        let mut words = line.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
-        let anchor = words
-            .find_map(|word| self.anchors.get(word))
-            .filter(|_| !line.contains("__file__"));
-        let base = anchor.map_or(directory, |anchor| anchor).to_owned();
-        let own = normalized(&base.join(levels_above(line)));
-        let assigned = line.split_once('=').map(|(name, _)| name.trim());
-        if let Some(name) = assigned.filter(|name| {
-            identifier(name) == *name && parts.len() == 1 && line.contains("__file__")
-        }) {
-            self.anchors
-                .entry(name.to_owned())
-                .or_insert_with(|| own.clone());
+    /// Notes a directory that the line derives from a known one, or searches for modules. Returns the one that its paths start from,
+    /// and their way up from it if the line names it.
+    fn base_of(
+        &mut self,
+        directory: &Path,
+        line: &str,
+        parts: &[&str],
+    ) -> (PathBuf, Option<String>) {
+        let (name, value) = match line.split_once('=') {
+            Some((name, value)) if name.starts_with("self.") => (identifier(&name[5..]), value),
+            Some((name, value))
+                if name.split(':').next().map(str::trim) == Some(identifier(name)) =>
+            {
+                (identifier(name), value)
+            }
+            _ => ("", line),
+        };
+        let mut words =
+            value.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+        let known = (line.contains("__file__").then_some(directory))
+            .or_else(|| words.find_map(|word| Some(self.anchors.get(word)?.as_path())))
+            .or_else(|| line.contains("cwd()").then_some(&self.start));
+        let up = known.map(|_| levels_above(line)).unwrap_or_default();
+        let (is_known, base) = (known.is_some(), known.unwrap_or(directory).to_owned());
+
+        let own = normalized(&base.join(&up));
+        let path = Vec::from_iter(parts.iter().skip(1).step_by(2).copied()).join("/");
+        let named = normalized(&own.join(&path));
+        if is_known && !name.is_empty() && named.is_dir() {
+            self.anchors.entry(name.to_owned()).or_insert(named);
         }
         if line.contains("sys.path") || line.contains("chdir(") {
-            let path = Vec::from_iter(parts.iter().skip(1).step_by(2).copied()).join("/");
             self.add_place(&own.join(&path));
             self.add_place(&self.start.join(&path));
         }
-        base
+        (base, is_known.then_some(up))
     }
 }
