@@ -251,3 +251,23 @@ fn results_above_the_start_directory_and_among_inputs_replace_those_of_the_check
         "{outputs}"
     );
 }
+
+#[test]
+fn the_results_of_a_prerequisite_replace_the_files_of_an_included_directory() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let files = [
+        (".gitignore", "data\n"),
+        ("src/make.sh", "mkdir -p $1/made; echo new > $1/made/p.csv"),
+        ("data/made/p.csv", "old\n"),
+        ("data/raw.csv", "raw\n"),
+    ];
+    let root = checkout(&lab, &files);
+    for (start, script, data) in [("src", "make.sh", "../data"), ("", "src/make.sh", "data")] {
+        let start = root.join(start);
+        let first = ran(&node, &start, &format!("sh {script} {data}"), &[]).id;
+        let line =
+            format!("--include {data} --after {first}:. cat {data}/made/p.csv {data}/raw.csv");
+        assert_eq!(ran(&node, &start, &line, &[]).log, "new\nraw\n");
+    }
+}

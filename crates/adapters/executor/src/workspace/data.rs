@@ -92,7 +92,8 @@ pub(crate) fn prepare(
 ) -> Result<(), LayoutError> {
     in_place::copy_above_start(&start.prerequisites, &directory.work())?;
     for data in start.data.iter().chain(&start.prerequisites) {
-        let data = in_place::with_additions(data, &start.prerequisites);
+        let below = &start.wanted.spec.working_directory;
+        let data = in_place::with_additions(data, &start.prerequisites, below);
         let place = root(directory).join(&data.used.name);
         let failed = |source| LayoutError::Make {
             path: data.used.name.clone(),
@@ -103,13 +104,13 @@ pub(crate) fn prepare(
         lay_out_by(&data.tree, &data.files, &place, how)?;
         let is_data_set = !data.used.name.starts_with(Data::PREREQUISITES);
         set_directory_modes(&data.tree, &place, is_data_set, account).map_err(failed)?;
+        if !is_data_set && data.used.path == "." {
+            // The data sets have these outputs already.
+            let merged = start.data.iter().map(|set| place.join(&set.used.path));
+            attacher.skipped.extend(merged);
+        }
         if !data.used.path.is_empty() {
-            let linked = place_of(
-                &data.used.path,
-                &start.wanted.spec.working_directory,
-                directory,
-            );
-            linked
+            place_of(&data.used.path, below, directory)
                 .and_then(|(base, path)| attacher.attach(&place, &base, &path))
                 .map_err(|source| LayoutError::Make {
                     path: data.used.written_path(),

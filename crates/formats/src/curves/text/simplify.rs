@@ -14,6 +14,9 @@ use crate::curves::names::{is_among, is_result, is_split, parts};
 static TIME: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)(\d{1,4}[-/]\d\d?([-/]\d{2,4})?[ T])?\d\d?:\d\d(:\d\d([.,]\d+)?)?")
 });
+/// The module, function and line in the prefix of a logger.
+static LINE_NUMBER: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)\b([a-z_][\w.]*):([a-z_<][\w>]*):\d+(?: +[-|]|[\]:])"));
 /// As in `e2-val_loss=0.35.ckpt`.
 static MODEL_FILE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)[\w./=-]*=[\d.]+[\w.=-]*\.(?:pth?|ckpt|h5|hdf5|keras|safetensors|pkl|npz)\b")
@@ -149,9 +152,10 @@ pub(in crate::curves) fn without_remarks(line: &str) -> String {
     REMARK.replace_all(line, "$1 |").into_owned()
 }
 
-/// Removes times of day, deviations and the names of model files, and writes numbers plainly.
+/// Removes times of day, line numbers, deviations and the names of model files, and writes numbers plainly.
 pub(in crate::curves) fn without_other_numbers(line: &str) -> String {
-    let line = MODEL_FILE.replace_all(line, "|");
+    let line = LINE_NUMBER.replace(line, "$1 | $2 |");
+    let line = MODEL_FILE.replace_all(&line, "|");
     let line = AFTER.replace(&line, "at $2 $1:");
     let line = numbers::plain(&TIME.replace_all(&line, "|"));
     DEVIATION.replace_all(&line, "$1 |").into_owned()

@@ -45,7 +45,9 @@ static REST_OF_NAME: LazyLock<Regex> =
 
 /// A name without a value in this line, as in `val_loss: n/a`.
 static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(r"(?-u)([\w/@]+)([:= ]+)(?:n/?a|none|null|--+|\?)( *(?:[,;|\t]|$)| +\b)")
+    compiled(
+        r"(?-u)([\w/@]+)([:= ]+)(?:n/?a|none|null|skip(?:ped)?|pending|tbd|--+|\?+)( *(?:[,;|\t]|$)| +\b)",
+    )
 });
 /// Stands for a placeholder, so that the other results get the names that they have beside a number.
 const ABSENT: f64 = 1.5e-307;

@@ -8,7 +8,7 @@ use crate::tracking::registry::ALIAS;
 
 /// Characters of one value, and bytes of all, in an audit entry.
 const MAX_VALUE_CHARACTERS: usize = 200;
-const MAX_DESCRIPTION_BYTES: usize = 16 << 10;
+const MAX_DESCRIPTION_BYTES: usize = 128 << 10;
 
 /// The attributes of a run that only describe its state. Every other that a client sets says what it ran or produced.
 const ANNOTATIONS: [&str; 7] = [

@@ -15,6 +15,8 @@ pub(crate) struct Attacher {
     pub(crate) can_mount: bool,
     /// For each empty directory, by its canonical path, what the launcher mounts on it.
     pub(crate) mounts: BTreeMap<PathBuf, PathBuf>,
+    /// Directories below a source that are not attached.
+    pub(crate) skipped: Vec<PathBuf>,
 }
 
 impl Attacher {
@@ -51,6 +53,9 @@ impl Attacher {
 
     /// Replaces a placeholder, or a file of the code that the source has too. A directory that holds real files gets each entry of the source instead.
     fn merge(&mut self, source: &Path, place: &Path) -> io::Result<()> {
+        if self.skipped.iter().any(|skipped| skipped == source) && source.is_dir() {
+            return Ok(());
+        }
         if place
             .ancestors()
             .any(|above| self.mounts.contains_key(above))

@@ -1,15 +1,15 @@
-//! With `--after ID:.`, the files that a prerequisite wrote outside its start directory return to where it wrote them.
+//! With `--after ID:.`, the files that a prerequisite wrote outside its start directory, or among inputs, return to where it wrote them.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use types::{SourceTree, TreeEntry, TreeEntryKind};
+use types::{DataUse, SourceTree, TreeEntry, TreeEntryKind};
 
 use super::Data;
 use crate::workspace::carry_over;
 use crate::workspace::layout::LayoutError;
-use crate::workspace::outputs::{ADDED, OUTSIDE};
+use crate::workspace::outputs::{ADDED, OUTSIDE, TEMPORARY};
 
 /// The outputs below `prefix`, without it. Links are left out, so that nothing is written through one.
 fn entries_below(prerequisite: &Data, prefix: &str) -> Vec<TreeEntry> {
@@ -31,11 +31,38 @@ pub(super) fn copy_above_start(prerequisites: &[Data], work: &Path) -> Result<()
         .try_for_each(|one| carry_over::replace(entries_below(one, OUTSIDE), &one.files, work))
 }
 
-/// A data set with the files that prerequisites added to it.
-pub(super) fn with_additions<'a>(data: &'a Data, prerequisites: &[Data]) -> Cow<'a, Data> {
+/// The names that the place of a data set may have among outputs. The command starts in `below`.
+fn names_among_outputs(data: &DataUse, below: &str) -> Vec<String> {
+    let mut names = vec![format!("{ADDED}{}/", data.name)];
+    let (mut above, mut path) = (Some(Path::new(below)), data.path.as_str());
+    if ["", "."].contains(&path) || data.name.starts_with(Data::PREREQUISITES) {
+        return names;
+    }
+    while let Some(rest) = path.strip_prefix(DataUse::PARENT) {
+        (above, path) = (above.and_then(Path::parent), rest);
+    }
+    names.push(match above {
+        Some(above) => format!("{OUTSIDE}{}/", above.join(path).display()),
+        None => format!("{TEMPORARY}{path}/"),
+    });
+    names.extend((path == data.path).then(|| format!("{path}/")));
+    names
+}
+
+/// A data set with the files that prerequisites wrote into its place.
+pub(super) fn with_additions<'a>(
+    data: &'a Data,
+    prerequisites: &[Data],
+    below: &str,
+) -> Cow<'a, Data> {
+    let names = names_among_outputs(&data.used, below);
     let mut all = Cow::Borrowed(data);
     for prerequisite in prerequisites {
-        let added = entries_below(prerequisite, &format!("{ADDED}{}/", data.used.name));
+        let added = Vec::from_iter(
+            names
+                .iter()
+                .flat_map(|name| entries_below(prerequisite, name)),
+        );
         if added.is_empty() {
             continue;
         }

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use api::SubmitRequest;
 
 pub(super) use self::lines::is_output_in;
-use self::lines::{has_output_word, identifier, is_loaded};
+use self::lines::{context_of, has_output_word, identifier, is_loaded};
 use self::source::{extension, is_script, source_of};
 use self::variables::{OF_RUNTIME, READERS, variable_warnings};
 use super::included::{normalized, relative};
@@ -376,7 +376,7 @@ impl Scan<'_> {
         let is_loaded = is_loaded(&path, text, context);
         if is_environment
             || !is_loaded && has_output_word(text)
-            || has_output_word(&context.replace(text, "")) && !is_loaded
+            || has_output_word(&context_of(context, text).replace(text, "")) && !is_loaded
         {
             self.written.insert(path);
         } else if self.is_submitted(&path) {

@@ -51,6 +51,33 @@ pub(super) fn has_output_word(text: &str) -> bool {
     text.contains(".to_") || words.any(is_output_word)
 }
 
+/// The parts of a line that describe the path `text`: not the other named arguments, nor the variable for the result of a call on data.
+pub(super) fn context_of(line: &str, text: &str) -> String {
+    let builds_path = ["join(", "Path(", "open("]
+        .iter()
+        .any(|call| line.contains(call));
+    let line = match line.split_once(" = ") {
+        Some((_, call)) if text.contains("data") && call.contains('(') && !builds_path => call,
+        _ => line,
+    };
+    let (mut context, mut is_own) = (String::new(), true);
+    for part in line.split_inclusive([',', '(', '{']) {
+        let start = part.trim_start_matches([' ', '"', '\'']);
+        let name = identifier(start);
+        let after = start[name.len()..].trim_start_matches(['"', '\'']);
+        // A value goes on up to the next name.
+        if !name.is_empty() && after.starts_with(['=', ':']) {
+            is_own = context.is_empty()
+                || ["mode", "dest"].contains(&name)
+                || part.ends_with(['(', '{']);
+        }
+        if is_own || part.contains(text) {
+            context += part;
+        }
+    }
+    context
+}
+
 /// Whether an entry of a directory looks like a result. Among data, `results.csv` does, but `lab_results.csv` does not.
 pub(in super::super) fn is_output_in(directory: &Path, entry: &Path) -> bool {
     let name = |path: &Path| {
@@ -76,4 +103,36 @@ pub(super) fn is_loaded(path: &Path, text: &str, context: &str) -> bool {
     has(["load", "read"])
         || has(["exists", "isfile"]) && text.contains('.') && path.is_file()
         || has(["makedirs", "mkdir"]) && text.contains("data")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_words_that_describe_a_path_make_it_an_output() {
+        for (line, is_output) in [
+            ("train('data/x', log_every=10, save_dir='m')", false),
+            ("train(output='out', data='data/x')", false),
+            ("results = train('data/x')", false),
+            (
+                "add('--in', default='data/x', help='by a, the output of b')",
+                false,
+            ),
+            ("paths: {data: data/x, out: runs}", false),
+            ("c = {'data': 'data/x', 'out': 'runs'}", false),
+            ("train(data='a', output='data/x')", true),
+            ("train(data='a', output=join(root, 'data/x'))", true),
+            ("add('--out', type=str, default='data/x')", true),
+            ("open('data/x', encoding='utf8', mode='w')", true),
+            ("out = Path('data/x')", true),
+            ("frame.round(decimals=2).to_csv('data/x')", true),
+        ] {
+            assert_eq!(
+                has_output_word(&context_of(line, "data/x")),
+                is_output,
+                "{line}"
+            );
+        }
+    }
 }
