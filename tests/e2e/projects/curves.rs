@@ -311,3 +311,14 @@ fn a_printed_name_that_is_too_long_is_reported() {
     let log = node.muster(&["logs", &id]);
     assert!((log.out + &log.err).contains("skipped the metric"));
 }
+
+#[test]
+fn a_table_of_results_with_several_rows_for_each_step_is_reported() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let rows = "epoch,site,loss\\n1,a,0.9\\n1,b,0.8\\n2,a,0.7\\n2,b,0.6\\n";
+    let id = node.submit(&["--", "sh", "-c", &format!("printf '{rows}' > sites.csv")]);
+    node.wait_end(&id);
+    let log = node.muster(&["logs", &id]);
+    assert!((log.out + &log.err).contains("several rows for each step"));
+}

@@ -429,6 +429,12 @@ fn two_builds_of_one_package_are_not_installed_over_each_other() {
         let node = builder(&lab, &index);
         let root = checkout(&lab, &files);
         let path = environment(&index, &root.join(place));
+        let script = "import site; open(site.getsitepackages()[0] + '/noise.pth', 'w').write('import os; print(1, end=str())')";
+        run(
+            Command::new(root.join(place).join("bin/python")).args(["-c", script]),
+            "python",
+        )
+        .success();
         let job = ran(&node, &root, "python show.py", &[("PATH", &path)]);
         let packages = node.muster(&["show", &job.id, "--packages"]).success();
         let builds = Vec::from_iter(packages.lines().filter(|line| line.contains("tiny")));

@@ -35,7 +35,10 @@ const MAX_CURVES: usize = 1_000;
 /// Most rows repeat the step of the one before, so the table describes samples or settings.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it has several rows for each step")]
-pub struct RepeatedSteps;
+pub struct RepeatedSteps {
+    /// A column is named like a result, so the user may expect a curve.
+    pub has_result: bool,
+}
 
 /// What precedes the rows of this attempt.
 #[derive(Clone, Debug, Default)]
@@ -231,7 +234,9 @@ pub fn read(
     } else if !is_named_like_log(path) && !has_result() && !content.points.is_empty() {
         Ok(Content::default())
     } else if content.describes_samples(!earlier.metrics.is_empty()) {
-        Err(RepeatedSteps)
+        Err(RepeatedSteps {
+            has_result: has_result(),
+        })
     } else {
         Ok(content)
     }

@@ -103,7 +103,7 @@ fn tables_of_data_and_rows_of_an_earlier_run_give_nothing() {
             true
         )
         .err(),
-        Some(RepeatedSteps)
+        Some(RepeatedSteps { has_result: true })
     );
     assert_eq!(points("log.csv", "epoch,loss\n1,9\n1,2\n", 1), "loss@1=2");
     assert_eq!(

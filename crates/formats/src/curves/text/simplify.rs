@@ -14,9 +14,12 @@ use crate::curves::names::{is_among, is_result, is_split, parts};
 static TIME: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)(\d{1,4}[-/]\d\d?([-/]\d{2,4})?[ T])?\d\d?:\d\d(:\d\d([.,]\d+)?)?")
 });
-/// The module, function and line in the prefix of a logger.
-static LINE_NUMBER: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)\b([a-z_][\w.]*):([a-z_<][\w>]*):\d+(?: +[-|]|[\]:])"));
+/// The level, module, function and line in the prefix of a logger.
+static LINE_NUMBER: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)\b((?:debug|info|success|warning)[ |\]\[-]+[a-z_][\w.]*):([a-z_<][\w>]*):\d+(?: +[-|]|[\]:])",
+    )
+});
 /// As in `e2-val_loss=0.35.ckpt`.
 static MODEL_FILE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)[\w./=-]*=[\d.]+[\w.=-]*\.(?:pth?|ckpt|h5|hdf5|keras|safetensors|pkl|npz)\b")
@@ -74,12 +77,12 @@ static ON_SPLIT: LazyLock<Regex> = LazyLock::new(|| {
 /// Counters that are not the line's own: `avg step 120`, `max iter 100`, `next eval at step 500`, and `best so far: epoch 1` before another epoch.
 static OTHER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b(?:avg|average|mean|max|warmup|decay|lr)\.? (?:step|iter|iteration|epoch)[ :=]+[\d.]+|\bnext (?:\w+ ){0,2}(?:at|in) (?:step|epoch|iter\w*) \d+|\bbest[a-z _:(]{0,12}[ _(]epoch[ :=]+\d+((?u:.)*\bepoch[ :=]+\d)",
+        r"(?-u)\b(?:avg|average|mean|max)\.? (?:step|iter|iteration|epoch)[ :=]+[\d.]+|\bnext (?:\w+ ){0,2}(?:at|in) (?:step|epoch|iter\w*) \d+|\bbest[a-z _:(]{0,12}[ _(]epoch[ :=]+\d+((?u:.)*\bepoch[ :=]+\d)",
     )
 });
-/// `time per step 12` and `batches per epoch: 100`.
+/// `time per step 12` and `loss per epoch: 0.5`.
 static PER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(r"(?-u)\bper (step|iter|iteration|batch|update|epoch|episode|round)\b")
+    compiled(r"(?-u)([\w/@]*) ?\bper (step|iter|iteration|batch|update|epoch|episode|round)\b")
 });
 /// `step: 12 ms`.
 static DURATION: LazyLock<Regex> = LazyLock::new(|| {
@@ -168,7 +171,10 @@ pub(super) fn simplified(line: &str) -> String {
     let line = HYPHENATED.replace_all(&line, "$1$2 $3$4");
     let line = COUNTER_IN_LIST.replace(&line, "$1 $3 $2: $4");
     let line = FINISHED_BAR.replace(&line, "$1 |");
-    let line = PER_COUNTER.replace_all(&line, "per_$1");
+    let line = PER_COUNTER.replace_all(&line, |found: &Captures<'_>| match is_result(&found[1]) {
+        true => found[1].to_owned(),
+        false => format!("{} per_{}", &found[1], &found[2]),
+    });
     let line = DURATION.replace_all(&line, "|$1");
     let line = OTHER_COUNTER.replace_all(&line, "|$1");
     let line = ON_SPLIT.replace_all(&line, "$1 ($2)$3");

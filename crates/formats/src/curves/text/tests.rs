@@ -36,28 +36,6 @@ fn results_get_the_counter_of_their_line() {
             "loss@1=0.5 loss@1=0.5 after_epoch/loss@1=0.75",
         ),
         ("Iteration 1, loss = 0.32", "loss@1=0.32"),
-        ("Epoch 1, max iter 100, loss 0.9", "loss@1=0.9"),
-        ("Epoch 1 loss 0.9 time per step 12 ms", "loss@1=0.9"),
-        ("Epoch 1 loss 0.9 (data: 3 ms, step: 12 ms)", "loss@1=0.9"),
-        (
-            "Epoch 1, loss: 1, val_loss: N/A, acc: 5",
-            "loss@1=1 acc@1=5",
-        ),
-        (
-            "Epoch 1 loss 1 val loss -- val acc None acc 5",
-            "loss@1=1 acc@1=5",
-        ),
-        ("Epoch 1 | val loss n/a | ppl 5", "val_ppl@1=5"),
-        (
-            "Epoch 1 acc 1 | test_acc: skipped | loss: 0.7",
-            "acc@1=1 loss@1=0.7",
-        ),
-        (
-            "INFO | a.b:accuracy:27 - Epoch 0 accuracy: 0.9",
-            "accuracy@0=0.9",
-        ),
-        ("INFO | __main__:step:27 - Epoch 1 loss: 0.9", "loss@1=0.9"),
-        ("Saved ckpt/e2-val_loss=0.35.pt", ""),
         (
             "global_step=500, episodic_return=[21.]",
             "episodic_return@500=21",

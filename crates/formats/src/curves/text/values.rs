@@ -134,7 +134,11 @@ fn all_values_in(line: &str, has_counter: bool, has_curve: impl Fn(&str) -> bool
         let words = found.name("name").map_or("", |name| name.as_str());
         let words = own_words(words, &line[result_end..whole.start()]);
         let own_split = words.split(' ').find(|word| is_split(word));
-        split = own_split.map(|word| (word, written.is_empty())).or(split);
+        // In `train time 9s, eval time 1s, loss 1.4`, neither split describes the line.
+        let is_label = written.is_empty()
+            && (name_of(words, has_counter).is_some()
+                || parts(line).filter(|part| is_split(part)).count() < 2);
+        split = own_split.map(|word| (word, is_label)).or(split);
 
         let text = &found["value"];
         let is_option = before.ends_with("--")

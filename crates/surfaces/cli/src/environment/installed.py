@@ -143,7 +143,7 @@ def main() -> None:
         "missing": [name for name, origin in origins.items() if origin is None],
         "packages": installed(wanted) if wanted or not asked else [],
     }
-    print(json.dumps(facts))
+    print("\n" + json.dumps(facts))
 
 
 main()

@@ -387,7 +387,10 @@ fn ask(modules: &BTreeSet<String>, interpreter: Option<&Path>) -> Result<Live, E
             }
         };
         if output.status.success() {
-            return serde_json::from_slice(&output.stdout).map_err(|error| {
+            // `sitecustomize` may print too.
+            let text = String::from_utf8_lossy(&output.stdout);
+            let answer = text.lines().rfind(|line| line.starts_with(r#"{"python""#));
+            return serde_json::from_str(answer.unwrap_or(&text)).map_err(|error| {
                 problem(
                     format!("{program} cannot list its packages: {error}"),
                     "--env-mode none uses what the machine has",

@@ -33,6 +33,8 @@ const MODEL_ENDINGS: [&str; 14] = [
     ".pdparams",
     ".weights",
 ];
+/// A path with one of these may be a result.
+const NAMED_PARTS: &str = "/ model weights checkpoint .csv .tsv .json .parquet .xlsx .npy .npz .txt .png .jpg .svg .pdf .html .mp4";
 /// A smaller file directly in `/tmp` is scratch data.
 const NAMED_BYTES: u64 = 1 << 20;
 /// The names that `tempfile`, compilers and libraries give to their scratch directories start like this.
@@ -110,18 +112,7 @@ impl Selection {
         for (path, found) in files {
             if is_surely_model(&path) || beside.contains(directory_of(&path)) {
                 self.add_outside(&format!("{TEMPORARY}{path}"), found);
-            } else if [
-                "/",
-                "model",
-                "weights",
-                "checkpoint",
-                ".csv",
-                ".json",
-                ".png",
-                ".pdf",
-            ]
-            .iter()
-            .any(|part| path.contains(part))
+            } else if NAMED_PARTS.split(' ').any(|part| path.contains(part))
                 || matches!(
                     found.kind,
                     LeftKind::File {

@@ -151,3 +151,41 @@ fn steps_start_over_also_where_the_second_count_has_another_base() {
         );
     }
 }
+
+#[test]
+fn other_fields_change_neither_the_step_nor_the_name_of_a_result() {
+    for (line, expected) in [
+        ("Epoch 1, max iter 100, loss 0.9", "loss@1=0.9"),
+        ("Epoch 1 loss 0.9 time per step 12 ms", "loss@1=0.9"),
+        ("Epoch 1 loss 0.9 (data: 3 ms, step: 12 ms)", "loss@1=0.9"),
+        (
+            "Epoch 1, loss: 1, val_loss: N/A, acc: 5",
+            "loss@1=1 acc@1=5",
+        ),
+        (
+            "Epoch 1 loss 1 val loss -- val acc None acc 5",
+            "loss@1=1 acc@1=5",
+        ),
+        ("Epoch 1 | val loss n/a | ppl 5", "val_ppl@1=5"),
+        (
+            "Epoch 1 acc 1 | test_acc: skipped | loss: 0.7",
+            "acc@1=1 loss@1=0.7",
+        ),
+        (
+            "INFO | a.b:accuracy:27 - Epoch 0 accuracy: 0.9",
+            "accuracy@0=0.9",
+        ),
+        ("INFO | __main__:step:27 - Epoch 1 loss: 0.9", "loss@1=0.9"),
+        ("Epoch 1 loss per batch: 0.9", "loss@1=0.9"),
+        ("warmup step 7 loss 0.9", "loss@7=0.9"),
+        ("train:step:7 - loss: 0.9", "loss@7=0.9"),
+        ("Epoch: 2 Train: 0.7 Val: 0.75 Loss: 1.4", "loss@2=1.4"),
+        (
+            "Epoch 3 | eval time 1.2s | loss 1 | val_loss 2",
+            "loss@3=1 val_loss@3=2",
+        ),
+        ("Saved ckpt/e2-val_loss=0.35.pt", ""),
+    ] {
+        assert_eq!(read(line), expected, "{line}");
+    }
+}

@@ -50,6 +50,8 @@ struct Scan<'a> {
     places: Vec<PathBuf>,
     /// Python variables that hold a directory derived from `__file__` or the start directory.
     anchors: BTreeMap<String, PathBuf>,
+    /// Shell variables that hold a directory.
+    shell_directories: BTreeMap<String, PathBuf>,
     makes_directories: bool,
     absent_directories: BTreeSet<PathBuf>,
     /// The files to read, in order.
@@ -107,6 +109,7 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture, sweep: &str) -> 
         directories: nearest_directories(code),
         places: vec![code.root.join(&code.working_directory)],
         anchors: BTreeMap::new(),
+        shell_directories: BTreeMap::new(),
         makes_directories: false,
         absent_directories: BTreeSet::new(),
         files: Vec::new(),
@@ -216,7 +219,7 @@ impl Scan<'_> {
                 pieces.for_each(|piece| self.argument(&command[at - 1], piece));
             }
             if at > 0 && command[at - 1] == "-c" {
-                self.shell_line(word);
+                self.shell_line(&start, word);
             }
             // argparse reads more arguments from `@FILE`.
             if let Some(file) = word
@@ -225,7 +228,10 @@ impl Scan<'_> {
                 .filter(|file| self.is_submitted(file))
             {
                 let text = formats::text::read(&file).unwrap_or_default(); // Then it has no arguments.
-                self.shell_line(&Vec::from_iter(text.lines().take(MAX_FILES)).join(" "));
+                self.shell_line(
+                    &start,
+                    &Vec::from_iter(text.lines().take(MAX_FILES)).join(" "),
+                );
             }
             // Hydra's `data=big` chooses the file `data/big.yaml`.
             if let Some((group, name)) = word.trim_start_matches('+').split_once('=') {
@@ -328,7 +334,7 @@ impl Scan<'_> {
                 "py" => self.python_line(directory, line),
                 "yaml" | "yml" | "json" => self.yaml_line(directory, line.trim_end_matches(',')),
                 "toml" | "ini" | "gin" => self.yaml_line(directory, &line.replacen('=', ": ", 1)),
-                _ => self.shell_line(line),
+                _ => self.shell_line(directory, line),
             }
         }
     }

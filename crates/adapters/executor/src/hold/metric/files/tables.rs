@@ -291,11 +291,16 @@ impl Tables {
         }
     }
 
-    /// The curves at the start of a file, if it has any, and whether its last line is unfinished.
+    /// The curves at the start of a file, if it has any, and whether it must be read again at the job's end.
     fn start_of(&self, path: &str, job: Job) -> (Option<Content>, bool) {
         let text = self.text_of(path, START_BYTES, job);
-        let content =
-            tables::read(path, &text.lines, &self.earlier, job != Job::Running).unwrap_or_default();
+        let content = match tables::read(path, &text.lines, &self.earlier, job != Job::Running) {
+            // It is followed at the job's end, which gives the warning.
+            Err(error) if error.has_result => {
+                return ((job != Job::Running).then(Content::default), true);
+            }
+            read => read.unwrap_or_default(),
+        };
         let has_curves = content.has_curves() || path.ends_with(TRAINER_STATE);
         (has_curves.then_some(content), !text.rest.is_empty())
     }

@@ -12,7 +12,22 @@ impl Scan<'_> {
         let (key, value) = line
             .split_once(": ")
             .unwrap_or(("", line.trim_start_matches("- ")));
-        let value = value.trim().trim_matches(['"', '\'']);
+        let mut value = value.trim();
+        // An anchor or a tag may come first.
+        while let Some((_, rest)) = value
+            .split_once(' ')
+            .filter(|_| value.starts_with(['&', '!']))
+        {
+            value = rest.trim_start();
+        }
+        let value = value.trim_matches(['"', '\'']);
+        let value = value.trim_start_matches("${hydra:runtime.cwd}/");
+        let default = value
+            .strip_prefix("${oc.env:")
+            .and_then(|call| call.split_once(','));
+        if let Some((_, default)) = default {
+            self.path(directory, default.replacen('}', "", 1).trim(), line);
+        }
         // The code may expand variables in its settings. Lower-case names are mostly other settings.
         let names = value.split("${").skip(1).map(identifier);
         let names = names.filter(|name| !name.contains(|letter: char| letter.is_ascii_lowercase()));

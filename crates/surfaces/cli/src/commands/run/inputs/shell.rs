@@ -1,10 +1,10 @@
 //! What a shell script starts and reads.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::Scan;
 use super::lines::{has_output_word, identifier};
-use crate::commands::run::included::normalized;
+use crate::commands::run::included::{normalized, relative};
 
 /// What scripts write for the directory in which they start.
 const HERE: [&str; 4] = ["PWD", "pwd", "SLURM_SUBMIT_DIR", "PBS_O_WORKDIR"];
@@ -42,7 +42,7 @@ impl Scan<'_> {
         }
     }
 
-    pub(super) fn shell_line(&mut self, line: &str) {
+    pub(super) fn shell_line(&mut self, directory: &Path, line: &str) {
         for (at, _) in line.match_indices('$') {
             let rest = line[at + 1..].trim_start_matches(['{', '(']);
             let name = identifier(rest);
@@ -61,11 +61,65 @@ impl Scan<'_> {
             assignment.filter(|(name, value)| identifier(name) == *name && !value.contains(name));
         self.assigned
             .extend(assigned.map(|(name, _)| name.to_owned()));
+        let line = &self.expanded(directory, line);
         self.directories_of(line);
         self.follow_words(line);
         for command in line.split([';', '&', '|']) {
             self.arguments_of(command);
         }
+    }
+
+    /// A line of a script in `directory`, with the directories that are known and the defaults of variables filled in.
+    fn expanded(&mut self, directory: &Path, line: &str) -> String {
+        let from_start = |path: &Path| format!("./{}", relative(&self.start, path));
+        let mut line = line.replace('"', "");
+        for script in ["$0", "${0}", "${BASH_SOURCE[0]}", "$BASH_SOURCE"] {
+            for wrapper in ["", "realpath", "readlink -f"] {
+                let path = match wrapper {
+                    "" => script.to_owned(),
+                    wrapper => format!("$({wrapper} {script})"),
+                };
+                line = line.replace(&format!("$(dirname {path})"), &from_start(directory));
+            }
+        }
+        line = line.replace(
+            "$(git rev-parse --show-toplevel)",
+            &from_start(&self.code.root),
+        );
+        for (name, path) in &self.shell_directories {
+            for form in [format!("${name}/"), format!("${{{name}}}/")] {
+                line = line.replace(&form, &(from_start(path) + "/"));
+            }
+        }
+        while let Some((before, after)) = line.split_once(":-")
+            && let Some((start, _name)) = before.rsplit_once("${")
+            && let Some((default, end)) = after.split_once('}')
+        {
+            line = [start, default, end].concat();
+        }
+
+        if let Some((name, value)) = line.trim_start_matches("export ").split_once('=')
+            && identifier(name) == name
+        {
+            let value = value
+                .trim_start_matches("$(cd ")
+                .trim_start_matches("$(realpath ");
+            let path = value
+                .split([' ', ';', ')'])
+                .next()
+                .filter(|path| !path.is_empty());
+            match path.map(|path| normalized(&self.start.join(path))) {
+                Some(path)
+                    if !has_output_word(name)
+                        && (self.code.root.starts_with(&path)
+                            || path.is_dir() && self.is_submitted(&path)) =>
+                {
+                    self.shell_directories.insert(name.to_owned(), path)
+                }
+                _ => self.shell_directories.remove(name),
+            };
+        }
+        line
     }
 
     /// Notes the paths among the words of one command.
