@@ -209,3 +209,15 @@ fn a_run_whose_last_attempt_only_uploads_has_the_files_and_model_of_that_attempt
     let sources = Vec::from_iter(models.map(|model| model["info"]["source_run_id"].as_str()));
     assert_eq!(sources, [Some(job.as_str()), None]);
 }
+
+#[test]
+fn a_retried_task_has_one_start_time_for_all_readers() {
+    let lab = Lab::new();
+    let node = lab.one();
+    // After its client's failure, the run no longer follows the job's status.
+    let id = finished_job(&node, &[], &json!([[["fail"]], [["tag", "fold", "1"]]]));
+    let path = format!("/api/2.0/mlflow/runs/get?run_id={id}");
+    let run: Value = serde_json::from_str(&Client::of(&node).send("GET", &path, "").1).unwrap();
+    let started = node.wait_end(&id).summary.started_at;
+    assert_eq!(run["run"]["info"]["start_time"].as_u64(), started);
+}

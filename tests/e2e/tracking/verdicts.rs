@@ -396,7 +396,7 @@ fn verify_pairs_models_by_name_and_compares_their_content() {
 }
 
 #[test]
-fn verify_pairs_runs_by_name_and_names_numbers_that_were_rounded() {
+fn verify_pairs_runs_by_name_and_names_numbers_that_were_rounded_or_dropped() {
     let lab = Lab::new();
     let node = lab.one();
     let sites = |sites: [(&str, f64); 2], own: &str| {
@@ -405,11 +405,13 @@ fn verify_pairs_runs_by_name_and_names_numbers_that_were_rounded() {
         Value::from_iter([json!(["start", own])].into_iter().chain(steps))
     };
     let first = sites([("a", 0.9), ("b", 0.6)], "all");
+    let too_long = json!([["print", "a", 0, 1], ["clearml", "b".repeat(1_100), 0, 1]]);
     let sum = |value: u64| json!([["print", "sum", 0, value]]);
     for (first, second, code, text) in [
         (&first, sites([("b", 0.9), ("a", 0.6)], "all"), 3, "dice"),
         (&first, sites([("b", 0.6), ("a", 0.9)], "all"), 0, "all 2"),
         (&first, sites([("all", 0.9), ("b", 0.6)], "a"), 0, "2/name"),
+        (&too_long, too_long.clone(), 0, "were not recorded"),
         (&sum(1 << 53), sum((1 << 53) + 1), 0, "last digits of sum"),
     ] {
         let [first, second] = [first, &second].map(|one| finished_job(&node, &[], &json!([one])));

@@ -11,7 +11,7 @@ use crate::Error;
 use crate::error::damaged;
 
 /// Raise it with any change to the tables or to what is written into them. An index of another version is rebuilt.
-const VERSION: u32 = 6;
+const VERSION: u32 = 7;
 
 /// `state` is what `muster ls` shows: a scheduled experiment's own state while the run follows it. `fields` holds what
 /// searches use; `details` holds large values, which would slow down a table without row ids.
@@ -26,7 +26,7 @@ CREATE TABLE entities (
     id INTEGER PRIMARY KEY, kind INT NOT NULL, revision INT NOT NULL DEFAULT 0, position INT NOT NULL,
     name TEXT NOT NULL DEFAULT '', user TEXT NOT NULL, project INT, parent INT, execution INT, sweep TEXT, task_queue TEXT, job_queue TEXT,
     status TEXT NOT NULL DEFAULT 'draft', job_state TEXT, archived INT NOT NULL DEFAULT 0,
-    created INT NOT NULL, updated INT NOT NULL, content_updated INT, started INT, ended INT,
+    created INT NOT NULL, updated INT NOT NULL, content_updated INT, started INT, ended INT, has_own_start INT NOT NULL DEFAULT 0,
     changed_at INT NOT NULL DEFAULT 0, summarized_at INT NOT NULL DEFAULT 0, submitted_name TEXT, source_id TEXT,
     state TEXT AS (CASE WHEN execution = id THEN coalesce(job_state, status) ELSE status END),
     queue TEXT AS (iif(execution = id AND job_queue != 'default', job_queue, coalesce(task_queue, job_queue))),

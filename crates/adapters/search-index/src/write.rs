@@ -223,6 +223,11 @@ impl Writer<'_> {
              WHERE id = ?1 AND revision = 0 AND (status, started, ended) IS NOT (?2, ?3, ?4)",
             (id, job.status.word(), started, ended),
         )?;
+        // A rebuild sees only the job's last attempt, so an index that has seen earlier ones must not keep their start.
+        self.run(
+            "UPDATE entities SET started = ?2 WHERE id = ?1 AND NOT has_own_start AND started IS NOT ?2",
+            (id, started),
+        )?;
         if let Some(record) = &job.archived_record {
             self.run(
                 "INSERT OR REPLACE INTO archived_experiments VALUES (?, ?)",
@@ -237,8 +242,9 @@ impl Writer<'_> {
         if let Some(kind) = change.creates {
             // During a rebuild, the experiment that executes it has already made the row.
             self.run(
-                "INSERT INTO entities (id, kind, position, user, created, updated) VALUES (?1, ?2, ?3, ?4, ?5, ?5)
-                 ON CONFLICT DO UPDATE SET (position, user, created, status, execution, started, ended) = (?3, ?4, ?5, 'draft', NULL, NULL, NULL)",
+                "INSERT INTO entities (id, kind, position, user, created, updated, has_own_start) VALUES (?1, ?2, ?3, ?4, ?5, ?5, 1)
+                 ON CONFLICT DO UPDATE SET (position, user, created, status, execution, started, ended, has_own_start)
+                     = (?3, ?4, ?5, 'draft', NULL, NULL, NULL, 1)",
                 (id, kind as u8, signed(change.index.0), &change.user, at),
             )?;
         }
@@ -296,7 +302,10 @@ impl Writer<'_> {
             Edit::Parent(parent) => self.set_column(id, "parent", &parent.map(key)),
             Edit::Execution(execution) => self.set_column(id, "execution", &execution.map(key)),
             Edit::Status(status) => self.set_column(id, "status", &status.word()),
-            Edit::Started(at) => self.set_column(id, "started", &time(*at)),
+            Edit::Started(at) => {
+                self.set_column(id, "has_own_start", &true)?;
+                self.set_column(id, "started", &time(*at))
+            }
             Edit::Ended(at) => self.set_column(id, "ended", &time(*at)),
             Edit::Archived(archived) => self.set_column(id, "archived", archived),
             Edit::Set(Section::Attribute, name, Some(text)) if name == Entity::REPLACED => self

@@ -368,6 +368,8 @@ impl Entity {
     pub const EARLIER: &str = "earlier/";
     /// Tag of a run or model: the number of the attempt that created it, once its job has started over.
     pub const DISCARDED_ATTEMPT: &str = "muster.discarded_attempt";
+    /// Attribute: the first point, plot or sample that a client sent and that could not be recorded.
+    pub const DROPPED: &str = "dropped";
     /// Attribute: why it has its status.
     pub const REASON: &str = "reason";
 

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use super::names::{is_among, is_result, is_split, parts, split_field};
-use super::text::{NOISE, compiled, without_remarks};
+use super::text::{compiled, is_noise, without_remarks};
 
 /// More names are a mistake.
 const MAX_NAMES: usize = 1_000;
@@ -50,7 +50,7 @@ impl Kinds {
         let is_telling = |word: &&str| {
             word.starts_with(char::is_alphabetic)
                 && word.len() > 1
-                && !(is_split(word) || is_among(word, NOISE) || is_among(word, NEUTRAL))
+                && !(is_split(word) || is_noise(word) || is_among(word, NEUTRAL))
         };
         // The text of a progress bar varies, and tells nothing about a dict that follows it.
         let words = parts(label)

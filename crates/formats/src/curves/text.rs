@@ -28,8 +28,13 @@ const MAX_SUMMARIES: usize = 64;
 /// Of one heading.
 const MAX_NAMES: usize = 256;
 /// Words of log prefixes and units, which are no part of a name.
-pub(super) const NOISE: &str = "info debug warning warn root am pm utc db ms us sec secs seconds min it samples batches steps eta \
-    mon tue wed thu fri sat sun jan feb mar apr may jun jul aug sep oct nov dec";
+const NOISE: &str = "info debug warning warn root am pm utc db ms us sec secs seconds min it samples batches steps eta";
+/// The words of dates. Directly before a result they are part of its name, as in `dec loss`.
+const DATES: &str = "mon tue wed thu fri sat sun jan feb mar apr may jun jul aug sep oct nov dec";
+
+pub(super) fn is_noise(word: &str) -> bool {
+    is_among(word, NOISE) || is_among(word, DATES)
+}
 
 pub(super) fn compiled(pattern: &str) -> Regex {
     Regex::new(pattern).expect("the tests compile every pattern")
@@ -256,8 +261,7 @@ impl TextCurves {
     /// A line without results, and without its counters. It may say where the next ones belong.
     fn read_announcement(&mut self, own: Position, is_setting: bool, line: &str) {
         let words = Vec::from_iter(
-            parts(line)
-                .filter(|word| word.starts_with(char::is_alphabetic) && !is_among(word, NOISE)),
+            parts(line).filter(|word| word.starts_with(char::is_alphabetic) && !is_noise(word)),
         );
         let is_start = ["start", "begin", "train"]
             .iter()

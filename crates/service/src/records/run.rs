@@ -51,6 +51,8 @@ pub(crate) struct Run<'a> {
     pub(crate) is_edited: bool,
     /// The attempt that created it, if its job started over. Known only if its entity was loaded with its tags.
     pub(crate) discarded_attempt: Option<String>,
+    /// Known only if its entity was loaded with `Entity::DROPPED`.
+    pub(crate) dropped: Option<String>,
     /// The selected or last attempt.
     pub(crate) attempt: u32,
     pub(crate) rank: u32,
@@ -177,6 +179,7 @@ impl Handle {
                 is_unreported: attempt.is_some_and(is_unreported),
                 discarded_attempt: entity
                     .and_then(|one| one.tags.get(Entity::DISCARDED_ATTEMPT).cloned()),
+                dropped: entity.and_then(|one| one.attributes.get(Entity::DROPPED).cloned()),
                 is_edited: entity.is_some_and(|one| one.attributes.contains_key(Entity::EDITED)),
             };
             run.load(entity.filter(|_| rank == 0), experiment, &resumers)

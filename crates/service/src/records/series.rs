@@ -162,6 +162,7 @@ impl Handle {
             Part::Events,
             Part::Tags,
             Part::Attributes(Entity::EDITED.to_owned()),
+            Part::Attributes(Entity::DROPPED.to_owned()),
         ];
         let subject = self.subject(caller, id, parts, read).await?;
         if let (Some(experiment), None) = (&subject.experiment, &subject.entity) {
@@ -191,7 +192,14 @@ fn warnings(run: &Run<'_>, metric: Option<&str>) -> Vec<String> {
     let discarded = (run.discarded_attempt.as_ref())
         .map(|number| format!("{id} is of attempt {number} of its job, which then started over"));
     let notes = run.replacement_notes(metric).into_iter().chain(discarded);
-    notes.chain(run.warnings()).chain(edited).collect()
+    let dropped = run.dropped.as_ref().map(|what| {
+        format!("{id} lacks results that its client sent, starting with the {what}: they are invalid or too large")
+    });
+    notes
+        .chain(run.warnings())
+        .chain(dropped)
+        .chain(edited)
+        .collect()
 }
 
 fn require_metric(run: &Run<'_>, name: &str) -> Result<(), ServiceError> {

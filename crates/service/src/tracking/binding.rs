@@ -5,7 +5,7 @@ use ::tracking::{Edit, Entity, Id, Kind, Part, Section, Status};
 use api::LogItem;
 use futures::StreamExt as _;
 
-use crate::error::ServiceError;
+use crate::error::{ErrorKind, ServiceError};
 use crate::handle::now;
 use crate::records::logs::LogOptions;
 use crate::rpc::call::ReadOptions;
@@ -189,6 +189,24 @@ impl Tracker {
         };
         self.note_on(job, format!("{}{run}", Entity::LOGGED_TO))
             .await
+    }
+
+    /// Notes the first result that a client sent for a run and that could not be recorded.
+    ///
+    /// # Errors
+    /// As for the other methods, except that an unknown run is none.
+    pub async fn note_dropped(&self, run: &str, what: &str) -> Result<(), ServiceError> {
+        let note = |run: &Entity| {
+            let is_first = !run.attributes.contains_key(Entity::DROPPED);
+            Ok::<_, ServiceError>(Vec::from_iter(
+                is_first.then(|| Edit::attribute(Entity::DROPPED, what)),
+            ))
+        };
+        let parts = vec![Part::Attributes(Entity::DROPPED.to_owned())];
+        match Box::pin(self.update(Kind::Run, run, parts, note)).await {
+            Err(error) if error.kind != ErrorKind::NotFound => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// Gives a job an empty attribute, unless it has it.

@@ -160,6 +160,18 @@ pub(crate) fn parse(line: &str) -> Option<(String, bool, Event)> {
     Some((id, event["allow_locked"] == true, event_of(&event)?))
 }
 
+/// The task of a result that [`parse`] rejects, and a description of that result.
+fn rejected_result(line: &str) -> Option<(String, String)> {
+    let event = service::parse_json(line.as_bytes()).into_iter().next()?;
+    let [task, kind, title] = ["task", "type", "metric"].map(|name| event[name].as_str());
+    let (kind, title) = (
+        kind.filter(|kind| *kind != "log")?,
+        title.unwrap_or_default(),
+    );
+    let [kind, title] = [kind, title].map(|text| String::from_iter(text.chars().take(60)));
+    Some((task?.to_owned(), format!("{kind} {title:?}")))
+}
+
 /// `None` if it has a level that ClearML's API does not list.
 fn level_of(event: &Value) -> Option<LogLevel> {
     let name = event["level"].as_str().unwrap_or("info").to_lowercase();
@@ -210,7 +222,7 @@ pub(crate) async fn add(
     lines: impl Iterator<Item = &str>,
 ) -> Result<Value, Error> {
     let mut by_task: BTreeMap<String, Vec<(bool, Event)>> = BTreeMap::new();
-    let (mut added, mut errors) = (0, 0);
+    let (mut added, mut errors, mut rejected) = (0, 0, BTreeMap::new());
     for line in lines.filter(|line| !line.trim().is_empty()) {
         match parse(line) {
             // muster records a job's console itself, with its secrets masked.
@@ -222,8 +234,17 @@ pub(crate) async fn add(
             Some((id, allow_locked, event)) => {
                 by_task.entry(id).or_default().push((allow_locked, event))
             }
-            None => errors += 1,
+            None => {
+                errors += 1;
+                if let Some((task, what)) = rejected_result(line) {
+                    rejected.entry(task).or_insert(what);
+                }
+            }
         }
+    }
+    // The SDK does not show the errors of a batch.
+    for (task, what) in rejected {
+        tracker.note_dropped(&task, &what).await?;
     }
     for (given, mut sent) in by_task {
         let Some(id) = import::own_id(tracker, &given).await? else {

@@ -80,6 +80,12 @@ static OTHER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)\b(?:avg|average|mean|max)\.? (?:step|iter|iteration|epoch)[ :=]+[\d.]+|\bnext (?:\w+ ){0,2}(?:at|in) (?:step|epoch|iter\w*) \d+|\bbest[a-z _:(]{0,12}[ _(]epoch[ :=]+\d+((?u:.)*\bepoch[ :=]+\d)",
     )
 });
+/// The place of a record after the line's own counter, as in `epoch 6 … best acc 0.9 at step 400`.
+static PLACE_OF_BEST: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)(\b(?:epoch|step|iter\w*)[ :=\[]+\d(?u:.)*?\b(?:best|last|prev|peak|lowest|highest|saved)[\w :=.%/@-]{0,40}?)(?: at | from | in | ?@ ?| ?\((?:at )?)(?:step|iter|iteration|epoch|batch)[ :=]+\d+\b",
+    )
+});
 /// `time per step 12` and `loss per epoch: 0.5`.
 static PER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)([\w/@]*) ?\bper (step|iter|iteration|batch|update|epoch|episode|round)\b")
@@ -167,6 +173,7 @@ pub(in crate::curves) fn without_other_numbers(line: &str) -> String {
 /// Removes the time, and joins to their names the numbers that belong to those.
 pub(super) fn simplified(line: &str) -> String {
     let line = without_remarks(line).replace('\u{2212}', "-");
+    let line = line.replace("train_and_", "trainand"); // A name such as `train_and_eval` is no split.
     let line = COCO.replace(&line, "$1@$2/$3/$4");
     let line = HYPHENATED.replace_all(&line, "$1$2 $3$4");
     let line = COUNTER_IN_LIST.replace(&line, "$1 $3 $2: $4");
@@ -175,6 +182,7 @@ pub(super) fn simplified(line: &str) -> String {
         true => found[1].to_owned(),
         false => format!("{} per_{}", &found[1], &found[2]),
     });
+    let line = PLACE_OF_BEST.replace(&line, "$1 |");
     let line = DURATION.replace_all(&line, "|$1");
     let line = OTHER_COUNTER.replace_all(&line, "|$1");
     let line = ON_SPLIT.replace_all(&line, "$1 ($2)$3");

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 
-use super::{NOISE, compiled};
+use super::{NOISE, compiled, is_noise};
 use crate::curves::names::{is_among, is_result, is_split, parts};
 
 /// Without a counter, a line with more numbers lists settings.
@@ -186,9 +186,8 @@ fn all_values_in(line: &str, has_counter: bool, has_curve: impl Fn(&str) -> bool
 fn telling_words(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|letter: char| !letter.is_alphanumeric());
     let previous = std::iter::once("").chain(words.clone());
-    let is_word = |word: &str| {
-        word.starts_with(char::is_alphabetic) && word.len() > 1 && !is_among(word, NOISE)
-    };
+    let is_word =
+        |word: &str| word.starts_with(char::is_alphabetic) && word.len() > 1 && !is_noise(word);
     let is_letter = |word: &str| word.len() == 1 && word.starts_with(char::is_alphabetic);
     (words.zip(previous))
         .filter(move |(word, previous)| is_word(word) || is_letter(word) && is_word(previous))
@@ -265,6 +264,8 @@ fn is_in_name(after: &str) -> bool {
 
 /// The name of a result among the words before a number.
 fn name_of(written: &str, has_counter: bool) -> Option<String> {
+    // `root` is otherwise the name of a logger.
+    let written = written.replace("root mean", "root_mean");
     let mut words: Vec<&str> = written
         .split(' ')
         .filter(|word| !word.is_empty() && (*word == "min" || !is_among(word, NOISE)))

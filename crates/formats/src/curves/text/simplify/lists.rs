@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex::{Captures, Regex};
 
 use crate::curves::names::{is_among, is_result, is_split, parts};
-use crate::curves::text::{COUNTER, NOISE, compiled};
+use crate::curves::text::{COUNTER, compiled, is_noise};
 
 const NUMBER: &str = r"[-+]?(?:\d+\.?\d*(?:e[-+]?\d+)?|nan|inf)%?";
 const SEPARATOR: &str = r" *[,|&;] *| +(?:-|and|vs\.?) +| *[(\[]";
@@ -88,7 +88,7 @@ fn is_name(item: &str) -> bool {
             || is_result(word)
             || is_split(word)
             || is_among(word, MODIFIERS)
-            || is_among(word, NOISE)
+            || is_noise(word)
     };
     !item.trim().contains(' ') || item.split(' ').all(is_part)
 }

@@ -184,6 +184,17 @@ fn other_fields_change_neither_the_step_nor_the_name_of_a_result() {
             "Epoch 3 | eval time 1.2s | loss 1 | val_loss 2",
             "loss@3=1 val_loss@3=2",
         ),
+        (
+            "Epoch 6 loss 1 | best val_acc 0.9 at step 400",
+            "loss@6=1 best_val_acc@6=0.9",
+        ),
+        ("Epoch 0 at step 400: loss 1", "loss@400=1"),
+        (
+            "Root Mean Squared Error: 4.5",
+            "root_mean_squared_error@0=4.5",
+        ),
+        ("Epoch 1 enc loss 1 dec loss 2", "enc_loss@1=1 dec_loss@1=2"),
+        ("train_and_eval - Epoch 1 | loss 1", "loss@1=1"),
         ("Saved ckpt/e2-val_loss=0.35.pt", ""),
     ] {
         assert_eq!(read(line), expected, "{line}");

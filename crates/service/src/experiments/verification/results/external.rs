@@ -8,14 +8,19 @@ const MLFLOW_LOCATION: &str = "mlflow/artifact_location";
 const CLEARML_WEIGHTS: &str = "clearml/fields/uri";
 const CLEARML_ARTIFACTS: &str = "clearml/artifacts/output/";
 /// The attributes that these functions read.
-pub(super) const ATTRIBUTES: [&str; 3] = [MLFLOW_LOCATION, CLEARML_WEIGHTS, CLEARML_ARTIFACTS];
+pub(super) const ATTRIBUTES: [&str; 4] = [
+    MLFLOW_LOCATION,
+    CLEARML_WEIGHTS,
+    CLEARML_ARTIFACTS,
+    Entity::DROPPED,
+];
 
 fn artifacts(run: &Entity) -> impl Iterator<Item = (&str, Value)> {
     let stored = run.attributes_under(CLEARML_ARTIFACTS);
     stored.map(|(name, text)| (name, serde_json::from_str(text).unwrap_or_default()))
 }
 
-/// Names the files of a run or model that are stored elsewhere. `is_output` says whether a URI ends in one of the job's outputs.
+/// Names the files of a run or model that are stored elsewhere, and results that were dropped. `is_output` says whether a URI ends in one of the job's outputs.
 pub(super) fn files(entity: &Entity, is_output: impl Fn(&str) -> bool) -> Vec<String> {
     let is_external = |uri: &Value| {
         (uri.as_str()).is_some_and(|uri| {
@@ -34,6 +39,8 @@ pub(super) fn files(entity: &Entity, is_output: impl Fn(&str) -> bool) -> Vec<St
     );
     let external = artifacts(entity).filter(|(_, artifact)| is_external(&artifact["uri"]));
     names.extend(external.map(|(name, _)| format!("the artifact {name} (stored elsewhere)")));
+    let dropped = entity.attributes.get(Entity::DROPPED);
+    names.extend(dropped.map(|what| format!("results that were not recorded, such as the {what}")));
     names
 }
 

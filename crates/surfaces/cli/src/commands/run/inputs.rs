@@ -348,7 +348,7 @@ impl Scan<'_> {
             .and_then(|url| url.split('?').next())
             .unwrap_or(text);
         // The part before a placeholder or wildcard may name a directory.
-        let text = match text.find(['{', '*', '%', '$']) {
+        let text = match text.find(['{', '*', '?', '[', '%', '$']) {
             Some(at) => text[..at].rsplit_once('/').map_or("", |(fixed, _)| fixed),
             None => text,
         };

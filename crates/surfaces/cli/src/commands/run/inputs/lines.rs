@@ -51,7 +51,7 @@ pub(super) fn has_output_word(text: &str) -> bool {
     text.contains(".to_") || words.any(is_output_word)
 }
 
-/// The parts of a line that describe the path `text`: not the other named arguments, nor the variable for the result of a call on data.
+/// The parts of a line that describe the path `text`: not a comment or the other arguments, nor the variable for the result of a call on data.
 pub(super) fn context_of(line: &str, text: &str) -> String {
     let builds_path = ["join(", "Path(", "open("]
         .iter()
@@ -60,20 +60,25 @@ pub(super) fn context_of(line: &str, text: &str) -> String {
         Some((_, call)) if text.contains("data") && call.contains('(') && !builds_path => call,
         _ => line,
     };
-    let (mut context, mut is_own) = (String::new(), true);
+    let line = line.split(" #").next().unwrap_or_default();
+    let (mut context, mut is_own, mut is_past) = (String::new(), true, false);
     for part in line.split_inclusive([',', '(', '{']) {
         let start = part.trim_start_matches([' ', '"', '\'']);
         let name = identifier(start);
         let after = start[name.len()..].trim_start_matches(['"', '\'']);
-        // A value goes on up to the next name.
+        let is_literal = part.trim_start().starts_with(['"', '\'']);
+        // A value goes on up to the next name. A later literal is another path, unless it is a mode such as `wb`.
         if !name.is_empty() && after.starts_with(['=', ':']) {
             is_own = context.is_empty()
                 || ["mode", "dest"].contains(&name)
-                || part.ends_with(['(', '{']);
+                || !is_past && part.ends_with(['(', '{']);
+        } else if is_past && is_literal && !builds_path {
+            is_own = name.len() <= 2;
         }
-        if is_own || part.contains(text) {
+        if is_own || part.contains(text) && name != "help" {
             context += part;
         }
+        is_past |= part.contains(text);
     }
     context
 }
@@ -115,6 +120,13 @@ mod tests {
             ("train('data/x', log_every=10, save_dir='m')", false),
             ("train(output='out', data='data/x')", false),
             ("results = train('data/x')", false),
+            ("train('data/x', 'results')  # output of a.py", false),
+            ("c = {'a': 'data/x', 'out': 'runs'}; train(c)", false),
+            (
+                "add('--in', default='data/x', help='saved in data/x')",
+                false,
+            ),
+            ("File('data/x', 'w')", true),
             (
                 "add('--in', default='data/x', help='by a, the output of b')",
                 false,
