@@ -43,10 +43,10 @@ static AFTER_WHOLE: LazyLock<Regex> = LazyLock::new(|| {
 static REST_OF_NAME: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)^((?:[ -][a-z]+| \d+)*[ -][a-z]+) ?[:=] *[-+]?\d"));
 
-/// A name without a value in this line, as in `val_loss: n/a`.
+/// A name without a value in this line, as in `val_loss: n/a`: any words that fill a field, or a usual one anywhere.
 static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)([\w/@]+)([:= ]+)(?:n/?a|none|null|skip(?:ped)?|pending|tbd|--+|\?+)( *(?:[,;|\t]|$)| +\b)",
+        r"(?-u)([\w/@]+)(?:([:= ]+)(?:n/?a|none|null|skip(?:ped)?|pending|tbd|--+|\?+)( *(?:[,;|\t]|$)| +\b)|( ?[:=] *)([a-z]+(?: [a-z]+){0,2})( *[,;|\t]))",
     )
 });
 /// Stands for a placeholder, so that the other results get the names that they have beside a number.
@@ -92,10 +92,22 @@ pub(super) fn values_in(
     has_curve: impl Fn(&str) -> bool,
 ) -> Reported {
     let line = &*PLACEHOLDER.replace_all(line, |found: &Captures<'_>| {
-        let (whole, [name, sign, after]) = found.extract();
+        let group = |one, other| {
+            found
+                .get(one)
+                .or(found.get(other))
+                .map_or("", |part| part.as_str())
+        };
+        let (whole, name, sign, after) = (&found[0], &found[1], group(2, 4), group(3, 6));
+        // `loss: nan, …` has a value, and `loss: train, val 0.5, 0.9` has several.
+        let is_value = parts(group(5, 5))
+            .any(|word| word.parse::<f64>().is_ok() || is_split(word) || is_result(word));
         // In `loss -- 0.5`, the dashes are a separator.
         let rest = &line[found.get(0).map_or(0, |all| all.end())..];
-        match is_result(name) && !rest.starts_with(|letter: char| letter.is_ascii_digit()) {
+        match is_result(name)
+            && !is_value
+            && !rest.starts_with(|letter: char| letter.is_ascii_digit())
+        {
             true => format!("{name}{sign}{ABSENT:e}{after}"),
             false => whole.to_owned(),
         }
