@@ -208,6 +208,49 @@ fn a_step_that_is_reported_again_has_only_its_later_value() {
 }
 
 #[test]
+fn pages_of_events_go_by_iteration_whatever_arrives_in_between() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    for (order, late, expected) in [
+        ("asc", 0, [1, 1, 2, 3, 4, 5]),
+        ("desc", 6, [5, 4, 3, 2, 1, 1]),
+    ] {
+        let task = create(&client, "tasks", &json!({"name": "train"}));
+        let add = |series: &str, step: i64| {
+            let event = json!({"task": task, "type": "training_stats_scalar", "metric": "loss", "variant": series, "iter": step, "value": 1});
+            call(&client, "events.add", &event).unwrap();
+        };
+        for (series, step) in [("a", 4), ("a", 5), ("a", 1), ("a", 2), ("a", 3), ("b", 1)] {
+            add(series, step);
+        }
+        let (mut steps, mut scroll) = (Vec::new(), Value::Null);
+        for _ in 0..=expected.len() {
+            let asked = json!({"task": task, "order": order, "batch_size": 1, "scroll_id": scroll});
+            let mut page = call(&client, "events.get_task_events", &asked).unwrap();
+            steps.extend(
+                page["events"]
+                    .as_array()
+                    .unwrap()
+                    .iter()
+                    .map(|event| event["iter"].as_i64().unwrap()),
+            );
+            scroll = page["scroll_id"].take();
+            add("late", late);
+        }
+        assert_eq!(steps, expected);
+        assert!(
+            call(
+                &client,
+                "events.get_task_events",
+                &json!({"task": task, "scroll_id": "x"})
+            )
+            .is_err()
+        );
+    }
+}
+
+#[test]
 fn parameters_of_different_sections_and_bare_nans_are_kept() {
     let lab = Lab::new();
     let node = lab.one();

@@ -3,6 +3,7 @@
 //! A scalar's title and series become the metric `title/series`, or just `title` if both are the same.
 
 mod read;
+mod scroll;
 
 use std::collections::BTreeMap;
 
@@ -138,8 +139,7 @@ pub(crate) fn last_metrics(entity: &Entity) -> Value {
     metrics
 }
 
-/// The task or model of an event, whether that may be published, and the event unless it is of a type that is not stored.
-pub(crate) fn parse(line: &str) -> Option<(String, bool, Event)> {
+fn json_of(line: &str) -> Option<Value> {
     let parse = |line: &str| service::parse_json(line.as_bytes()).into_iter().next();
     // Python writes these numbers as bare words, which JSON does not have.
     let quote = |line: String, word| {
@@ -148,13 +148,18 @@ pub(crate) fn parse(line: &str) -> Option<(String, bool, Event)> {
             &format!("\"value\": \"{word}\""),
         )
     };
-    let event = parse(line).or_else(|| {
+    parse(line).or_else(|| {
         parse(
             &["NaN", "Infinity", "-Infinity"]
                 .into_iter()
                 .fold(line.to_owned(), quote),
         )
-    })?;
+    })
+}
+
+/// The task or model of an event, whether that may be published, and the event unless it is of a type that is not stored.
+pub(crate) fn parse(line: &str) -> Option<(String, bool, Event)> {
+    let event = json_of(line)?;
     let id = event["task"].as_str()?.to_owned();
     level_of(&event)?;
     Some((id, event["allow_locked"] == true, event_of(&event)?))
@@ -162,7 +167,7 @@ pub(crate) fn parse(line: &str) -> Option<(String, bool, Event)> {
 
 /// The task of a result that [`parse`] rejects, and a description of that result.
 fn rejected_result(line: &str) -> Option<(String, String)> {
-    let event = service::parse_json(line.as_bytes()).into_iter().next()?;
+    let event = json_of(line)?;
     let [task, kind, title] = ["task", "type", "metric"].map(|name| event[name].as_str());
     let (kind, title) = (
         kind.filter(|kind| *kind != "log")?,

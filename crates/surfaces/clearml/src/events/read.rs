@@ -7,6 +7,7 @@ use service::{Axis, Tracker};
 use tracking::events::Event;
 use tracking::{Entity, Kind, Part, Sample, Summary};
 
+use super::scroll::Scroll;
 use super::{add, is_single_value, number, title_and_series};
 use crate::Error;
 use crate::documents::{self, entries, items, required, texts, time};
@@ -260,35 +261,19 @@ async fn page(tracker: &Tracker, input: &Value) -> Result<Value, Error> {
             matches!(event, Event::Point(name, sample) if repeated.replaces(name, sample));
         is_of_type(event) && !is_replaced && is_event_selected(items(&input["metrics"]), event)
     };
-    let first = count(input, "scroll_id").unwrap_or(0);
     let size = count(input, "batch_size").filter(|size| (1..BULK_BATCH).contains(size));
-    let mut places = first..first.saturating_add(size.unwrap_or(PAGE));
-    let is_descending = input["order"] == "desc";
-    if is_descending {
-        let mut total = 0_usize;
-        tracker
-            .events(kind_of(input), task, |event| {
-                total += usize::from(is_wanted(&event))
-            })
-            .await?;
-        places = total.saturating_sub(places.end)..total.saturating_sub(places.start);
-    }
-    let (mut page, mut total) = (Vec::new(), 0);
+    let scroll_id = input["scroll_id"].as_str().filter(|id| !id.is_empty());
+    let mut page = Scroll::new(scroll_id, size.unwrap_or(PAGE), input["order"] == "desc")?;
     let take = |event: Event| {
         if is_wanted(&event) {
-            page.extend(places.contains(&total).then(|| view(task, &event)));
-            total += 1;
+            page.push(event);
         }
     };
     tracker.events(kind_of(input), task, take).await?;
-    if input["event_type"] == "training_stats_scalar" {
-        page.sort_by_key(|event| event["iter"].as_i64());
-    }
-    if is_descending {
-        page.reverse();
-    }
-    let mut answer = json!({"returned": page.len(), "total": total, "scroll_id": first.saturating_add(page.len()).to_string()});
-    answer["events"] = page.into();
+    let total = page.total;
+    let (events, scroll_id) = page.finish();
+    let mut answer = json!({"returned": events.len(), "total": total, "scroll_id": scroll_id});
+    answer["events"] = events.into_iter().map(|event| view(task, &event)).collect();
     Ok(answer)
 }
 
