@@ -187,7 +187,7 @@ async fn fetch_all(handle: &Handle, wanted: WantedAttempt) -> Result<StartAttemp
         restored: handle.restored(&wanted).await?,
         earlier_outputs: handle.earlier_outputs(&wanted).await?,
         earlier_metrics: handle.earlier_metrics(&wanted).await,
-        epochs: Box::pin(handle.epochs(&wanted)).await,
+        counting: Box::pin(handle.counting(&wanted)).await,
         data: handle.data_of(&wanted).await?,
         prerequisites: handle.prerequisite_outputs(&wanted).await?,
         environment: match &wanted.spec.environment {

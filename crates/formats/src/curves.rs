@@ -14,4 +14,4 @@ mod text;
 mod trainer;
 mod unread;
 
-pub use self::steps::{Epochs, starts_over};
+pub use self::steps::starts_over;

@@ -483,3 +483,54 @@ fn a_backup_has_the_points_of_a_running_run_and_journals_leave_the_disk_reserve_
     );
     assert!(status == 503 && answer.contains("reserve"), "{answer}");
 }
+
+#[test]
+fn an_artifact_is_never_taken_for_the_description_of_another() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = r#"for name in a b c d; do echo $name > $name; echo '{"caption": "mine"}' > $name.about.json; done
+        printf 'artifact: %s\n' a.about.json 'a step=1' 'b step=2' b.about.json c c.about.json 'd step=4' d"#;
+    let id = finished_job(&node, &[], &json!([[["shell", script]]]));
+    for name in ["a", "b", "c"] {
+        let path = format!("artifacts/{name}.about.json");
+        let content = node.muster(&["get", &id, &path, "--to", "-"]).success();
+        assert_eq!(content.trim(), r#"{"caption": "mine"}"#);
+    }
+    let files: service::view::OutputsView = node.ask(&["get", &id, "artifacts", "--list"]);
+    assert!(files.entries.iter().all(|one| one.caption.is_empty()));
+    let replaced = files.entries.iter().find(|one| one.path == "artifacts/d");
+    assert_eq!(replaced.unwrap().step, None);
+}
+
+#[test]
+fn uploads_are_downloaded_beside_outputs_whose_paths_collide_with_theirs() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (script, own, uploaded) in [
+        ("printf 1 > artifacts", "artifacts", "uploaded"),
+        (
+            "mkdir -p artifacts/m; printf 1 > artifacts/m/w",
+            "artifacts/m/w",
+            "uploaded",
+        ),
+        (
+            "printf 1 | tee uploaded > artifacts",
+            "uploaded",
+            "uploaded-2",
+        ),
+    ] {
+        let id = finished_job(
+            &node,
+            &[],
+            &json!([[["shell", script], ["upload", "m", 2]]]),
+        );
+        let to = lab.path().join(&id);
+        node.muster(&["get", &id, "--to", to.to_str().unwrap()])
+            .success();
+        let read = |path: &str| crate::harness::read_lossy(&to.join(path));
+        assert_eq!(
+            [read(own), read(&format!("{uploaded}/artifacts/m"))],
+            ["1", "2"]
+        );
+    }
+}

@@ -436,3 +436,51 @@ fn a_restart_with_other_parameters_does_not_inherit_the_metrics_of_the_failed_at
         assert!(shown.err.contains(note), "{shown:?}");
     }
 }
+
+#[test]
+fn points_without_steps_are_counted_on_after_a_resume_and_from_zero_after_a_restart() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let job = |options: &[&str], first: &str, second: &str| {
+        let print = |lines| {
+            json!([[
+                "shell",
+                format!("mkdir -p ckpt; echo 1 > ckpt/state; printf \"{lines}\"")
+            ]])
+        };
+        let id = finished_job(&node, options, &json!([print(first), print(second)]));
+        let curve = node.ask::<SeriesView>(&["metrics", &id, "loss"]).points;
+        let points = curve
+            .iter()
+            .map(|one| format!("{}={}", one.last_step, one.last));
+        Vec::from_iter(points).join(" ")
+    };
+    let resume = ["--checkpoint", "ckpt"];
+    for form in ["metric: loss=X", "{'loss': X}", "loss: X"] {
+        let lines = |values: &[&str]| {
+            String::from_iter(values.iter().map(|one| form.replace('X', one) + "\\n"))
+        };
+        let (first, second) = (lines(&["9.5", "8.5", "7.5"]), lines(&["6.5"]));
+        assert_eq!(
+            job(&resume, &first, &second),
+            "0=9.5 1=8.5 2=7.5 3=6.5",
+            "{form}"
+        );
+        assert_eq!(job(&[], &first, &second), "0=6.5", "{form}");
+    }
+
+    // An evaluation before the first counter stays at the start of its curve.
+    for (stepless, form) in [
+        ("loss: 9.5", "epoch N\\nloss: N.5"),
+        ("metric: loss=9.5", "metric: loss=N.5 step=N"),
+    ] {
+        let lines = |steps: [&str; 3]| {
+            format!(
+                "{stepless}\\n{}\\n",
+                steps.map(|step| form.replace('N', step)).join("\\n")
+            )
+        };
+        let curve = job(&resume, &lines(["1", "2", "3"]), &lines(["3", "4", "5"]));
+        assert_eq!(curve, "0=9.5 1=1.5 2=2.5 3=3.5 4=4.5 5=5.5", "{form}");
+    }
+}

@@ -148,7 +148,7 @@ fn start_of(number: u32, program: &Path) -> Result<StartAttempt, Failure> {
         restored: None,
         earlier_outputs: None,
         earlier_metrics: Vec::new(),
-        epochs: formats::curves::Epochs::default(),
+        counting: formats::curves::lines::Counting::default(),
         prerequisites: Vec::new(),
         gpus_by_number: false,
         gpu_device_minors: None,

@@ -37,7 +37,7 @@ pub use records::segment::SealedSegment;
 pub use records::tail::TailRead;
 pub use sandbox::containers::{ContainerKind, ContainerNameError, ContainerProgram, Containers};
 pub use sandbox::protection::{JOB_ACCOUNT, JobUser, People};
-pub use workspace::artifacts::ARTIFACT_ABOUT;
+pub use workspace::artifacts::{ARTIFACT_ABOUT, MAX_ABOUT_BYTES, is_artifact_about};
 pub use workspace::checkpoints::{CheckpointLook, FileStamp, Restored};
 pub use workspace::data::Data;
 pub use workspace::outputs::{Left, LeftEntry, LeftKind};

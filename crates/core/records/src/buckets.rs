@@ -28,13 +28,19 @@ pub struct Bucket {
     pub max: Point,
     /// Of those that are numbers.
     sum: f64,
+    /// The same times [`SCALE`], which does not overflow.
+    scaled_sum: f64,
 }
+
+/// A power of two, so that scaling does not round large values.
+const SCALE: f64 = f64::EPSILON;
 
 impl Bucket {
     /// A single point.
     #[must_use]
     pub fn of(point: Point) -> Self {
         let is_nan = point.value.is_nan();
+        let sum = if is_nan { 0.0 } else { point.value };
         Self {
             count: 1,
             nans: u64::from(is_nan),
@@ -42,7 +48,8 @@ impl Bucket {
             last: point,
             min: point,
             max: point,
-            sum: if is_nan { 0.0 } else { point.value },
+            sum,
+            scaled_sum: sum * SCALE,
         }
     }
 
@@ -55,7 +62,10 @@ impl Bucket {
             reason = "an attempt has far fewer than 2^52 points"
         )]
         let numbers = numbers as f64;
-        self.sum / numbers
+        match self.sum.is_finite() {
+            true => self.sum / numbers,
+            false => self.scaled_sum / numbers / SCALE,
+        }
     }
 
     /// The last, least and greatest value.
@@ -73,6 +83,7 @@ impl Bucket {
         self.count += other.count;
         self.nans += other.nans;
         self.sum += other.sum;
+        self.scaled_sum += other.scaled_sum;
         let is_before = |one: &Point, other: &Point| one.key(axis) < other.key(axis);
         if is_before(&other.first, &self.first) {
             self.first = other.first;
@@ -249,6 +260,13 @@ mod tests {
         let counts: Vec<_> = buckets.buckets().map(|one| one.count).collect();
         assert_eq!(counts.iter().sum::<u64>(), 6);
         assert!(counts.len() <= 4);
+    }
+
+    #[test]
+    fn the_mean_of_finite_values_is_finite() {
+        let mut bucket = Bucket::of(point(1, f64::MAX));
+        bucket.add(&Bucket::of(point(2, f64::MAX)), Axis::Step);
+        assert_eq!(bucket.mean().to_bits(), f64::MAX.to_bits());
     }
 
     #[test]

@@ -2,15 +2,17 @@
 //! a line for people.
 
 mod buffer;
+mod counting;
 
 use std::collections::BTreeMap;
 
 pub use self::buffer::LineBuffer;
+pub use self::counting::Counting;
 use super::fields::{self, Fields};
 use super::gaps::Gaps;
 use super::kinds::{Kinds, in_split, own_label};
 use super::mixtures::Mixtures;
-use super::steps::{Epochs, INVERTED, Position, Steps};
+use super::steps::{INVERTED, Position, Steps};
 use super::text::{TextCurves, plain_number, position_in};
 use super::trainer::Trainer;
 use super::{json, names, tables};
@@ -20,7 +22,7 @@ use crate::metric_pattern::MetricPattern;
 /// Starts a line that exists to report metrics.
 pub const PREFIX: &str = "metric:";
 /// Most metrics whose steps are counted: more names are a mistake.
-const MAX_COUNTED: usize = 1_000;
+const MAX_COUNTED: usize = 10_000;
 
 /// How much of a point the program stated. Of points with one name, only those of the highest form count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -90,33 +92,6 @@ impl LineMetrics {
     pub fn continuing(mut self, earlier: std::collections::BTreeSet<String>) -> Self {
         self.text.continue_metrics(earlier);
         self
-    }
-
-    /// Counts steps through epochs as an earlier attempt did.
-    #[must_use]
-    pub fn counting(mut self, earlier: Epochs) -> Self {
-        self.steps.count_as(earlier);
-        self.text.steps.count_as(earlier);
-        self
-    }
-
-    /// How the program that printed this counts.
-    #[must_use]
-    pub fn epochs_of(console: &str) -> Epochs {
-        let mut metrics = Self::default();
-        for line in console.lines() {
-            metrics.read(Line {
-                text: line.trim_end().rsplit('\r').next().unwrap_or_default(),
-                is_stdout: true,
-                is_redrawn: false,
-                at_ms: 0,
-            });
-        }
-        let (of_text, of_dicts) = (metrics.text.steps.epochs, metrics.steps.epochs);
-        Epochs {
-            base: of_text.base.or(of_dicts.base),
-            length: of_text.length.or(of_dicts.length),
-        }
     }
 
     /// Whether this line alone would give a point.
@@ -456,12 +431,11 @@ impl LineMetrics {
     }
 
     fn next_step(&mut self, name: &str) -> i64 {
-        if !self.counts.contains_key(name) && self.counts.len() == MAX_COUNTED {
+        if !self.counts.contains_key(name) && self.counts.len() >= MAX_COUNTED {
             return 0;
         }
         let next = self.counts.entry(name.to_owned()).or_default();
-        *next += 1;
-        *next - 1
+        std::mem::replace(next, next.saturating_add(1))
     }
 }
 

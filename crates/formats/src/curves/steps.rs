@@ -50,19 +50,11 @@ struct InnerCounter {
 
 /// What the start of a program's log shows of its epochs, and the lines after a resume do not.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Epochs {
+pub(super) struct Epochs {
     /// The number of the first, 0 or 1.
     pub(super) base: Option<i64>,
     /// The steps of the first, if their counter has no total and starts over in each epoch.
     pub(super) length: Option<i64>,
-}
-
-impl Epochs {
-    /// Whether the log had any.
-    #[must_use]
-    pub const fn are_known(&self) -> bool {
-        self.base.is_some()
-    }
 }
 
 /// Steps that go on across epochs.
@@ -179,6 +171,8 @@ pub(super) struct Curves {
     tags: BTreeSet<String>,
     /// The metrics of the attempts that this one continues.
     pub(super) earlier: BTreeSet<String>,
+    /// Where the count starts for each of those, if not at 0.
+    pub(super) first_counts: BTreeMap<String, i64>,
     /// Some values were dropped, because there are too many curves.
     pub(super) is_full: bool,
     /// The first curve whose steps went back without starting over.
@@ -228,11 +222,14 @@ impl Curves {
     ) -> Option<Scalar> {
         let key = (name.to_owned(), words.to_vec());
         let known = self.curves.get(&key);
-        let step =
-            step.unwrap_or_else(|| known.map_or(0, |curve| curve.last_step.saturating_add(1)));
-        if known.is_none_or(|curve| starts_over(curve.first_step, curve.last_step, step)) {
+        let mut next = known.map(|curve| step.unwrap_or(curve.last_step.saturating_add(1)));
+        if known
+            .zip(next)
+            .is_none_or(|(curve, step)| starts_over(curve.first_step, curve.last_step, step))
+        {
             self.curves.remove(&key);
             let tag = self.new_tag(name, words)?;
+            let step = *next.insert(step.or(self.first_counts.remove(&tag)).unwrap_or(0));
             self.curves.insert(
                 key.clone(),
                 Curve {
@@ -242,7 +239,7 @@ impl Curves {
                 },
             );
         }
-        let curve = self.curves.get_mut(&key)?;
+        let (curve, step) = self.curves.get_mut(&key).zip(next)?;
         if step < curve.last_step {
             self.disordered.get_or_insert_with(|| curve.tag.clone());
         }

@@ -97,6 +97,15 @@ impl TextCurves {
         self.curves.earlier = earlier;
     }
 
+    pub(super) fn count_from(&mut self, first_counts: BTreeMap<String, i64>) {
+        self.curves.first_counts = first_counts;
+    }
+
+    /// Whether a line has had an epoch or a step.
+    pub(super) const fn has_counters(&self) -> bool {
+        self.epoch.is_some() || self.step.is_some()
+    }
+
     pub(super) const fn is_full(&self) -> bool {
         self.curves.is_full
     }

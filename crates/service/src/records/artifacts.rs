@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use api::{ArtifactAbout, ArtifactAccepted, OutputView};
-use executor::ARTIFACT_ABOUT;
+use executor::{ARTIFACT_ABOUT, MAX_ABOUT_BYTES, is_artifact_about};
 use tokio::io::AsyncRead;
 use types::codec::Requires;
 use types::{AttemptToken, BlobHash, Media, NodeId, Role, validate_tree_path};
@@ -249,8 +249,13 @@ impl Handle {
             });
             let read = async {
                 let hash: BlobHash = one.hash.parse().ok()?;
-                let limit = 8 * MAX_CAPTION_BYTES as u64; // JSON writes some letters as six.
-                let bytes = self.inner.blobs.get_bytes(&hash, limit).await.ok()??;
+                let bytes = self
+                    .inner
+                    .blobs
+                    .get_bytes(&hash, MAX_ABOUT_BYTES)
+                    .await
+                    .ok()??;
+                let bytes = Some(bytes).filter(|bytes| is_artifact_about(bytes))?;
                 serde_json::from_slice::<ArtifactAbout>(&bytes).ok()
             };
             let said = read.await;

@@ -352,14 +352,37 @@ pub(crate) fn file_view((path, file): (String, File)) -> OutputView {
 fn add_uploads(view: &mut OutputsView, uploaded: Vec<OutputView>) {
     let written = view.entries.iter().filter(|entry| entry.rank == 0);
     let written: BTreeMap<_, _> = written
-        .map(|entry| (entry.path.clone(), entry.hash.clone()))
+        .map(|entry| {
+            (
+                entry.path.clone(),
+                (entry.hash.clone(), entry.kind == "directory"),
+            )
+        })
         .collect();
+    // A file cannot have the path of a directory, nor be below another file.
+    let is_taken = |path: &str| {
+        let below = format!("{path}/");
+        let mut above = path
+            .match_indices('/')
+            .filter_map(|(end, _)| written.get(&path[..end]));
+        written.contains_key(path)
+            || above.any(|(_, is_directory)| !is_directory)
+            || (written.range(below.clone()..).next())
+                .is_some_and(|(next, _)| next.starts_with(&below))
+    };
     for mut entry in uploaded {
-        match written.get(&entry.path) {
-            Some(hash) if *hash == entry.hash => continue,
-            Some(_) => entry.path.insert_str(0, "uploaded/"),
-            None => {}
+        if written
+            .get(&entry.path)
+            .is_some_and(|(hash, _)| *hash == entry.hash)
+        {
+            continue;
         }
+        let numbered = (2..=written.len() + 1).map(|number| format!("uploaded-{number}/"));
+        let prefixes = [String::new(), "uploaded/".to_owned()]
+            .into_iter()
+            .chain(numbered);
+        let mut paths = prefixes.map(|prefix| prefix + &entry.path);
+        entry.path = paths.find(|path| !is_taken(path)).unwrap_or(entry.path);
         view.entries.push(entry);
     }
     view.entries

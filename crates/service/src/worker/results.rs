@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use executor::{Data, Restored};
-use formats::curves::Epochs;
-use formats::curves::lines::LineMetrics;
+use formats::curves::lines::Counting;
 use state_machine::{Attempt, Experiment};
 use types::{
     AttemptToken, BlobHash, Cause, ConsoleStream, DataUse, ExperimentId, KeptOutputs, RecordBody,
@@ -15,6 +14,7 @@ use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::records::attempt_records::RecordReader;
 use crate::records::earlier_outputs::{add_absent, resumes};
+use crate::records::run::Selection;
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
 use crate::storage::blobs::blocking;
@@ -200,27 +200,48 @@ impl Handle {
             .collect()
     }
 
-    /// How the first attempt counted epochs, which a resumed attempt's own lines do not show.
-    pub async fn epochs(&self, wanted: &WantedAttempt) -> Epochs {
+    /// How earlier attempts counted, which a resumed attempt's own lines do not show.
+    pub async fn counting(&self, wanted: &WantedAttempt) -> Counting {
         if wanted.token.attempt == 1 {
-            return Epochs::default();
+            return Counting::default();
         }
-        let id = wanted.token.experiment;
-        let read = async {
-            let experiment = self.own_record(id).await?;
-            for attempt in experiment.attempts.iter().filter(|one| one.end.is_some()) {
-                let console = self.console_start(attempt, wanted.rank).await?;
-                let epochs = blocking(move || LineMetrics::epochs_of(&console)).await?;
-                if epochs.are_known() || attempt.token.attempt >= MAX_SEARCHED_ATTEMPTS {
-                    return Ok(epochs);
-                }
-            }
-            Ok(Epochs::default())
-        };
-        read.await.unwrap_or_else(|error: ServiceError| {
-            tracing::warn!(%id, %error, "log of an earlier attempt not read");
-            Epochs::default()
+        self.read_counting(wanted).await.unwrap_or_else(|error| {
+            tracing::warn!(token = %wanted.token, %error, "records of earlier attempts not read");
+            Counting::default()
         })
+    }
+
+    async fn read_counting(&self, wanted: &WantedAttempt) -> Result<Counting, ServiceError> {
+        let experiment = self.own_record(wanted.token.experiment).await?;
+        let mut counting = Counting::default();
+        for attempt in experiment.attempts.iter().filter(|one| one.end.is_some()) {
+            let console = self.console_start(attempt, wanted.rank).await?;
+            // They were validated at submission.
+            let patterns = wanted.spec.policy.metric_patterns.iter();
+            let patterns = patterns.flat_map(|text| text.parse()).collect();
+            counting = blocking(move || {
+                counting.read(&console, patterns);
+                counting
+            })
+            .await?;
+            if counting.has_epochs() || attempt.token.attempt >= MAX_SEARCHED_ATTEMPTS {
+                break;
+            }
+        }
+
+        if wanted.checkpoint.is_some() {
+            let selection = Selection {
+                attempt: None,
+                rank: Some(wanted.rank),
+            };
+            let run = self
+                .open_run(experiment.id, None, Some(&experiment), selection)
+                .await?;
+            for (name, points) in run.summaries().await? {
+                counting.follow(name, points.last.step);
+            }
+        }
+        Ok(counting)
     }
 
     /// The first [`CONSOLE_START_BYTES`] or so that an ended attempt printed.

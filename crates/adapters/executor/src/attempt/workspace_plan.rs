@@ -45,9 +45,9 @@ pub(crate) struct WorkspacePlan {
     /// The names of the metrics that it continues.
     #[serde(skip)]
     pub(crate) earlier_metrics: BTreeSet<String>,
-    /// How the first attempt counted.
+    /// How earlier attempts counted.
     #[serde(skip)]
-    pub(crate) epochs: formats::curves::Epochs,
+    pub(crate) counting: formats::curves::lines::Counting,
     #[serde(skip)]
     pub(crate) data_mounts: Vec<DataMount>,
     /// When it was written, by the clock of the file system. The job wrote no file that is older.
@@ -59,7 +59,7 @@ impl WorkspacePlan {
     /// Not synced: after a power cut a damaged file reads as an empty baseline, which keeps every file.
     pub(crate) fn write(&self, directory: &AttemptDirectory) -> io::Result<()> {
         if !self.earlier_metrics.is_empty() || !self.data_mounts.is_empty() {
-            let additions = (&self.earlier_metrics, self.epochs, &self.data_mounts);
+            let additions = (&self.earlier_metrics, &self.counting, &self.data_mounts);
             durable_file::create(&directory.root.join(ADDITIONS), &codec::encode(&additions))?;
         }
         durable_file::create(&directory.root.join(FILE), &codec::encode(self)).map(drop)
@@ -69,7 +69,7 @@ impl WorkspacePlan {
     pub(crate) fn read(directory: &AttemptDirectory) -> io::Result<Option<Self>> {
         let read = |name| durable_file::read_if_there(&directory.root.join(name), MAX_STORED_BYTES);
         let additions = read(ADDITIONS)?.unwrap_or_default();
-        let (earlier_metrics, epochs, data_mounts) =
+        let (earlier_metrics, counting, data_mounts) =
             codec::decode(&additions, MAX_STORED_BYTES).unwrap_or_default();
         let written = directory
             .root
@@ -79,7 +79,7 @@ impl WorkspacePlan {
         Ok(read(FILE)?.map(|bytes| Self {
             written: written.ok(), // Without it, no file counts as older.
             earlier_metrics,
-            epochs,
+            counting,
             data_mounts,
             ..codec::decode(&bytes, MAX_STORED_BYTES).unwrap_or_default()
         }))

@@ -51,7 +51,7 @@ impl RecordLines {
         Self {
             metrics: LineMetrics::new(patterns, plan.has_earlier_outputs)
                 .continuing(plan.earlier_metrics.clone())
-                .counting(plan.epochs),
+                .counting(plan.counting.clone()),
             ..Self::default()
         }
     }

@@ -1,8 +1,8 @@
 //! Artifacts: files that an attempt is given while it runs, beside its own directory, and kept with its outputs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, OpenOptions};
-use std::io;
+use std::io::{self, Read as _, Seek as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,6 +18,8 @@ use crate::workspace::outputs::{self, Left};
 const DIRECTORY: &str = "artifacts";
 /// What the name of a file that describes an artifact ends with: it lies beside the artifact, and is none itself.
 pub const ARTIFACT_ABOUT: &str = ".about.json";
+/// A printed caption has at most 64 KiB, and JSON writes some characters as six.
+pub const MAX_ABOUT_BYTES: u64 = 512 << 10;
 
 /// Two that come at one time do not write the same file.
 static NEXT_DRAFT: AtomicU64 = AtomicU64::new(0);
@@ -26,7 +28,11 @@ static NEXT_DRAFT: AtomicU64 = AtomicU64::new(0);
 ///
 /// # Errors
 /// Why not: the name leaves the directory or is that of a directory, there are too many, or the copy cannot be made.
-pub(crate) fn add(directory: &AttemptDirectory, name: &str, content: File) -> Result<(), String> {
+pub(crate) fn add(
+    directory: &AttemptDirectory,
+    name: &str,
+    mut content: File,
+) -> Result<(), String> {
     let text = |error: io::Error| error.to_string();
     validate_tree_path(name).map_err(|error| error.to_string())?;
     let root = directory.artifacts();
@@ -38,7 +44,41 @@ pub(crate) fn add(directory: &AttemptDirectory, name: &str, content: File) -> Re
             "an attempt has at most {most} artifacts of {size} in all"
         ));
     }
-    copy(&root, name, content).map_err(text)
+    let is_description_at = |path: &Path| {
+        let is_small = fs::metadata(path).is_ok_and(|file| file.len() <= MAX_ABOUT_BYTES);
+        is_small && fs::read(path).is_ok_and(|bytes| is_artifact_about(&bytes))
+    };
+    // An artifact may have the name of another's description. That one's step and caption are then only in its record.
+    let path = root.join(name);
+    if name.ends_with(ARTIFACT_ABOUT)
+        && more <= MAX_ABOUT_BYTES
+        && path.is_file()
+        && !is_description_at(&path)
+    {
+        let mut bytes = Vec::new();
+        content
+            .read_to_end(&mut bytes)
+            .and_then(|_| content.rewind())
+            .map_err(text)?;
+        if is_artifact_about(&bytes) {
+            return Ok(());
+        }
+    }
+    copy(&root, name, content).map_err(text)?;
+
+    // It describes the content that was just replaced.
+    let about = root.join(format!("{name}{ARTIFACT_ABOUT}"));
+    if is_description_at(&about) {
+        fs::remove_file(about).map_err(text)?;
+    }
+    Ok(())
+}
+
+/// Whether this is a description that muster wrote, rather than a user's file with such a name.
+#[must_use]
+pub fn is_artifact_about(content: &[u8]) -> bool {
+    serde_json::from_slice::<BTreeMap<String, serde_json::Value>>(content)
+        .is_ok_and(|fields| fields.keys().eq(["caption", "holds", "step"]))
 }
 
 /// Whole or not at all, also if this process is killed meanwhile.
@@ -139,8 +179,6 @@ pub(crate) fn open(directory: &AttemptDirectory, path: &str) -> Option<File> {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Read as _;
-
     use super::*;
     use crate::workspace::outputs::{LeftEntry, LeftKind};
 

@@ -31,8 +31,8 @@ pub struct StartAttempt {
     pub earlier_outputs: Option<Restored>,
     /// The names of the metrics that it continues.
     pub earlier_metrics: Vec<String>,
-    /// How the first attempt counted.
-    pub epochs: formats::curves::Epochs,
+    /// How earlier attempts counted.
+    pub counting: formats::curves::lines::Counting,
     /// Data sets that it reads.
     pub data: Vec<Data>,
     /// The outputs of the experiments that it waited for.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ::records::journal;
+use ::records::{Point, journal};
 use ::tracking::events::{Event, Figure};
 use ::tracking::{Edit, Entity, Id, Kind, Part, Sample, Summary};
 
@@ -92,41 +92,39 @@ impl Tracker {
         let mut old: BTreeMap<&str, Sample> = (run.metrics.iter())
             .map(|(name, summary)| (name.as_str(), summary.last))
             .collect();
-        if logged.iter().any(|(name, new)| {
-            old.get(name.as_str())
-                .is_some_and(|last| new.last.step < last.step)
-        }) {
-            let (_, stored) = self.open(run.kind, &run.id.to_string()).await?;
-            let note = |name: &str, point: ::records::Point| {
-                if logged
-                    .get(name)
-                    .is_some_and(|new| new.last.step == point.step)
-                {
-                    old.get_mut(name)
-                        .into_iter()
-                        .for_each(|known| *known = point.sample());
+        let mut others = Vec::new();
+        for (name, steps) in self.repeated_steps(run, events, &logged).await? {
+            for (step, (before, new)) in steps {
+                match before {
+                    Some(before) if step == logged[name].last.step => {
+                        drop(old.insert(name, before.sample()))
+                    }
+                    Some(before) => others.push(format!(
+                        "metric {name} at step {step}: {} -> {new}",
+                        before.value
+                    )),
+                    None => {}
                 }
-            };
-            stored.scan(note).await?;
+            }
         }
         let figures = self.earlier_figures(run, events).await?;
         let last = describe_events((&old, &figures), &logged, events);
-        let others = self.replaced_points(run, events, &logged).await?;
         Ok(joined([last].into_iter().chain(others)))
     }
 
-    /// The old and new values of the other steps that `events` repeat.
-    async fn replaced_points(
+    /// The old point and the new value at each step of `events` that its metric has reached, unless that step is the last of both.
+    async fn repeated_steps<'a>(
         &self,
         run: &Entity,
-        events: &[Event],
+        events: &'a [Event],
         logged: &BTreeMap<String, Summary>,
-    ) -> Result<Vec<String>, ServiceError> {
-        let mut steps = BTreeMap::<&str, BTreeMap<i64, (Option<::records::Point>, f64)>>::new();
+    ) -> Result<Repeated<'a>, ServiceError> {
+        let mut steps = Repeated::new();
         for event in events {
             if let Event::Point(name, sample) = event
-                && logged[name].last.step != sample.step
-                && (run.metrics.get(name)).is_some_and(|known| sample.step <= known.last.step)
+                && let Some(known) = run.metrics.get(name)
+                && (sample.step < known.last.step
+                    || sample.step == known.last.step && sample.step < logged[name].last.step)
             {
                 steps
                     .entry(name)
@@ -136,7 +134,7 @@ impl Tracker {
         }
         if !steps.is_empty() {
             let (_, stored) = self.open(run.kind, &run.id.to_string()).await?;
-            let note = |name: &str, point: ::records::Point| {
+            let note = |name: &str, point: Point| {
                 if let Some((old, _)) = steps.get_mut(name).and_then(|all| all.get_mut(&point.step))
                     && old.is_none_or(|old| point.is_after(&old))
                 {
@@ -145,15 +143,7 @@ impl Tracker {
             };
             stored.scan(note).await?;
         }
-        let described = steps.iter().flat_map(|(name, steps)| {
-            steps.iter().filter_map(move |(step, (old, new))| {
-                Some(format!(
-                    "metric {name} at step {step}: {} -> {new}",
-                    (*old)?.value
-                ))
-            })
-        });
-        Ok(described.collect())
+        Ok(steps)
     }
 
     /// The content of the figures that `events` replace.
@@ -185,6 +175,9 @@ impl Tracker {
         Ok(figures)
     }
 }
+
+/// By metric and step.
+type Repeated<'a> = BTreeMap<&'a str, BTreeMap<i64, (Option<Point>, f64)>>;
 
 /// The content of figures, by [`place_of`].
 type Figures = BTreeMap<String, Option<String>>;

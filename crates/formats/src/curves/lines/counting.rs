@@ -1,0 +1,76 @@
+//! What a resumed attempt needs to know of earlier ones to give its points the steps that follow theirs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Form, Line, LineMetrics};
+use crate::curves::steps::Epochs;
+use crate::metric_pattern::MetricPattern;
+
+/// How earlier attempts counted, which the lines after a resume do not show.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Counting {
+    epochs: Epochs,
+    /// Lines for people had an epoch or a step. One without is then an evaluation before the first of those.
+    has_counters: bool,
+    /// The same for each metric in other lines.
+    with_steps: BTreeSet<String>,
+    /// For each metric, the step after its last.
+    next_steps: BTreeMap<String, i64>,
+}
+
+impl Counting {
+    /// Learns from the start of an attempt's log.
+    pub fn read(&mut self, console: &str, patterns: Vec<MetricPattern>) {
+        let mut metrics = LineMetrics::new(patterns, false);
+        for line in console.lines() {
+            metrics.read(Line {
+                text: line.trim_end().rsplit('\r').next().unwrap_or_default(),
+                is_stdout: true,
+                is_redrawn: false,
+                at_ms: 0,
+            });
+        }
+        let (of_text, of_dicts) = (metrics.text.steps.epochs, metrics.steps.epochs);
+        self.epochs = Epochs {
+            base: of_text.base.or(of_dicts.base),
+            length: of_text.length.or(of_dicts.length),
+        };
+        self.has_counters |= metrics.text.has_counters();
+
+        for (point, form) in metrics.take(u64::MAX) {
+            match metrics.counts.get_mut(&point.tag) {
+                _ if form == Form::Text => {}
+                Some(count) if *count > 0 => *count -= 1,
+                _ => drop(self.with_steps.insert(point.tag)),
+            }
+        }
+    }
+
+    /// Whether the last log that was read had epochs.
+    #[must_use]
+    pub const fn has_epochs(&self) -> bool {
+        self.epochs.base.is_some()
+    }
+
+    /// Points of this metric that have no step follow `last_step`.
+    pub fn follow(&mut self, name: String, last_step: i64) {
+        self.next_steps.insert(name, last_step.saturating_add(1));
+    }
+}
+
+impl LineMetrics {
+    /// Counts on from where earlier attempts were.
+    #[must_use]
+    pub fn counting(mut self, mut earlier: Counting) -> Self {
+        self.steps.count_as(earlier.epochs);
+        self.text.steps.count_as(earlier.epochs);
+        if !earlier.has_counters {
+            self.text.count_from(earlier.next_steps.clone());
+        }
+        (earlier.next_steps).retain(|name, _| !earlier.with_steps.contains(name));
+        self.counts = earlier.next_steps;
+        self
+    }
+}
