@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
-use crate::harness::{FAR, Lab, Node, entries, run};
+use crate::harness::{FAR, Lab, Node, PATIENCE, entries, run, wait_until};
 
 /// The one snapshot of a node that was restored: its store begins with it.
 fn snapshot_of(node: &Node) -> PathBuf {
@@ -89,4 +89,38 @@ fn code_that_was_damaged_on_its_disk_comes_whole_from_another_machine() {
     fs::write(&file, "echo broken and bad!\n").unwrap();
     assert_eq!(run(&nodes[1]), sound);
     assert_eq!(fs::read(&file).unwrap(), b"echo whole and sound\n");
+}
+
+#[test]
+fn a_damaged_file_is_never_downloaded_whole() {
+    let lab = Lab::new();
+    let nodes = lab.three();
+    let node = &nodes[0];
+    for bytes in [100, 65 << 20] {
+        let content = "a".repeat(bytes);
+        let id = node.submit(&[
+            "--",
+            "sh",
+            "-c",
+            &format!("head -c {bytes} /dev/zero | tr '\\0' a > model.pt"),
+        ]);
+        node.wait_end(&id);
+        let get = |node: &Node| node.muster(&["get", &id, "model.pt", "--to", "-"]);
+        assert!(nodes.iter().all(|node| get(node).success() == content));
+
+        let hash = types::BlobHash::of(content.as_bytes()).to_string();
+        let file = node.data().join("blobs").join(&hash[..2]).join(&hash[2..]);
+        fs::set_permissions(&file, fs::Permissions::from_mode(0o644)).unwrap();
+        fs::write(&file, content.replacen('a', "b", 1)).unwrap();
+        let first = get(node);
+        assert_eq!(
+            (first.code == 0, first.out.len() == bytes),
+            (bytes == 100, bytes == 100)
+        );
+        assert!(first.code != 0 || first.out == content);
+        wait_until(PATIENCE, "the damaged file is set aside", || {
+            file.with_extension("damaged").exists().then_some(())
+        });
+        assert!(get(node).success() == content);
+    }
 }

@@ -49,6 +49,7 @@ pub use rpc::peer_message::{
 pub use scheduling::succession::Succession;
 pub use state_machine::DataChange;
 pub use storage::copies::CopyTimes;
+pub use storage::downloads::DownloadCheck;
 pub use storage::far::FarStore;
 pub use storage::packages::{PackageLine, normal_project};
 pub use tracking::client::Tracker;

@@ -3,6 +3,7 @@
 pub(crate) mod blobs;
 pub(crate) mod copies;
 pub(crate) mod data;
+pub(crate) mod downloads;
 pub(crate) mod environment;
 pub(crate) mod far;
 pub(crate) mod large_blobs;

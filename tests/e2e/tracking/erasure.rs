@@ -187,6 +187,61 @@ fn erasing_a_job_erases_a_model_that_it_logged_without_a_run() {
 }
 
 #[test]
+fn a_model_without_a_run_is_erased_by_its_own_id_with_its_versions() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let log = |run: Option<&str>| {
+        let model = json!({"experiment_id": "0", "name": "m", "source_run_id": run, "params": [{"key": "case", "value": MARK}]});
+        let id = client.mlflow("logged-models", &model)["model"]["info"]["model_id"].take();
+        id.as_str().unwrap().to_owned()
+    };
+    let model = log(None);
+    let path = format!("/api/2.0/mlflow-artifacts/artifacts/0/models/{model}/artifacts/model.pt");
+    assert_eq!(client.send("PUT", &path, MARK).0, 200);
+    client.mlflow("registered-models/create", &json!({"name": "seg"}));
+    client.mlflow(
+        "model-versions/create",
+        &json!({"name": "seg", "source": format!("models:/{model}")}),
+    );
+    node.muster(&["get", "seg@1", "--list"]).success();
+    node.muster(&["delete", &model]).success();
+    node.muster(&["get", "seg@1", "--list"]).failure(1);
+    wait_clean(&node);
+
+    let run = client.start("train");
+    assert!(
+        node.muster(&["delete", &log(Some(&run))])
+            .err
+            .contains(&format!("muster delete {run}"))
+    );
+}
+
+#[test]
+fn erasing_a_job_erases_the_versions_that_it_registered_except_those_of_other_runs() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let client = Client::of(&node);
+    let other = client.start("other");
+    assert_eq!(client.upload(&other, "net/model.pt", "kept"), 200);
+    client.mlflow("registered-models/create", &json!({"name": "seg"}));
+    let sources = [format!("runs:/{other}/net"), format!("s3://bucket/{MARK}")];
+    let job = finished_job(
+        &node,
+        &[],
+        &json!([sources.map(|source| json!(["register_source", "seg", source]))]),
+    );
+    let report = node.muster(&["delete", &job]).success();
+    assert!(report.contains("changes to the model registry"), "{report}");
+    assert_eq!(
+        node.muster(&["get", "seg@1", "model.pt", "--to", "-"])
+            .success(),
+        "kept"
+    );
+    wait_clean(&node);
+}
+
+#[test]
 fn a_deleted_version_stays_in_the_audit_log_until_its_run_is_erased() {
     let lab = Lab::new();
     let node = lab.one();

@@ -459,6 +459,8 @@ fn a_backup_has_the_points_of_a_running_run_and_journals_leave_the_disk_reserve_
     let client = Client::of(&node);
     let id = client.start("train");
     client.log(&id, 7, 0.5);
+    let ended = client.start("ended");
+    client.finish(&ended);
     let (backup, restored) = (lab.path().join("backup"), lab.machine("b"));
     node.muster(&["backup", backup.to_str().unwrap(), "--with-blobs"])
         .success();
@@ -473,7 +475,7 @@ fn a_backup_has_the_points_of_a_running_run_and_journals_leave_the_disk_reserve_
     restored.settings("disk=full", "900TiB");
     restored.up(&[]);
     restored.list();
-    let point = json!({"run_id": id, "key": "loss", "value": 1, "timestamp": 1}).to_string();
+    let point = json!({"run_id": ended, "key": "loss", "value": 1, "timestamp": 1}).to_string();
     let bearer = format!("Bearer {}", Client::of(&restored).token);
     let (status, answer) = restored.http(
         "POST",
@@ -482,6 +484,26 @@ fn a_backup_has_the_points_of_a_running_run_and_journals_leave_the_disk_reserve_
         &point,
     );
     assert!(status == 503 && answer.contains("reserve"), "{answer}");
+    assert!(!restored.show(&ended).summary.edited);
+}
+
+#[test]
+fn the_audit_of_an_edit_says_if_the_old_values_are_on_a_node_that_is_down() {
+    let lab = Lab::new();
+    let nodes = lab.three();
+    let (leader, others) = crate::harness::leader_and_others(&nodes);
+    let client = Client::of(leader);
+    let id = client.start("train");
+    client.at(others[0]).log(&id, 0, 0.71);
+    others[0].kill();
+    client.finish(&id);
+    client.log(&id, 0, 0.93);
+    let audit = leader.muster(&["audit", "-e", &id]).success();
+    // The node may have replicated its point before it died.
+    assert!(
+        audit.contains("old values may be wrong") || audit.contains("was 0.71"),
+        "{audit}"
+    );
 }
 
 #[test]

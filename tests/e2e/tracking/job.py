@@ -72,6 +72,8 @@ for kind, *given in attempts[number - 1]:
         post(f"/api/2.0/mlflow-artifacts/artifacts/0/models/{model}/artifacts/model.pt", content, "PUT")
     elif kind == "register":
         post("/api/2.0/mlflow/model-versions/create", {"name": given[0], "source": f"runs:/{run}/model", "run_id": run})
+    elif kind == "register_source":
+        post("/api/2.0/mlflow/model-versions/create", {"name": given[0], "source": given[1]})
     elif kind == "log_model":
         log_model(run, *given)
     elif kind == "evaluate":

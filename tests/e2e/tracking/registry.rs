@@ -120,6 +120,11 @@ fn a_version_of_an_earlier_attempt_is_never_taken_for_the_last_or_for_another_nu
     node.muster(&["purge", &job]).success();
     get(&job, "model.pt").failure(1);
     assert_eq!(get(&job, "registered/seg/1/model.pt").success(), "1");
+    assert!(
+        node.muster(&["get", &job, "--list"])
+            .success()
+            .contains("are gone")
+    );
     let refused = node
         .muster(&[
             "run",

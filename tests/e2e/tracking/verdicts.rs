@@ -111,6 +111,12 @@ fn verify_pairs_names_with_times_and_covers_the_status_and_tags_of_runs() {
     };
     let child = |end: &str| json!([same, ["start", "own"], ["start", "child"], [end]]);
     let named = |number: &str| json!([["shell", format!("echo 1 > selected_{number}.bin")]]);
+    let caption = |text: &str| {
+        json!([[
+            "shell",
+            format!("echo 1 > m.bin; echo artifact: m.bin caption={text}")
+        ]])
+    };
     let tag = |value: &str| json!([same, ["tag", "auc", value]]);
     let writers = |day: u32| {
         json!([
@@ -124,6 +130,7 @@ fn verify_pairs_names_with_times_and_covers_the_status_and_tags_of_runs() {
         ["print", "sec_per_batch", 0, "random"]
     ]);
     for (first, second, code, text) in [
+        (caption("0.8"), caption("0.9"), 0, "captions of artifacts"),
         (
             child("finish"),
             child("fail"),
@@ -140,7 +147,7 @@ fn verify_pairs_names_with_times_and_covers_the_status_and_tags_of_runs() {
             named("4264204398"),
             named("2899893389"),
             0,
-            "the same: the name of selected_*.bin",
+            "the same: the name of selected_4264204398.bin (selected_2899893389.bin in",
         ),
         (tag("0.7"), tag("0.9"), 0, "the same: tag auc"),
         (writers(27), writers(28), 0, "all 2 metrics"),
@@ -420,6 +427,103 @@ fn verify_pairs_runs_by_name_and_names_numbers_that_were_rounded_or_dropped() {
         assert!(
             output.code == code && output.out.contains(text),
             "{text}: {output:?}"
+        );
+    }
+}
+
+#[test]
+fn verify_names_numbers_in_paths_and_changes_to_the_registry() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let model = json!({"name": "risk"});
+    Client::of(&node).mlflow("registered-models/create", &model);
+    let shell = |script: &str| json!([["shell", script]]);
+    let saved =
+        |directory: &str| shell(&format!("mkdir -p {directory}; echo 1 > {directory}/w.bin"));
+    let site = |id: &str| json!([["print", format!("site_{id}/auc"), 1, 0.9]]);
+    let registered = json!([["upload", "model/w.bin", 1], ["register", "risk"]]);
+    let promoted = shell(concat!(
+        "echo 1 > w.bin; XDG_RUNTIME_DIR=$PWD ",
+        env!("CARGO_BIN_EXE_muster"),
+        " model alias risk production 1"
+    ));
+    for (first, second, text) in [
+        (
+            saved("step-120000"),
+            saved("step-450000"),
+            "the name of step-120000/ (step-450000/ in",
+        ),
+        (
+            site("10484350"),
+            site("10979305"),
+            "the name of site_10484350/ (site_10979305/ in",
+        ),
+        (
+            saved("2026-12-01/10-00-00"),
+            saved("2026-12-02/11-00-00"),
+            "bit by bit\n",
+        ),
+        (
+            registered.clone(),
+            registered,
+            "changes to the model registry",
+        ),
+        (promoted.clone(), promoted, "changes to the model registry"),
+    ] {
+        let [first, second] =
+            [first, second].map(|steps| finished_job(&node, &[], &json!([steps])));
+        let report = lab.path().to_str().unwrap();
+        let output = node.muster(&["verify", &first, "--against", &second, "--report", report]);
+        assert!(
+            output.out.contains(text),
+            "{text}: {output:?} {}",
+            node.logs(&first)
+        );
+        assert_eq!(
+            node.show(&first).changed_registry,
+            text.contains("registry")
+        );
+    }
+}
+
+#[test]
+fn verify_names_other_inputs_a_first_checkpoint_and_a_common_failure() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "mkdir -p ckpt; echo 1 > ckpt/state; echo metric: acc=1; exit 1";
+    let ended = |id: String| node.wait_end(&id).summary.id;
+    let job = |options: &[&str]| {
+        ended(node.submit(&[options, &["--checkpoint", "ckpt", "--", "sh", "-c", script]].concat()))
+    };
+    let upstream = ended(node.submit(&["--", "touch", "model.pt"]));
+    let plain = job(&["--env", "SITE=north"]);
+    let other = job(&["--env", "SITE=south", "--after", &format!("{upstream}:in")]);
+    let resumed = ended(
+        node.muster(&["rerun", &plain, "--from-checkpoint"])
+            .success()
+            .trim()
+            .to_owned(),
+    );
+    for (repeat, input, named) in [
+        (other, "prerequisites", "variable SITE"),
+        (
+            resumed,
+            "first checkpoint",
+            "the work before the checkpoint",
+        ),
+    ] {
+        let report = lab.path().to_str().unwrap();
+        let verdict = node
+            .muster(&["verify", &plain, "--against", &repeat, "--report", report])
+            .success();
+        let has_all = [input, named, "both failed"]
+            .iter()
+            .all(|text| verdict.contains(text));
+        assert!(has_all && !verdict.contains("south"), "{verdict}");
+        assert!(
+            node.muster(&["compare", &plain, &repeat])
+                .success()
+                .contains(input)
         );
     }
 }

@@ -36,6 +36,9 @@ pub struct ComparedView {
     /// Data sets that it reads: name, and version with the hash of the list of its files.
     #[serde(default)]
     pub data: Vec<(String, String)>,
+    /// Its prerequisites, the checkpoint that it started from, its mounts and the names of its secrets, by title.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub inputs: Vec<(String, String)>,
     /// What a tracking client recorded of its code, packages, configuration and data sets, by title. Long values are hashed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tracked: Vec<(String, String)>,

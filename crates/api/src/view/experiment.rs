@@ -259,6 +259,9 @@ pub struct ExperimentDetail {
     /// The experiment that executes it, if that has another id: a ClearML task gets one each time it is enqueued again.
     #[serde(default)]
     pub executed_as: Option<String>,
+    /// Its job registered a model, moved an alias, or changed a model that it did not create.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub changed_registry: bool,
     /// The models that it logged.
     #[serde(default)]
     pub models: Vec<LoggedModelView>,

@@ -353,6 +353,8 @@ impl Entity {
     pub const LOGGED_TO: &str = "logged_to/";
     /// Prefix of a job's attributes that name the experiments, sweeps and data sets that it submitted.
     pub const SUBMITTED: &str = "submitted/";
+    /// What follows [`Self::SUBMITTED`] once a job has registered a model, moved an alias, or changed a model that it did not create.
+    pub const REGISTRY_CHANGES: &str = "changes to the model registry";
     /// Prefix of a job's attributes: the id of a run or model that it created follows. The value is `purged` or `erased`.
     pub const REMOVED: &str = "removed/";
     /// Attribute: the job that created it.

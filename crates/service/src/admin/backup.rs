@@ -294,7 +294,11 @@ impl Making {
 
     async fn blob(&self, writer: &mut BackupWriter, hash: BlobHash) -> Result<(), Ended> {
         let name = hash.to_string();
-        let (length, mut file) = match self.handle.read_blob(hash).await {
+        let opened = async {
+            self.handle.fetch_sound_blobs(&[hash]).await?;
+            self.handle.open_blob(hash).await
+        };
+        let (length, mut file) = match opened.await {
             Ok(found) => found,
             Err(error) => {
                 tracing::warn!(blob = %hash, %error, "a blob is missing in a backup");

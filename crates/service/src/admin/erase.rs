@@ -281,7 +281,7 @@ const NEVER_REACHED: [&str; 5] = [
     "the names of its project and registered models, the commands of `muster exec`, and the parameters that reruns and clones copied",
     "backups, downloads, older versions in a versioned bucket, and the disks of removed nodes",
     "superseded checkpoints, intermediate outputs, and what a disconnected node stored of it, which garbage collection deletes within 25 hours",
-    "cached environments, and files that the job wrote to mounts or to its persistent cache",
+    "cached environments, files that the job wrote to mounts or to its persistent cache, and files that a client stored outside muster",
 ];
 
 fn failed(error: &impl std::fmt::Display) -> ServiceError {

@@ -188,6 +188,7 @@ impl Handle {
             },
             installed: Vec::new(),
             data: data.collect(),
+            inputs: super::spec_views::other_inputs(spec),
             tracked: Vec::new(),
             source: spec.source.as_ref().map(source_view),
             resources: spec.resources.to_string(),

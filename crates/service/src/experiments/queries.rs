@@ -94,7 +94,10 @@ impl Handle {
     ) -> Result<Answer<ExperimentDetail>, ServiceError> {
         let age_ms = self.freshen(read).await?;
         let mut parts = summary_parts();
-        parts.push(Part::Parameters);
+        parts.extend([
+            Part::Parameters,
+            Part::Attributes(Entity::SUBMITTED.to_owned()),
+        ]);
         let Subject {
             id,
             entity,
@@ -217,6 +220,8 @@ impl Handle {
             .filter(|id| *id != entity.id)
             .map(|id| id.to_string());
         body.parent = entity.parent.map(|id| id.to_string());
+        body.changed_registry = (entity.attributes_under(Entity::SUBMITTED))
+            .any(|(what, _)| what == Entity::REGISTRY_CHANGES);
         body.notes = entity.notes;
         body.parameters = Vec::from_iter(entity.parameters);
         let view = |model: Entity| LoggedModelView {
@@ -280,6 +285,7 @@ impl Handle {
             notes: String::new(),
             parent: None,
             executed_as: None,
+            changed_registry: false,
             models: Vec::new(),
         }
     }

@@ -13,6 +13,34 @@ pub(crate) fn mount_texts(sandbox: &Sandbox) -> Vec<String> {
     sandbox.mounts.iter().map(ToString::to_string).collect()
 }
 
+/// What a job reads beside its code, data sets, parameters and variables, by title.
+pub(crate) fn other_inputs(spec: &ExperimentSpec) -> Vec<(String, String)> {
+    let prerequisites = spec.after.iter().map(|one| {
+        let ids = Vec::from_iter(one.experiments.iter().map(ToString::to_string)).join(",");
+        match one.path.as_str() {
+            "" => ids,
+            path => format!("{ids}:{path}"),
+        }
+    });
+    let secrets = spec.sandbox.secrets.iter();
+    let checkpoint = spec.begins_from.iter().map(|one| one.tree.to_string());
+    let all = [
+        ("prerequisites", prerequisites.collect()),
+        ("first checkpoint", checkpoint.collect()),
+        ("mounts", mount_texts(&spec.sandbox)),
+        (
+            "secrets",
+            secrets
+                .map(|one| format!("{}={}", one.variable, one.name))
+                .collect(),
+        ),
+    ];
+    let given = all.into_iter().filter(|(_, values)| !values.is_empty());
+    given
+        .map(|(title, values)| (title.to_owned(), values.join(" ")))
+        .collect()
+}
+
 pub(crate) fn source_view(source: &SourceTreeRef) -> SourceView {
     SourceView {
         tree: source.tree.to_string(),

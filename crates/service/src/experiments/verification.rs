@@ -2,23 +2,24 @@
 //! the answer can be kept and checked anywhere.
 
 mod archives;
+mod differences;
 mod files;
 mod judge;
 mod media;
 mod results;
 mod tables;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use api::verification::{VERSION, signed_bytes};
 use api::{
-    Attestation, Difference, FactsView, SignedVerification, Verification, VerifiedMetric,
-    VerifiedOutput, VerifiedRun,
+    Attestation, SignedVerification, Verification, VerifiedMetric, VerifiedOutput, VerifiedRun,
 };
 use signature::to_hex;
 use state_machine::{Attempt, Experiment, ExperimentPhase};
 use types::{Environment, ExperimentId, NodeId};
 
+use self::differences::{common_failure, differences, different_end, different_inputs};
 use self::files::{leave_out_incidental, pair_by_pattern, pair_metrics};
 use self::judge::{LEFT_OUT, Limits, hidden_metrics, metrics, outputs, verdict};
 use self::results::Results;
@@ -76,7 +77,8 @@ impl Handle {
         ))
         .await?;
         let end = different_end(&original, &repeat);
-        let (verdict, summary) = verdict(end.as_ref(), &metrics, &outputs);
+        let (verdict, mut summary) = verdict(end.as_ref(), &metrics, &outputs);
+        summary.extend(common_failure(&original).filter(|_| end.is_none()));
         let runs = (
             self.run_of(&original, first).await?,
             self.run_of(&repeat, second).await?,
@@ -91,7 +93,11 @@ impl Handle {
             made_at: now().0,
             ledger_length: length,
             ledger_hash: types::BlobHash(hash).to_string(),
-            differences: differences(&runs.0, &runs.1),
+            differences: [
+                differences(&runs.0, &runs.1),
+                different_inputs(&original.spec, &repeat.spec),
+            ]
+            .concat(),
             original: runs.0,
             repeat: runs.1,
             tolerances: limits.view(),
@@ -141,23 +147,10 @@ impl Handle {
             self.replace_event_files(results, job.attempts.len() > 1)
                 .await?;
         }
-        let paths: BTreeSet<_> = one.files.keys().cloned().collect();
         files::leave_out_abandoned(&mut one, &other.files, original);
         files::leave_out_abandoned(&mut other, &one.files, repeat);
-        pair_by_pattern(&mut one.files, &mut other.files);
-        // Numbers in a file's own name may be a result. The pattern of an MLflow image hides only a time and an id.
-        let is_renamed = |key: &&(u32, String)| {
-            !paths.contains(key)
-                && key
-                    .1
-                    .rsplit('/')
-                    .next()
-                    .is_some_and(|name| name.contains('*') && !name.contains("timestamp"))
-        };
-        let renamed = one.files.keys().filter(is_renamed);
-        one.left_out
-            .extend(renamed.map(|(_, pattern)| format!("the name of {pattern}")));
-        pair_metrics(&mut one.points, &mut other.points);
+        (one.left_out).extend(pair_by_pattern(&mut one.files, &mut other.files));
+        (one.left_out).extend(pair_metrics(&mut one.points, &mut other.points));
         let mut metrics = metrics(&one.points, &other.points, limits);
         metrics.extend(hidden_metrics(&one.hidden, &other.hidden, limits));
         let statuses = outputs(&one.statuses, &other.statuses, limits);
@@ -171,6 +164,10 @@ impl Handle {
                 .into_iter()
                 .filter(|status| status.original != status.repeat),
         );
+        if original.spec.begins_from.is_some() || repeat.spec.begins_from.is_some() {
+            (one.left_out)
+                .push("the work before the checkpoint that --from-checkpoint gave it".to_owned());
+        }
         let left_out = [one.other_parameters(&other), one.left_out, other.left_out];
         let left_out: BTreeSet<_> = left_out.into_iter().flatten().collect();
         outputs.extend(left_out.into_iter().map(|path| VerifiedOutput {
@@ -269,105 +266,4 @@ fn last_attempt(experiment: &Experiment) -> Result<&Attempt, ServiceError> {
             format!("`muster why {id}` says what was missing"),
         )
     })
-}
-
-/// The causes, where they are not of one kind: what their evidence says of times and places is not compared.
-fn different_end(original: &Experiment, repeat: &Experiment) -> Option<Difference> {
-    let cause = |experiment: &Experiment| match &experiment.phase {
-        ExperimentPhase::Ended { cause, .. } => Some(cause.clone()),
-        ExperimentPhase::Queued { .. } | ExperimentPhase::Active => None,
-    };
-    let (first, second) = (cause(original)?, cause(repeat)?);
-    let is_same = first.kind == second.kind && first.exit_code() == second.exit_code();
-    (!is_same).then(|| Difference {
-        what: "end".to_owned(),
-        original: first.to_string(),
-        repeat: second.to_string(),
-    })
-}
-
-/// Packages that are not of one version, and their versions; `-` where there is none.
-fn changed_packages(
-    first: &[(String, String)],
-    second: &[(String, String)],
-) -> BTreeMap<String, (String, String)> {
-    let none = || "-".to_owned();
-    let mut all = BTreeMap::new();
-    for (name, version) in first {
-        all.insert(name.clone(), (version.clone(), none()));
-    }
-    for (name, version) in second {
-        all.entry(name.clone())
-            .or_insert_with(|| (none(), none()))
-            .1 = version.clone();
-    }
-    all.retain(|_, (first, second)| first != second);
-    all
-}
-
-/// A name, and how to read what it names.
-type Field<T> = (&'static str, fn(&T) -> String);
-
-/// What else is not the same.
-fn differences(original: &VerifiedRun, repeat: &VerifiedRun) -> Vec<Difference> {
-    let mut found = Vec::new();
-    let mut compare = |what: &str, first: String, second: String| {
-        if first != second {
-            found.push(Difference {
-                what: what.to_owned(),
-                original: first,
-                repeat: second,
-            });
-        }
-    };
-    let both = |read: fn(&VerifiedRun) -> String| (read(original), read(repeat));
-    let fields: [Field<VerifiedRun>; 6] = [
-        ("command", |run| run.command.join(" ")),
-        ("source tree", |run| run.source.clone()),
-        ("environment", |run| run.environment.clone()),
-        ("parameters", |run| pairs(&run.parameters)),
-        ("data", |run| run.data.join(", ")),
-        ("machines", |run| run.nodes.join(", ")),
-    ];
-    for (what, read) in fields {
-        let (first, second) = both(read);
-        compare(what, first, second);
-    }
-    let facts = |run: &VerifiedRun| run.facts.clone().unwrap_or_default();
-    let (first, second) = (facts(original), facts(repeat));
-    let fields: [Field<FactsView>; 9] = [
-        ("processor", |facts| facts.cpu.clone()),
-        ("gpus", |facts| {
-            let models = facts.gpus.iter().map(|gpu| gpu.model.as_str());
-            models.collect::<Vec<_>>().join(", ")
-        }),
-        ("driver", |facts| facts.driver.clone()),
-        ("cuda", |facts| facts.cuda.clone()),
-        ("system", |facts| facts.os.clone()),
-        ("kernel", |facts| facts.kernel.clone()),
-        ("python", |facts| facts.python.clone()),
-        ("locale", |facts| facts.locale.clone()),
-        ("image", |facts| facts.image.clone()),
-    ];
-    for (what, read) in fields {
-        compare(what, read(&first), read(&second));
-    }
-    let value = |facts: &FactsView, name: &str| {
-        let found = facts.variables.iter().find(|(known, _)| known == name);
-        found.map_or_else(String::new, |(_, value)| value.clone())
-    };
-    for (name, versions) in changed_packages(&original.installed, &repeat.installed) {
-        compare(&format!("package {name}"), versions.0, versions.1);
-    }
-    let names = first.variables.iter().chain(&second.variables);
-    let names: BTreeSet<&String> = names.map(|(name, _)| name).collect();
-    for name in names {
-        compare(name, value(&first, name), value(&second, name));
-    }
-    found
-}
-
-fn pairs(pairs: &[(String, String)]) -> String {
-    let texts = pairs.iter().map(|(name, value)| format!("{name}={value}"));
-    texts.collect::<Vec<_>>().join(" ")
 }

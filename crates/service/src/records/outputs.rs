@@ -40,6 +40,8 @@ pub struct OutputFile {
     pub file: tokio::fs::File,
     /// BLAKE3 of its bytes.
     pub hash: BlobHash,
+    /// Present if the file was too large to be checked beforehand.
+    pub check: Option<crate::DownloadCheck>,
 }
 
 /// What is being stored of an attempt.
@@ -251,6 +253,10 @@ impl Handle {
             Err(error) if error.kind == ErrorKind::NotFound && !uploaded.is_empty() => {
                 OutputsView {
                     attempt: options.attempt.or(last).unwrap_or(1),
+                    left_out: Vec::from_iter(
+                        (error.code == "outputs-gone")
+                            .then(|| format!("other files ({})", error.message)),
+                    ),
                     ..OutputsView::default()
                 }
             }
@@ -334,8 +340,7 @@ impl Handle {
         };
         let hash = entry.hash.parse();
         let hash = hash.map_err(|error: types::IdError| internal(&error))?;
-        let (length, file) = self.read_blob(hash).await?;
-        Ok(OutputFile { length, file, hash })
+        self.download_blob(hash).await
     }
 }
 

@@ -29,6 +29,13 @@ pub fn storage_of(version: &Entity) -> &str {
         .map_or(version.attribute(SOURCE), String::as_str)
 }
 
+/// Whether a version comes from no run or model of the cluster.
+pub(crate) fn names_no_run(version: &Entity) -> bool {
+    let is_own = |scheme: &&str| version.attribute(SOURCE).starts_with(scheme);
+    version.attribute(RUN).is_empty()
+        && !["runs:", "models:", "mlflow-artifacts:"].iter().any(is_own)
+}
+
 /// The versions whose files belong to this run or logged model, or that name it as their run.
 pub(crate) fn versions_of(id: Id) -> Query {
     let mentions = |name: &str| {

@@ -101,41 +101,6 @@ impl Handle {
             .map_err(|error| blob_error(&error))
     }
 
-    /// Opens a blob of this node, fetching it from another first if need be.
-    ///
-    /// # Errors
-    /// No reachable node has it.
-    pub async fn read_blob(&self, hash: BlobHash) -> Result<(u64, tokio::fs::File), ServiceError> {
-        if let Err(error) = self.fetch_blobs(&[hash], &[]).await
-            && (error.code != "blobs-missing" || !self.all_members_are_live())
-        {
-            return Err(error);
-        }
-        let size = self.inner.blobs.size(&hash);
-        let file = self
-            .inner
-            .blobs
-            .open_read(&hash)
-            .await
-            .map_err(|error| blob_error(&error))?;
-        match (size, file) {
-            (Some(size), Some(file)) => Ok((size, file)),
-            _ => Err(ServiceError::new(
-                ErrorKind::NotFound,
-                "unknown-blob",
-                format!("no node has blob {hash}"),
-            )),
-        }
-    }
-
-    fn all_members_are_live(&self) -> bool {
-        let (view, now) = (self.view(), crate::handle::view_now());
-        let is_live = |node: &NodeId| {
-            node == self.node_id() || view.health(node, now) == membership::Health::Live
-        };
-        self.member_facts().keys().all(is_live)
-    }
-
     /// Those that are not on this node.
     async fn missing_here(&self, hashes: &[BlobHash]) -> Result<Vec<BlobHash>, ServiceError> {
         let (blobs, hashes) = (self.inner.blobs.clone(), hashes.to_vec());

@@ -176,6 +176,38 @@ impl Tracker {
         Ok(true)
     }
 
+    /// Notes what a job changes beside its own results, so that a verification can name it.
+    pub(super) async fn note_edits(&self, id: Id, edits: &[Edit]) -> Result<(), ServiceError> {
+        let Some(job) = self.job().filter(|job| *job != id) else {
+            return Ok(());
+        };
+        let parts = vec![Part::Attributes(Entity::CREATED_BY.to_owned())];
+        let Some(entity) = self.handle.entity(id, parts).await? else {
+            return Ok(());
+        };
+        let is_result = |edit: &Edit| {
+            matches!(
+                edit,
+                Edit::Set(Section::Parameter | Section::Tag, ..) | Edit::Notes(_)
+            )
+        };
+        let is_own = entity.attribute(Entity::CREATED_BY) == job.to_string();
+        match entity.kind {
+            Kind::Run if edits.iter().any(is_result) => self.note_other_run(&entity).await,
+            Kind::Model if !is_own => self.note_registry_change().await,
+            Kind::RegisteredModel | Kind::ModelVersion => self.note_registry_change().await,
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) async fn note_registry_change(&self) -> Result<(), ServiceError> {
+        let name = [Entity::SUBMITTED, Entity::REGISTRY_CHANGES].concat();
+        match self.job() {
+            Some(job) => self.note_on(job, name).await,
+            None => Ok(()),
+        }
+    }
+
     /// Notes that the job logs to this run, or to the run of this model, so that a verification can name it.
     pub(super) async fn note_other_run(&self, entity: &Entity) -> Result<(), ServiceError> {
         let run = if entity.kind == Kind::Model {

@@ -2,7 +2,7 @@
 
 use ::records::journal::{RECORDS_LEVEL, encode_upload};
 use ::tracking::query::{Field, Page, Query};
-use ::tracking::{Edit, Entity, File, Id, Kind, Part, Section, Status};
+use ::tracking::{Edit, Entity, File, Id, Kind, Part, Status};
 use state_machine::Target;
 use tokio::io::AsyncRead;
 use types::{Media, Role};
@@ -131,6 +131,9 @@ impl Tracker {
             .job()
             .filter(|_| matches!(kind, Kind::Run | Kind::Model | Kind::ModelVersion));
         edits.extend(job.map(|job| Edit::attribute(Entity::CREATED_BY, job.to_string())));
+        if kind == Kind::ModelVersion {
+            Box::pin(self.note_registry_change()).await?;
+        }
         self.handle
             .change(&self.caller, Target::New(kind), edits, None)
             .await
@@ -219,22 +222,7 @@ impl Tracker {
         if self.caller.role >= Role::Member && edits.iter().any(closes) {
             self.handle.close_journals(id).await?;
         }
-        let is_result = |edit: &Edit| {
-            matches!(
-                edit,
-                Edit::Set(Section::Parameter | Section::Tag, ..) | Edit::Notes(_)
-            )
-        };
-        if self.job().is_some_and(|job| job != id)
-            && edits.iter().any(is_result)
-            && let Some(entity) = self
-                .handle
-                .entity(id, Vec::new())
-                .await?
-                .filter(|entity| entity.kind == Kind::Run)
-        {
-            self.note_other_run(&entity).await?;
-        }
+        self.note_edits(id, &edits).await?;
         self.note_finish(id, &mut edits);
         self.note_tags(id, &mut edits);
         let starts = edits.contains(&Edit::Status(Status::Running));
@@ -384,8 +372,7 @@ impl Tracker {
             )
         };
         let (_, File { hash, .. }) = found.ok_or_else(missing)?;
-        let (length, file) = self.handle.read_blob(hash).await?;
-        Ok(OutputFile { length, file, hash })
+        self.handle.download_blob(hash).await
     }
 
     /// Removes the files at or below `path`.

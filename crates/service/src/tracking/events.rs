@@ -39,13 +39,16 @@ impl Tracker {
                 .try_for_each(Event::check)
                 .map_err(|error| invalid(&error.to_string()))?;
             let job = self.job.as_ref().map(|job| *job.token());
+            let frames = journal::encode(events, job, self.handle.data_level());
+            // Before the audit, which must not describe events that are then refused.
+            let room = self.handle.inner.blobs.check_room(frames.len() as u64);
+            room.map_err(|error| crate::storage::blobs::blob_error(&error))?;
             let known = self.handle.known_writer(id, job).await;
             let is_own = match known {
                 None if self.job() == Some(id) => Some(true),
                 None => self.check_writer(id, events).await?,
                 known => known,
             };
-            let frames = journal::encode(events, job, self.handle.data_level());
             self.handle
                 .append_frames(&self.caller, (job, is_own), id, frames)
                 .await?;

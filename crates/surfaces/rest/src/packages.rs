@@ -109,7 +109,7 @@ async fn file(
 ) -> Response {
     match service.package_file(&project, &filename).await {
         // With ranges, uv reads a wheel's metadata without downloading the wheel.
-        Ok(found) => stream_range(found, &headers).await.into_response(),
+        Ok(found) => stream_range(found, None, &headers).await.into_response(),
         Err(error) => refused(&error),
     }
 }

@@ -90,10 +90,10 @@ static PLACE_OF_BEST: LazyLock<Regex> = LazyLock::new(|| {
 static PER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)([\w/@]*) ?\bper (step|iter|iteration|batch|update|epoch|episode|round)\b")
 });
-/// `step: 12 ms`, unless it starts the line.
+/// `step: 12 ms`.
 static DURATION: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)([ (\[,;|/-])(?:step|iter|iteration|batch|update|epoch)[ :=]+\d+ (?:ms|s|secs?|seconds)( *(?:[,;|)\]]|$)| [a-z])",
+        r"(?-u)\b(?:step|iter|iteration|batch|update|epoch)[ :=]+\d+ (?:ms|s|secs?|seconds)( *(?:[,;|)\]]|$)| [a-z])",
     )
 });
 /// The percentage of tqdm, after a description that ends in a value.
@@ -183,7 +183,7 @@ pub(super) fn simplified(line: &str) -> String {
         false => format!("{} per_{}", &found[1], &found[2]),
     });
     let line = PLACE_OF_BEST.replace(&line, "$1 |");
-    let line = DURATION.replace_all(&line, "$1|$2");
+    let line = DURATION.replace_all(&line, "|$1");
     let line = OTHER_COUNTER.replace_all(&line, "|$1");
     let line = ON_SPLIT.replace_all(&line, "$1 ($2)$3");
     let line = THRESHOLDS.replace_all(&line, "$1-$2");

@@ -13,8 +13,9 @@ use types::{Author, BlobHash, SourceTree};
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::handle::Handle;
 use crate::records::outputs::file_of;
-use crate::records::registered::versions_of;
+use crate::records::registered::{names_no_run, versions_of};
 use crate::replica::index::experiment_in;
+use crate::replica::lookup::Subject;
 use crate::rpc::propose::small;
 use crate::storage::blobs::{blob_error, tree_blobs};
 
@@ -34,6 +35,7 @@ impl Handle {
     ) -> Result<(Id, Vec<String>), ServiceError> {
         let _one_plan = self.inner.admin.planning_erasure.lock().await;
         let state = self.inner.consensus.state();
+        let text = text.strip_prefix("m-").unwrap_or(text);
         if let Some(id) = text
             .parse()
             .into_iter()
@@ -41,7 +43,7 @@ impl Handle {
         {
             return Ok((id, Vec::new()));
         }
-        let subject = self.find_subject(text, Entity::origin_parts()).await?;
+        let subject = self.erasable(text).await?;
         let id = subject.id;
         if id.to_string() != text {
             return Err(invalid(&format!(
@@ -49,7 +51,9 @@ impl Handle {
             )));
         }
         if subject.entity.as_ref().is_some_and(|run| {
-            run.execution.is_none() && matches!(run.status, Status::Queued | Status::Running)
+            run.kind == Kind::Run
+                && run.execution.is_none()
+                && matches!(run.status, Status::Queued | Status::Running)
         }) {
             return Err(invalid(&format!(
                 "{id} has not ended: stop it first (`muster stop {id}`)"
@@ -90,6 +94,28 @@ impl Handle {
             .await?;
         not_reached.extend(describe_shared(shared));
         Ok((id, not_reached))
+    }
+
+    /// An experiment, or a model that belongs to none.
+    async fn erasable(&self, text: &str) -> Result<Subject, ServiceError> {
+        if let Ok(id) = text.parse()
+            && let Some(model) = self
+                .with_index(move |index, _| index.entity(id, &Entity::origin_parts()))
+                .await?
+            && model.kind == Kind::Model
+        {
+            if let Some(run) = model.parent {
+                return Err(invalid(&format!(
+                    "the model {id} is a result of {run}, and is erased with that (`muster delete {run}`)"
+                )));
+            }
+            return Ok(Subject {
+                id,
+                entity: Some(model),
+                experiment: None,
+            });
+        }
+        self.find_subject(text, Entity::origin_parts()).await
     }
 
     /// The points in journals become segments, which the plan then lists.
@@ -142,9 +168,19 @@ impl Handle {
                     }
                 }
             }
+            let created = Field::Attribute(Entity::CREATED_BY.to_owned()).equals(id);
+            // A version of another run's files belongs to that run. Prompts and external models belong to none.
+            let versions =
+                Query::all(Kind::ModelVersion, vec![created.clone()]).with(Part::metadata());
+            for version in index.all(&versions)? {
+                ids.extend(
+                    (names_no_run(&version) && !ids.contains(&version.id)).then_some(version.id),
+                );
+            }
             for kind in [Kind::Run, Kind::Model] {
-                let created = Field::Attribute(Entity::CREATED_BY.to_owned()).equals(id);
-                let made = index.all(&Query::all(kind, vec![created]))?.into_iter();
+                let made = index
+                    .all(&Query::all(kind, vec![created.clone()]))?
+                    .into_iter();
                 others.extend(
                     made.filter(|one| !ids.contains(&one.id))
                         .map(|one| one.id.to_string()),

@@ -242,7 +242,7 @@ fn without_uuid(name: &str) -> String {
 pub(super) fn pair_metrics(
     original: &mut BTreeMap<Key, Points>,
     repeat: &mut BTreeMap<Key, Points>,
-) {
+) -> Vec<String> {
     let [mut first, mut second] = [&*original, &*repeat].map(|all| {
         all.keys()
             .map(|key| (key.clone(), key.1.clone()))
@@ -252,13 +252,14 @@ pub(super) fn pair_metrics(
     for names in [&mut first, &mut second] {
         names.retain(|(_, name), _| pattern_of(name).rsplit('/').next() == name.rsplit('/').next());
     }
-    pair_by_pattern(&mut first, &mut second);
+    let renamed = pair_by_pattern(&mut first, &mut second);
     for (all, names) in [(original, first), (repeat, second)] {
         for ((rank, name), former) in names {
             let points = all.remove(&(rank, former));
             all.extend(points.map(|points| ((rank, name), points)));
         }
     }
+    renamed
 }
 
 /// Each attempt of a retried job may write to a directory of its own, named by time. If `other` has fewer files of a pattern, the
@@ -291,8 +292,9 @@ pub(super) fn leave_out_abandoned(own: &mut Results, other: &Files, job: &Experi
     }
 }
 
-/// Gives the same name to files of the two runs whose paths differ only in times and ids.
-pub(super) fn pair_by_pattern(original: &mut Files, repeat: &mut Files) {
+/// Gives the same name to files of the two runs whose paths differ only in times and ids. Returns the names that may be results.
+pub(super) fn pair_by_pattern(original: &mut Files, repeat: &mut Files) -> Vec<String> {
+    let mut renamed = Vec::new();
     let mut groups: BTreeMap<Key, [Vec<String>; 2]> = BTreeMap::new();
     for (side, (own, other)) in [(&*original, &*repeat), (&*repeat, &*original)]
         .into_iter()
@@ -313,8 +315,40 @@ pub(super) fn pair_by_pattern(original: &mut Files, repeat: &mut Files) {
                 let content = files.remove(&(rank, path.clone()));
                 files.extend(content.map(|content| ((rank, name.clone()), content)));
             }
+            renamed.extend(differing_names(pair.0, pair.1));
         }
     }
+    renamed
+}
+
+/// Describes the first parts of two paths that differ, unless they are directories named by time or images named by MLflow.
+/// Any other number may be a result, such as the best step or a patient's id.
+fn differing_names(original: &str, repeat: &str) -> Option<String> {
+    let parts = original
+        .split_inclusive('/')
+        .zip(repeat.split_inclusive('/'));
+    let (mut one_path, mut other_path) = (String::new(), String::new());
+    for (one, other) in parts {
+        one_path.push_str(one);
+        other_path.push_str(other);
+        let is_incidental = match one.ends_with('/') {
+            true => is_same_but_for_times(one, other),
+            false => one
+                .find("timestamp")
+                .is_some_and(|at| one[..at].contains("step")),
+        };
+        if one != other && !is_incidental {
+            return Some(format!(
+                "the name of {one_path} ({other_path} in the repetition)"
+            ));
+        }
+    }
+    None
+}
+
+fn is_same_but_for_times(one: &str, other: &str) -> bool {
+    let [one, other] = [one, other].map(formats::log_directory::pattern_of);
+    one == other
 }
 
 /// Files that nobody named include logs and checkpoints, which hold times. Where those differ, they do not decide the verdict.

@@ -34,7 +34,19 @@ impl Handle {
             .await?
             .items;
         let mut series = BTreeMap::<_, Vec<_>>::new();
-        for item in items.into_iter().filter(|item| item.path.is_empty()) {
+        for item in items {
+            if !item.path.is_empty() {
+                let is_described = item.step.is_some() || !item.caption.is_empty();
+                if is_described && item.source.as_deref() != Some("client") {
+                    let line = format!("{:?} {:?}\n", item.step, item.caption);
+                    let name = format!("{prefix}steps and captions of artifacts");
+                    series
+                        .entry(name)
+                        .or_default()
+                        .push(((pattern_of(&item.path), line.clone()), line));
+                }
+                continue;
+            }
             let name = format!("{prefix}{} {}", item.kind, item.name);
             if item.hash.is_empty() {
                 results.left_out.push(format!("{name} (stored elsewhere)"));

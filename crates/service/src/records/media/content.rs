@@ -219,7 +219,7 @@ impl Handle {
     ) -> Result<Bytes, ServiceError> {
         let reply = match holder {
             Holder::Stored(hash) => {
-                return read_range(self.read_blob(*hash).await?.1, offset, length).await;
+                return read_range(self.open_blob(*hash).await?.1, offset, length).await;
             }
             Holder::Running(token, node) if *node == self.node_id() => {
                 self.answer_event_file(token, path.to_owned(), offset, length)

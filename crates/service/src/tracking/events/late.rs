@@ -97,7 +97,7 @@ impl Tracker {
             for (step, (before, new)) in steps {
                 match before {
                     Some(before) if step == logged[name].last.step => {
-                        drop(old.insert(name, before.sample()))
+                        old.insert(name, before.sample());
                     }
                     Some(before) => others.push(format!(
                         "metric {name} at step {step}: {} -> {new}",
@@ -109,7 +109,19 @@ impl Tracker {
         }
         let figures = self.earlier_figures(run, events).await?;
         let last = describe_events((&old, &figures), &logged, events);
-        Ok(joined([last].into_iter().chain(others)))
+        let gaps = self.gaps_of(run).await?.into_iter();
+        let doubts = gaps.map(|gap| format!("the old values may be wrong: {gap}"));
+        Ok(joined(doubts.chain([last]).chain(others)))
+    }
+
+    /// Why some of a run's points cannot be read now.
+    async fn gaps_of(&self, run: &Entity) -> Result<Vec<String>, ServiceError> {
+        let stored = self.handle.entity(run.id, vec![Part::Events]).await?;
+        let mut writers = stored.iter().flat_map(|stored| &stored.writers);
+        if writers.all(|writer| writer == self.handle.node_id()) {
+            return Ok(Vec::new());
+        }
+        Ok(self.open(run.kind, &run.id.to_string()).await?.1.gaps)
     }
 
     /// The old point and the new value at each step of `events` that its metric has reached, unless that step is the last of both.

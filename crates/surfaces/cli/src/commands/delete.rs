@@ -17,7 +17,7 @@ use crate::output::amounts::plain;
                         running the command again shows the progress."
 )]
 pub struct Arguments {
-    /// Whole ids of ended experiments
+    /// Whole ids of ended experiments, or of models that were logged outside a run
     #[arg(required = true, value_name = "ID")]
     experiments: Vec<String>,
     /// The reason, which stays in the audit log

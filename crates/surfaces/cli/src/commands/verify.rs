@@ -185,7 +185,7 @@ async fn run_again(
             ),
         });
     }
-    if !original.models.is_empty() {
+    if original.changed_registry || !original.models.is_empty() {
         let warning = "the repeat runs the same code, so it also registers models and moves aliases if the original did";
         session.terminal.warn(warning);
     }

@@ -141,7 +141,7 @@ fn package_lines(experiments: &[ComparedView], line: &mut dyn FnMut(&str, &Value
     }
 }
 
-/// The version of each data set.
+/// The version of each data set, and the other inputs.
 fn data_lines(experiments: &[ComparedView], line: &mut dyn FnMut(&str, &Value<'_>)) {
     let named = |one: &ComparedView| {
         let data = one.data.iter().map(|(name, _)| name.clone());
@@ -151,6 +151,11 @@ fn data_lines(experiments: &[ComparedView], line: &mut dyn FnMut(&str, &Value<'_
         line(&format!("data {name}"), &|one| {
             short_hash(&value_of(&one.data, &name))
         });
+    }
+    let titles =
+        |one: &ComparedView| Vec::from_iter(one.inputs.iter().map(|(title, _)| title.clone()));
+    for title in in_order(experiments.iter().map(titles)) {
+        line(&title, &|one| value_of(&one.inputs, &title));
     }
 }
 
@@ -319,6 +324,7 @@ mod tests {
             installed: vec![("numpy".into(), "2.0".into()), ("torch".into(), lr.into())],
             cost_microdollars: 0,
             data: vec![],
+            inputs: Vec::new(),
             tracked: vec![],
             source: None,
             resources: "1 cpus".into(),

@@ -348,9 +348,12 @@ fn checkpoint(checkpoint: &CheckpointView, look: &Look) -> String {
         1 => "1 file".to_owned(),
         count => format!("{count} files"),
     };
+    let maker = match checkpoint.attempt {
+        0 => "the original".to_owned(),
+        number => format!("attempt {number}"),
+    };
     format!(
-        "a checkpoint of attempt {}, {}: {files}, {}",
-        checkpoint.attempt,
+        "a checkpoint of {maker}, {}: {files}, {}",
         ago(look.now_ms, checkpoint.at),
         bytes(checkpoint.bytes)
     )

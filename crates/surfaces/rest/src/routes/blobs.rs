@@ -4,11 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use api::{BlobHashes, UploadView};
-use axum::body::Body;
 use axum::extract::{Path, Request, State};
-use axum::http::{HeaderValue, StatusCode, header};
-use axum::response::{IntoResponse, Response};
-use tokio_util::io::{ReaderStream, StreamReader};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse as _, Response};
+use tokio_util::io::StreamReader;
 use types::BlobHash;
 
 use super::Api;
@@ -17,9 +16,6 @@ use crate::blob_batch::{self, MAX_BATCH_BYTES};
 use crate::body::{self, Json, Patience};
 use crate::error::Refusal;
 use crate::identity::Authenticated;
-
-/// Bytes read from a blob at a time: a good size for disk and socket, small against 512 connections.
-const READ_BYTES: usize = 64 * 1024;
 
 /// Which of these blobs this node lacks.
 #[utoipa::path(post, path = "/api/v1/blobs/missing", tag = "blobs", request_body = BlobHashes,
@@ -108,20 +104,8 @@ pub(super) async fn get(
     _caller: Authenticated,
     Path(hash): Path<String>,
 ) -> Result<Response, Refusal> {
-    let (length, reader) = api.service.read_blob(parse_hash(&hash)?).await?;
-    let body = Body::from_stream(ReaderStream::with_capacity(reader, READ_BYTES));
-    let mut response = body.into_response();
-    let headers = response.headers_mut();
-    headers.insert(header::CONTENT_LENGTH, HeaderValue::from(length));
-    headers.insert(
-        header::CONTENT_TYPE,
-        HeaderValue::from_static("application/octet-stream"),
-    );
-    headers.insert(
-        header::CONTENT_DISPOSITION,
-        HeaderValue::from_static("attachment"),
-    );
-    Ok(response)
+    let found = api.service.download_blob(parse_hash(&hash)?).await?;
+    super::outputs::download(found, &HeaderMap::new()).await
 }
 
 fn parse_hash(text: &str) -> Result<BlobHash, Refusal> {

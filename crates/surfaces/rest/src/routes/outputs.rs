@@ -12,8 +12,9 @@ use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
+use futures::StreamExt as _;
 use serde::Deserialize;
-use service::{ErrorKind, OutputFile, OutputOptions, ServiceError};
+use service::{DownloadCheck, ErrorKind, OutputFile, OutputOptions, ServiceError};
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
 use tokio_util::io::ReaderStream;
 use utoipa::IntoParams;
@@ -145,7 +146,7 @@ fn options(attempt: Option<u32>, consistency: Consistency) -> OutputOptions {
 
 /// Streams a file, or the range of it that the request's headers ask for.
 pub(crate) async fn download(found: OutputFile, headers: &HeaderMap) -> Result<Response, Refusal> {
-    let mut response = stream_range((found.length, found.file), headers).await?;
+    let mut response = stream_range((found.length, found.file), found.check, headers).await?;
     let tag = HeaderValue::try_from(format!("\"{}\"", found.hash)).expect("a hash is ASCII");
     response.headers_mut().insert(header::ETAG, tag);
     Ok(response)
@@ -154,6 +155,7 @@ pub(crate) async fn download(found: OutputFile, headers: &HeaderMap) -> Result<R
 /// The same for a file of this length whose hash is not known.
 pub(crate) async fn stream_range(
     (length, mut file): (u64, tokio::fs::File),
+    check: Option<DownloadCheck>,
     headers: &HeaderMap,
 ) -> Result<Response, Refusal> {
     let asked = headers.get(header::RANGE);
@@ -169,6 +171,11 @@ pub(crate) async fn stream_range(
         ServiceError::new(ErrorKind::Internal, "blob", format!("seeking: {error}"))
     })?;
     let reader = ReaderStream::with_capacity(file.take(count), READ_BYTES);
+    let mut check = check.filter(|_| count == length);
+    let reader = reader.map(move |piece| match &mut check {
+        Some(check) => check.pass(piece?),
+        None => piece,
+    });
     let mut response = (status, Body::from_stream(reader)).into_response();
     let headers = response.headers_mut();
     let text = |text: String| HeaderValue::try_from(text).expect("digits and ASCII words");

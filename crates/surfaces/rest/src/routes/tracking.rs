@@ -9,6 +9,7 @@ use api::{
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use service::ReadOptions;
+use tracking::Entity;
 
 use super::Api;
 use super::outputs::PurgeQuery;
@@ -100,12 +101,12 @@ pub(super) async fn register(
     Json(request): Json<RegisterModelRequest>,
 ) -> Answer<ModelVersionView> {
     caller.may_write()?;
-    Ok(axum::Json(
-        api.service
-            .tracker(&caller.0)
-            .register(&name, &request)
-            .await?,
-    ))
+    let tracker = api.service.tracker(&caller.0);
+    let version = tracker.register(&name, &request).await?;
+    caller
+        .note_submission(&api, Entity::REGISTRY_CHANGES)
+        .await?;
+    Ok(axum::Json(version))
 }
 
 /// Points an alias at a version of a model, or removes it.
@@ -123,6 +124,9 @@ pub(super) async fn alias(
     api.service
         .tracker(&caller.0)
         .set_alias(&name, &alias, version)
+        .await?;
+    caller
+        .note_submission(&api, Entity::REGISTRY_CHANGES)
         .await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -175,7 +175,6 @@ fn other_fields_change_neither_the_step_nor_the_name_of_a_result() {
             "Epoch 1 loss=1 | val_loss=not run | acc=5",
             "loss@1=1 acc@1=5",
         ),
-        ("step 10 s | loss 0.5", "loss@10=0.5"),
         (
             "Epoch 1 acc 1 | test_acc: skipped | loss: 0.7",
             "acc@1=1 loss@1=0.7",

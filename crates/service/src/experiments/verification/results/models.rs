@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use ::tracking::query::{Field, Order, Query};
 use ::tracking::{Entity, Id, Kind, Part};
+use formats::log_directory;
 use state_machine::Experiment;
 
 use super::{Parameters, Results, details_of, external, parts};
@@ -41,7 +42,8 @@ impl Handle {
         let mut details = run.map(details_of).unwrap_or_default();
         let mut counts = BTreeMap::new();
         for model in models {
-            let name = stable_name(&model.name, run_name);
+            let own_name = own_name(&model.name, run_name);
+            let name = pattern_of(own_name);
             let label = match *counts
                 .entry(name.clone())
                 .and_modify(|count| *count += 1)
@@ -64,6 +66,7 @@ impl Handle {
             let events = self.hash_of_events(&model).await?;
             let all = details_of(&model)
                 .into_iter()
+                .chain([("the name".to_owned(), log_directory::pattern_of(own_name))])
                 .chain(parameters)
                 .chain(metrics_of(&model, id))
                 .chain(events.map(|hash| ("curves and plots".to_owned(), hash)));
@@ -75,14 +78,11 @@ impl Handle {
     }
 }
 
-/// A model's name without times, and without the name of its run, which `ClearML` puts in front.
-fn stable_name(name: &str, run_name: &str) -> String {
+/// A model's name without that of its run, which `ClearML` puts in front.
+fn own_name<'a>(name: &'a str, run_name: &str) -> &'a str {
     match name.strip_prefix(run_name) {
-        Some("") => "model".to_owned(),
-        rest => pattern_of(
-            rest.and_then(|rest| rest.strip_prefix(" - "))
-                .unwrap_or(name),
-        ),
+        Some("") => "model",
+        rest => (rest.and_then(|rest| rest.strip_prefix(" - "))).unwrap_or(name),
     }
 }
 

@@ -118,6 +118,7 @@ fn detail() -> ExperimentDetail {
         notes: String::new(),
         parent: None,
         executed_as: None,
+        changed_registry: false,
         models: Vec::new(),
         history: vec![LedgerEntryView {
             sequence: 1,

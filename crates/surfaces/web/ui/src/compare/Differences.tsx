@@ -24,6 +24,7 @@ function setupOf(one: Schemas["ComparedView"]): Record<string, unknown> {
     ...Object.fromEntries([
       ...prefixed("$", one.variables),
       ...prefixed("data set ", one.data),
+      ...prefixed("", one.inputs),
       ...prefixed("package ", one.installed),
       ...prefixed("tracked ", one.tracked),
     ]),
