@@ -19,6 +19,10 @@ fn is_grouped(text: &str, separator: char) -> bool {
         && groups.all(|group| group.len() == 3 && is_digits(group))
 }
 
+fn without_unit(text: &str) -> &str {
+    text.trim_start_matches('$').trim_end_matches('%').trim()
+}
+
 impl Numbers {
     pub(super) const fn new(delimiter: u8) -> Self {
         Self {
@@ -46,6 +50,7 @@ impl Numbers {
 
     /// Whether the cell could be read as a number that is 1,000 times as large or as small. Other cells are only a hint: `0,1` may be a list.
     pub(super) fn is_guess(&self, text: &str) -> bool {
+        let text = without_unit(text);
         let separator = if self.decimal == Some(',') { '.' } else { ',' };
         self.delimiter != b','
             && is_grouped(text, separator)
@@ -53,7 +58,7 @@ impl Numbers {
     }
 
     pub(super) fn read(&self, text: &str) -> Option<f64> {
-        let text = text.trim_start_matches('$').trim_start();
+        let text = without_unit(text);
         // Anything else is not a number, which the caller reports.
         let number = match self.decimal {
             Some('.') if is_grouped(text, ',') => text.replace(',', "").parse(),

@@ -149,6 +149,12 @@ fn a_step_log_has_its_steps_and_names_as_they_stand() {
 }
 
 #[test]
+fn a_percentage_may_have_a_decimal_comma() {
+    let text = "step;acc\n1;95,5%\n2;96,5 %\n";
+    assert_eq!(points("log.csv", text, 0), "acc@1=95.5 acc@2=96.5");
+}
+
+#[test]
 fn numbers_are_read_as_python_writes_them_and_equal_names_stay_apart() {
     for path in ["metrics.csv", "log.csv"] {
         let text = "step,loss,acc,loss\n1,tensor(0.7),95.5%,1\n2,\"tensor(2.5e-05, device='cuda:0')\",np.float32(0.5),[2]\n3,None,n/a,\n4,1,1,1\n";
