@@ -34,7 +34,7 @@ pub use handle::{Adapters, Config, Handle, KeepClusterKey, now, view_now};
 pub use records::artifacts::ArtifactName;
 pub use records::logs::{LogOptions, LogStream};
 pub use records::media::MediaOptions;
-pub use records::outputs::{OutputFile, OutputOptions};
+pub use records::outputs::OutputOptions;
 pub use records::points::Job;
 pub use records::samples::SampleOptions;
 pub use records::series::{Axis, SeriesOptions};
@@ -49,7 +49,7 @@ pub use rpc::peer_message::{
 pub use scheduling::succession::Succession;
 pub use state_machine::DataChange;
 pub use storage::copies::CopyTimes;
-pub use storage::downloads::DownloadCheck;
+pub use storage::downloads::{DownloadCheck, OutputFile};
 pub use storage::far::FarStore;
 pub use storage::packages::{PackageLine, normal_project};
 pub use tracking::client::Tracker;

@@ -596,3 +596,30 @@ fn labels_come_back_in_the_order_of_their_numbers() {
         assert!(text.contains(r#"{"zebra":0,"cat":2,"ant":10}"#), "{text}");
     }
 }
+
+#[test]
+fn points_from_before_a_reset_do_not_return_with_their_node() {
+    let lab = Lab::new();
+    let nodes = lab.three();
+    let (leader, others) = crate::harness::leader_and_others(&nodes);
+    let client = Client::of(leader);
+    let task = create(&client, "tasks", &json!({"name": "train"}));
+    let event = json!({"task": task, "type": "training_stats_scalar", "metric": "acc", "variant": "acc", "iter": 9, "value": 0.99});
+    call(&client.at(others[0]), "events.add", &event).unwrap();
+    others[0].kill();
+    let reset = || {
+        call(
+            &client,
+            "tasks.reset",
+            &json!({"task": task, "force": true}),
+        )
+    };
+    assert_eq!(reset(), Err(12));
+
+    others[0].up(&[]);
+    crate::harness::wait_until(crate::harness::PATIENCE, "the task is reset", || {
+        reset().ok()
+    });
+    let page = call(&client, "events.get_task_events", &json!({"task": task})).unwrap();
+    assert_eq!(page["events"], json!([]));
+}

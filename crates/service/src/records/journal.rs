@@ -159,8 +159,9 @@ impl Handle {
         }
     }
 
-    /// Seals and closes the journals of `id` on every node that answers. After an error their background tasks try again.
-    pub(crate) async fn close_journals(&self, id: Id) -> Result<(), ServiceError> {
+    /// Seals and closes the journals of `id` on every node that answers. Returns the names of the members that still have one.
+    /// Their background tasks try again.
+    pub(crate) async fn close_journals(&self, id: Id) -> Result<Vec<String>, ServiceError> {
         let mut writers = vec![self.node_id().clone()];
         if !self.is_only_member() {
             let entity = self.entity(id, vec![Part::Events]).await?;
@@ -171,18 +172,21 @@ impl Handle {
                     .filter(|writer| writer != self.node_id()),
             );
         }
-        for result in join_all(
-            writers
-                .iter()
-                .map(|writer| self.close_journal_on(writer, id)),
-        )
-        .await
-        {
+        let closings = writers
+            .iter()
+            .map(|writer| self.close_journal_on(writer, id));
+        let mut open = Vec::new();
+        for (writer, result) in writers.iter().zip(join_all(closings).await) {
             if let Err(error) = result {
                 tracing::warn!(%id, %error, "journal not sealed yet");
+                open.extend(
+                    self.member_facts()
+                        .get(writer)
+                        .map(|facts| facts.name.clone()),
+                );
             }
         }
-        Ok(())
+        Ok(open)
     }
 
     /// Has a node seal and close its journal of `id`, if it has one.
@@ -208,10 +212,11 @@ impl Handle {
     }
 
     pub(crate) fn answer_seal(&self, id: Id) -> BoxFuture<'_, Result<(), ServiceError>> {
-        let (handle, journal) = (
-            self.clone(),
-            lock(&self.inner.records.journals.open).get(&id).cloned(),
-        );
+        let open = lock(&self.inner.records.journals.open).get(&id).cloned();
+        // A node that has just started may not have opened those of its earlier process yet.
+        let is_left = || self.journal_directory().join(id.to_string()).exists();
+        let journal = open.or_else(|| is_left().then(|| self.journal(id)));
+        let handle = self.clone();
         Box::pin(async move {
             let Some(journal) = journal else {
                 return Ok(());

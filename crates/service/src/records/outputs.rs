@@ -15,6 +15,7 @@ use crate::handle::Handle;
 use crate::records::registered::{files_of, versions_of};
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
+use crate::storage::downloads::OutputFile;
 use crate::views::outputs::{last_kept, output_view};
 
 /// Files up to this size are stored many at a time, with few syncs.
@@ -29,19 +30,6 @@ pub struct OutputOptions {
     pub attempt: Option<u32>,
     /// What this replica knows will do: reads without a majority.
     pub stale: bool,
-}
-
-/// A file of what an attempt left, opened.
-#[derive(Debug)]
-pub struct OutputFile {
-    /// Its bytes.
-    pub length: u64,
-    /// From its beginning.
-    pub file: tokio::fs::File,
-    /// BLAKE3 of its bytes.
-    pub hash: BlobHash,
-    /// Present if the file was too large to be checked beforehand.
-    pub check: Option<crate::DownloadCheck>,
 }
 
 /// What is being stored of an attempt.

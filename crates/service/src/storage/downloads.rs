@@ -8,10 +8,22 @@ use types::{BlobHash, NodeId};
 use super::blobs::blob_error;
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
-use crate::records::outputs::OutputFile;
 
 /// Checking a larger blob before its first byte is sent could take longer than a client waits.
 const MAX_CHECKED_BYTES: u64 = 64 << 20;
+
+/// A file of what an attempt left, opened.
+#[derive(Debug)]
+pub struct OutputFile {
+    /// Its bytes.
+    pub length: u64,
+    /// From its beginning.
+    pub file: tokio::fs::File,
+    /// BLAKE3 of its bytes.
+    pub hash: BlobHash,
+    /// Present if the file was too large to be checked beforehand.
+    pub check: Option<DownloadCheck>,
+}
 
 /// Checks a large blob while it is sent.
 #[derive(Debug)]

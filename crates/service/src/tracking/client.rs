@@ -9,12 +9,12 @@ use types::{Media, Role};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::handle::{Handle, lock, now};
-use crate::records::outputs::OutputFile;
 use crate::records::points::Job;
 use crate::records::uploads::REPLACED_FILES;
 use crate::rpc::caller::Caller;
 use crate::rpc::tracking::TrackingRequest;
 use crate::storage::blobs::blob_error;
+use crate::storage::downloads::OutputFile;
 use crate::tracking::leader::{may_edit, unknown_entity};
 
 /// Tries of an update whose entity keeps changing under it.
@@ -220,7 +220,18 @@ impl Tracker {
                 || matches!(edit, Edit::Status(status) if status.is_final())
         };
         if self.caller.role >= Role::Member && edits.iter().any(closes) {
-            self.handle.close_journals(id).await?;
+            let open = self.handle.close_journals(id).await?.join(", ");
+            // Those points would join the next run's when the node returns.
+            if !open.is_empty() && edits.contains(&Edit::ClearEvents) {
+                let message = format!(
+                    "{id} cannot be reset while {open} holds unreplicated points of it: start or remove that node, or use a new task"
+                );
+                return Err(ServiceError::new(
+                    ErrorKind::Conflict,
+                    "journal-open",
+                    message,
+                ));
+            }
         }
         self.note_edits(id, &edits).await?;
         self.note_finish(id, &mut edits);
