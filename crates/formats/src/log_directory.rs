@@ -7,6 +7,11 @@ use regex::Regex;
 /// A path with `*` for what differs each time a script starts.
 #[must_use]
 pub fn pattern_of(path: &str) -> String {
+    pattern_where(path, |_| true)
+}
+
+/// The same for only those dates, times and versions that `is_changing` accepts.
+pub fn pattern_where(path: &str, is_changing: impl Fn(&str) -> bool) -> String {
     static CHANGING: LazyLock<Regex> = LazyLock::new(|| {
         let parts = [
             // Lightning.
@@ -21,7 +26,11 @@ pub fn pattern_of(path: &str) -> String {
         ];
         Regex::new(&parts.join("|")).expect("a constant pattern")
     });
-    CHANGING.replace_all(path, "*").into_owned()
+    let replace = |found: &regex::Captures<'_>| match is_changing(&found[0]) {
+        true => "*".to_owned(),
+        false => found[0].to_owned(),
+    };
+    CHANGING.replace_all(path, replace).into_owned()
 }
 
 /// Whether two names differ only in a small number, as `fold2/loss` and `fold1/loss` do. Times have more digits.

@@ -438,8 +438,7 @@ fn verify_names_numbers_in_paths_and_changes_to_the_registry() {
     let model = json!({"name": "risk"});
     Client::of(&node).mlflow("registered-models/create", &model);
     let shell = |script: &str| json!([["shell", script]]);
-    let saved =
-        |directory: &str| shell(&format!("mkdir -p {directory}; echo 1 > {directory}/w.bin"));
+    let saved = |directory: &str| shell(&format!("d={directory}; mkdir -p $d; echo 1 > $d/w.bin"));
     let site = |id: &str| json!([["print", format!("site_{id}/auc"), 1, 0.9]]);
     let registered = json!([["upload", "model/w.bin", 1], ["register", "risk"]]);
     let promoted = shell(concat!(
@@ -459,9 +458,19 @@ fn verify_names_numbers_in_paths_and_changes_to_the_registry() {
             "the name of site_10484350/ (site_10979305/ in",
         ),
         (
-            saved("2026-12-01/10-00-00"),
-            saved("2026-12-02/11-00-00"),
+            saved("$(date -d yesterday +%F)/10-00-00/$(date +%s)1"),
+            saved("$(date +%F)/11-00-00/$(date +%s)2"),
             "bit by bit\n",
+        ),
+        (
+            saved("1048221101"),
+            saved("1059330702"),
+            "the name of 1048221101/",
+        ),
+        (
+            saved("2019-03-01"),
+            saved("2019-03-02"),
+            "the name of 2019-03-01/",
         ),
         (
             registered.clone(),

@@ -149,8 +149,9 @@ impl Handle {
         }
         files::leave_out_abandoned(&mut one, &other.files, original);
         files::leave_out_abandoned(&mut other, &one.files, repeat);
-        (one.left_out).extend(pair_by_pattern(&mut one.files, &mut other.files));
-        (one.left_out).extend(pair_metrics(&mut one.points, &mut other.points));
+        let jobs = [original, repeat];
+        (one.left_out).extend(pair_by_pattern(&mut one.files, &mut other.files, jobs));
+        (one.left_out).extend(pair_metrics(&mut one.points, &mut other.points, jobs));
         let mut metrics = metrics(&one.points, &other.points, limits);
         metrics.extend(hidden_metrics(&one.hidden, &other.hidden, limits));
         let statuses = outputs(&one.statuses, &other.statuses, limits);

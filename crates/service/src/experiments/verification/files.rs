@@ -242,6 +242,7 @@ fn without_uuid(name: &str) -> String {
 pub(super) fn pair_metrics(
     original: &mut BTreeMap<Key, Points>,
     repeat: &mut BTreeMap<Key, Points>,
+    jobs: [&Experiment; 2],
 ) -> Vec<String> {
     let [mut first, mut second] = [&*original, &*repeat].map(|all| {
         all.keys()
@@ -252,7 +253,7 @@ pub(super) fn pair_metrics(
     for names in [&mut first, &mut second] {
         names.retain(|(_, name), _| pattern_of(name).rsplit('/').next() == name.rsplit('/').next());
     }
-    let renamed = pair_by_pattern(&mut first, &mut second);
+    let renamed = pair_by_pattern(&mut first, &mut second, jobs);
     for (all, names) in [(original, first), (repeat, second)] {
         for ((rank, name), former) in names {
             let points = all.remove(&(rank, former));
@@ -293,7 +294,11 @@ pub(super) fn leave_out_abandoned(own: &mut Results, other: &Files, job: &Experi
 }
 
 /// Gives the same name to files of the two runs whose paths differ only in times and ids. Returns the names that may be results.
-pub(super) fn pair_by_pattern(original: &mut Files, repeat: &mut Files) -> Vec<String> {
+pub(super) fn pair_by_pattern(
+    original: &mut Files,
+    repeat: &mut Files,
+    jobs: [&Experiment; 2],
+) -> Vec<String> {
     let mut renamed = Vec::new();
     let mut groups: BTreeMap<Key, [Vec<String>; 2]> = BTreeMap::new();
     for (side, (own, other)) in [(&*original, &*repeat), (&*repeat, &*original)]
@@ -315,15 +320,15 @@ pub(super) fn pair_by_pattern(original: &mut Files, repeat: &mut Files) -> Vec<S
                 let content = files.remove(&(rank, path.clone()));
                 files.extend(content.map(|content| ((rank, name.clone()), content)));
             }
-            renamed.extend(differing_names(pair.0, pair.1));
+            renamed.extend(differing_names(pair.0, pair.1, jobs));
         }
     }
     renamed
 }
 
-/// Describes the first parts of two paths that differ, unless they are directories named by time or images named by MLflow.
+/// Describes the first parts of two paths that differ, unless they are directories named by the time of their job, or images named by MLflow.
 /// Any other number may be a result, such as the best step or a patient's id.
-fn differing_names(original: &str, repeat: &str) -> Option<String> {
+fn differing_names(original: &str, repeat: &str, jobs: [&Experiment; 2]) -> Option<String> {
     let parts = original
         .split_inclusive('/')
         .zip(repeat.split_inclusive('/'));
@@ -332,7 +337,7 @@ fn differing_names(original: &str, repeat: &str) -> Option<String> {
         one_path.push_str(one);
         other_path.push_str(other);
         let is_incidental = match one.ends_with('/') {
-            true => is_same_but_for_times(one, other),
+            true => without_own_times(one, jobs[0]) == without_own_times(other, jobs[1]),
             false => one
                 .find("timestamp")
                 .is_some_and(|at| one[..at].contains("step")),
@@ -346,9 +351,32 @@ fn differing_names(original: &str, repeat: &str) -> Option<String> {
     None
 }
 
-fn is_same_but_for_times(one: &str, other: &str) -> bool {
-    let [one, other] = [one, other].map(formats::log_directory::pattern_of);
-    one == other
+/// A date or Unix time that is far from the job's own is a setting, a result or an id.
+fn without_own_times(directory: &str, job: &Experiment) -> String {
+    // A date stands for its midnight, in any time zone.
+    const MARGIN_SECONDS: u64 = 2 * 86_400;
+    let is_near = |seconds: u64| {
+        job.attempts.iter().any(|attempt| {
+            let end = attempt.end.as_ref().map_or(attempt.placed_at, |end| end.at);
+            let first = (attempt.placed_at.0 / 1_000).saturating_sub(MARGIN_SECONDS);
+            (first..=end.0 / 1_000 + MARGIN_SECONDS).contains(&seconds)
+        })
+    };
+    formats::log_directory::pattern_where(directory, |found| {
+        let digits = found.replace(|letter: char| !letter.is_ascii_digit(), "");
+        // Other patterns, such as a time of day or `version_2`, have no year.
+        if digits.len() < 8 || !found.starts_with(['1', '2']) {
+            return true;
+        }
+        let seconds = if found.starts_with('1') {
+            digits.get(..10).and_then(|seconds| seconds.parse().ok())
+        } else {
+            let date = digits[..8].parse::<jiff::civil::Date>().ok();
+            let midnight = date.and_then(|date| date.to_zoned(jiff::tz::TimeZone::UTC).ok());
+            midnight.and_then(|time| time.timestamp().as_second().try_into().ok())
+        };
+        seconds.is_some_and(is_near)
+    })
 }
 
 /// Files that nobody named include logs and checkpoints, which hold times. Where those differ, they do not decide the verdict.
