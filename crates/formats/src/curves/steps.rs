@@ -173,6 +173,10 @@ pub(super) struct Curves {
     pub(super) earlier: BTreeSet<String>,
     /// Where the count starts for each of those, if not at 0.
     pub(super) first_counts: BTreeMap<String, i64>,
+    /// Lines of earlier attempts had an epoch or a step.
+    pub(super) had_counters: bool,
+    /// The line that is being added has an epoch such as 1.5.
+    pub(super) has_fraction: bool,
     /// Some values were dropped, because there are too many curves.
     pub(super) is_full: bool,
     /// The first curve whose steps went back without starting over.
@@ -229,7 +233,9 @@ impl Curves {
         {
             self.curves.remove(&key);
             let tag = self.new_tag(name, words)?;
-            let step = *next.insert(step.or(self.first_counts.remove(&tag)).unwrap_or(0));
+            let count = (self.first_counts.remove(&tag))
+                .filter(|_| !self.had_counters || self.has_fraction);
+            let step = *next.insert(step.or(count).unwrap_or(0));
             self.curves.insert(
                 key.clone(),
                 Curve {

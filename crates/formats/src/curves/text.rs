@@ -97,8 +97,10 @@ impl TextCurves {
         self.curves.earlier = earlier;
     }
 
-    pub(super) fn count_from(&mut self, first_counts: BTreeMap<String, i64>) {
+    /// If earlier attempts `had_counters`, a line without one is an evaluation at the start. Only fractional epochs then count on.
+    pub(super) fn count_from(&mut self, first_counts: BTreeMap<String, i64>, had_counters: bool) {
         self.curves.first_counts = first_counts;
+        self.curves.had_counters = had_counters;
     }
 
     /// Whether a line has had an epoch or a step.
@@ -202,6 +204,7 @@ impl TextCurves {
         }
 
         let step = self.step_of(own).filter(|_| fraction.is_none());
+        self.curves.has_fraction = fraction.is_some();
         words.extend(match (own.step, own.epoch) {
             (Some(_), _) => Some("step".to_owned()),
             (None, epoch) => epoch.map(|_| "epoch".to_owned()),

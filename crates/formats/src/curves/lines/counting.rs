@@ -66,9 +66,7 @@ impl LineMetrics {
     pub fn counting(mut self, mut earlier: Counting) -> Self {
         self.steps.count_as(earlier.epochs);
         self.text.steps.count_as(earlier.epochs);
-        if !earlier.has_counters {
-            self.text.count_from(earlier.next_steps.clone());
-        }
+        (self.text).count_from(earlier.next_steps.clone(), earlier.has_counters);
         (earlier.next_steps).retain(|name, _| !earlier.with_steps.contains(name));
         self.counts = earlier.next_steps;
         self

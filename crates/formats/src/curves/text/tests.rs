@@ -541,3 +541,15 @@ fn a_curve_loses_no_value_to_what_stands_around_it() {
         assert_eq!(read(lines), expected, "{lines}");
     }
 }
+
+#[test]
+fn after_a_resume_fractional_epochs_count_on_and_an_evaluation_at_the_start_does_not() {
+    let mut resumed = TextCurves::new(true);
+    resumed.count_from(
+        [("loss".to_owned(), 4), ("test_acc".to_owned(), 1)].into(),
+        true,
+    );
+    let lines = ["test acc 0.5", "Epoch 3/3", "epoch 2.5 loss 0.3"];
+    let steps = lines.map(|line| resumed.read(line).first().map(|point| point.step));
+    assert_eq!(steps, [Some(0), None, Some(4)]);
+}
