@@ -136,6 +136,8 @@ fn erasing_a_job_names_another_run_that_it_logged_to() {
         "curl -sf -H \"Authorization: Bearer $MUSTER_TOKEN\" -H 'Content-Type: application/json' -d '{body}' $MLFLOW_TRACKING_URI/api/2.0/mlflow/runs/log-parameter"
     );
     let job = finished_job(&node, &[], &json!([[["shell", log]]]));
+    let refused = node.muster(&["delete", &format!("m-{job}")]).failure(1);
+    assert!(refused.contains("no model"), "{refused}");
     let report = node.muster(&["delete", &job]).success();
     assert!(report.contains(run.as_str().unwrap()), "{report}");
 }

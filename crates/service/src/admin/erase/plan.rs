@@ -35,7 +35,8 @@ impl Handle {
     ) -> Result<(Id, Vec<String>), ServiceError> {
         let _one_plan = self.inner.admin.planning_erasure.lock().await;
         let state = self.inner.consensus.state();
-        let text = text.strip_prefix("m-").unwrap_or(text);
+        let model_id = text.strip_prefix("m-");
+        let text = model_id.unwrap_or(text);
         if let Some(id) = text
             .parse()
             .into_iter()
@@ -45,6 +46,14 @@ impl Handle {
         }
         let subject = self.erasable(text).await?;
         let id = subject.id;
+        if model_id.is_some()
+            && subject
+                .entity
+                .as_ref()
+                .is_none_or(|one| one.kind != Kind::Model)
+        {
+            return Err(invalid(&format!("there is no model m-{text}")));
+        }
         if id.to_string() != text {
             return Err(invalid(&format!(
                 "erasing cannot be undone, so it needs the whole id: {id}"
