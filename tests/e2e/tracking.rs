@@ -21,6 +21,7 @@ mod runs;
 mod search;
 mod space;
 mod status;
+mod tables;
 mod unseen;
 mod verdicts;
 

@@ -177,7 +177,7 @@ pub fn event_of(Record { at, body, .. }: Record) -> Option<Event> {
                 MediaContent::File { .. } | MediaContent::Summary { .. } => return None,
             }
         }
-        RecordBody::Sample(_) | RecordBody::Gap { .. } => return None,
+        RecordBody::Sample(_) | RecordBody::Gap { .. } | RecordBody::KeptRows(..) => return None,
     })
 }
 

@@ -93,9 +93,10 @@ impl Plan {
     fn of(survey: &Survey, counts: impl Fn(Stream) -> bool) -> Self {
         let resumes = resumes(survey, &counts);
         let metrics = survey.metrics.iter().filter_map(|(name, streams)| {
+            let kept_up_to = |stream| survey.kept_up_to(name, stream, &counts);
             let mut streams: Vec<_> = streams
                 .iter()
-                .filter(|(stream, _)| counts(*stream))
+                .filter(|(stream, _)| counts(*stream) || kept_up_to(*stream).is_some())
                 .collect();
             let highest = streams
                 .iter()
@@ -117,8 +118,12 @@ impl Plan {
                     own.attempt > 0 && other.attempt > own.attempt && !has_no_steps
                 });
                 let reach = reach_of(streams.iter().copied(), own.attempt);
-                let abandoned = resumes_for(&resumes, *own)
-                    .filter_map(|resume| resume.abandoned_from(&points.all, reach));
+                let abandoned = match kept_up_to(*own) {
+                    Some(last_step) => last_step.checked_add(1),
+                    None => resumes_for(&resumes, *own)
+                        .filter_map(|resume| resume.abandoned_from(&points.all, reach))
+                        .min(),
+                };
                 let starts = later
                     .clone()
                     .filter_map(|(_, later)| start_of(points, later));

@@ -71,6 +71,8 @@ impl Extent {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Survey {
     pub(crate) metrics: BTreeMap<String, Vec<(Stream, Extent)>>,
+    /// For each metric, the attempts that kept earlier rows in its table, each with the highest step of those.
+    kept_rows: BTreeMap<String, Vec<(Stream, i64)>>,
     /// Points of clients that came out of order, and so may repeat an earlier one.
     late: BTreeMap<String, BTreeSet<Key>>,
     late_count: usize,
@@ -119,6 +121,26 @@ impl Survey {
             Some((_, extent)) => extent.add(point),
             None => streams.push((stream, new)),
         }
+    }
+
+    /// Notes that an attempt wrote to a table which still has the earlier attempts' points up to `last_step`.
+    pub fn add_kept_rows(&mut self, name: &str, stream: Stream, last_step: i64) {
+        let kept = self.kept_rows.entry(name.to_owned()).or_default();
+        kept.push((stream, last_step));
+    }
+
+    /// The highest step of a stream that the latest of the attempts that count has kept in its table.
+    pub(crate) fn kept_up_to(
+        &self,
+        name: &str,
+        stream: Stream,
+        counts: impl Fn(Stream) -> bool,
+    ) -> Option<i64> {
+        let keepers = self.kept_rows.get(name)?.iter().filter(|(keeper, _)| {
+            keeper.source == stream.source && keeper.attempt > stream.attempt && counts(*keeper)
+        });
+        let (_, last_step) = keepers.max_by_key(|(keeper, _)| keeper.attempt)?;
+        Some(*last_step)
     }
 
     /// Its size, in units of one metric.

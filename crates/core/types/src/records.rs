@@ -69,6 +69,8 @@ pub enum RecordBody {
     },
     /// Anything else that a run shows: a plot, histogram, image, table or other file.
     Media(Requires<9>, Box<Media>),
+    /// The attempt wrote to a restored table, which still has the earlier attempts' points of a metric up to this one.
+    KeptRows(Requires<9>, crate::MetricPoint),
 }
 
 /// How a record reached muster. Stored: append only.

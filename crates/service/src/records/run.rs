@@ -269,14 +269,18 @@ impl Run<'_> {
         let mut seen = SeenFrames::default();
         let mut add = async |piece: &Piece, survey: &mut Survey| {
             let mut bounds = Bounds::EMPTY;
-            let take = |name: &str, stream, point: Point| {
-                bounds.include(&point);
-                if plan.is_none_or(|plan| plan.keeps(name, stream, point.step)) {
-                    survey.add(name, stream, point);
+            let take = |stream, record: &Record| {
+                if let RecordBody::KeptRows(_, last) = &record.body {
+                    survey.add_kept_rows(&last.name, stream, last.step);
+                } else if let Some((name, point)) = Point::of(record) {
+                    bounds.include(&point);
+                    if plan.is_none_or(|plan| plan.keeps(name, stream, point.step)) {
+                        survey.add(name, stream, point);
+                    }
                 }
             };
             piece
-                .read(self.handle, &self.timeline, &mut seen, take)
+                .read_records(self.handle, &self.timeline, &mut seen, take)
                 .await?;
             Ok::<_, ServiceError>(bounds)
         };

@@ -269,7 +269,8 @@ fn only_samples(records: Vec<Record>) -> impl Iterator<Item = Taken> {
         RecordBody::Console { .. }
         | RecordBody::Scalar { .. }
         | RecordBody::Gap { .. }
-        | RecordBody::Media(..) => None,
+        | RecordBody::Media(..)
+        | RecordBody::KeptRows(..) => None,
     };
     records.into_iter().filter_map(taken)
 }

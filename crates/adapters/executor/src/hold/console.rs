@@ -219,6 +219,10 @@ impl Console {
         if let Some(line) = batch.warning {
             say(recorder, &line);
         }
+        for mut last in batch.kept_rows.into_iter().filter(|_| self.records_sources) {
+            last.name = self.hide(&last.name);
+            recorder.append_from(batch.source, RecordBody::KeptRows(Requires, last), None);
+        }
         let mut points = batch.points;
         if batch.is_history {
             self.sources.keep_covering(&mut points);

@@ -57,4 +57,11 @@ fn records_of_level_9() {
         .map(record)
         .collect();
     hold(&[("records-9", records)]);
+
+    let last = types::MetricPoint {
+        name: "loss".to_owned(),
+        step: 5,
+        value_bits: 0.5_f64.to_bits(),
+    };
+    hold(&[("kept-rows-9", RecordBody::KeptRows(Requires, last))]);
 }

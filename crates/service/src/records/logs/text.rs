@@ -49,7 +49,7 @@ impl Texts {
                 rank,
                 bytes,
             }),
-            RecordBody::Sample(_) | RecordBody::Media(..) => None,
+            RecordBody::Sample(_) | RecordBody::Media(..) | RecordBody::KeptRows(..) => None,
         }
     }
 }

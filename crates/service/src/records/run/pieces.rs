@@ -60,7 +60,7 @@ pub(super) async fn of_attempt(
     let is_wanted = |record: &Record| {
         matches!(
             record.body,
-            RecordBody::Scalar { .. } | RecordBody::Media(..)
+            RecordBody::Scalar { .. } | RecordBody::Media(..) | RecordBody::KeptRows(..)
         )
     };
     let mut reader = RecordReader::new(handle, (attempt, rank), 0);

@@ -45,6 +45,8 @@ pub(in crate::hold) type Timed<T> = (T, Option<Timestamp>);
 pub(in crate::hold) struct Logged {
     pub(in crate::hold) points: Vec<Timed<MetricPoint>>,
     pub(in crate::hold) media: Vec<Timed<Media>>,
+    /// For [`types::RecordBody::KeptRows`].
+    pub(in crate::hold) kept_rows: Vec<MetricPoint>,
     pub(in crate::hold) warning: Option<String>,
     pub(in crate::hold) source: Source,
     /// The points are a whole history, saved at some moment of the job.
@@ -323,7 +325,7 @@ impl Follower {
                     .warning(path, &batch)
                     .or_else(|| self.names.take_collision()),
                 source: Source::File,
-                is_history: false,
+                ..Logged::default()
             };
             if self.sender.send(logged).is_err() {
                 break;

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{Read as _, Seek as _};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use formats::curves::tables::{self, Content, Earlier, TRAINER_STATE};
 use types::Source;
@@ -47,6 +48,7 @@ pub(super) struct Text {
     /// What follows them, and may be cut off.
     rest: String,
     is_too_large: bool,
+    modified: Option<SystemTime>,
 }
 
 #[derive(Default)]
@@ -55,6 +57,8 @@ struct Followed {
     earlier: Earlier,
     /// The index and text of a last line that an earlier attempt left without a line break.
     restored_rest: Option<(usize, String)>,
+    /// The modification time that it was restored with.
+    restored_time: Option<SystemTime>,
     is_abandoned: bool,
     /// The kinds of faults that the job's log has named.
     warned: BTreeSet<String>,
@@ -120,6 +124,7 @@ impl Tables {
         }
         followed.recorded.mark_restored();
         followed.earlier = self.earlier.clone();
+        followed.restored_time = text.modified;
         followed.restored_rest =
             (!text.rest.is_empty()).then(|| (text.lines.lines().count(), text.rest));
     }
@@ -249,6 +254,7 @@ impl Tables {
         let text = Text::read((path, file), limit_of(path), job);
         let followed = self.followed.get_mut(path).expect("it is followed");
         let mut warn = |text: String| send(Logged::warning(format!("warning: {path}: {text}")));
+        let is_last_change = job != Job::Running && text.modified != followed.restored_time;
         let content = followed.content_of(path, text, job, &mut warn);
         if followed.recorded.start_over_if_replaced(&content)
             && followed.warned.insert("replaced".to_owned())
@@ -257,6 +263,20 @@ impl Tables {
         }
 
         let (names, place) = names_of(&content, path, &mut self.names, file_names);
+        let source = if content.is_step_log {
+            Source::File
+        } else {
+            Source::Table
+        };
+        let kept = followed.recorded.take_over(&content, is_last_change);
+        if !kept.is_empty() {
+            let named = kept.iter().filter_map(|last| names.point(&place, last));
+            send(Logged {
+                kept_rows: named.collect(),
+                source,
+                ..Logged::default()
+            });
+        }
         let news = followed.recorded.news(&content, job != Job::Running);
         let mut points = news
             .filter_map(|scalar| Some((names.point(&place, &scalar)?, None)))
@@ -268,11 +288,7 @@ impl Tables {
                     .by_ref()
                     .take(if is_history { usize::MAX } else { BATCH_POINTS })
                     .collect(),
-                source: if content.is_step_log {
-                    Source::File
-                } else {
-                    Source::Table
-                },
+                source,
                 is_history,
                 ..Logged::default()
             });
@@ -345,6 +361,7 @@ impl Text {
             lines: formats::text::decode(&bytes).unwrap_or_default(),
             rest: String::from_utf8_lossy(&rest).into_owned(),
             is_too_large,
+            modified: file.metadata().and_then(|file| file.modified()).ok(), // Without it, only a row shows a change.
         }
     }
 }

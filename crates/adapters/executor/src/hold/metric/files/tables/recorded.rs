@@ -75,9 +75,6 @@ impl Recorded {
         content: &Content,
         is_final: bool,
     ) -> impl Iterator<Item = Scalar> {
-        if self.is_restored {
-            self.forget_replaced_restored(content);
-        }
         let mut flags = Vec::new();
         for (name, new) in content.names.iter().zip(by_curve(content)) {
             let curve = self.curves.entry(name.clone()).or_insert_with(|| {
@@ -102,8 +99,15 @@ impl Recorded {
         })
     }
 
-    /// A resumed attempt replaces the earlier curves from its own first point on, so every later point counts, even if it is unchanged.
-    fn forget_replaced_restored(&mut self, content: &Content) {
+    /// Decides which rows of a restored table are this attempt's, once one differs or its last change is read. All rows from the first
+    /// that differs are, even if they are unchanged.
+    ///
+    /// The attempt may have written the rows before that again, as a seeded run does, and nothing shows it. They are therefore no
+    /// abandoned work, and the last point of each curve among them is returned. That does not hold for a table that appends repeated steps.
+    pub(super) fn take_over(&mut self, content: &Content, is_last_change: bool) -> Vec<Scalar> {
+        if !self.is_restored {
+            return Vec::new();
+        }
         let mut counts = vec![0; content.names.len()];
         let first_own = content.points.iter().position(|point| {
             let known = self.curves.get(&content.names[point.curve]);
@@ -112,18 +116,24 @@ impl Recorded {
             counts[point.curve] += usize::from(!is_own);
             is_own
         });
-        let Some(first_own) = first_own else { return };
-        let lowest_own = content.points[first_own..]
-            .iter()
-            .map(|point| point.step)
-            .min();
+        let Some(first_own) = first_own.or(is_last_change.then_some(content.points.len())) else {
+            return Vec::new();
+        };
+        let mut lowest_steps = BTreeMap::new();
+        for point in &content.points[first_own..] {
+            let lowest = lowest_steps
+                .entry(content.names[point.curve].as_str())
+                .or_insert(point.step);
+            *lowest = point.step.min(*lowest);
+        }
+        let lowest_own = lowest_steps.values().min().copied();
         let counts = HashMap::<_, _>::from_iter(content.names.iter().zip(counts));
         for (name, curve) in &mut self.curves {
             let count = counts.get(name).copied().unwrap_or(0);
             // A rewritten table may be sorted by value, so that its first rows have steps which the attempt replaces.
             let replaced = curve.points[..count]
                 .iter()
-                .position(|(step, _)| Some(*step) > lowest_own);
+                .position(|(step, _)| lowest_own.is_some_and(|own| *step > own));
             curve.points.truncate(
                 replaced
                     .filter(|_| count < curve.points.len())
@@ -131,6 +141,37 @@ impl Recorded {
             );
         }
         self.is_restored = false;
+
+        if lowest_steps
+            .iter()
+            .any(|(name, step)| self.is_repeated(name, *step))
+        {
+            return Vec::new();
+        }
+        let last_point = |curve: &Curve| {
+            let (step, bits) = curve.points.iter().max_by_key(|(step, _)| step)?;
+            Some(Scalar::new(curve.tag.clone(), *step, f64::from_bits(*bits)))
+        };
+        self.curves.values().filter_map(last_point).collect()
+    }
+
+    /// Whether a new row goes back to a step of its curve. One that goes back to the start begins a curve such as `loss/2`.
+    fn is_repeated(&self, name: &str, step: i64) -> bool {
+        let first_run = || {
+            let (first, number) = name.rsplit_once('/')?;
+            self.curves
+                .get(first)
+                .filter(|_| number.parse::<u32>().is_ok())
+        };
+        self.curves
+            .get(name)
+            .or_else(first_run)
+            .is_some_and(|Curve { points, .. }| {
+                let has_rows_per_step = points.windows(2).any(|pair| pair[0].0 == pair[1].0);
+                points
+                    .iter()
+                    .any(|(known, _)| *known > step || *known == step && !has_rows_per_step)
+            })
     }
 
     /// A curve whose recorded steps go beyond those of the table, and its highest step.

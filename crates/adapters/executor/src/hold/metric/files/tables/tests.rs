@@ -11,6 +11,7 @@ struct Attempt {
     tables: Tables,
     names: Names,
     points: Vec<(String, i64, f64)>,
+    kept: Vec<String>,
     warnings: Vec<String>,
 }
 
@@ -18,6 +19,8 @@ impl Attempt {
     fn new(path: &'static str, restored: &str) -> Self {
         let work = tempfile::tempdir().unwrap();
         std::fs::write(work.path().join(path), restored).unwrap();
+        let file = File::open(work.path().join(path)).unwrap();
+        file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
         let earlier = (!restored.is_empty()).then(|| "loss".to_owned());
         let mut tables = Tables::new(work.path().to_owned(), earlier.into_iter().collect());
         let mut names = Names::default();
@@ -30,6 +33,7 @@ impl Attempt {
             tables,
             names,
             points: Vec::new(),
+            kept: Vec::new(),
             warnings: Vec::new(),
         }
     }
@@ -47,6 +51,9 @@ impl Attempt {
             self.points.extend(
                 points.map(|(one, _)| (one.name, one.step, f64::from_bits(one.value_bits))),
             );
+            let kept = logged.kept_rows.iter();
+            self.kept
+                .extend(kept.map(|last| format!("{}@{}", last.name, last.step)));
             self.warnings.extend(logged.warning);
         };
         let changed = [(self.path.to_owned(), 0)].into_iter();
@@ -277,5 +284,30 @@ fn the_last_rows_of_a_rotated_or_deleted_table_are_read() {
         std::fs::remove_file(&file).unwrap();
         assert_eq!(attempt.read(Job::Exited), "loss@3=6");
         assert_eq!(attempt.warnings, Vec::<String>::new());
+    }
+}
+
+#[test]
+fn restored_rows_are_kept_if_the_attempt_writes_to_their_table_without_going_back() {
+    let restored = "epoch,loss,acc\n0,9,\n1,8,\n2,7,1\n3,6,\n";
+    for (written, kept) in [
+        (None, ""),
+        (Some(restored.to_owned()), "acc@2 loss@3"),
+        (Some("epoch,loss,acc\n0,9,\n1,8,\n".to_owned()), "loss@1"),
+        (
+            Some("epoch,loss,acc\n0,9,\n1,8,\n2,5,\n".to_owned()),
+            "loss@1",
+        ),
+        (Some(format!("{restored}4,5,\n")), "acc@2 loss@3"),
+        (Some(format!("{restored}3,5,\n")), ""),
+        (Some(format!("{restored}2,5,\n")), ""),
+        (Some(format!("{restored}0,5,\n1,4,\n")), ""),
+    ] {
+        let mut attempt = Attempt::new("log.csv", restored);
+        match &written {
+            Some(text) => attempt.write(text, Job::Exited),
+            None => attempt.read(Job::Exited),
+        };
+        assert_eq!(attempt.kept.join(" "), kept, "{written:?}");
     }
 }
