@@ -7,7 +7,7 @@ use types::Source;
 
 use crate::media::WITHOUT_STEPS;
 use crate::survey::Extent;
-use crate::{Bucket, Stream, Survey, Timeline};
+use crate::{Bucket, Point, Stream, Survey, Timeline};
 
 /// For each metric, the streams that count, each with the steps that later attempts replace.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -234,10 +234,13 @@ impl Resume {
             || reach <= self.reach.saturating_add(interval);
         // A buffered file's points have the time at which they were read, so the order alone does not show a stage.
         let goes_on = reach > other.last.step;
-        // The times of clients are milliseconds, so a stage may end in the one in which the next begins.
-        let (end, start) = (other.last.order(), self.curve.first.order());
+        // Only their times order the points of a client and of a supervisor.
+        let is_same_kind = other.last.sequence.is_some() == self.curve.first.sequence.is_some();
+        let order = |point: Point| (point.sequence.filter(|_| is_same_kind), point.at);
+        // Times are milliseconds, so a stage may end in the one in which the next begins.
+        let (end, start) = (order(other.last), order(self.curve.first));
         let is_of_earlier_stage =
-            !goes_on && (end < start || end == start && start < self.curve.last.order());
+            !goes_on && (end < start || end == start && start < order(self.curve.last));
         // What was measured at the step itself may precede the checkpoint, unless the job logs it after the curve's point.
         let (own, theirs) = (self.curve.first, other.first);
         let follows = theirs.step == own.step

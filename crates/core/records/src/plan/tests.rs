@@ -36,7 +36,7 @@ fn result(restored: &[Option<u32>], logged: &[Logged]) -> String {
                 step,
                 at,
                 value: 0.0,
-                sequence: None,
+                sequence: (stream.source != Source::Client).then_some(at),
                 is_from_file: false,
             },
         );
@@ -328,5 +328,21 @@ fn no_point_of_an_abandoned_step_counts_after_any_three_attempts() {
             expected.join(" "),
             "{logged:?}"
         );
+    }
+}
+
+#[test]
+fn abandoned_work_and_earlier_stages_are_told_apart_between_a_client_and_the_console() {
+    for (main, other) in [
+        (Source::Printed, Source::Client),
+        (Source::Client, Source::Printed),
+    ] {
+        let logged = [
+            (1, other, "pre", 3..4),
+            (1, main, "a", 0..4),
+            (1, other, "best", 3..4),
+            (2, main, "a", 2..3),
+        ];
+        assert_eq!(result(&[None, Some(1)], &logged), "pre3@1 a0@1 a1@1 a2@2");
     }
 }
