@@ -44,16 +44,8 @@ impl Handle {
         {
             return Ok((id, Vec::new()));
         }
-        let subject = self.erasable(text).await?;
+        let subject = self.erasable(text, model_id.is_some()).await?;
         let id = subject.id;
-        if model_id.is_some()
-            && subject
-                .entity
-                .as_ref()
-                .is_none_or(|one| one.kind != Kind::Model)
-        {
-            return Err(invalid(&format!("there is no model m-{text}")));
-        }
         if id.to_string() != text {
             return Err(invalid(&format!(
                 "erasing cannot be undone, so it needs the whole id: {id}"
@@ -106,7 +98,7 @@ impl Handle {
     }
 
     /// An experiment, or a model that belongs to none.
-    async fn erasable(&self, text: &str) -> Result<Subject, ServiceError> {
+    async fn erasable(&self, text: &str, is_model: bool) -> Result<Subject, ServiceError> {
         if let Ok(id) = text.parse()
             && let Some(model) = self
                 .with_index(move |index, _| index.entity(id, &Entity::origin_parts()))
@@ -123,6 +115,9 @@ impl Handle {
                 entity: Some(model),
                 experiment: None,
             });
+        }
+        if is_model {
+            return Err(invalid(&format!("there is no model m-{text}")));
         }
         self.find_subject(text, Entity::origin_parts()).await
     }

@@ -313,10 +313,18 @@ fn verdict_of_compared(
         return (DIFFERENT, sentence);
     }
     if count(DIFFERENT) > 0 {
-        let names = metrics.iter().map(|metric| (&metric.verdict, &metric.name));
-        let names = names.chain(outputs.iter().map(|output| (&output.verdict, &output.path)));
-        let mut names = names.filter(|(verdict, _)| *verdict == DIFFERENT);
-        let first = names.next().map_or("", |(_, name)| name.as_str());
+        let names = metrics
+            .iter()
+            .map(|one| (&one.verdict, &one.name, one.rank));
+        let mut names = names.chain(
+            outputs
+                .iter()
+                .map(|one| (&one.verdict, &one.path, one.rank)),
+        );
+        let first = match names.find(|(verdict, ..)| *verdict == DIFFERENT) {
+            Some((_, name, rank)) if rank > 0 => format!("{name} (rank {rank})"),
+            found => found.map(|(_, name, _)| name.clone()).unwrap_or_default(),
+        };
         let sentence = match count(DIFFERENT) - 1 {
             0 => format!("{first} is different"),
             more => format!("{first} is different, and so are {more} more of {judged}"),

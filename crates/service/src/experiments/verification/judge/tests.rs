@@ -105,6 +105,12 @@ fn the_verdict_is_that_of_the_worst_and_names_it() {
     assert_eq!(verdict(None, &good, &same).0, IDENTICAL);
     let near = [judge("loose", &[(0, 1.0)], &[(0, 1.1)], 0.0)];
     assert_eq!(verdict(None, &near, &same).0, WITHIN);
+    let mut of_rank = judge("loss", &[(0, 1.0)], &[(0, 2.0)], 0.0);
+    of_rank.rank = 1;
+    assert_eq!(
+        verdict(None, &[of_rank], &same).1,
+        "loss (rank 1) is different"
+    );
     let original = files(&[("model.pt", "aa"), ("log.txt", "x"), ("only.txt", "b")]);
     let repeat = files(&[("model.pt", "ab"), ("log.txt", "y")]);
     let other = outputs(&original, &repeat, &limits);
