@@ -258,7 +258,10 @@ fn the_results_of_a_prerequisite_replace_the_files_of_an_included_directory() {
     let node = lab.one();
     let files = [
         (".gitignore", "data\n"),
-        ("src/make.sh", "mkdir -p $1/made; echo new > $1/made/p.csv"),
+        (
+            "src/make.sh",
+            "mkdir -p $1/made; echo new > $1/made/p.csv; ln -s p.csv $1/made/latest",
+        ),
         ("data/made/p.csv", "old\n"),
         ("data/raw.csv", "raw\n"),
     ];
@@ -267,7 +270,7 @@ fn the_results_of_a_prerequisite_replace_the_files_of_an_included_directory() {
         let start = root.join(start);
         let first = ran(&node, &start, &format!("sh {script} {data}"), &[]).id;
         let line =
-            format!("--include {data} --after {first}:. cat {data}/made/p.csv {data}/raw.csv");
+            format!("--include {data} --after {first}:. cat {data}/made/latest {data}/raw.csv");
         assert_eq!(ran(&node, &start, &line, &[]).log, "new\nraw\n");
     }
 }

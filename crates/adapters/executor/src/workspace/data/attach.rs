@@ -68,7 +68,8 @@ impl Attacher {
         };
         let next_mount = self.mounts.range(place.to_owned()..).next();
         let has_mount = next_mount.is_some_and(|(mount, _)| mount.starts_with(place));
-        let is_same_kind = found.is_file() && source.is_file();
+        let is_same_kind =
+            found.is_file() && source.is_file() || found.is_symlink() && source.is_symlink();
         if is_same_kind || !has_mount && is_placeholder(place)? {
             match found.is_dir() {
                 true => std::fs::remove_dir_all(place)?,

@@ -1,27 +1,30 @@
 //! With `--after ID:.`, the files that a prerequisite wrote outside its start directory, or among inputs, return to where it wrote them.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use types::{DataUse, SourceTree, TreeEntry, TreeEntryKind};
+use types::{DataUse, SourceTree, TreeEntry, TreeEntryKind, link_stays_inside};
 
 use super::Data;
 use crate::workspace::carry_over;
 use crate::workspace::layout::LayoutError;
 use crate::workspace::outputs::{ADDED, OUTSIDE, TEMPORARY};
 
-/// The outputs below `prefix`, without it. Links are left out, so that nothing is written through one.
+/// The outputs below `prefix`, without it. Links that lead out of it are left out.
 fn entries_below(prerequisite: &Data, prefix: &str) -> Vec<TreeEntry> {
     let SourceTree::V1 { entries, .. } = &prerequisite.tree;
-    let entries = entries.iter().filter(|entry| {
-        prerequisite.used.path == "." && !matches!(entry.kind, TreeEntryKind::Symlink { .. })
+    let entries = entries.iter().filter(|_| prerequisite.used.path == ".");
+    let below = entries.filter_map(|entry| Some((entry.path.strip_prefix(prefix)?, &entry.kind)));
+    let is_link = |(_, kind): &(_, &TreeEntryKind)| matches!(kind, TreeEntryKind::Symlink { .. });
+    let links = BTreeSet::from_iter(below.clone().filter(is_link).map(|(path, _)| path));
+    let kept = below.filter(|(path, kind)| match kind {
+        TreeEntryKind::Symlink { target } => link_stays_inside(path, target, &links),
+        TreeEntryKind::File { .. } | TreeEntryKind::Directory => true,
     });
-    Vec::from_iter(entries.filter_map(|entry| {
-        Some(TreeEntry {
-            path: entry.path.strip_prefix(prefix)?.to_owned(),
-            kind: entry.kind.clone(),
-        })
+    Vec::from_iter(kept.map(|(path, kind)| TreeEntry {
+        path: path.to_owned(),
+        kind: kind.clone(),
     }))
 }
 
