@@ -437,6 +437,11 @@ const PLACES: &[(&str, &str)] = &[
     ("study.py", "dict(storage='sqlite:///exp/local.yaml?x=1')"),
     ("conf/study.yaml", "storage: sqlite:///exp/local.yaml"),
     ("conf/model.gin", "load.path = '../scans'"),
+    (
+        "system.py",
+        "import os\nos.system('cd . && python3 option.py --seed 1')",
+    ),
+    ("launch.py", "command = f'python3 -u anchor.py --seed {1}'"),
 ];
 
 #[test]
@@ -449,6 +454,8 @@ fn inputs_are_named_wherever_the_code_looks_for_them() {
         ("python3 search.py", "--env STUDY_FOLD`"),
         ("python3 by_name.py", "--env STUDY_FOLD`"),
         ("python3 option.py", "--env STUDY_FOLD`"),
+        ("python3 system.py", "--env STUDY_FOLD`"),
+        ("python3 launch.py", "--include ../scans`"),
         ("python3 settings.py", "--include ../scans`"),
         ("true conf/list.yaml", "--include ../scans`"),
         ("--param c=list true conf/{c}.toml", "--include ../scans`"),

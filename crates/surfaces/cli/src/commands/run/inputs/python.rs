@@ -42,6 +42,27 @@ fn matches(directory: &Path, parts: &[&str], budget: &mut usize) -> Vec<PathBuf>
     found
 }
 
+/// Whether a string in this line is a command for a shell, rather than advice that names a script.
+fn is_command(literal: &str, line: &str) -> bool {
+    const PROGRAMS: [&str; 9] = [
+        "python",
+        "python3",
+        "{sys.executable}",
+        "bash",
+        "sh",
+        "torchrun",
+        "accelerate",
+        "deepspeed",
+        "srun",
+    ];
+    let program = literal.split_whitespace().find(|word| !word.contains('='));
+    let starts_program = ["os.system(", "os.popen(", "shell=True"]
+        .iter()
+        .any(|call| line.contains(call))
+        || program.is_some_and(|program| PROGRAMS.contains(&program)) && !line.contains("print(");
+    literal.contains(' ') && starts_program
+}
+
 impl Scan<'_> {
     /// An ignored module, such as `local_settings.py`, is an input too.
     pub(super) fn follow_module(&mut self, directory: &Path, module: &str) {
@@ -153,6 +174,9 @@ impl Scan<'_> {
                     (false, _) => literal.trim_start_matches("**/").to_owned(),
                 };
                 self.glob(directory, &pattern);
+            }
+            if is_command(literal, line) {
+                self.shell_line(directory, literal);
             }
             if before.ends_with("import_module(") {
                 self.follow_module(directory, literal);
