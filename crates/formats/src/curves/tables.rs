@@ -289,10 +289,7 @@ impl Reader {
             self.content.note_fault(kind, || text);
         }
         let Some((step, column)) = self.step_of(&row) else {
-            for (name, _) in row.numbers {
-                self.stepless.entry(name).or_insert(row.line);
-            }
-            return;
+            return self.skip(row);
         };
         if let Some(fault) = self.rivals.see(&row.numbers, step, column) {
             self.content.note_fault("rival", || fault);
@@ -348,6 +345,27 @@ impl Reader {
             if let Some(tag) = self.tag_of(name, step, line) {
                 self.content.add(tag, step, value);
             }
+        }
+    }
+
+    /// Notes a row that has no step.
+    fn skip(&mut self, row: Row) {
+        let has_result =
+            (row.numbers.iter()).any(|(name, _)| is_result(&name.to_ascii_lowercase()));
+        let is_count = |(name, text): &&(String, String)| {
+            rows::is_counter(name) && text.contains(|letter: char| letter.is_ascii_digit())
+        };
+        if let Some((name, text)) = row.texts.iter().find(is_count).filter(|_| has_result) {
+            let fault = || {
+                format!(
+                    "\"{text:.40}\" in line {} is no {name}, so its row is skipped",
+                    row.line
+                )
+            };
+            return self.content.note_fault("cell of a step", fault);
+        }
+        for (name, _) in row.numbers {
+            self.stepless.entry(name).or_insert(row.line);
         }
     }
 

@@ -187,7 +187,13 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
             !has_counter && !used.is_empty() && !is_in_ratio && !is_among(last_word, GROUPS);
         let is_other = is_setting(last_word)
             || parts(last_word).any(|part| is_among(part, OTHER_NUMBERS) || part == "epoch");
-        if !has_unit(after) && (name.is_some() || !is_other && (is_fraction || may_count)) {
+        let is_counter = |part: &str| part == "step" || is_among(part, COUNTERS);
+        let is_count = may_count
+            && !is_fraction
+            && parts(last_word).any(|part| is_counter(part.trim_end_matches('s')));
+        if !has_unit(after)
+            && (name.is_some() || is_count || !is_other && (is_fraction || may_count))
+        {
             let is_negative = before
                 .strip_suffix('-')
                 .is_some_and(|rest| rest.ends_with([' ', ':', '=']));
@@ -199,7 +205,7 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
             });
         }
         // A counter names one number, whereas a duration also names its mean, as in `time 0.5 (0.4)`.
-        if last_word == "step" || is_among(last_word, COUNTERS) {
+        if is_counter(last_word) {
             last_word = "";
         }
     }
@@ -284,6 +290,8 @@ mod tests {
             ("Epoch N: 2.7N", "2.72"),
             ("N00: loss 0.5", "200"),
             ("site N auc 0.5", "2"),
+            ("num_steps: N00, loss: 0.5", "200"),
+            ("epochs_done N loss 0.5", "2"),
             ("loss N00: 0.9", "200"),
             ("{'step': N, 'loss': 0.5, 'acc': [0.25, 0.75]}", "0.25"),
         ] {

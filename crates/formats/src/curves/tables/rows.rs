@@ -186,7 +186,7 @@ fn object_row(line: u64, object: &Map<String, Value>) -> Row {
         // Other strings of digits are identifiers.
         let number = (is_counter(name) || is_result(&name.to_ascii_lowercase()))
             .then(|| wrapped_number(&text));
-        match number.flatten() {
+        match number.flatten().or_else(|| written_count(name, &text)) {
             Some(number) => row.numbers.push((name.clone(), number)),
             None => row.texts.push((name.clone(), text)),
         }
@@ -195,7 +195,17 @@ fn object_row(line: u64, object: &Map<String, Value>) -> Row {
     row
 }
 
-fn is_counter(name: &str) -> bool {
+/// The count in a cell of a counter's column, such as `1/3` or `Epoch 1`.
+fn written_count(column: &str, text: &str) -> Option<f64> {
+    let text = is_counter(column).then(|| text.to_ascii_lowercase())?;
+    let text = text.trim_start_matches(&column.to_ascii_lowercase());
+    let text = text.trim_matches([' ', '_', ':', '[', ']']);
+    let (count, total) = text.split_once('/').unwrap_or((text, text));
+    let [count, total] = [count, total].map(|part| part.trim().parse::<u32>().ok());
+    count.filter(|_| count <= total).map(f64::from)
+}
+
+pub(super) fn is_counter(name: &str) -> bool {
     let mut counters = ["epoch"].iter().chain(&STEP_COLUMNS);
     counters.any(|counter| counter.eq_ignore_ascii_case(name))
 }
@@ -242,7 +252,7 @@ fn csv_rows(text: &str, delimiter: u8, has_epoch_index: bool) -> impl Iterator<I
             if let Some(number) = number.filter(|_| !is_step && numbers.is_guess(text)) {
                 row.fault = Some(("comma", format!("{text:?} in line {line} is ambiguous, and is read as {number}")));
             }
-            match number {
+            match number.or_else(|| written_count(name, text)) {
                 Some(number) => row.numbers.push((name.clone(), number)),
                 None => row.texts.push((name.clone(), text.to_owned())),
             }

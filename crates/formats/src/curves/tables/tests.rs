@@ -432,3 +432,24 @@ fn steps_start_over_also_where_the_second_count_has_another_base() {
         assert!(read.ends_with("loss/2@9=0.5"), "{read}");
     }
 }
+
+#[test]
+fn an_epoch_with_a_total_or_a_word_is_read_and_any_other_gives_a_warning() {
+    let written = "epoch,dice\n1/3,0.5\nEpoch 2,0.75\n[3/3],1\n";
+    assert_eq!(
+        points("log.csv", written, 0),
+        "dice@1=0.5 dice@2=0.75 dice@3=1"
+    );
+    let json = "{\"step\": \"10/30\", \"dice\": 0.5}\n";
+    assert_eq!(points("log.jsonl", json, 0), "dice@10=0.5");
+
+    let content = read(
+        "log.csv",
+        "epoch,dice\ne1-a,0.5\n",
+        &Earlier::default(),
+        true,
+    )
+    .unwrap();
+    assert!(content.has_curves() && content.points.is_empty());
+    assert!(content.faults["cell of a step"].contains("\"e1-a\" in line 2"));
+}

@@ -1,5 +1,6 @@
 //! Rewrites common phrasings of a lower-case line into the form `name: value`.
 
+mod counters;
 mod lists;
 pub(super) mod numbers;
 mod splits;
@@ -175,7 +176,7 @@ pub(super) fn simplified(line: &str) -> String {
     let line = without_remarks(line).replace('\u{2212}', "-");
     let line = line.replace("train_and_", "trainand"); // A name such as `train_and_eval` is no split.
     let line = COCO.replace(&line, "$1@$2/$3/$4");
-    let line = HYPHENATED.replace_all(&line, "$1$2 $3$4");
+    let line = counters::plain(&HYPHENATED.replace_all(&line, "$1$2 $3$4"));
     let line = COUNTER_IN_LIST.replace(&line, "$1 $3 $2: $4");
     let line = FINISHED_BAR.replace(&line, "$1 |");
     let line = PER_COUNTER.replace_all(&line, |found: &Captures<'_>| match is_result(&found[1]) {

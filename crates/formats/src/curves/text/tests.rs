@@ -181,6 +181,20 @@ fn counters_are_read_in_every_notation() {
             "loss@500=3 loss@1100=2 loss@1500000=1",
         ),
         (
+            "n_episode :20, score : 1.5\nStep # :500, reward : 2\nEpoch(7) acc 0.5",
+            "score@20=1.5 reward@500=2 acc@7=0.5",
+        ),
+        (
+            "train_step: 50, loss: 2\nnum_updates=70, acc=0.5\nepoch_idx 3 f1 0.25",
+            "loss@50=2 acc@70=0.5 f1@3=0.25",
+        ),
+        (
+            "\titers: 100, epoch: 1 | loss: 3\n\titers: 200, epoch: 1 | loss: 2\n\titers: 100, epoch: 2 | loss: 1",
+            "loss@100=3 loss@200=2 loss@300=1",
+        ),
+        ("n_epoch=100 epoch 3 loss 0.5", "loss@3=0.5"),
+        ("Train loss 10 0.33 Grad Norm 0.25 1.5s/it", ""),
+        (
             "epoch 0.50 loss 0.5\nepoch 1.00 loss 0.4",
             "loss@0=0.5 epoch@0=0.5 loss@1=0.4 epoch@1=1",
         ),

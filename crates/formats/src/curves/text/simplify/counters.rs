@@ -1,0 +1,31 @@
+//! Counters that are printed under the name of their variable.
+
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+use crate::curves::names::{is_result, parts};
+use crate::curves::text::{COUNTER, compiled};
+
+/// `train_step 5`, `cur_epoch: 5`, `epoch_idx=5`, `iters: 5` and `epoch(5)`.
+static OWN: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(concat!(
+        r"(?-u)(^|[ \t|,;(\[])(?:(?:(?:i|cur|curr|current)_(epoch|step|iter|iteration|episode)|train_(step|iter)|(iter)s",
+        r"|(epoch|step|iter|episode)_(?:idx|id|no|num))[ :=]+(\d+)|(epoch|step|iter)\((\d+)\))([ \t|,;:/)\]])",
+    ))
+});
+/// `n_episode` or `num_updates`, which are settings beside another counter or without a result.
+static COUNT: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)(^|[ \t|,;(\[])(?:n_(epoch|iter|episode)|num_(update)s|total_(?:time)?(step)s)[ :=]+(\d+)([ \t|,;:/)\]])",
+    )
+});
+
+/// Writes them as `step 5`.
+pub(super) fn plain(line: &str) -> String {
+    let line = OWN.replace_all(line, "$1$2$3$4$5$7 $6$8$9");
+    if COUNT.is_match(&line) && !COUNTER.is_match(&line) && parts(&line).any(is_result) {
+        return COUNT.replace(&line, "$1$2$3$4 $5$6").into_owned();
+    }
+    line.into_owned()
+}
