@@ -143,7 +143,7 @@ fn is_named_like_log(path: &str) -> bool {
 /// Whether a file of this name may hold curves.
 #[must_use]
 pub fn may_hold_curves(path: &str) -> bool {
-    match stem_and_extension(path).1 {
+    match stem_and_extension(path).1.to_ascii_lowercase().as_str() {
         "csv" | "tsv" | "jsonl" | "ndjson" | "log" => true,
         "txt" | "json" => is_named_like_log(path) || path.ends_with(TRAINER_STATE),
         _ => false,

@@ -453,3 +453,8 @@ fn an_epoch_with_a_total_or_a_word_is_read_and_any_other_gives_a_warning() {
     assert!(content.has_curves() && content.points.is_empty());
     assert!(content.faults["cell of a step"].contains("\"e1-a\" in line 2"));
 }
+
+#[test]
+fn the_case_of_an_extension_does_not_matter() {
+    assert!(may_hold_curves("RESULTS.CSV") && may_hold_curves("Log.Txt"));
+}
