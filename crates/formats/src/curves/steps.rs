@@ -48,6 +48,25 @@ struct InnerCounter {
     stood_still: bool,
 }
 
+impl InnerCounter {
+    const fn new(epoch: i64, step: i64, offset: i64) -> Self {
+        Self {
+            epoch,
+            first: step,
+            highest: step,
+            stride: 1,
+            offset,
+            stood_still: false,
+        }
+    }
+
+    const fn advance(&mut self, step: i64) {
+        if step > self.highest {
+            (self.stride, self.highest) = (step.saturating_sub(self.highest), step);
+        }
+    }
+}
+
 /// What the start of a program's log shows of its epochs, and the lines after a resume do not.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Epochs {
@@ -62,6 +81,10 @@ pub(super) struct Epochs {
 pub(super) struct Steps {
     /// By total.
     counters: BTreeMap<Option<i64>, InnerCounter>,
+    /// By total, the counters that were printed before any epoch.
+    early: BTreeMap<Option<i64>, InnerCounter>,
+    /// The totals of those counters, if a line about their epoch came after them.
+    preceding: BTreeSet<Option<i64>>,
     pub(super) epochs: Epochs,
     /// The length of an epoch in an earlier attempt.
     earlier_length: Option<i64>,
@@ -87,7 +110,34 @@ impl Steps {
         self.earlier_length = earlier.length;
     }
 
+    /// Notes that the first line with an epoch comes at its end, so that the steps so far are that epoch's.
+    pub(super) fn end_first_epoch(&mut self, epoch: i64) {
+        for (total, counter) in std::mem::take(&mut self.early) {
+            self.preceding.insert(total);
+            self.counters
+                .insert(total, InnerCounter { epoch, ..counter });
+        }
+    }
+
+    /// Undoes [`Self::end_first_epoch`]: those steps were of an earlier stage.
+    pub(super) fn forget_preceding(&mut self) {
+        for total in std::mem::take(&mut self.preceding) {
+            self.counters.remove(&total);
+        }
+    }
+
+    /// Whether the steps with this total are printed before the line of their epoch.
+    pub(super) fn precedes_epoch(&self, total: Option<i64>) -> bool {
+        self.preceding.contains(&total)
+    }
+
     pub(super) fn of(&mut self, Position { epoch, step, total }: Position) -> Option<i64> {
+        if let Some(step) = step.filter(|_| epoch.is_none() && self.early.len() < MAX_CURVES) {
+            let counter = self.early.entry(total);
+            counter
+                .or_insert(InnerCounter::new(0, step, 0))
+                .advance(step);
+        }
         if let Some(epoch) = epoch {
             self.epochs.base.get_or_insert(i64::from(epoch == 1));
         }
@@ -100,14 +150,7 @@ impl Steps {
         }
         let epochs_before = (epoch - self.epochs.base.unwrap_or(0)).max(0);
         let length = total.or(self.earlier_length).unwrap_or(0);
-        let start = || InnerCounter {
-            epoch,
-            first: step,
-            highest: step,
-            stride: 1,
-            offset: epochs_before.saturating_mul(length),
-            stood_still: false,
-        };
+        let start = || InnerCounter::new(epoch, step, epochs_before.saturating_mul(length));
         if self.counters.len() >= MAX_CURVES {
             self.counters.clear();
         }
@@ -141,9 +184,7 @@ impl Steps {
                 ..start()
             };
         }
-        if step > counter.highest {
-            (counter.stride, counter.highest) = (step.saturating_sub(counter.highest), step);
-        }
+        counter.advance(step);
         Some(counter.offset.saturating_add(step))
     }
 }

@@ -193,6 +193,7 @@ impl TextCurves {
             self.read_announcement(own, is_setting, line);
             return Vec::new();
         }
+        self.note_end_of_epoch(own);
         self.epoch = own.epoch.or(self.epoch);
         let heading = self
             .heading_of(own, &values)
@@ -213,6 +214,16 @@ impl TextCurves {
             words.push("after_epoch".to_owned());
         }
         self.add(&values, &words, step)
+    }
+
+    /// For a line that sums up an epoch. If it is the first with one, no heading announces the epochs, and steps precede their epoch's line.
+    fn note_end_of_epoch(&mut self, own: Position) {
+        if let Some(epoch) = own
+            .epoch
+            .filter(|_| self.epoch.is_none() && own.step.is_none())
+        {
+            self.steps.end_first_epoch(epoch);
+        }
     }
 
     /// A name that a line repeats is another curve.
@@ -278,6 +289,13 @@ impl TextCurves {
         let is_start = ["start", "begin", "train"]
             .iter()
             .any(|word| line.contains(word));
+        let is_end =
+            (words.iter()).any(|word| is_among(word, "done finished complete completed ended end"));
+        if is_end && !is_start {
+            self.note_end_of_epoch(own);
+        } else if own.epoch > self.epoch && (is_start || words.is_empty()) {
+            self.steps.forget_preceding();
+        }
         if let Some(epoch) = own.epoch {
             let follows = epoch <= 1 || self.is_resumed || self.epoch == Some(epoch - 1);
             // As in `No improvement since epoch 1`.
@@ -296,8 +314,6 @@ impl TextCurves {
         if own.total.is_none() && self.epoch.is_none() {
             self.step = self.step.max(own.step);
         }
-        let is_end =
-            (words.iter()).any(|word| is_among(word, "done finished complete completed ended end"));
         let is_heading = words.len() <= 5
             && !is_start
             && !is_end
@@ -306,8 +322,15 @@ impl TextCurves {
     }
 
     fn step_of(&mut self, own: Position) -> Option<i64> {
+        if own.epoch.is_some() && own.step.is_some() && self.steps.precedes_epoch(own.total) {
+            self.steps.forget_preceding();
+        }
+        let is_of_next =
+            own.epoch.is_none() && own.step.is_some() && self.steps.precedes_epoch(own.total);
         let position = Position {
-            epoch: self.epoch,
+            epoch: self
+                .epoch
+                .map(|epoch| epoch.saturating_add(is_of_next.into())),
             ..own
         };
         // Finished progress bars without an epoch all show the same count.

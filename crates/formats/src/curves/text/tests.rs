@@ -567,3 +567,39 @@ fn after_a_resume_fractional_epochs_count_on_and_an_evaluation_at_the_start_does
     let steps = lines.map(|line| resumed.read(line).first().map(|point| point.step));
     assert_eq!(steps, [Some(0), None, Some(4)]);
 }
+
+#[test]
+fn batches_that_precede_the_line_of_their_epoch_form_one_curve() {
+    for (end, summary) in [
+        ("Epoch: N, val loss: 9", " val_loss@N=9"),
+        ("Epoch N done", ""),
+    ] {
+        for first in [0, 1] {
+            let epoch = |number: i64| {
+                let lines = format!("Iter: 0, loss: 2\nIter: 50, loss: 1\n{end}\n");
+                let points = format!(
+                    "loss@{}=2 loss@{}=1{summary}",
+                    number * 100,
+                    number * 100 + 50
+                );
+                [lines, points].map(|text| text.replace('N', &(first + number).to_string()))
+            };
+            let epochs = [0, 1, 2].map(epoch);
+            let [lines, points] =
+                [0, 1].map(|part| epochs.each_ref().map(|one| one[part].as_str()));
+            assert_eq!(read(&lines.concat()), points.join(" "));
+        }
+    }
+}
+
+#[test]
+fn the_steps_of_a_warm_up_do_not_count_as_an_epoch() {
+    let warm_up = "step 1 mse 5\nstep 90 mse 4\nepoch 0 acc 0.1\n";
+    for lines in [
+        "epoch 0 step 5 loss 3\nepoch 0 step 10 loss 2\nepoch 1 step 5 loss 1",
+        "Epoch 1/2\nstep 5 loss 3\nstep 10 loss 2\nEpoch 2/2\nstep 5 loss 1",
+    ] {
+        let points = read(&format!("{warm_up}{lines}"));
+        assert!(points.ends_with("loss@5=3 loss@10=2 loss@15=1"), "{points}");
+    }
+}
