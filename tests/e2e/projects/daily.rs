@@ -274,3 +274,22 @@ fn the_results_of_a_prerequisite_replace_the_files_of_an_included_directory() {
         assert_eq!(ran(&node, &start, &line, &[]).log, "new\nraw\n");
     }
 }
+
+#[test]
+fn a_model_of_a_prerequisite_is_either_read_only_or_kept_when_it_is_overwritten() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "echo $1 > model.pt && echo written";
+    let root = checkout(&lab, &[("train.sh", script)]);
+    let first = ran(&node, &root, "sh train.sh base", &[]).id;
+    let second = ran(
+        &node,
+        &root,
+        &format!("--after {first}:. sh train.sh tuned"),
+        &[],
+    );
+    let content = |id: &str, path: &str| node.muster(&["get", id, path, "--to", "-"]).out;
+    let kept = content(&second.id, &format!("@data/.after/{first}/model.pt"));
+    assert_eq!(kept == "tuned\n", second.log.contains("written"), "{kept}");
+    assert_eq!(content(&first, "model.pt"), "base\n");
+}

@@ -142,7 +142,7 @@ pub(crate) fn find_with(
         elsewhere.filter(|_| outputs.paths.iter().any(|path| path == Outputs::CHANGED))
     {
         selection.add_temporary(elsewhere.temporary);
-        selection.add_among_data(elsewhere.added);
+        selection.add_among_data(elsewhere.added, plan.written);
         if let Some((home, start, node_directory)) = elsewhere.home {
             selection.name_models_at_home(home, start, node_directory);
         }

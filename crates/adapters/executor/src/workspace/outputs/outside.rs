@@ -6,11 +6,13 @@
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
+use std::time::SystemTime;
 
 use super::priority::is_model;
 use super::walk::{Found, Seen, Walk};
 use super::{LeftKind, Selection};
 use crate::os::beneath::open_start;
+use crate::workspace::data::Data;
 
 /// Prefix of outputs from the job's temporary directory.
 pub(crate) const TEMPORARY: &str = "@tmp/";
@@ -127,12 +129,16 @@ impl Selection {
         self.name_outside(&others, "in /tmp, ~ or .., which are deleted", BELOW_START);
     }
 
-    /// Keeps the models and a few small files that the job has added to its data sets, and names the rest, except caches.
-    pub(super) fn add_among_data(&mut self, added: &Path) {
+    /// Keeps the models and a few small files that the job has added to its data sets or overwritten since `start`, and names the rest,
+    /// except caches.
+    pub(super) fn add_among_data(&mut self, added: &Path, start: Option<SystemTime>) {
         let is_added = |path: &str| {
-            // Those of a data set are read-only copies, or links to the node's own.
-            let is_own =
-                |file: std::fs::Metadata| file.nlink() == 1 && !file.permissions().readonly();
+            // Those of a data set are read-only copies, or links to the node's own. Root can overwrite such a copy.
+            let is_own = |file: std::fs::Metadata| {
+                let is_newer =
+                    start.is_some_and(|start| file.modified().is_ok_and(|time| time > start));
+                file.nlink() == 1 && (is_newer || !file.permissions().readonly())
+            };
             !path.ends_with(".lock") && added.join(path).symlink_metadata().is_ok_and(is_own)
         };
         let is_cache = |path: &str| {
@@ -145,7 +151,18 @@ impl Selection {
                 && !is_table
                 && !is_surely_model(path)
         };
-        let files = files_in(added, |path| !is_cache(path) && is_added(path));
+        let is_wanted = |path: &str| !is_cache(path) && is_added(path);
+        let mut files = files_in(added, is_wanted);
+        // The outputs of prerequisites are in a hidden directory.
+        let in_place = |path: &str| format!("{}/{path}", Data::PREREQUISITES);
+        let of_prerequisites = files_in(&added.join(Data::PREREQUISITES), |path| {
+            is_wanted(&in_place(path))
+        });
+        files.extend(
+            of_prerequisites
+                .into_iter()
+                .map(|(path, found)| (in_place(&path), found)),
+        );
         let are_few = files.len() <= MAX_ADDED_FILES;
         let mut others = Vec::new();
         for (path, found) in files {
