@@ -275,12 +275,13 @@ fn what_a_job_saves_beside_its_included_inputs_is_kept_or_named() {
     let lab = Lab::new();
     let node = lab.one();
     let script = "cat models/base.pt > models/tuned.pt; echo c > models/labels.cache; echo 1 > models/results.json; \
-        truncate -s 17M models/frames.raw";
+        truncate -s 17M models/frames.raw; echo new > models/last.pt && echo overwritten";
     let root = checkout(
         &lab,
         &[
             (".gitignore", "models"),
             ("models/base.pt", "w"),
+            ("models/last.pt", "old"),
             ("train.sh", script),
         ],
     );
@@ -294,6 +295,9 @@ fn what_a_job_saves_beside_its_included_inputs_is_kept_or_named() {
         listed.contains("/results.json") && !listed.contains("labels"),
         "{listed}"
     );
+    // Only root can write to a read-only file.
+    assert_eq!(listed.contains("/last.pt"), job.log.contains("overwritten"));
+    assert!(!listed.contains("/base.pt"), "{listed}");
     let shown = node.muster(&["show", &job.id]).success();
     assert!(shown.contains("frames.raw (added to a data set"), "{shown}");
     assert_eq!(
@@ -539,4 +543,41 @@ fn inputs_of_the_shell_and_of_a_sweep_are_named() {
     )
     .said;
     assert!(said.contains("its own /tmp"), "{said}");
+}
+
+#[test]
+fn modules_on_a_search_path_or_in_an_included_directory_are_read_too() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let reader = "import os\nos.path.expandvars('runs/$STUDY_FOLD')";
+    let files = [
+        (".gitignore", "vendor\n"),
+        ("train.py", "import shared"),
+        (
+            "job.sh",
+            "export PYTHONPATH=$PYTHONPATH:$PWD/code/common\npython3 train.py",
+        ),
+        ("code/common/shared.py", reader),
+        ("vendor/shared.py", reader),
+    ];
+    let root = checkout(&lab, &files);
+    for (line, search_path, expected) in [
+        ("python3 train.py", "code/common", "--env STUDY_FOLD"),
+        (
+            "--env PYTHONPATH=code/common python3 train.py",
+            "",
+            "--env STUDY_FOLD",
+        ),
+        ("sh job.sh", "", "--env STUDY_FOLD"),
+        (
+            "--include vendor python3 train.py",
+            "vendor",
+            "--env STUDY_FOLD",
+        ),
+        ("python3 train.py", "vendor", "--include vendor"),
+    ] {
+        let shell = [("STUDY_FOLD", "3"), ("PYTHONPATH", search_path)];
+        let said = ran(&node, &root, &format!("--env-mode none {line}"), &shell).said;
+        assert!(said.contains(expected), "{line}: {said}");
+    }
 }

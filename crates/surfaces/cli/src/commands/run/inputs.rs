@@ -46,6 +46,8 @@ struct Scan<'a> {
     start: PathBuf,
     /// Directories with submitted files, nearest to the root first.
     directories: Vec<PathBuf>,
+    /// Directories that the job gets as data sets.
+    included: Vec<PathBuf>,
     /// The start directory, and those that the code changes to or searches for modules.
     places: Vec<PathBuf>,
     /// Python variables that hold a directory derived from `__file__` or the start directory.
@@ -103,23 +105,14 @@ fn commands(request: &SubmitRequest, sweep: &str) -> BTreeSet<Vec<String>> {
 }
 
 pub(super) fn named_by(request: &SubmitRequest, code: &Capture, sweep: &str) -> Named {
-    let mut scan = Scan {
-        code,
-        start: code.root.join(&code.working_directory),
-        directories: nearest_directories(code),
-        places: vec![code.root.join(&code.working_directory)],
-        anchors: BTreeMap::new(),
-        shell_directories: BTreeMap::new(),
-        makes_directories: false,
-        absent_directories: BTreeSet::new(),
-        files: Vec::new(),
-        read: BTreeSet::new(),
-        written: BTreeSet::new(),
-        variables: BTreeSet::new(),
-        assigned: BTreeSet::new(),
-        imported: BTreeSet::new(),
-    };
+    let mut scan = Scan::new(request, code);
     let start = scan.start.clone();
+    let search_path = std::env::var("PYTHONPATH").unwrap_or_default();
+    let given_path = request
+        .variables
+        .iter()
+        .rfind(|(name, _)| name == "PYTHONPATH");
+    scan.add_search_path(given_path.map_or(&search_path, |(_, path)| path));
     for command in commands(request, sweep) {
         scan.command(&command);
     }
@@ -146,7 +139,6 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture, sweep: &str) -> 
     {
         scan.variables.extend(OF_RUNTIME.map(str::to_owned));
     }
-    let search_path = std::env::var_os("PYTHONPATH").unwrap_or_default();
     let leads_to_code = |path: PathBuf| {
         !path.as_os_str().is_empty() && normalized(&start.join(path)).starts_with(&code.root)
     };
@@ -201,7 +193,50 @@ pub(super) fn warning_of<'a>(
     })
 }
 
-impl Scan<'_> {
+impl<'a> Scan<'a> {
+    fn new(request: &SubmitRequest, code: &'a Capture) -> Self {
+        let start = code.root.join(&code.working_directory);
+        let paths = request
+            .data
+            .iter()
+            .filter(|data| !["", "."].contains(&data.path.as_str()));
+        Self {
+            code,
+            directories: nearest_directories(code),
+            included: Vec::from_iter(paths.map(|data| normalized(&start.join(&data.path)))),
+            places: vec![start.clone()],
+            start,
+            anchors: BTreeMap::new(),
+            shell_directories: BTreeMap::new(),
+            makes_directories: false,
+            absent_directories: BTreeSet::new(),
+            files: Vec::new(),
+            read: BTreeSet::new(),
+            written: BTreeSet::new(),
+            variables: BTreeSet::new(),
+            assigned: BTreeSet::new(),
+            imported: BTreeSet::new(),
+        }
+    }
+
+    /// Whether the job has it, with its code or in an included directory.
+    fn is_available(&self, path: &Path) -> bool {
+        let is_included = self.included.iter().any(|above| path.starts_with(above));
+        self.is_submitted(path) || is_included && path.exists()
+    }
+
+    /// Notes the directories of a `PYTHONPATH`. An ignored one is an input, unless it is an environment.
+    fn add_search_path(&mut self, value: &str) {
+        for entry in value.split(':').filter(|entry| !entry.is_empty()) {
+            let path = normalized(&self.start.join(shell::without_variable(entry)));
+            if self.is_available(&path) {
+                self.add_place(&path);
+            } else if path.starts_with(&self.code.root) {
+                self.path(&self.start.clone(), &relative(&self.start, &path), "");
+            }
+        }
+    }
+
     fn is_submitted(&self, path: &Path) -> bool {
         let inside = path.strip_prefix(&self.code.root);
         inside.is_ok_and(|inside| self.code.contains(&inside.to_string_lossy()))
@@ -256,7 +291,7 @@ impl Scan<'_> {
     fn add_place(&mut self, path: &Path) {
         let path = normalized(path);
         if self.places.len() < MAX_PLACES
-            && self.is_submitted(&path)
+            && self.is_available(&path)
             && !self.places.contains(&path)
         {
             self.places.push(path);
@@ -280,7 +315,7 @@ impl Scan<'_> {
     }
 
     fn add_file(&mut self, path: PathBuf) {
-        if self.files.len() < MAX_FILES && self.is_submitted(&path) && !self.files.contains(&path) {
+        if self.files.len() < MAX_FILES && self.is_available(&path) && !self.files.contains(&path) {
             self.files.push(path);
         }
     }
@@ -305,8 +340,12 @@ impl Scan<'_> {
             };
             let literals = text
                 .split(['"', '\''])
-                .filter(|literal| literal.starts_with('$') || identifier(literal) == *literal);
-            let names = literals.map(|literal| identifier(literal.trim_start_matches(['$', '{'])));
+                .filter(|literal| identifier(literal) == *literal);
+            let expanded = text
+                .split('$')
+                .skip(1)
+                .map(|rest| identifier(rest.trim_start_matches('{')));
+            let names = literals.chain(expanded);
             self.variables
                 .extend(names.filter(is_name).map(str::to_owned));
         }

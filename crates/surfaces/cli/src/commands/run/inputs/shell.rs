@@ -14,7 +14,7 @@ const SHELLS: [&str; 5] = ["sh", "bash", "zsh", "source", "."];
 const NO_INPUTS: [&str; 7] = ["echo", "printf", "mkdir", "rm", "module", "conda", "pip"];
 
 /// A path that starts with a variable, as a relative one, if the variable is the start directory or the path leads above it.
-fn without_variable(word: &str) -> &str {
+pub(super) fn without_variable(word: &str) -> &str {
     let relative = word.split_once('/').filter(|(first, rest)| {
         first.contains(['$', ')'])
             && (rest.starts_with("../") || HERE.iter().any(|name| first.contains(name)))
@@ -63,6 +63,9 @@ impl Scan<'_> {
             .extend(assigned.map(|(name, _)| name.to_owned()));
         let line = &self.expanded(directory, line);
         self.directories_of(line);
+        if let Some((_, value)) = line.split_once("PYTHONPATH=") {
+            self.add_search_path(value.split([' ', ';']).next().unwrap_or_default());
+        }
         self.follow_words(line);
         for command in line.split([';', '&', '|']) {
             self.arguments_of(command);
