@@ -1,6 +1,7 @@
 //! Finds training curves in what programs print, and in the tables that they write.
 
 mod boxes;
+mod columns;
 mod fields;
 mod gaps;
 pub mod json;

@@ -124,6 +124,7 @@ impl LineMetrics {
         let is_plain = self.patterns.is_empty()
             && !has_marks
             && !self.text.boxes.is_open()
+            && !self.text.columns.is_open()
             && !names::may_have_result(line);
         if is_plain {
             self.redrawn[usize::from(is_stdout)].clear();
@@ -234,7 +235,7 @@ impl LineMetrics {
         let mixed = (!names.is_empty()).then(|| {
             format!("one step has several values of {names:.400}; if they are of different splits or groups, give them different names")
         });
-        Vec::from_iter(mixed.into_iter().chain(self.text.disorder()))
+        Vec::from_iter(mixed.into_iter().chain(self.text.warnings()))
     }
 
     /// A warning about the first match of a pattern that was no number.
@@ -388,7 +389,8 @@ impl LineMetrics {
         let label = own_label(before);
         let heading = self
             .text
-            .take_heading()
+            .headings
+            .take_unused()
             .filter(|_| before.trim().is_empty());
         heading.unwrap_or(label)
     }

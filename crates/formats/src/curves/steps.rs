@@ -131,6 +131,11 @@ impl Steps {
         self.preceding.contains(&total)
     }
 
+    /// Whether any steps are printed before the line of their epoch.
+    pub(super) fn has_preceding(&self) -> bool {
+        !self.preceding.is_empty()
+    }
+
     pub(super) fn of(&mut self, Position { epoch, step, total }: Position) -> Option<i64> {
         if let Some(step) = step.filter(|_| epoch.is_none() && self.early.len() < MAX_CURVES) {
             let counter = self.early.entry(total);
@@ -222,6 +227,8 @@ pub(super) struct Curves {
     pub(super) is_full: bool,
     /// The first curve whose steps went back without starting over.
     pub(super) disordered: Option<String>,
+    /// The curves whose steps started over, without those that continue them.
+    pub(super) restarted: BTreeSet<String>,
 }
 
 /// Whether earlier attempts had a name such as `fold1/loss`, or its predecessor. The plain name then belongs to another curve.
@@ -272,7 +279,9 @@ impl Curves {
             .zip(next)
             .is_none_or(|(curve, step)| starts_over(curve.first_step, curve.last_step, step))
         {
-            self.curves.remove(&key);
+            let ended = self.curves.remove(&key).map(|curve| curve.tag);
+            self.restarted
+                .extend(ended.filter(|tag| tag.ends_with(name)));
             let tag = self.new_tag(name, words)?;
             let count = (self.first_counts.remove(&tag))
                 .filter(|_| !self.had_counters || self.has_fraction);

@@ -3,19 +3,23 @@
 //! Only a number that directly follows the name of a result counts. The other words of a line tell its kind, so that the
 //! losses of a batch, an epoch and a test do not end up in one curve.
 
+mod headings;
+mod position;
 mod simplify;
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-use regex::{Captures, Regex};
+use regex::Regex;
 
+use self::headings::Headings;
+use self::position::{COUNTER, Counters, take_counters};
 use self::simplify::simplified;
 pub(super) use self::simplify::{without_other_numbers, without_remarks};
 use self::values::{Reported, values_in};
 use super::boxes::{Boxes, Read};
-use super::json;
+use super::columns::{Columns, Row};
 use super::names::{is_among, is_split, may_have_result, parts, split_field};
 use super::steps::{Curves, Position, Steps};
 use super::unread::Unread;
@@ -25,8 +29,6 @@ use crate::events::Scalar;
 const MAX_LINE_BYTES: usize = 1_000;
 /// Kinds of finished progress bars in one epoch.
 const MAX_SUMMARIES: usize = 64;
-/// Of one heading.
-const MAX_NAMES: usize = 256;
 /// Words of log prefixes and units, which are no part of a name.
 const NOISE: &str = "info debug warning warn root am pm utc db ms us sec secs seconds min it samples batches steps eta";
 /// The words of dates. Directly before a result they are part of its name, as in `dec loss`.
@@ -46,15 +48,6 @@ static RESTORED: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)\b(?:loaded|loading|resum\w+|restor\w+)(?: \w+){0,3}? (?:checkpoint|ckpt|model|weights|from)\b",
     )
 });
-static COUNTER: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(
-        r"(?-u)(?:^|[ \t|,;:(\[*>=-])(?<name>epoch|ep|global[_ ]step|step|iteration|iter|itr|batch|update|episode|round)(?:\((?<split>\w+)\))? *(?<sign>(?:# *)?[:=]?) *\[? *(?<value>\d{1,3}(?:[,_]\d{3})+\b|\d+(?:\.\d+)?(?:e\+?\d+|k|m)\b|\d+)(?<rest>\.\d+|[a-z]+)?(?: *(?:/|of) *(?<total>\d+))?",
-    )
-});
-/// `100/600`, and at the start of a line `[3]`, `[3, 2000]` and `3 |`.
-static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(r"(?-u)^\[? *(\d+)(?:, +(\d+))?(?:\]| \|)|(?:^|[\[(|]) *(\d+) */ *(\d+)(?:[\]) ]|$)")
-});
 
 /// Reads the lines of one program.
 #[derive(Debug, Default)]
@@ -70,10 +63,8 @@ pub(super) struct TextCurves {
     pub(super) is_source: bool,
     /// The epoch of the last finished progress bar with results, and the first total of each kind in that epoch.
     summaries: (Option<i64>, BTreeMap<Vec<String>, Option<i64>>),
-    /// A heading such as `Validation`, and the names below it so far. It ends where one of them is repeated.
-    heading: Option<(String, BTreeSet<String>)>,
-    /// The counters of the last line with results.
-    last_position: Position,
+    pub(super) headings: Headings,
+    pub(super) columns: Columns,
     pub(super) boxes: Boxes,
     /// The previous line announced the best iteration, which this one repeats.
     is_repetition: bool,
@@ -112,22 +103,34 @@ impl TextCurves {
         self.curves.is_full
     }
 
-    /// A warning if a curve is out of order.
-    pub(super) fn disorder(&self) -> Option<String> {
-        self.curves.disordered.as_ref().map(|name| {
+    /// Warnings about curves that are out of order, or were split.
+    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
+        let disorder = self.curves.disordered.as_ref().map(|name| {
             format!("the steps of {name} go back, so its points are shown in another order than they were printed")
-        })
-    }
-
-    /// The split of a heading, if no line with results has followed it yet.
-    pub(super) fn take_heading(&mut self) -> Option<String> {
-        let (split, _) = self.heading.take_if(|(_, names)| names.is_empty())?;
-        Some(split)
+        });
+        let names = Vec::from_iter(self.curves.restarted.iter().map(String::as_str));
+        let restart = names.last().map(|last| {
+            let names = names.join(", ");
+            format!("the steps of {names:.400} start over, so later points are in further curves such as {last}/2; if they are one run, print a `step` that counts through it")
+        });
+        disorder.into_iter().chain(restart)
     }
 
     pub(super) fn read(&mut self, line: &str) -> Vec<Scalar> {
         match self.boxes.read(line) {
-            Read::Other => self.read_line(line),
+            Read::Other => match self.columns.read(line) {
+                Row::Other => self.read_line(line),
+                Row::Part => Vec::new(),
+                Row::Unclear => {
+                    self.unread.see_unclear_row(line);
+                    Vec::new()
+                }
+                Row::Complete(position, values) => {
+                    self.epoch = position.epoch.or(self.epoch);
+                    let step = self.steps.of(position);
+                    self.add(&values, &["table".to_owned()], step)
+                }
+            },
             Read::Part => Vec::new(),
             Read::Complete(step, values) => {
                 let words = ["table".to_owned()];
@@ -194,10 +197,13 @@ impl TextCurves {
             return Vec::new();
         }
         self.note_end_of_epoch(own);
+        // Otherwise steps that start over may be those of the next epoch.
+        let is_in_epoch = self.epoch.is_some()
+            && own.epoch.is_none_or(|epoch| Some(epoch) == self.epoch)
+            && !self.steps.has_preceding();
         self.epoch = own.epoch.or(self.epoch);
-        let heading = self
-            .heading_of(own, &values)
-            .filter(|_| !parts(line).any(is_split));
+        let heading =
+            (self.headings.above(own, &values, is_in_epoch)).filter(|_| !parts(line).any(is_split));
         words.extend(heading.or_else(|| split_field(line).map(str::to_owned)));
         let is_indented = line.starts_with([' ', '\t']);
         if is_indented && !has_counter && self.epoch.or(self.step).is_none() {
@@ -249,19 +255,6 @@ impl TextCurves {
         scalars
     }
 
-    /// The heading above a line with results. A line with a counter is below it only if it repeats the position of the one before.
-    fn heading_of(&mut self, own: Position, values: &[(String, f64)]) -> Option<String> {
-        let is_repeated = std::mem::replace(&mut self.last_position, own) == own;
-        let (heading, mut names) = self.heading.take()?;
-        let is_new = values.iter().all(|(name, _)| !names.contains(name));
-        if !is_new || names.len() > MAX_NAMES || own != Position::default() && !is_repeated {
-            return None;
-        }
-        names.extend(values.iter().map(|(name, _)| name.clone()));
-        self.heading = Some((heading.clone(), names));
-        Some(heading)
-    }
-
     /// Whether it is a finished progress bar like an earlier one of this epoch. Keras prints an evaluation as it prints an epoch.
     fn is_second_summary(&mut self, own: Position, words: &[String]) -> bool {
         if own.total.is_none() || own.total != own.step || self.epoch.is_none() {
@@ -286,11 +279,13 @@ impl TextCurves {
         let words = Vec::from_iter(
             parts(line).filter(|word| word.starts_with(char::is_alphabetic) && !is_noise(word)),
         );
-        let is_start = ["start", "begin", "train"]
-            .iter()
-            .any(|word| line.contains(word));
-        let is_end =
-            (words.iter()).any(|word| is_among(word, "done finished complete completed ended end"));
+        let has_any = |list| words.iter().any(|word| is_among(word, list));
+        let has_number = line.contains(|letter: char| letter.is_ascii_digit());
+        let is_retrospect =
+            has_number && has_any("time took elapsed duration") || has_any("saved saving");
+        let is_of_training = line.contains("train") && !is_retrospect;
+        let is_start = line.contains("start") || line.contains("begin") || is_of_training;
+        let is_end = is_retrospect || has_any("done finished complete completed ended end");
         if is_end && !is_start {
             self.note_end_of_epoch(own);
         } else if own.epoch > self.epoch && (is_start || words.is_empty()) {
@@ -301,24 +296,24 @@ impl TextCurves {
             // As in `No improvement since epoch 1`.
             let looks_back = Some(epoch) < self.epoch && words.len() >= 3 && !is_start;
             if (follows || !is_setting) && !looks_back {
-                (self.epoch, self.heading) = (Some(epoch), None);
+                self.epoch = Some(epoch);
+                self.headings.set(None);
             }
         }
         let Some(split) = words
             .iter()
             .rfind(|word| is_split(word) && !word.starts_with("train"))
         else {
-            self.heading.take_if(|_| line.contains("train"));
+            if line.contains("train") {
+                self.headings.set(None);
+            }
             return;
         };
         if own.total.is_none() && self.epoch.is_none() {
             self.step = self.step.max(own.step);
         }
-        let is_heading = words.len() <= 5
-            && !is_start
-            && !is_end
-            && !line.contains(|letter: char| letter.is_ascii_digit());
-        self.heading = is_heading.then(|| ((*split).to_owned(), BTreeSet::new()));
+        let is_heading = words.len() <= 5 && !is_of_training && !is_end && !has_number;
+        self.headings.set(is_heading.then_some(split));
     }
 
     fn step_of(&mut self, own: Position) -> Option<i64> {
@@ -347,14 +342,6 @@ impl TextCurves {
     }
 }
 
-struct Counters {
-    own: Position,
-    /// The epoch is written like a setting.
-    is_setting: bool,
-    /// An epoch such as 1.5.
-    fraction: Option<f64>,
-}
-
 /// A number without the separators of its digits.
 pub(super) fn plain_number(text: &str) -> String {
     simplify::numbers::plain(&format!(" {text}")).split_off(1)
@@ -363,96 +350,6 @@ pub(super) fn plain_number(text: &str) -> String {
 /// The counters in the text before a dict.
 pub(super) fn position_in(text: &str) -> Position {
     take_counters(&simplified(&text.to_ascii_lowercase())).0.own
-}
-
-/// `1,000`, `1e+06`, `1.5k` or `1.5m`.
-fn number(found: Option<regex::Match<'_>>) -> Option<i64> {
-    let text = found?
-        .as_str()
-        .replace([',', '_'], "")
-        .replace('k', "e3")
-        .replace('m', "e6");
-    json::whole(&text.parse::<f64>().ok()?.into()) // The patterns match only numbers.
-}
-
-/// The counters of a line, and the line without them.
-fn take_counters(line: &str) -> (Counters, String) {
-    let mut fraction = None;
-    let (mut position, mut is_setting, mut is_global) = (Position::default(), false, false);
-    let (mut round, mut epoch_total) = (None, None);
-    let rest = COUNTER.replace_all(line, |found: &Captures<'_>| {
-        let (name, value, total) = (
-            &found["name"],
-            number(found.name("value")),
-            number(found.name("total")),
-        );
-        let is_size = name == "batch" && &found["sign"] == "=" && total.is_none();
-        let is_minutes = found["value"].ends_with('m') && !name.ends_with("step");
-        if found.name("rest").is_some() || is_size || is_minutes {
-            // It is a fraction, or has a unit.
-            let text = [
-                &found["value"],
-                found.name("rest").map_or("", |rest| rest.as_str()),
-            ]
-            .concat();
-            fraction = fraction.or(text.parse().into_iter().find(|_| name == "epoch"));
-        } else if ["epoch", "ep"].contains(&name) {
-            (position.epoch, epoch_total) = (position.epoch.or(value), epoch_total.or(total));
-            is_setting = total.is_none() && !found["sign"].is_empty();
-        } else if name == "round" && position.epoch.is_none() {
-            round = round.or(value);
-            is_setting = total.is_none() && !found["sign"].is_empty();
-        } else if position.step.is_none() || name.starts_with("global") && !is_global {
-            is_global = name.starts_with("global");
-            (position.step, position.total) = (value, total.filter(|_| !is_global));
-        }
-        format!(
-            "|{}|",
-            found.name("split").map_or("", |split| split.as_str())
-        )
-    });
-    // A round of federated or active learning contains epochs or steps. With both, each round starts its curves over.
-    let has_epoch = position.epoch.is_some();
-    position.epoch = position.epoch.or(round);
-    if position.step.is_none() {
-        add_unnamed_counters(&mut position, &rest);
-    }
-    if round.is_some() && has_epoch && position.step.is_none() {
-        (position.epoch, position.step) = (round, position.epoch);
-        position.total = epoch_total;
-    }
-    (
-        Counters {
-            own: position,
-            is_setting,
-            fraction,
-        },
-        rest.into_owned(),
-    )
-}
-
-/// Takes the step, and perhaps the epoch, from the numbers of [`PROGRESS`].
-fn add_unnamed_counters(position: &mut Position, line: &str) {
-    let mut unnamed = Vec::new();
-    for found in PROGRESS.captures_iter(&line.replace("][", "] [")) {
-        unnamed.extend(
-            [1, 2]
-                .into_iter()
-                .filter_map(|group| Some((number(found.get(group))?, None))),
-        );
-        let fraction = number(found.get(3)).zip(number(found.get(4)));
-        unnamed.extend(
-            fraction
-                .filter(|(done, total)| done <= total)
-                .map(|(done, total)| (done, Some(total))),
-        );
-    }
-    if position.epoch.is_none() && unnamed.len() > 1 {
-        position.epoch = Some(unnamed.remove(0).0);
-    }
-    if let Some((step, total)) = unnamed.first() {
-        (position.step, position.total) = (Some(*step), *total);
-    }
 }
 
 #[cfg(test)]

@@ -68,6 +68,7 @@ pub(super) struct Unread {
     reported: BTreeSet<String>,
     lists: BTreeSet<String>,
     has_rounded: bool,
+    has_unclear_row: bool,
     pub(super) warnings: Vec<String>,
 }
 
@@ -80,6 +81,16 @@ impl Unread {
             let remedy = "give each a field of its own";
             self.warnings.push(format!(
                 "no curve has the numbers in {name:.100} and lists like it; {remedy}"
+            ));
+        }
+    }
+
+    /// Warns once of a printed row that does not fit its header.
+    pub(super) fn see_unclear_row(&mut self, line: &str) {
+        if !std::mem::replace(&mut self.has_unclear_row, true) {
+            self.warnings.push(format!(
+                "no curve has the numbers in `{:.160}`, which do not fit their header; --metric-pattern can read them",
+                line.trim()
             ));
         }
     }
@@ -258,12 +269,14 @@ mod tests {
     fn warnings(form: &str) -> Vec<String> {
         let mut metrics = LineMetrics::default();
         for number in ["1", "2"] {
-            metrics.read(Line {
-                text: &form.replace('N', number),
-                is_stdout: true,
-                is_redrawn: false,
-                at_ms: 0,
-            });
+            for text in form.replace('N', number).lines() {
+                metrics.read(Line {
+                    text,
+                    is_stdout: true,
+                    is_redrawn: false,
+                    at_ms: 0,
+                });
+            }
         }
         metrics.take_warnings()
     }
@@ -293,6 +306,7 @@ mod tests {
             ("num_steps: N00, loss: 0.5", "200"),
             ("epochs_done N loss 0.5", "2"),
             ("loss N00: 0.9", "200"),
+            ("epoch loss acc\nN 0.5", "the numbers"),
             ("{'step': N, 'loss': 0.5, 'acc': [0.25, 0.75]}", "0.25"),
         ] {
             let found = warnings(form);

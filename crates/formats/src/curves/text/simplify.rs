@@ -68,7 +68,7 @@ static CUT_OFF: LazyLock<Regex> = LazyLock::new(|| {
 /// `loss at step 100: 0.5`.
 static AT_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)^([a-z][a-z_/ ]*?) (?:at|in|after|for) ((?:(?:epoch|step|iteration|iter|batch|episode) \d+,? ?){1,2})(?::|=|is )",
+        r"(?-u)(^|[|\]:-] *)([a-z][a-z_/ ]*?(?:@\d+)?) (?:at|in|after|for) ((?:(?:epoch|step|iteration|iter|batch|episode) \d+,? ?){1,2})(?::|=|is )",
     )
 });
 /// `0.9 on the test set`, which is `0.9 (test)`.
@@ -131,6 +131,16 @@ static QUALIFIED: LazyLock<Regex> = LazyLock::new(|| {
 });
 /// `LightGBM`'s `valid_0's l2:`. Elsewhere `l2` is a setting.
 static NORM: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)('s l[12]):"));
+
+/// `loss0.691`.
+static TOUCHING: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)\b(loss|acc)(\d+\.\d+(?:[ ,;|]|-\||$))"));
+
+/// Whether a counter or the name of a result comes before this match.
+fn follows_results(line: &str, found: &Captures<'_>) -> bool {
+    let before = &line[..found.get(0).map_or(0, |whole| whole.start())];
+    COUNTER.is_match(before) || parts(before).any(is_result)
+}
 
 /// Joins the words of [`QUALIFIED`] to the name, or puts a counter before it.
 fn qualified(found: &Captures<'_>) -> String {
@@ -210,7 +220,16 @@ pub(super) fn simplified(line: &str) -> String {
     let line = NORM.replace_all(&line, "${1}_loss:");
     let line = SUM.replace_all(&line, "$1");
     let line = CUT_OFF.replace_all(&line, "${1}_$2 $3");
-    let line = AT_COUNTER.replace(&line, "$2 | $1: ");
+    let line = AT_COUNTER.replace(&line, |found: &Captures<'_>| {
+        let (whole, [gap, name, counter]) = found.extract();
+        match follows_results(&line, found) {
+            true => whole.to_owned(),
+            false => format!("{gap} {counter} | {name}: ")
+                .trim_start()
+                .to_owned(),
+        }
+    });
+    let line = TOUCHING.replace_all(&line, "$1 $2");
     let line = NUMBERED.replace_all(&line, |found: &Captures<'_>| match is_result(&found[1]) {
         true => format!("{}_{}{}", &found[1], &found[2], &found[3]),
         false => found[0].to_owned(),

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use regex::Regex;
+use regex::{Captures, Regex};
 
 use crate::curves::names::{is_result, parts};
 use crate::curves::text::{COUNTER, compiled};
@@ -23,7 +23,22 @@ static COUNT: LazyLock<Regex> = LazyLock::new(|| {
 
 /// Writes them as `step 5`.
 pub(super) fn plain(line: &str) -> String {
-    let line = OWN.replace_all(line, "$1$2$3$4$5$7 $6$8$9");
+    let line = OWN.replace_all(line, |found: &Captures<'_>| {
+        let mut plain = String::new();
+        // After the results, `iters` counts those of a solver.
+        let is_other = found
+            .get(4)
+            .is_some_and(|iters| parts(&line[..iters.start()]).any(is_result));
+        found.expand(
+            if is_other {
+                "$0"
+            } else {
+                "$1$2$3$4$5$7 $6$8$9"
+            },
+            &mut plain,
+        );
+        plain
+    });
     if COUNT.is_match(&line) && !COUNTER.is_match(&line) && parts(&line).any(is_result) {
         return COUNT.replace(&line, "$1$2$3$4 $5$6").into_owned();
     }

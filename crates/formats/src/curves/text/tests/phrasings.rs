@@ -208,3 +208,67 @@ fn other_fields_change_neither_the_step_nor_the_name_of_a_result() {
         assert_eq!(read(line), expected, "{line}");
     }
 }
+
+#[test]
+fn a_counter_may_follow_its_name_and_a_value_may_touch_it() {
+    for (line, expected) in [
+        (
+            "2026-03-01 10:00:01,123 INFO     Training average loss at step 10: 1.25",
+            "training_average_loss@10=1.25",
+        ),
+        (
+            "INFO:root:Valid HITS@1 at step 10: 0.25",
+            "valid_hits@1@10=0.25",
+        ),
+        ("[main] loss at step 10: 1.25", "loss@10=1.25"),
+        (
+            "epoch 6 | loss 0.5 | best acc at step 400: 0.9",
+            "loss@6=0.5",
+        ),
+        ("EPOCH[2/10] loss0.691-|Sample:0.02|", "loss@2=0.691"),
+        ("epoch 2 loss0.5 acc0.25", "loss@2=0.5 acc@2=0.25"),
+        ("epoch 2 wrote loss0.5.pt", ""),
+        ("epoch 3 loss 0.5 iters: 27", "loss@3=0.5"),
+    ] {
+        assert_eq!(read(line), expected, "{line}");
+    }
+}
+
+#[test]
+fn the_rows_below_a_header_are_results() {
+    for (lines, expected) in [
+        (
+            "epoch     train_loss  valid_loss  time    \n0         0.5    nan    00:01     \nBetter model found\n1    0.25  1e-3  00:01",
+            "train_loss@0=0.5 valid_loss@0=NaN train_loss@1=0.25 valid_loss@1=0.001",
+        ),
+        (
+            "  epoch    valid_acc    cp     dur\n-------  -----------  ----  ------\n      1       0.5000     +  0.0246\n      2       0.2500        0.0100",
+            "valid_acc@1=0.5 valid_acc@2=0.25",
+        ),
+        (
+            "| Epoch | Training Loss | Val Acc (%) | lr |\n|---|---|---|---|\n| 1/9 | 0.5 | 91.5% | 0.1 |\n| 2/9 | 0.25 | - | 0.1 |",
+            "training_loss@1=0.5 val_acc@1=91.5 lr@1=0.1 training_loss@2=0.25 lr@2=0.1",
+        ),
+        (
+            "Step\tTraining Loss\tVal Loss\n500\t0.5\tNo log",
+            "training_loss@500=0.5",
+        ),
+        (
+            "epoch iter loss\n1 10 0.5\n2 10 0.25",
+            "loss@10=0.5 loss@20=0.25",
+        ),
+        (
+            "epoch loss\n1 0.5\nclass count\n0 40\n1 30\n2 50",
+            "loss@1=0.5",
+        ),
+        ("epoch loss is high\n1 2 3 4", ""),
+        ("epoch loss acc\n1 0.5", ""),
+        ("   epoch  loss\n0      1   0.5", ""),
+        (
+            "epoch train loss val loss\n1 0.5 0.25",
+            "train_loss@1=0.5 val_loss@1=0.25",
+        ),
+    ] {
+        assert_eq!(read(lines), expected, "{lines}");
+    }
+}

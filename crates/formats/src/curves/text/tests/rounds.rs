@@ -35,7 +35,7 @@ fn steps_that_lose_the_printed_order_are_noticed() {
     let noticed = |lines: &str| {
         let mut curves = TextCurves::new(false);
         lines.lines().for_each(|line| drop(curves.read(line)));
-        (curves.steps.is_inverted, curves.disorder().is_some())
+        (curves.steps.is_inverted, curves.curves.disordered.is_some())
     };
     assert!(noticed(&nested("iteration O epoch I loss 0.5")).0);
     assert_eq!(
@@ -75,4 +75,70 @@ fn groups_that_share_a_curve_of_a_table_are_noticed() {
         let content = tables::read(path, &table, &tables::Earlier::default(), true).unwrap();
         assert_eq!(content.faults.contains_key("mixed"), is_mixed, "{table}");
     }
+}
+
+#[test]
+fn a_line_about_a_finished_epoch_is_no_heading_of_the_next_steps() {
+    for remark in [
+        "Epoch: O, Inference Time: 0.57 secs",
+        "epoch O training time 3.5s",
+        "Epoch O took 3 s",
+        "saved the model of epoch O",
+    ] {
+        let epoch =
+            |number| format!("Iter: 0, Loss: 2\nIter: 2, Loss: 1\n{remark}\n").replace('O', number);
+        let expected = "loss@0=2 loss@2=1 loss@4=2 loss@6=1 loss@8=2 loss@10=1";
+        assert_eq!(
+            read(&["1", "2", "3"].map(epoch).concat()),
+            expected,
+            "{remark}"
+        );
+    }
+}
+
+#[test]
+fn the_batches_of_an_evaluation_have_their_own_curve() {
+    for (heading, total, expected) in [
+        (
+            "Eval begin...",
+            8,
+            "loss@2=1 loss@4=1 eval/loss@2=9 eval/loss@4=9 loss@6=1 loss@8=1 eval/loss@10=9 eval/loss@12=9",
+        ),
+        (
+            "Start eval",
+            4,
+            "loss@2=1 loss@4=1 eval/loss@2=9 eval/loss@4=9 loss@6=1 loss@8=1 eval/loss@6=9 eval/loss@8=9",
+        ),
+    ] {
+        let steps =
+            |total, loss| format!("step 2/{total} - loss: {loss}\nstep 4/{total} - loss: {loss}");
+        let epoch = |number| {
+            format!(
+                "Epoch {number}/2\n{}\n{heading}\n{}\n",
+                steps(4, 1),
+                steps(total, 9)
+            )
+        };
+        assert_eq!(read(&[1, 2].map(epoch).concat()), expected, "{heading}");
+    }
+    let silent = "Epoch 1\nstep 2/9 loss 1\nEvaluating\nstep 4/9 loss 1";
+    assert_eq!(read(silent), "loss@2=1 loss@4=1");
+    let within = "Epoch 1\nstep 2/9 loss 1\nTesting\nstep 3/5 loss 9\nstep 4/9 loss 1";
+    assert_eq!(read(within), "loss@2=1 testing/loss@3=9 loss@4=1");
+}
+
+#[test]
+fn a_curve_that_goes_on_under_another_name_is_reported_once() {
+    let mut curves = TextCurves::new(false);
+    for line in "step 1 loss 1 acc 1\nstep 9 loss 1 acc 1\n"
+        .repeat(3)
+        .lines()
+    {
+        curves.read(line);
+    }
+    let warnings = Vec::from_iter(curves.warnings());
+    assert!(
+        matches!(&warnings[..], [only] if only.contains("acc, loss") && only.contains("loss/2")),
+        "{warnings:?}"
+    );
 }

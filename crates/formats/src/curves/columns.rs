@@ -1,0 +1,176 @@
+//! Results in printed rows below a header, as fastai and skorch write:
+//!
+//! ```text
+//! epoch  train_loss  valid_loss  time
+//! 0      0.52        0.41        00:01
+//! ```
+
+use super::names::{is_among, is_result, is_split, parts};
+use super::steps::Position;
+use super::tables::position;
+
+/// A header starts with one of these.
+const COUNTERS: &str = "epoch step iter iteration global_step episode";
+const MAX_LINE_BYTES: usize = 1_000;
+const BORDERS: [char; 4] = ['|', '│', '┃', '\t'];
+
+/// What a line is to a table.
+pub(super) enum Row {
+    /// It is no part of one.
+    Other,
+    /// A header, or a rule below it.
+    Part,
+    /// A row whose cells cannot be matched with the header.
+    Unclear,
+    Complete(Position, Vec<(String, f64)>),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Columns {
+    /// The lower-case names of the last header.
+    names: Vec<String>,
+    /// The count of the last row, and its distance from the one before.
+    last: Option<(u32, u32)>,
+    /// The previous line belonged to the table.
+    is_adjacent: bool,
+}
+
+impl Columns {
+    /// Whether a row may follow.
+    pub(super) const fn is_open(&self) -> bool {
+        !self.names.is_empty()
+    }
+
+    pub(super) fn read(&mut self, line: &str) -> Row {
+        let row = self.row_of(line);
+        self.is_adjacent = !matches!(row, Row::Other);
+        row
+    }
+
+    fn row_of(&mut self, line: &str) -> Row {
+        let start = line.trim_start_matches(|letter| letter == ' ' || BORDERS.contains(&letter));
+        if line.len() > MAX_LINE_BYTES || line.contains("%|") {
+            return Row::Other;
+        }
+        if start.starts_with(char::is_alphabetic)
+            && let Some(names) = header(&start.to_lowercase())
+        {
+            (self.names, self.last) = (names, None);
+            return Row::Part;
+        }
+        if !self.is_open() {
+            return Row::Other;
+        }
+        if self.is_adjacent && !line.contains(char::is_alphanumeric) {
+            return Row::Part;
+        }
+
+        let cells = cells(start);
+        // A name shows an ordinary line, such as `3 loss 0.5`.
+        let has_name = cells.iter().any(|cell| is_result(&cell.to_lowercase()));
+        let Some(first) = cells
+            .first()
+            .filter(|_| !has_name)
+            .and_then(|cell| count(cell))
+        else {
+            return Row::Other;
+        };
+        let is_numeric = cells.get(1).is_some_and(|cell| cell.parse::<f64>().is_ok());
+        match self.values_of(&cells) {
+            Some(row) if self.is_adjacent || self.is_next(first) => {
+                let before = self.last.map_or(0, |(last, _)| last);
+                self.last = Some((first, first.saturating_sub(before)));
+                row
+            }
+            None if self.is_adjacent && is_numeric => Row::Unclear,
+            None => Row::Other,
+            Some(_) => {
+                self.names.clear();
+                Row::Unclear
+            }
+        }
+    }
+
+    /// Whether a row with this count continues the table. After other lines, any other may be of a table such as that of classes.
+    fn is_next(&self, count: u32) -> bool {
+        let has_inner_counter = self
+            .names
+            .iter()
+            .skip(1)
+            .any(|name| is_among(name, COUNTERS));
+        self.last
+            .is_none_or(|(last, stride)| match count.checked_sub(last) {
+                Some(0) => has_inner_counter,
+                gap => gap == Some(1) || gap == Some(stride),
+            })
+    }
+
+    fn values_of(&self, cells: &[&str]) -> Option<Row> {
+        // skorch's column `cp` is mostly empty.
+        let has_mark = cells.len() == self.names.len();
+        let names = Vec::from_iter(self.names.iter().filter(|name| has_mark || *name != "cp"));
+        if names.len() != cells.len() {
+            return None;
+        }
+        let (mut counters, mut values) = (Vec::new(), Vec::new());
+        for (name, cell) in names.into_iter().zip(cells) {
+            if is_among(name, COUNTERS) {
+                counters.push((name.clone(), count(cell)?.into()));
+            } else if is_result(name) || name == "lr" {
+                match cell.trim_end_matches('%').parse() {
+                    Ok(value) => values.push((name.clone(), value)),
+                    Err(_) if cell.contains(|letter: char| letter.is_ascii_digit()) => return None,
+                    Err(_) => {} // It is a placeholder.
+                }
+            }
+        }
+        let has_result = values.iter().any(|(name, _)| is_result(name));
+        has_result.then(|| Row::Complete(position(&counters).0, values))
+    }
+}
+
+/// `3` or `3/10`.
+fn count(cell: &str) -> Option<u32> {
+    cell.split('/').next()?.parse().into_iter().next()
+}
+
+fn cells(line: &str) -> Vec<&str> {
+    match line.contains(BORDERS) {
+        true => {
+            let inner = line.trim_matches(|letter| letter == ' ' || BORDERS.contains(&letter));
+            Vec::from_iter(inner.split(BORDERS).map(str::trim))
+        }
+        false => Vec::from_iter(line.split_whitespace()),
+    }
+}
+
+/// The names in a lower-case line that has a counter, a result and no number.
+fn header(line: &str) -> Option<Vec<String>> {
+    if !is_among(
+        line.split(|letter| letter == ' ' || BORDERS.contains(&letter))
+            .next()?,
+        COUNTERS,
+    ) {
+        return None;
+    }
+    let mut names = Vec::<String>::new();
+    for cell in cells(line) {
+        let words = cell.split([' ', '(', ')', '%', '[', ']']);
+        let name = Vec::from_iter(words.filter(|word| !word.is_empty())).join("_");
+        // Between spaces, `val loss` is one name.
+        match names.last_mut() {
+            Some(last) if is_split(last) && !line.contains(BORDERS) => *last += &format!("_{name}"),
+            _ if name.is_empty() && !line.contains(BORDERS) => {}
+            _ => names.push(name),
+        }
+    }
+    let is_name = |name: &String| {
+        let is_prose = parts(name).any(|part| is_among(part, "is was the a has"));
+        let has_number = (name.split('_')).any(|word| word.parse::<f64>().is_ok());
+        name.starts_with(char::is_alphabetic)
+            && !name.contains([':', '=', ','])
+            && !is_prose
+            && !has_number
+    };
+    (names.iter().all(is_name) && names.iter().any(|name| is_result(name))).then_some(names)
+}

@@ -1,0 +1,70 @@
+//! Headings such as `Validation`, which describe the results below them.
+
+use std::collections::BTreeSet;
+
+use crate::curves::steps::Position;
+
+/// Of one heading.
+const MAX_NAMES: usize = 256;
+
+#[derive(Debug)]
+struct Heading {
+    split: String,
+    /// Of the results below it so far.
+    names: BTreeSet<String>,
+    /// The lines below it count their own batches.
+    has_batches: bool,
+}
+
+#[derive(Debug, Default)]
+pub(in crate::curves) struct Headings {
+    current: Option<Heading>,
+    /// The counters of the last line with results.
+    last: Position,
+}
+
+impl Headings {
+    pub(super) fn set(&mut self, split: Option<&str>) {
+        self.current = split.map(|split| Heading {
+            split: split.to_owned(),
+            names: BTreeSet::new(),
+            has_batches: false,
+        });
+    }
+
+    /// The split of a heading, if no line with results has followed it yet.
+    pub(in crate::curves) fn take_unused(&mut self) -> Option<String> {
+        let heading = self.current.take_if(|heading| heading.names.is_empty())?;
+        Some(heading.split)
+    }
+
+    /// The split of the heading above a line with results. `is_in_epoch`: the line belongs to an epoch that has already begun.
+    ///
+    /// A heading ends where a name is repeated or a counter changes. The exception is a new count of batches directly below it,
+    /// which it describes for as long as that count rises.
+    pub(super) fn above(
+        &mut self,
+        own: Position,
+        values: &[(String, f64)],
+        is_in_epoch: bool,
+    ) -> Option<String> {
+        let last = std::mem::replace(&mut self.last, own);
+        let mut heading = self.current.take()?;
+        let counts = own.step.zip(last.step).filter(|_| is_in_epoch);
+        heading.has_batches = counts.is_some_and(|(step, last_step)| {
+            let has_other_total = own.total != last.total;
+            match heading.names.is_empty() {
+                true => step < last_step || has_other_total && own.total.and(last.total).is_some(),
+                false => heading.has_batches && step > last_step && !has_other_total,
+            }
+        });
+
+        let is_new = values.iter().all(|(name, _)| !heading.names.contains(name));
+        let is_in_place = own == Position::default() || own == last;
+        if !(heading.has_batches || is_new && is_in_place) || heading.names.len() > MAX_NAMES {
+            return None;
+        }
+        (heading.names).extend(values.iter().map(|(name, _)| name.clone()));
+        Some(self.current.insert(heading).split.clone())
+    }
+}

@@ -1,0 +1,117 @@
+//! The epoch and the step that a line names.
+
+use std::sync::LazyLock;
+
+use regex::{Captures, Regex};
+
+use super::compiled;
+use crate::curves::json;
+use crate::curves::steps::Position;
+
+pub(super) static COUNTER: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)(?:^|[ \t|,;:(\[*>=-])(?<name>epoch|ep|global[_ ]step|step|iteration|iter|itr|batch|update|episode|round)(?:\((?<split>\w+)\))? *(?<sign>(?:# *)?[:=]?) *\[? *(?<value>\d{1,3}(?:[,_]\d{3})+\b|\d+(?:\.\d+)?(?:e\+?\d+|k|m)\b|\d+)(?<rest>\.\d+|[a-z]+)?(?: *(?:/|of) *(?<total>\d+))?",
+    )
+});
+/// `100/600`, and at the start of a line `[3]`, `[3, 2000]` and `3 |`.
+static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)^\[? *(\d+)(?:, +(\d+))?(?:\]| \|)|(?:^|[\[(|]) *(\d+) */ *(\d+)(?:[\]) ]|$)")
+});
+
+pub(super) struct Counters {
+    pub(super) own: Position,
+    /// The epoch is written like a setting.
+    pub(super) is_setting: bool,
+    /// An epoch such as 1.5.
+    pub(super) fraction: Option<f64>,
+}
+
+/// `1,000`, `1e+06`, `1.5k` or `1.5m`.
+fn number(found: Option<regex::Match<'_>>) -> Option<i64> {
+    let text = found?
+        .as_str()
+        .replace([',', '_'], "")
+        .replace('k', "e3")
+        .replace('m', "e6");
+    json::whole(&text.parse::<f64>().ok()?.into()) // The patterns match only numbers.
+}
+
+/// The counters of a line, and the line without them.
+pub(super) fn take_counters(line: &str) -> (Counters, String) {
+    let mut fraction = None;
+    let (mut position, mut is_setting, mut is_global) = (Position::default(), false, false);
+    let (mut round, mut epoch_total) = (None, None);
+    let rest = COUNTER.replace_all(line, |found: &Captures<'_>| {
+        let (name, value, total) = (
+            &found["name"],
+            number(found.name("value")),
+            number(found.name("total")),
+        );
+        let is_size = name == "batch" && &found["sign"] == "=" && total.is_none();
+        let is_minutes = found["value"].ends_with('m') && !name.ends_with("step");
+        if found.name("rest").is_some() || is_size || is_minutes {
+            // It is a fraction, or has a unit.
+            let text = [
+                &found["value"],
+                found.name("rest").map_or("", |rest| rest.as_str()),
+            ]
+            .concat();
+            fraction = fraction.or(text.parse().into_iter().find(|_| name == "epoch"));
+        } else if ["epoch", "ep"].contains(&name) {
+            (position.epoch, epoch_total) = (position.epoch.or(value), epoch_total.or(total));
+            is_setting = total.is_none() && !found["sign"].is_empty();
+        } else if name == "round" && position.epoch.is_none() {
+            round = round.or(value);
+            is_setting = total.is_none() && !found["sign"].is_empty();
+        } else if position.step.is_none() || name.starts_with("global") && !is_global {
+            is_global = name.starts_with("global");
+            (position.step, position.total) = (value, total.filter(|_| !is_global));
+        }
+        format!(
+            "|{}|",
+            found.name("split").map_or("", |split| split.as_str())
+        )
+    });
+    // A round of federated or active learning contains epochs or steps. With both, each round starts its curves over.
+    let has_epoch = position.epoch.is_some();
+    position.epoch = position.epoch.or(round);
+    if position.step.is_none() {
+        add_unnamed_counters(&mut position, &rest);
+    }
+    if round.is_some() && has_epoch && position.step.is_none() {
+        (position.epoch, position.step) = (round, position.epoch);
+        position.total = epoch_total;
+    }
+    (
+        Counters {
+            own: position,
+            is_setting,
+            fraction,
+        },
+        rest.into_owned(),
+    )
+}
+
+/// Takes the step, and perhaps the epoch, from the numbers of [`PROGRESS`].
+fn add_unnamed_counters(position: &mut Position, line: &str) {
+    let mut unnamed = Vec::new();
+    for found in PROGRESS.captures_iter(&line.replace("][", "] [")) {
+        unnamed.extend(
+            [1, 2]
+                .into_iter()
+                .filter_map(|group| Some((number(found.get(group))?, None))),
+        );
+        let fraction = number(found.get(3)).zip(number(found.get(4)));
+        unnamed.extend(
+            fraction
+                .filter(|(done, total)| done <= total)
+                .map(|(done, total)| (done, Some(total))),
+        );
+    }
+    if position.epoch.is_none() && unnamed.len() > 1 {
+        position.epoch = Some(unnamed.remove(0).0);
+    }
+    if let Some((step, total)) = unnamed.first() {
+        (position.step, position.total) = (Some(*step), *total);
+    }
+}
