@@ -3,7 +3,7 @@
 use service::view::GroupReply;
 
 use super::{checkout, ran};
-use crate::harness::Lab;
+use crate::harness::{Lab, run};
 
 const SCRIPT: &str = "#!/bin/bash
 #SBATCH --mem-per-cpu=100M -c 1
@@ -59,4 +59,17 @@ fn what_sbatch_would_take_from_a_script_is_applied_or_named() {
         said.contains("needs Slurm") && !said.contains("applied"),
         "{said}"
     );
+}
+
+#[test]
+fn a_login_shell_has_srun_and_a_clone_says_that_it_skips_directives() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("job.sh", "#SBATCH -t 5\nsrun echo started\n")]);
+    let job = ran(&node, &root, "bash -l job.sh", &[]);
+    assert!(job.log.contains("started\n"), "{}", job.log);
+
+    let mut clone = node.client(&["clone", &job.id, "--", "bash", "job.sh"]);
+    let said = run(clone.current_dir(&root), "muster clone").err;
+    assert!(said.contains("does not apply #SBATCH"), "{said}");
 }

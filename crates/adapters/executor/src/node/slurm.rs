@@ -4,6 +4,7 @@ use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
+use crate::os::login_shell;
 use crate::workspace::start::StartAttempt;
 
 /// The command line sets this variable for a script with `#SBATCH` lines.
@@ -37,7 +38,7 @@ pub(super) fn lay_out(start: &StartAttempt, temporary: &Path) -> io::Result<()> 
         std::fs::write(directory.join(name), script)?;
         std::fs::set_permissions(directory.join(name), std::fs::Permissions::from_mode(0o755))?;
     }
-    Ok(())
+    login_shell::lay_out(temporary)
 }
 
 /// The tasks of an array share one name, to which a sweep has added their numbers.
@@ -110,7 +111,5 @@ pub(super) fn add_to(
         variables.splice(..0, names.map(|name| (name, value.to_owned())));
     }
     // They come first, so that a node's real `srun` starts nothing on its Slurm cluster.
-    if let Some((_, path)) = variables.iter_mut().rfind(|(name, _)| name == "PATH") {
-        *path = format!("{}:{path}", temporary.join(DIRECTORY).display());
-    }
+    login_shell::prepend(variables, temporary, &temporary.join(DIRECTORY));
 }

@@ -34,3 +34,17 @@ pub(crate) fn variables(temporary: &Path, variables: &[(String, String)]) -> [(S
         ),
     ]
 }
+
+/// Puts a directory first in the `PATH` among `given`, also in a login shell.
+pub(crate) fn prepend(given: &mut Vec<(String, String)>, temporary: &Path, directory: &Path) {
+    let directory = directory.display().to_string();
+    let has_saved_path = given.iter().any(|(name, _)| name == "MUSTER_PATH");
+    for (name, path) in given.iter_mut() {
+        if ["PATH", "MUSTER_PATH"].contains(&name.as_str()) {
+            *path = format!("{directory}:{path}");
+        }
+    }
+    if !has_saved_path {
+        given.splice(..0, variables(temporary, &[("PATH".to_owned(), directory)]));
+    }
+}

@@ -69,6 +69,9 @@ pub(super) async fn make_clone(arguments: &Clone, session: &Session) -> Result<E
         fail_if_impossible: arguments.submission.fail_if_impossible,
         ..arguments.options.changes()?
     };
+    if let Some(warning) = run::sbatch::warning_for_clone(&arguments.command) {
+        session.terminal.warn(&warning);
+    }
     let submission = &arguments.submission;
     if arguments.sweep.sweep.is_some() {
         let key = header_value(&run::key_of(submission.key.as_deref()), "--key")?;

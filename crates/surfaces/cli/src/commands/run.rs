@@ -8,7 +8,7 @@ mod inputs;
 mod notebook;
 mod parameters;
 mod request;
-mod sbatch;
+pub(super) mod sbatch;
 pub(super) mod sweep;
 
 use std::io::Seek as _;

@@ -29,23 +29,7 @@ pub(super) fn apply(arguments: &mut Arguments) -> Vec<String> {
         return vec![SBATCH_NOTE.to_owned()];
     }
     let directory = arguments.source.directory().unwrap_or(Path::new("."));
-    let read = |word: &String| {
-        let path = directory.join(word);
-        // Most words are not scripts.
-        let is_small = path
-            .metadata()
-            .is_ok_and(|file| file.is_file() && file.len() <= MAX_SCRIPT_BYTES);
-        is_small.then(|| formats::text::read(&path).ok())?
-    };
-    // The shell may follow a prefix such as `env NAME=1`.
-    let is_shell = |program: &String| {
-        ["sh", "bash", "zsh", "dash", "ksh"]
-            .contains(&program.rsplit('/').next().unwrap_or_default())
-    };
-    let shell = (arguments.command.iter().take(SHELL_WORDS)).position(is_shell);
-    let has_shell = shell.is_some();
-    let leading = shell.map_or(LEADING_WORDS, |at| at + SHELL_WORDS);
-    let Some(script) = arguments.command.iter().take(leading).find_map(read) else {
+    let Some((script, has_shell)) = script_of(&arguments.command, directory) else {
         return Vec::new();
     };
     let (mut applied, mut ignored) = (Vec::new(), Vec::new());
@@ -91,6 +75,35 @@ pub(super) fn apply(arguments: &mut Arguments) -> Vec<String> {
         .map(|(verb, list)| format!("{DIRECTIVE} {verb}: {}", list.join(", ")))
         .chain(shebang_note(&script).filter(|_| has_shell))
         .collect()
+}
+
+/// The text of the script that a command runs, and whether it names a shell for it.
+fn script_of(command: &[String], directory: &Path) -> Option<(String, bool)> {
+    let read = |word: &String| {
+        let path = directory.join(word);
+        // Most words are not scripts.
+        let is_small = path
+            .metadata()
+            .is_ok_and(|file| file.is_file() && file.len() <= MAX_SCRIPT_BYTES);
+        is_small.then(|| formats::text::read(&path).ok())?
+    };
+    // The shell may follow a prefix such as `env NAME=1`.
+    let is_shell = |program: &String| {
+        ["sh", "bash", "zsh", "dash", "ksh"]
+            .contains(&program.rsplit('/').next().unwrap_or_default())
+    };
+    let shell = command.iter().take(SHELL_WORDS).position(is_shell);
+    let leading = shell.map_or(LEADING_WORDS, |at| at + SHELL_WORDS);
+    let script = command.iter().take(leading).find_map(read)?;
+    Some((script, shell.is_some()))
+}
+
+/// A warning if the new command of a clone is a batch script here.
+pub(in crate::commands) fn warning_for_clone(command: &[String]) -> Option<String> {
+    let (script, _) = script_of(command, Path::new("."))?;
+    (!directives(&script).is_empty()).then(|| {
+        format!("a clone keeps the original's options and does not apply {DIRECTIVE} lines; `muster run` does")
+    })
 }
 
 fn add_task_variables(options: &mut Options, directives: &[(String, String)]) {
