@@ -4,6 +4,7 @@ mod curves;
 mod daily;
 mod environment;
 mod inputs;
+mod places;
 mod slurm;
 
 use std::fs;

@@ -127,7 +127,7 @@ pub(super) fn redirect(
             .any(|known| path.starts_with(known) || known.starts_with(path));
         checkout.is_left_out(path) && !is_warned
     };
-    let of_code = inputs::warning_of((&code.root, &start), named.paths.iter().filter(is_new));
+    let of_code = inputs::warnings_of((&code.root, &start), named.paths.iter().filter(is_new));
     let of_imports = search_path_warning(&checkout, &start, &named.imported);
     let absent = named
         .absent_directories
@@ -137,7 +137,7 @@ pub(super) fn redirect(
         let path = relative(&start, path);
         format!("a script redirects output into {path}, which the job will not have: let it run `mkdir -p {path}` first")
     });
-    let of_scripts = [of_code, of_imports, of_output].into_iter().flatten();
+    let of_scripts = of_code.into_iter().chain([of_imports, of_output]).flatten();
     let warnings = abridged(checkout.warnings).into_iter().chain(of_scripts);
     Vec::from_iter(warnings.chain(named.variable_warnings))
 }
@@ -258,9 +258,10 @@ impl Checkout<'_> {
 
     fn check_path(&mut self, path: &str, start: &Path) {
         if !path.is_empty() && !path.starts_with('/') && self.is_left_out(&start.join(path)) {
-            self.warnings.insert(format!(
+            let too_far = inputs::too_far((&self.code.root, start), &normalized(&start.join(path)));
+            self.warnings.insert(too_far.unwrap_or_else(|| format!(
                 "{path} is not submitted, because it is ignored or outside the checkout; if the job reads it, add `--include {path}`"
-            ));
+            )));
             self.warned.extend(start.join(path).canonicalize());
         } else if !path.is_empty() && !path.starts_with('/') {
             self.check_directory(&normalized(&start.join(path)), start);

@@ -2,6 +2,7 @@
 //!
 //! It reads only what the command starts: the scripts that it names, the modules that those import, and their settings.
 
+mod advice;
 mod lines;
 mod python;
 mod settings;
@@ -14,6 +15,7 @@ use std::path::{Path, PathBuf};
 
 use api::SubmitRequest;
 
+pub(super) use self::advice::{too_far, warnings_of};
 pub(super) use self::lines::is_output_in;
 use self::lines::{context_of, has_output_word, identifier, is_loaded};
 use self::source::{extension, is_script, source_of};
@@ -156,43 +158,6 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture, sweep: &str) -> 
     }
 }
 
-/// One line for all paths, with the options that submit them.
-pub(super) fn warning_of<'a>(
-    (root, start): (&Path, &Path),
-    paths: impl Iterator<Item = &'a PathBuf>,
-) -> Option<String> {
-    let mut outermost: Vec<&Path> = Vec::new();
-    for path in paths {
-        // Outside the checkout, only a directory can be included.
-        let parent = path.parent().filter(|parent| {
-            path.is_file() && !path.starts_with(root) && !root.starts_with(parent)
-        });
-        let path = parent.unwrap_or(path);
-        if outermost.iter().all(|known| !path.starts_with(known)) {
-            outermost.push(path);
-        }
-    }
-    let names: Vec<_> = outermost
-        .iter()
-        .take(MAX_NAMED)
-        .map(|path| relative(start, path))
-        .collect();
-    let options = names
-        .iter()
-        .map(|name| format!("--include {}", shlex::try_quote(name).unwrap_or_default()));
-    let options = Vec::from_iter(options).join(" ");
-    let more = match outermost.len() - names.len() {
-        0 => String::new(),
-        count => format!(" and {count} more"),
-    };
-    (!names.is_empty()).then(|| {
-        format!(
-            "the code names {}{more}, which the job will not have; if it is an input, add `{options}`",
-            names.join(", ")
-        )
-    })
-}
-
 impl<'a> Scan<'a> {
     fn new(request: &SubmitRequest, code: &'a Capture) -> Self {
         let start = code.root.join(&code.working_directory);
@@ -329,6 +294,9 @@ impl<'a> Scan<'a> {
         }
         let directory = path.parent().unwrap_or(path);
         let (kind, text) = source_of(path);
+        if kind == "py" {
+            self.follow_named_modules(directory, &text);
+        }
         // The name of a variable may be in a constant, or on another line than the call.
         if kind == "py"
             && ["environ", "getenv", "expandvars", "envvar"]

@@ -9,6 +9,13 @@ use crate::commands::run::included::{normalized, relative};
 
 /// Directory entries that are compared with one pattern.
 const MAX_GLOB_ENTRIES: usize = 20_000;
+const DOTENV_READERS: [&str; 5] = [
+    "load_dotenv(",
+    "find_dotenv(",
+    "dotenv_values(",
+    "read_env(",
+    "from decouple import",
+];
 
 /// The paths below `directory` that the parts of a pattern match. As in the shell, hidden files do not; nor do environments.
 fn matches(directory: &Path, parts: &[&str], budget: &mut usize) -> Vec<PathBuf> {
@@ -67,6 +74,37 @@ impl Scan<'_> {
     /// An ignored module, such as `local_settings.py`, is an input too.
     pub(super) fn follow_module(&mut self, directory: &Path, module: &str) {
         self.imported.insert(identifier(module).to_owned());
+        self.follow_files_of(directory, module);
+    }
+
+    /// Follows the modules that strings name: after `-m`, also on the next line, and as in `models.unet` or `models.unet:Net`.
+    pub(super) fn follow_named_modules(&mut self, directory: &Path, text: &str) {
+        for (at, _) in text.match_indices("-m") {
+            if let Some(rest) = text[at + 2..].strip_prefix(['"', '\''])
+                && let Some(rest) = rest.trim_start().strip_prefix(',')
+            {
+                let module = rest.split(['"', '\'']).nth(1).unwrap_or_default();
+                self.follow_files_of(directory, module);
+            }
+        }
+        let is_dotted = |literal: &&str| {
+            let mut names = literal.split(['.', ':']);
+            literal.contains(['.', ':'])
+                && names.all(|name| !name.is_empty() && identifier(name) == name)
+        };
+        for literal in text.split(['"', '\'']).filter(is_dotted) {
+            self.follow_files_of(directory, literal);
+            // Otherwise `test.csv` would name `test.py`.
+            let owner = literal.rsplit_once(':').or(literal
+                .rsplit_once('.')
+                .filter(|(owner, _)| owner.contains('.')));
+            if let Some((module, _)) = owner {
+                self.follow_files_of(directory, module);
+            }
+        }
+    }
+
+    fn follow_files_of(&mut self, directory: &Path, module: &str) {
         let path = module.trim_start_matches('.').replace('.', "/");
         let usual = [
             directory.to_owned(),
@@ -134,8 +172,15 @@ impl Scan<'_> {
         for statement in line.split([';', ':']) {
             self.follow_import(directory, statement);
         }
-        if line.contains("load_dotenv(") {
-            self.path(directory, ".env", "");
+        if DOTENV_READERS.iter().any(|call| line.contains(call)) {
+            // They search from the script upwards.
+            let mut files = directory.ancestors().map(|above| above.join(".env"));
+            let nearest = files.find(|file| file.is_file());
+            self.path(
+                directory,
+                &nearest.map_or(".env".to_owned(), |file| relative(&self.start, &file)),
+                "",
+            );
         }
         let line = &line
             .replace("os.path.pardir", "'..'")
@@ -178,7 +223,10 @@ impl Scan<'_> {
             if is_command(literal, line) {
                 self.shell_line(directory, literal);
             }
-            if before.ends_with("import_module(") {
+            if ["import_module(", "run_module(", "__import__("]
+                .iter()
+                .any(|call| before.ends_with(call))
+            {
                 self.follow_module(directory, literal);
             }
             // A key of a dict is no path.

@@ -1,0 +1,151 @@
+//! The many ways in which code names an input.
+
+use super::{checkout, ran};
+use crate::harness::Lab;
+
+const PLACES: &[(&str, &str)] = &[
+    (".gitignore", ".env\nlocal.yaml\nlogs\ncorpus\ndata/*.csv\n"),
+    ("corpus/a.txt", "a"),
+    ("bare.sh", "true --texts corpus"),
+    ("submit", "srun python3 -u -m by_name"),
+    ("data/README", ""),
+    ("data/lab_results.csv", "1"),
+    ("listing.py", "import os; os.listdir('data')"),
+    ("../scans/a.csv", "1"),
+    ("logs/old.log", ""),
+    (
+        "paths.py",
+        "import os\nROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))",
+    ),
+    (
+        "anchor.py",
+        "import os\nfrom paths import ROOT\nos.path.join(ROOT, 'scans', '*.csv')",
+    ),
+    (
+        "search.py",
+        "import sys\nsys.path.insert(0, 'lib')\nimport helper",
+    ),
+    (
+        "by_name.py",
+        "import importlib\nimportlib.import_module('lib.helper')",
+    ),
+    ("lib/helper.py", "import os\nos.getenv('STUDY_FOLD')"),
+    ("option.py", "dict(envvar='STUDY_FOLD')"),
+    ("exp/train.py", "import os; os.path.exists('local.yaml')"),
+    ("exp/local.yaml", "a: 1"),
+    ("cd.sh", "cd exp\npython3 train.py"),
+    ("here.sh", "true --data ${SLURM_SUBMIT_DIR:-$PWD}/../scans"),
+    ("log.sh", "true > logs/train.log"),
+    (
+        "settings.py",
+        "import os\nopen(os.path.join('conf', 'a.json'))",
+    ),
+    ("conf/a.json", r#"{"rate":1,"scans":"../scans"}"#),
+    ("conf/list.yaml", "train:\n  - ../scans\n"),
+    ("conf/list.toml", "train = ['none', '../scans']\n"),
+    (
+        "cells.ipynb",
+        r#"{"cells": [{"cell_type": "code", "source": ["import os\n", "os.listdir(\"../scans\")"]}]}"#,
+    ),
+    (
+        "tool",
+        "#!/usr/bin/env python3\nimport os\nos.listdir('../scans')",
+    ),
+    ("arguments.txt", "--data\n../scans\n"),
+    (
+        "up1.py",
+        "R = Path(__file__).parent\nB: Path = R.parent\nB / 'scans'",
+    ),
+    ("up2.py", "Path.cwd().parent / 'scans' / 'a.csv'"),
+    (
+        "up3.py",
+        "H = dirname(__file__)\njoin(H, os.pardir, 'scans')",
+    ),
+    ("up4.py", "H = dirname(__file__)\njoin(dirname(H), 'scans')"),
+    ("up5.py", "H = dirname(__file__)\nf'{H}/../scans/{n}.csv'"),
+    ("up6.py", "open(os.getcwd() + '/exp/local.yaml')"),
+    ("call.py", "train('exp/local.yaml', log_every=10)"),
+    ("default.sh", "CFG=\"${1:-exp/local.yaml}\""),
+    (
+        "lib/go.sh",
+        "R=\"$(cd \"$(dirname \"$0\")/..\" && pwd)\"\ncat \"$R/exp/local.yaml\"",
+    ),
+    ("conf/anchor.yaml", "scans: &root ../scans"),
+    ("conf/env.yaml", "scans: ${oc.env:NO_SUCH,../scans}"),
+    ("shards.py", "glob('data/lab_?esults.csv')"),
+    ("study.py", "dict(storage='sqlite:///exp/local.yaml?x=1')"),
+    ("conf/study.yaml", "storage: sqlite:///exp/local.yaml"),
+    ("conf/model.gin", "load.path = '../scans'"),
+    (
+        "system.py",
+        "import os\nos.system('cd . && python3 option.py --seed 1')",
+    ),
+    ("module.py", "run([sys.executable,\n'-m',\n'lib.helper'])"),
+    ("entry.py", "instantiate('lib.helper.Model')"),
+    ("runner.py", "runpy.run_module('option')"),
+    ("exp/.env", "RATE=1"),
+    ("far.py", "listdir('../../far')"),
+    ("../../far/a.csv", "1"),
+    ("exp/deep/train.py", "load_dotenv()"),
+    ("launch.py", "command = f'python3 -u anchor.py --seed {1}'"),
+];
+
+#[test]
+fn inputs_are_named_wherever_the_code_looks_for_them() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, PLACES);
+    for (line, expected) in [
+        ("python3 anchor.py", "--include ../scans`"),
+        ("python3 search.py", "--env STUDY_FOLD`"),
+        ("python3 by_name.py", "--env STUDY_FOLD`"),
+        ("python3 option.py", "--env STUDY_FOLD`"),
+        ("python3 system.py", "--env STUDY_FOLD`"),
+        ("python3 module.py", "--env STUDY_FOLD`"),
+        ("python3 entry.py", "--env STUDY_FOLD`"),
+        ("python3 runner.py", "--env STUDY_FOLD`"),
+        ("python3 exp/deep/train.py", "--include exp/.env`"),
+        ("python3 far.py", "../../far, which is more than one level"),
+        ("python3 launch.py", "--include ../scans`"),
+        ("python3 settings.py", "--include ../scans`"),
+        ("true conf/list.yaml", "--include ../scans`"),
+        ("--param c=list true conf/{c}.toml", "--include ../scans`"),
+        ("cells.ipynb", "--include ../scans`"),
+        ("python3 ./tool", "--include ../scans`"),
+        ("sh cd.sh", "--include exp"),
+        ("sh here.sh", "--include ../scans`"),
+        ("sh log.sh", "`mkdir -p logs`"),
+        ("bash submit", "--env STUDY_FOLD`"),
+        ("true --train data/*.csv", "--include data/lab_results.csv`"),
+        ("true cfg=[conf/list.yaml,exp/local.yaml]", "exp/local.yaml"),
+        (
+            "--param c=local true exp/{c}.yaml",
+            "--include exp/local.yaml`",
+        ),
+        ("true */*.csv", "--include data/lab_results.csv`"),
+        ("sh bare.sh", "--include corpus`"),
+        ("python3 listing.py", "--include data/lab_results.csv`"),
+        ("true @arguments.txt", "--include ../scans`"),
+        ("python3 up1.py", "--include ../scans`"),
+        ("python3 up2.py", "--include ../scans`"),
+        ("python3 up3.py", "--include ../scans`"),
+        ("python3 up4.py", "--include ../scans`"),
+        ("python3 up5.py", "--include ../scans`"),
+        ("python3 up6.py", "--include exp/local.yaml`"),
+        ("python3 call.py", "--include exp/local.yaml`"),
+        ("sh default.sh", "--include exp/local.yaml`"),
+        ("sh lib/go.sh", "--include exp/local.yaml`"),
+        ("true conf/anchor.yaml", "--include ../scans`"),
+        ("true conf/env.yaml", "--include ../scans`"),
+        ("python3 shards.py", "--include data/lab_results.csv`"),
+        ("python3 study.py", "--include exp/local.yaml`"),
+        ("true conf/study.yaml", "--include exp/local.yaml`"),
+        ("true sqlite:///exp/local.yaml", "--include exp/local.yaml`"),
+        ("true conf/model.gin", "--include ../scans`"),
+    ] {
+        // Otherwise the notebook would have the node download this machine's IPython.
+        let line = format!("--env-mode none {line}");
+        let said = ran(&node, &root, &line, &[("STUDY_FOLD", "3")]).said;
+        assert!(said.contains(expected), "{line}: {said}");
+    }
+}
