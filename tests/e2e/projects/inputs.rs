@@ -446,3 +446,43 @@ fn modules_on_a_search_path_or_in_an_included_directory_are_read_too() {
         assert!(said.contains(expected), "{line}: {said}");
     }
 }
+
+#[test]
+fn the_advice_for_an_input_behind_a_link_or_beside_the_checkout_works() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let files = [
+        ("train.py", "print(open('scans/a.csv').read())"),
+        ("beside.py", "open('../site.yaml')"),
+        ("../site.yaml", ""),
+        ("../../store/a.csv", "linked"),
+    ];
+    let root = checkout(&lab, &files);
+    std::os::unix::fs::symlink("../../store", root.join("scans")).unwrap();
+    let said = ran(&node, &root, "python3 train.py", &[]).said;
+    assert!(
+        said.contains("`--include scans`") && !said.contains("--include scans/"),
+        "{said}"
+    );
+
+    let job = ran(&node, &root, "--include scans python3 train.py", &[]);
+    assert!(
+        job.log.contains("linked") && !job.said.contains("warning"),
+        "{}{}",
+        job.said,
+        job.log
+    );
+
+    let mut command = node.client(&["run", "--include", "scans/a.csv", "true"]);
+    let said = run(command.current_dir(&root), "muster run").err;
+    assert!(
+        said.contains("behind the link") && !said.contains("submitted"),
+        "{said}"
+    );
+
+    let said = ran(&node, &root, "python3 beside.py", &[]).said;
+    assert!(
+        said.contains("../site.yaml") && !said.contains("--include ../site"),
+        "{said}"
+    );
+}

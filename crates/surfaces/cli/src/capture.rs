@@ -41,7 +41,7 @@ pub(crate) struct CaptureOptions {
     pub(crate) cache_directory: Option<PathBuf>,
     /// The command. A script that it names is captured even if git ignores it.
     pub(crate) command: Vec<String>,
-    /// Files to capture even if they are ignored, as absolute paths.
+    /// Files to capture even if they are ignored, and directories that the job gets as data sets, as absolute paths.
     pub(crate) included: Vec<PathBuf>,
 }
 
@@ -141,6 +141,17 @@ fn capture_of(
     };
     if let Some(checkout) = &checkout {
         checkout.add_ignored_scripts(directory, &options.command, &mut listing)?;
+    }
+    // A data set takes the place of a link to its directory.
+    for link in options
+        .included
+        .iter()
+        .filter(|path| path.is_symlink() && path.is_dir())
+    {
+        let inside = link.strip_prefix(root).unwrap_or(link).as_os_str();
+        listing
+            .paths
+            .retain(|path| path.bytes != inside.as_encoded_bytes());
     }
     let (mut found, mut warnings) = entries::look_at(root, &listing, &rules, is_data)?;
     listing.paths.retain(|path| path.untracked && !is_data);
@@ -356,6 +367,15 @@ fn untracked(listing: &Listing, entries: &[TreeEntry]) -> Vec<String> {
         .collect()
 }
 
+/// The first link to a directory on the way from `root` to `path`.
+pub(crate) fn link_above<'a>(root: &Path, path: &'a Path) -> Option<&'a Path> {
+    let inside = path
+        .ancestors()
+        .skip(1)
+        .take_while(|above| above.starts_with(root));
+    inside.filter(|above| above.is_symlink()).last()
+}
+
 fn ignore_rules(root: &Path, included: &[PathBuf]) -> Result<IgnoreRules, Error> {
     let path = root.join(IGNORE_FILE);
     let mut text = match formats::text::read(&path) {
@@ -366,7 +386,13 @@ fn ignore_rules(root: &Path, included: &[PathBuf]) -> Result<IgnoreRules, Error>
             source,
         })?,
     };
-    for file in included {
+    for file in included.iter().filter(|path| !path.is_dir()) {
+        if let Some(link) = link_above(root, file) {
+            return Err(Error::Environment {
+                problem: format!("{} is behind the link {}", file.display(), link.display()),
+                hint: "give --include the link".to_owned(),
+            });
+        }
         let inside = file
             .strip_prefix(root)
             .map_err(|_outside| Error::Environment {

@@ -111,7 +111,7 @@ pub(super) fn look_at(
                 Err(target) if is_data => return Err(Error::LinkLeavesData { path, target }),
                 Err(target) => {
                     warnings.push(format!(
-                        "{path} is a link to {target}, which is not part of the code: it is left out (use --mount, or `muster data put` and --data)"
+                        "{path} is a link to {target}, which is not part of the code: it is left out (for a directory, use --include or --mount)"
                     ));
                     continue;
                 }

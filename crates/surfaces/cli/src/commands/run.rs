@@ -52,7 +52,7 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
         session.terminal.note(&plain(&note));
     }
     let mut options = arguments.options.changes()?;
-    let (files, data) = included::store(&arguments, session).await?;
+    let (paths, data) = included::store(&arguments, session).await?;
     options.data.extend(data);
     let source = match arguments.source.without_code() {
         true => None,
@@ -61,7 +61,7 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
                 // Through a pyenv shim, asking takes as long as the capture.
                 std::thread::spawn(active_python);
             }
-            Some(store_code(&arguments, files, session).await?)
+            Some(store_code(&arguments, paths, session).await?)
         }
     };
     let is_in_image = arguments.options.machine.container.is_some();

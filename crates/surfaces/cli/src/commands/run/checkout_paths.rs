@@ -258,9 +258,10 @@ impl Checkout<'_> {
 
     fn check_path(&mut self, path: &str, start: &Path) {
         if !path.is_empty() && !path.starts_with('/') && self.is_left_out(&start.join(path)) {
-            let too_far = inputs::too_far((&self.code.root, start), &normalized(&start.join(path)));
-            self.warnings.insert(too_far.unwrap_or_else(|| format!(
-                "{path} is not submitted, because it is ignored or outside the checkout; if the job reads it, add `--include {path}`"
+            let (root, whole) = (&self.code.root, normalized(&start.join(path)));
+            let included = relative(start, inputs::includable(root, &whole));
+            self.warnings.insert(inputs::too_far((root, start), &whole).unwrap_or_else(|| format!(
+                "{path} is not submitted, because it is ignored or outside the checkout; if the job reads it, add `--include {included}`"
             )));
             self.warned.extend(start.join(path).canonicalize());
         } else if !path.is_empty() && !path.starts_with('/') {

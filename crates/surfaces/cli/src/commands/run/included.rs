@@ -9,12 +9,12 @@ use crate::client::parse;
 use crate::commands::{Session, data};
 use crate::error::Error;
 
-/// Uploads each directory as a data set. Returns the files, which go with the code, and the data sets.
+/// Uploads each directory as a data set. Returns the absolute paths, whose files go with the code, and the data sets.
 pub(super) async fn store(
     arguments: &Arguments,
     session: &Session,
 ) -> Result<(Vec<PathBuf>, Vec<DataRequest>), Error> {
-    let (mut files, mut sets) = (Vec::new(), Vec::new());
+    let (mut paths, mut sets) = (Vec::new(), Vec::new());
     for written in &arguments.source.included {
         let missing = |source| Error::Source {
             step: "find",
@@ -26,8 +26,8 @@ pub(super) async fn store(
             .map_err(missing)?;
         let path = normalized(&start.join(written));
         let real = path.canonicalize().map_err(missing)?;
+        paths.push(path.clone());
         if !real.is_dir() {
-            files.push(path);
             continue;
         }
         let name = name_of(&real);
@@ -51,7 +51,7 @@ pub(super) async fn store(
             path: relative(&start, &path),
         });
     }
-    Ok((files, sets))
+    Ok((paths, sets))
 }
 
 /// The same directory of the same machine always has the same name, so that only its changes are uploaded.

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 use api::SubmitRequest;
 
-pub(super) use self::advice::{too_far, warnings_of};
+pub(super) use self::advice::{includable, too_far, warnings_of};
 pub(super) use self::lines::is_output_in;
 use self::lines::{context_of, has_output_word, identifier, is_loaded};
 use self::source::{extension, is_script, source_of};

@@ -3,14 +3,31 @@
 use std::path::{Path, PathBuf};
 
 use super::MAX_NAMED;
+use crate::capture::link_above;
 use crate::commands::run::included::relative;
 
 /// A warning if `--include` cannot place this path.
 pub(in super::super) fn too_far((root, start): (&Path, &Path), path: &Path) -> Option<String> {
-    let name = relative(start, path);
-    (!path.starts_with(root.parent()?)).then(|| {
-        format!("the job will not have {name}, which is more than one level above the checkout; use a link to it in the checkout and --include that, or an absolute path that the nodes have")
-    })
+    let (name, parent) = (relative(start, path), root.parent()?);
+    let place = if !path.starts_with(parent) {
+        "more than one level above the checkout"
+    } else if path.parent() == Some(parent) && path.is_file() {
+        "a file beside the checkout"
+    } else {
+        return None;
+    };
+    Some(format!(
+        "the job will not have {name}, which is {place}; move it or a link to its directory into the checkout, or name it by an absolute path that the nodes have"
+    ))
+}
+
+/// What `--include` takes to give the job this path.
+pub(in super::super) fn includable<'a>(root: &Path, path: &'a Path) -> &'a Path {
+    // Outside the checkout, only a directory can be included.
+    let parent = path
+        .parent()
+        .filter(|_| path.is_file() && !path.starts_with(root));
+    link_above(root, path).or(parent).unwrap_or(path)
 }
 
 /// One line for all paths, with the options that submit them, and one for the first that no option can.
@@ -24,11 +41,7 @@ pub(in super::super) fn warnings_of<'a>(
             of_far_path.get_or_insert(warning);
             continue;
         }
-        // Outside the checkout, only a directory can be included.
-        let parent = path.parent().filter(|parent| {
-            path.is_file() && !path.starts_with(root) && !root.starts_with(parent)
-        });
-        let path = parent.unwrap_or(path);
+        let path = includable(root, path);
         if outermost.iter().all(|known| !path.starts_with(known)) {
             outermost.push(path);
         }
