@@ -81,10 +81,11 @@ echo '{"log_history": [{"loss": 2.001, "step": 4}, {"loss": 1.001, "step": 8}]}'
         ("sh train.sh", "4=2.001 8=1.001"),
         ("sh train.sh on", "0=2 1=1 2=0.5"),
     ] {
-        assert_eq!(
-            points(&node, &[&ran(&node, &root, line, &[]).id, "loss"]),
-            expected
-        );
+        let job = ran(&node, &root, line, &[]);
+        assert_eq!(points(&node, &[&job.id, "loss"]), expected);
+        let is_warned =
+            (node.muster(&["logs", &job.id]).err).contains("the steps of loss are counted");
+        assert_eq!(is_warned, line.ends_with("on"), "{}", job.log);
     }
 }
 

@@ -5,6 +5,8 @@
 //! 0      0.52        0.41        00:01
 //! ```
 
+use std::collections::HashSet;
+
 use super::names::{is_among, is_result, is_split, parts};
 use super::steps::Position;
 use super::tables::position;
@@ -12,6 +14,8 @@ use super::tables::position;
 /// A header starts with one of these.
 const COUNTERS: &str = "epoch step iter iteration global_step episode";
 const MAX_LINE_BYTES: usize = 1_000;
+/// Rows that are remembered.
+const MAX_ROWS: usize = 2_000;
 const BORDERS: [char; 4] = ['|', '│', '┃', '\t'];
 
 /// What a line is to a table.
@@ -31,6 +35,8 @@ pub(super) struct Columns {
     names: Vec<String>,
     /// The count of the last row, and its distance from the one before.
     last: Option<(u32, u32)>,
+    /// Programs print a growing table again after each epoch.
+    printed: HashSet<String>,
     /// The previous line belonged to the table.
     is_adjacent: bool,
 }
@@ -55,8 +61,15 @@ impl Columns {
         if start.starts_with(char::is_alphabetic)
             && let Some(names) = header(&start.to_lowercase())
         {
+            if names != self.names {
+                self.printed.clear();
+            }
             (self.names, self.last) = (names, None);
             return Row::Part;
+        }
+        // The rows of scikit-learn's report are classes.
+        if line.contains("f1-score") {
+            self.names.clear();
         }
         if !self.is_open() {
             return Row::Other;
@@ -80,7 +93,8 @@ impl Columns {
             Some(row) if self.is_adjacent || self.is_next(first) => {
                 let before = self.last.map_or(0, |(last, _)| last);
                 self.last = Some((first, first.saturating_sub(before)));
-                row
+                let is_new = self.printed.len() == MAX_ROWS || self.printed.insert(cells.join(" "));
+                if is_new { row } else { Row::Part }
             }
             None if self.is_adjacent && is_numeric => Row::Unclear,
             None => Row::Other,
@@ -154,7 +168,19 @@ fn header(line: &str) -> Option<Vec<String>> {
         return None;
     }
     let mut names = Vec::<String>::new();
-    for cell in cells(line) {
+    // If wide gaps separate the names, a single space is within one, unless that would join two results.
+    let spaced = Vec::from_iter(
+        line.split("  ")
+            .map(str::trim)
+            .filter(|cell| !cell.is_empty()),
+    );
+    let is_one_name = |cell: &&str| {
+        let has_own_column =
+            |word: &&str| is_result(word) || is_among(word, COUNTERS) || *word == "lr";
+        cell.split(' ').filter(has_own_column).count() < 2 && cell.split(' ').count() <= 2
+    };
+    let is_spaced = !line.contains(BORDERS) && spaced.len() > 2 && spaced.iter().all(is_one_name);
+    for cell in if is_spaced { spaced } else { cells(line) } {
         let words = cell.split([' ', '(', ')', '%', '[', ']']);
         let name = Vec::from_iter(words.filter(|word| !word.is_empty())).join("_");
         // Between spaces, `val loss` is one name.

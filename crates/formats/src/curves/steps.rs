@@ -10,6 +10,8 @@ use crate::log_directory::is_later_sibling;
 /// Curves of one name, such as those of folds or trials.
 const MAX_CURVES_OF_NAME: usize = 64;
 const MAX_CURVES: usize = 1_000;
+/// Describes a bare result whose name the lines of steps have too.
+const SUMMARY: &str = "summary";
 
 /// The warning for [`Steps::is_inverted`].
 pub(super) const INVERTED: &str = "the epochs start over within another counter, so the steps of their curves are out of order; log one `step` that counts through both";
@@ -227,8 +229,8 @@ pub(super) struct Curves {
     pub(super) is_full: bool,
     /// The first curve whose steps went back without starting over.
     pub(super) disordered: Option<String>,
-    /// The curves whose steps started over, without those that continue them.
-    pub(super) restarted: BTreeSet<String>,
+    /// The names that have further curves such as `loss/2`.
+    pub(super) numbered: BTreeSet<String>,
 }
 
 /// Whether earlier attempts had a name such as `fold1/loss`, or its predecessor. The plain name then belongs to another curve.
@@ -255,6 +257,7 @@ impl Curves {
         let mut tags = known
             .into_iter()
             .chain(words.iter().map(String::as_str))
+            .chain(words.is_empty().then_some(SUMMARY))
             .map(|prefix| format!("{prefix}/{name}"));
         tags.find(|tag| continues(&self.earlier, tag))
             .filter(|tag| !self.tags.contains(tag))
@@ -279,9 +282,7 @@ impl Curves {
             .zip(next)
             .is_none_or(|(curve, step)| starts_over(curve.first_step, curve.last_step, step))
         {
-            let ended = self.curves.remove(&key).map(|curve| curve.tag);
-            self.restarted
-                .extend(ended.filter(|tag| tag.ends_with(name)));
+            self.curves.remove(&key);
             let tag = self.new_tag(name, words)?;
             let count = (self.first_counts.remove(&tag))
                 .filter(|_| !self.had_counters || self.has_fraction);
@@ -330,6 +331,9 @@ impl Curves {
             .map(String::as_str)
             .collect();
         let base = match own.is_empty() {
+            true if words.is_empty() && first.iter().any(|word| word == "step") => {
+                format!("{SUMMARY}/{name}")
+            }
             true => name.to_owned(),
             false => format!("{}/{name}", own.join("_")),
         };
@@ -338,6 +342,7 @@ impl Curves {
             .into_iter()
             .chain(numbered)
             .find(|tag| !self.tags.contains(tag))?;
+        self.numbered.extend((tag != base).then_some(base));
         self.tags.insert(tag.clone());
         Some(tag)
     }

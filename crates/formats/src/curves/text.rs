@@ -108,10 +108,10 @@ impl TextCurves {
         let disorder = self.curves.disordered.as_ref().map(|name| {
             format!("the steps of {name} go back, so its points are shown in another order than they were printed")
         });
-        let names = Vec::from_iter(self.curves.restarted.iter().map(String::as_str));
+        let names = Vec::from_iter(self.curves.numbered.iter().map(String::as_str));
         let restart = names.last().map(|last| {
             let names = names.join(", ");
-            format!("the steps of {names:.400} start over, so later points are in further curves such as {last}/2; if they are one run, print a `step` that counts through it")
+            format!("the steps of {names:.400} start over, or lines of several kinds have these names, so some points are in curves such as {last}/2; --metric-pattern can read them otherwise")
         });
         disorder.into_iter().chain(restart)
     }
@@ -216,7 +216,8 @@ impl TextCurves {
             (Some(_), _) => Some("step".to_owned()),
             (None, epoch) => epoch.map(|_| "epoch".to_owned()),
         });
-        if self.is_second_summary(own, &words) {
+        let first_name = values.iter().map(|(name, _)| name.clone()).take(1);
+        if self.is_second_summary(own, &Vec::from_iter(first_name.chain(words.clone()))) {
             words.push("after_epoch".to_owned());
         }
         self.add(&values, &words, step)

@@ -120,7 +120,9 @@ impl Unread {
         }
         let plain = without_other_numbers(&line.to_ascii_lowercase());
         let plain = JOINED.replace_all(&plain, "$1 $2");
-        let is_of_results = has_counter || !used.is_empty() || parts(&plain).any(is_result);
+        let is_of_results = has_counter
+            || !used.is_empty()
+            || parts(&plain).any(|part| is_result(part) || is_split(part));
         if !is_of_results || used.is_empty() && REMARK.is_match(&plain) {
             return;
         }
@@ -161,12 +163,16 @@ impl Unread {
 fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unused<'a>>) {
     let (mut shape, mut unused) = (String::new(), Vec::<Unused<'a>>::new());
     let (mut name, mut last_word, mut slot) = (None::<OpenName>, "", 0);
+    let mut is_unit = false;
     for token in TOKEN.captures_iter(line) {
         let whole = token.get(0).expect("a match has group 0");
         let text = whole.as_str();
         if token.name("number").is_none() {
             shape.extend(text.chars().filter(|letter| !letter.is_ascii_digit()));
             if !matches!(text, ":" | "=") {
+                let before = line[..whole.start()].trim_end();
+                is_unit =
+                    text == "steps" && before.ends_with(|letter: char| letter.is_ascii_digit());
                 last_word = text;
             }
             name = after_token(name, text, has_counter, unused.len());
@@ -196,7 +202,8 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
         // Where the points are merely counted, a whole number may be their step or their group.
         let may_count =
             !has_counter && !used.is_empty() && !is_in_ratio && !is_among(last_word, GROUPS);
-        let is_other = is_setting(last_word)
+        // In `loss over 100 steps: 0.4`, the word is the unit of the number before it.
+        let is_other = is_setting(last_word) && !is_unit
             || parts(last_word).any(|part| is_among(part, OTHER_NUMBERS) || part == "epoch");
         let is_counter = |part: &str| part == "step" || is_among(part, COUNTERS);
         let is_count = may_count
@@ -301,6 +308,8 @@ mod tests {
             ("loss array([0.25, 0.5])", "0.25"),
             ("epoch N loss 0.5 mcc -0.N", "-0.2"),
             ("Epoch N: 2.7N", "2.72"),
+            ("Evaluation over 10 episodes: -14.N", "-14.2"),
+            ("Average loss over the last 100 steps: 0.N", "0.2"),
             ("N00: loss 0.5", "200"),
             ("site N auc 0.5", "2"),
             ("num_steps: N00, loss: 0.5", "200"),

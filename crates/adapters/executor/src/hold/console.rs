@@ -224,8 +224,10 @@ impl Console {
             recorder.append_from(batch.source, RecordBody::KeptRows(Requires, last), None);
         }
         let mut points = batch.points;
-        if batch.is_history {
-            self.sources.keep_covering(&mut points);
+        if batch.is_history
+            && let Some(line) = self.sources.keep_covering(&mut points)
+        {
+            say(recorder, &line);
         }
         for (point, at) in points {
             if let Some(scalar) = self.scalar_of(point, recorder) {

@@ -132,6 +132,10 @@ static QUALIFIED: LazyLock<Regex> = LazyLock::new(|| {
 /// `LightGBM`'s `valid_0's l2:`. Elsewhere `l2` is a setting.
 static NORM: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)('s l[12]):"));
 
+/// A row of the table that Lightning prints after a test.
+static TEST_ROW: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"^[│ ]+((?:test|val)[_/][0-9a-z_/@]+)[│ ]+(-?[0-9][0-9.e+-]*)[│ ]*$")
+});
 /// `loss0.691`.
 static TOUCHING: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)\b(loss|acc)(\d+\.\d+(?:[ ,;|]|-\||$))"));
@@ -185,6 +189,7 @@ pub(in crate::curves) fn without_other_numbers(line: &str) -> String {
 pub(super) fn simplified(line: &str) -> String {
     let line = without_remarks(line).replace('\u{2212}', "-");
     let line = line.replace("train_and_", "trainand"); // A name such as `train_and_eval` is no split.
+    let line = TEST_ROW.replace(&line, "$1: $2");
     let line = COCO.replace(&line, "$1@$2/$3/$4");
     let line = counters::plain(&HYPHENATED.replace_all(&line, "$1$2 $3$4"));
     let line = COUNTER_IN_LIST.replace(&line, "$1 $3 $2: $4");

@@ -79,23 +79,29 @@ impl Sources {
         ))
     }
 
-    /// Drops the curves of a saved history that end before their printed ones, which they would hide.
-    pub(super) fn keep_covering(&self, points: &mut Vec<Timed<MetricPoint>>) {
+    /// Drops the curves of a saved history that end before their printed ones, which they would hide. Returns a warning about those.
+    pub(super) fn keep_covering(&self, points: &mut Vec<Timed<MetricPoint>>) -> Option<String> {
         let mut saved: BTreeMap<String, (usize, f64)> = BTreeMap::new();
         for (point, _) in points.iter() {
             let (count, last) = saved.entry(point.name.clone()).or_default();
             (*count, *last) = (*count + 1, f64::from_bits(point.value_bits));
         }
-        saved.retain(|name, (count, last)| {
+        let short = saved.extract_if(.., |name, (count, last)| {
             let printed = self
                 .by_name
                 .get(name)
                 .filter(|best| best.source == Source::Counted);
             // Printed values are rounded.
-            printed.is_none_or(|best| {
-                *count >= best.count && (best.last - *last).abs() <= 1e-4 + last.abs() * 1e-2
+            printed.is_some_and(|best| {
+                let has_last = (best.last - *last).abs() <= 1e-4 + last.abs() * 1e-2;
+                *count < best.count || !has_last
             })
         });
+        let names =
+            Vec::from_iter(short.map(|(name, _)| name).filter(|name| name != "epoch")).join(", ");
         points.retain(|(point, _)| saved.contains_key(&point.name));
+        (!names.is_empty()).then(|| format!(
+            "warning: the steps of {names:.400} are counted, since trainer_state.json lacks some of their points; the Trainer's progress bar gives the real steps"
+        ))
     }
 }

@@ -227,6 +227,8 @@ fn a_counter_may_follow_its_name_and_a_value_may_touch_it() {
         ),
         ("EPOCH[2/10] loss0.691-|Sample:0.02|", "loss@2=0.691"),
         ("epoch 2 loss0.5 acc0.25", "loss@2=0.5 acc@2=0.25"),
+        ("│    test_loss    │    1.25    │", "test_loss@0=1.25"),
+        ("        test_acc       0.25", "test_acc@0=0.25"),
         ("epoch 2 wrote loss0.5.pt", ""),
         ("epoch 3 loss 0.5 iters: 27", "loss@3=0.5"),
     ] {
@@ -261,6 +263,15 @@ fn the_rows_below_a_header_are_results() {
             "epoch loss\n1 0.5\nclass count\n0 40\n1 30\n2 50",
             "loss@1=0.5",
         ),
+        (
+            "epoch loss\n1 0.5\nepoch loss\n1 0.5\n2 0.25",
+            "loss@1=0.5 loss@2=0.25",
+        ),
+        (
+            "  Iter   Train Loss   Remaining Time\n  1  1.25  0.14s",
+            "train_loss@1=1.25",
+        ),
+        ("epoch  loss acc\n1 0.5 0.25", "loss@1=0.5 acc@1=0.25"),
         ("epoch loss is high\n1 2 3 4", ""),
         ("epoch loss acc\n1 0.5", ""),
         ("   epoch  loss\n0      1   0.5", ""),

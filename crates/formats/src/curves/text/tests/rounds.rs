@@ -128,6 +128,16 @@ fn the_batches_of_an_evaluation_have_their_own_curve() {
 }
 
 #[test]
+fn the_last_batch_and_the_summary_of_an_evaluation_are_named_as_such() {
+    assert_eq!(
+        read(
+            "Epoch: [0][1/2] Acc 1\nEpoch: [0][2/2] Acc 2\nTest: [1/2] Acc 3\nTest: [2/2] Acc 4\n * Acc 3.5"
+        ),
+        "acc@1=1 acc@2=2 test_acc@1=3 test_acc@2=4 summary/acc@0=3.5"
+    );
+}
+
+#[test]
 fn a_curve_that_goes_on_under_another_name_is_reported_once() {
     let mut curves = TextCurves::new(false);
     for line in "step 1 loss 1 acc 1\nstep 9 loss 1 acc 1\n"
