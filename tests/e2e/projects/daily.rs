@@ -96,6 +96,31 @@ fn a_trial_that_its_rule_stopped_is_no_failure() {
 }
 
 #[test]
+fn a_stop_lets_a_model_be_written_to_its_end_or_names_it() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "import sys, time
+with open('ckpt.pth.tar', 'w', buffering=1) as file:
+    print('first', file=file)
+    print('step 1: loss 9')
+    time.sleep(float(sys.argv[1]))
+    print('second', file=file)
+time.sleep(600)";
+    let root = checkout(&lab, &[("train.py", script)]);
+    for (grace, seconds, content) in [("60s", "2", "first\nsecond\n"), ("2s", "600", "first\n")] {
+        let line = format!(
+            "--env-mode none --stop-when loss>5 --grace {grace} python3 train.py {seconds}"
+        );
+        let job = ran(&node, &root, &line, &[]);
+        let kept = node.muster(&["get", &job.id, "ckpt.pth.tar", "--to", "-"]);
+        assert_eq!(kept.success(), content, "{}", job.log);
+        let is_named =
+            (node.muster(&["logs", &job.id]).err).contains("ckpt.pth.tar is still being written");
+        assert_eq!(is_named, seconds == "600", "{}", job.log);
+    }
+}
+
+#[test]
 fn muster_inside_a_job_submits_as_its_owner_but_gets_no_token() {
     let lab = Lab::new();
     let node = lab.one();

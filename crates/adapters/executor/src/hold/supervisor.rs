@@ -3,6 +3,7 @@
 
 mod attending;
 mod finishing;
+mod saving;
 mod signal_order;
 mod stopping;
 mod waiting;

@@ -69,7 +69,7 @@ impl SignalOrder {
 }
 
 /// By the executable, because a script gives its own name to the process.
-fn is_shell(pid: u32) -> bool {
+pub(super) fn is_shell(pid: u32) -> bool {
     let program = std::fs::read_link(format!("/proc/{pid}/exe")).unwrap_or_default();
     SHELLS.iter().any(|shell| program.ends_with(shell))
 }

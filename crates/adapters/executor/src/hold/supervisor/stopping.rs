@@ -3,8 +3,8 @@
 use rustix::process::Signal;
 use types::{CheckpointRequest, DurationMs};
 
-use super::Supervisor;
 use super::signal_order::SignalOrder;
+use super::{Supervisor, saving};
 use crate::attempt::protocol::StopReason;
 use crate::attempt::stored::OrderV1;
 use crate::hold::HoldError;
@@ -75,6 +75,8 @@ pub(super) struct Stopping {
     saves_until_ms: Option<u64>,
     /// Helpers that have not had SIGTERM yet, and when they get it at the latest.
     deferred: Option<(SignalOrder, u64)>,
+    /// Until then SIGTERM waits for a model that is being written.
+    writes_until_ms: Option<u64>,
     kill_at_ms: Option<u64>,
     killing_since_ms: Option<u64>,
     leftovers_since_ms: Option<u64>,
@@ -94,6 +96,7 @@ impl Stopping {
             unseen_until_ms: None,
             saves_until_ms: None,
             deferred: None,
+            writes_until_ms: None,
             kill_at_ms: None,
             killing_since_ms: None,
             leftovers_since_ms: None,
@@ -351,6 +354,9 @@ impl Supervisor {
         };
         if asked == 0 {
             return Ok(match self.ask_to_end(now_ms)? {
+                0 if self.stopping.term_at_ms.is_some() => {
+                    format!("{why}: SIGTERM once its model is written, SIGKILL after {grace}")
+                }
                 0 => {
                     format!("{why}: SIGTERM as soon as its processes are found, otherwise SIGKILL")
                 }
@@ -368,14 +374,29 @@ impl Supervisor {
 
     /// SIGTERM in the [`SignalOrder`]; how many got it now. Without any it is tried again: who is in a container is known a moment after it began.
     fn ask_to_end(&mut self, now_ms: u64) -> Result<usize, HoldError> {
-        let order = SignalOrder::of(&self.job.tree().map_err(HoldError::Signal)?);
-        let told = self.signal_all(&order.first, Signal::TERM);
+        let tree = self.job.tree().map_err(HoldError::Signal)?;
+        let order = SignalOrder::of(&tree);
         let grace_ms = self
             .stopping
             .kill_at_ms
             .unwrap_or(now_ms)
             .saturating_sub(now_ms);
         let at_ms = now_ms.saturating_add(grace_ms / 100 * SAVING_PERCENT);
+        // A launcher such as torchrun passes the signal on to its workers.
+        let suspended = saving::between_writes(&tree, self.job.screen.is_none());
+        if let Err(name) = &suspended {
+            if now_ms < *self.stopping.writes_until_ms.get_or_insert(at_ms) {
+                self.stopping.term_at_ms = Some(now_ms + TREE_CHECK_INTERVAL_MS);
+                self.stopping.unseen_until_ms = None;
+                return Ok(0);
+            }
+            let line = format!(
+                "warning: {name} is still being written, and may be incomplete; --grace gives more time"
+            );
+            say(&mut self.recorder, &line);
+        }
+        let told = self.signal_all(&order.first, Signal::TERM);
+        drop(suspended);
         self.stopping.deferred = (!order.helpers.is_empty()).then_some((order, at_ms));
         let until_ms = self.stopping.unseen_until_ms;
         let until_ms = until_ms.unwrap_or(now_ms.saturating_add(UNSEEN_LIMIT_MS));

@@ -1,0 +1,87 @@
+//! Keeps SIGTERM from cutting off a model that is being written.
+//!
+//! Most programs have no handler, and overwrite their only checkpoint directly after they print the result that a stop rule sees.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+
+use super::signal_order::is_shell;
+use crate::os::process_tree::{self, Process};
+use crate::os::python;
+use crate::workspace::outputs::is_model;
+
+/// A process that takes longer to stop hangs in the kernel.
+const SUSPEND_TIMEOUT: Duration = Duration::from_millis(500);
+/// The mode of a link in `/proc/<pid>/fd` shows how the file was opened.
+const WRITABLE: u32 = 0o200;
+
+/// Processes that are stopped until this is dropped.
+#[derive(Debug, Default)]
+pub(super) struct Suspended(Vec<Process>);
+
+impl Drop for Suspended {
+    fn drop(&mut self) {
+        for process in &self.0 {
+            drop(process_tree::signal(process, Signal::CONT)); // It fails only where SIGSTOP has.
+        }
+    }
+}
+
+/// Suspends the processes that SIGTERM would end at once, so that none can truncate a model before it arrives.
+/// Without `may_suspend` it only looks: an interactive shell would move a stopped process to the background.
+///
+/// # Errors
+/// The name of a model that one of them is writing.
+pub(super) fn between_writes(
+    processes: &[Process],
+    may_suspend: bool,
+) -> Result<Suspended, String> {
+    let is_exposed = |one: &&Process| !python::catches(one.pid, Signal::TERM) && !is_shell(one.pid);
+    let mut exposed = Vec::from_iter(processes.iter().filter(is_exposed).cloned());
+    exposed.iter().find_map(open_model).map_or(Ok(()), Err)?;
+    if !may_suspend {
+        return Ok(Suspended::default());
+    }
+
+    exposed.retain(|process| process_tree::signal(process, Signal::STOP).unwrap_or(false));
+    let suspended = Suspended(exposed);
+    // A file that is being opened has no descriptor until the call returns, and a process stops only then.
+    let start = Instant::now();
+    while !suspended.0.iter().all(is_halted) && start.elapsed() < SUSPEND_TIMEOUT {
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    let open = suspended.0.iter().find_map(open_model);
+    open.map_or(Ok(suspended), Err)
+}
+
+/// Whether it is stopped or gone.
+fn is_halted(process: &Process) -> bool {
+    let stat = std::fs::read(format!("/proc/{}/stat", process.pid)).unwrap_or_default();
+    let state = stat
+        .rsplit(|byte| *byte == b')')
+        .next()
+        .and_then(|rest| rest.get(1));
+    state.is_none_or(|state| b"TtZX".contains(state))
+}
+
+/// It reads only `/proc`, so a slow disk cannot block it.
+fn open_model(process: &Process) -> Option<String> {
+    // What cannot be read is gone.
+    let descriptors = std::fs::read_dir(format!("/proc/{}/fd", process.pid));
+    let mut writable = (descriptors.into_iter().flatten().flatten()).filter(|entry| {
+        entry
+            .metadata()
+            .is_ok_and(|link| link.mode() & WRITABLE != 0)
+    });
+    writable.find_map(|entry| {
+        let path = std::fs::read_link(entry.path()).unwrap_or_default();
+        let name = path.file_name()?.to_string_lossy();
+        let is_weights = is_model(name.trim_end_matches(".tar"))
+            || ["ckpt", "checkpoint"]
+                .iter()
+                .any(|word| name.contains(word));
+        is_weights.then(|| name.into_owned())
+    })
+}
