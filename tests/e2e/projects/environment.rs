@@ -229,6 +229,51 @@ fn a_script_without_packages_gets_an_environment_and_an_edited_package_is_named(
 }
 
 #[test]
+fn packages_are_found_without_an_import_statement_in_a_python_file() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let path = environment(&index, &lab.path().join("env"));
+    let root = checkout(&lab, &[("job", "")]);
+    for (command, text) in [
+        (
+            "sh job",
+            "python - <<END\nimport tiny\nprint('found')\nEND\n",
+        ),
+        ("sh job", "python -c 'import tiny' && echo found"),
+        (
+            "python job.py",
+            "import importlib.util as u\nprint(u.find_spec('tiny') and 'found')",
+        ),
+    ] {
+        std::fs::write(root.join(command.split_once(' ').unwrap().1), text).unwrap();
+        let job = ran(&node, &root, command, &[("PATH", &path)]);
+        assert!(
+            job.log.contains("found\n"),
+            "{text}: {}{}",
+            job.said,
+            job.log
+        );
+    }
+}
+
+#[test]
+fn uv_run_without_a_project_gets_the_versions_of_the_nearest_environment() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let files = [
+        (".gitignore", ".venv"),
+        ("requirements.txt", "tiny"),
+        ("train.py", SHOW),
+    ];
+    let root = checkout(&lab, &files);
+    environment(&index, &root.join(".venv"));
+    let job = ran(&node, &root, "uv run train.py", &[]);
+    assert!(job.log.contains("got 1.0 1.0"), "{}{}", job.said, job.log);
+}
+
+#[test]
 fn only_the_script_that_is_started_decides_whether_the_active_environment_fits() {
     let lab = Lab::new();
     let index = Index::new(&lab);

@@ -46,9 +46,14 @@ impl Environments {
                     Err(Failure::Build(lines) | Failure::Lacking(lines)) => {
                         let error_at = lines
                             .iter()
-                            .position(|line| line.starts_with("error"))
+                            .position(|line| {
+                                line.starts_with("error") || line.contains("Failed to ")
+                            })
                             .unwrap_or(0);
-                        let why: String = lines[error_at..].join(" ").chars().take(400).collect();
+                        let words = lines[error_at..]
+                            .iter()
+                            .flat_map(|line| line.split_whitespace());
+                        let why = format!("{:.400}", Vec::from_iter(words).join(" "));
                         lock(&self.failures).insert(key, (Instant::now(), why.clone()));
                         why
                     }

@@ -80,6 +80,11 @@ impl Active {
             .iter()
             .flat_map(|place| ["python3", "python"].map(|name| place.join(name)))
             .find(|path| path.is_file())?;
+        Self::of(python, root, is_started)
+    }
+
+    /// The environment that has this interpreter, if any.
+    pub(super) fn of(python: PathBuf, root: &Path, is_started: bool) -> Option<Self> {
         let prefix = python.parent()?.parent()?;
         let is_environment = ["pyvenv.cfg", "conda-meta"]
             .iter()
@@ -101,7 +106,7 @@ fn makes_environment(code: &str) -> bool {
     commands.iter().any(|words| code.contains(words))
 }
 
-fn shell_words(code: &str) -> impl Iterator<Item = &str> {
+pub(super) fn shell_words(code: &str) -> impl Iterator<Item = &str> {
     let words = code.split(|letter: char| letter.is_whitespace() || "\"';&|=():".contains(letter));
     words.filter(|word| !word.is_empty())
 }
@@ -113,7 +118,7 @@ fn before_bin(word: &str) -> Option<&str> {
 }
 
 /// The command, and the scripts or the Makefile that it names, without comments.
-fn shell_code(start: &Path, command: &[String]) -> String {
+pub(super) fn shell_code(start: &Path, command: &[String]) -> String {
     let makefile = command
         .first()
         .filter(|program| *program == "make")

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use super::active::{shell_code, shell_words};
+
 /// Most files that are looked through.
 const MAX_FILES: usize = 4_000;
 /// Larger ones hold data rather than code.
@@ -56,6 +58,27 @@ impl Needs {
             self.all.insert(module);
         }
     }
+
+    /// Adds what a shell script imports in a here-document or after `-c`, runs with `-m`, or starts from the directory of `python`.
+    fn take_shell_code(&mut self, code: &str, python: &Path) {
+        self.take(&code.replace(['"', '\''], "\n"), false);
+        let words = Vec::from_iter(shell_words(code));
+        let starts_module = |words: &&[&str]| words[0].contains("python") && words[1] == "-m";
+        let modules = words.windows(3).filter(starts_module);
+        self.all
+            .extend(modules.filter_map(|words| first_name(words[2])));
+        let is_program = |word: &&str| {
+            !word.contains(['/', '.'])
+                && !word.starts_with("python")
+                && python.with_file_name(word).is_file()
+        };
+        self.all.extend(
+            words
+                .into_iter()
+                .filter(is_program)
+                .map(|word| format!("!{word}")),
+        );
+    }
 }
 
 impl Code {
@@ -103,6 +126,9 @@ impl Code {
             .and_then(|word| word.rsplit('/').next());
         if let Some(program) = program.filter(|_| !needs.is_empty()) {
             needs.all.insert(format!("!{program}"));
+        }
+        if let Some(active) = &self.active {
+            needs.take_shell_code(&shell_code(&self.start, &self.command), &active.python);
         }
         let is_searched = |module: &&String| {
             let has_it = |place: &PathBuf| {
@@ -185,6 +211,11 @@ fn imported(text: &str) -> Vec<(String, bool)> {
             }
         }
         let code = line.split('#').next().unwrap_or_default();
+        for call in ["import_module(", "find_spec(", "__import__("] {
+            let arguments = code.split(call).skip(1);
+            let modules = arguments.filter_map(|rest| first_name(rest.strip_prefix(['"', '\''])?));
+            names.extend(modules.map(|name| (name, true)));
+        }
         for part in code.split(';').map(str::trim_start) {
             if let Some(rest) = part.strip_prefix("from ") {
                 let module = rest.split_once(" import ").map(|(module, _)| module);

@@ -119,6 +119,8 @@ def installed(wanted: dict[str, str]) -> list[dict[str, Any]]:
             # Its metadata may not name its modules.
             modules |= {module for module, origin in wanted.items() if origin.startswith(source) and "-packages/" not in origin}
         is_usual = place in homes or "dist-packages" in place or is_outside_copy(package, place)
+        if not is_usual and not direct and package.read_text("RECORD") is not None:
+            continue  # `pip install --target` put it among the code.
         found[name] = {"name": name, "version": package.version, "direct": direct, "place": None if is_usual else place}
         found[name]["modules"] = sorted(modules)
         found[name]["edited"] = edited_file(package) if modules and is_usual and not direct else None

@@ -9,7 +9,7 @@ use super::detect::{below, detect, upwards};
 use super::requirements::{joined, parent};
 use super::script::Script;
 use super::workspace::{PROJECT, default_groups, lock_of, only_in_venv};
-use super::{EnvironmentOptions, Found, extras};
+use super::{Active, EnvironmentOptions, Found, extras};
 use crate::error::Error;
 
 const APPLIED: [&str; 4] = ["--extra", "--group", "--project", "--directory"];
@@ -90,7 +90,7 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
     Ok(found)
 }
 
-/// Without a project or an active environment, `uv run` uses the nearest `.venv`.
+/// Without a project, `uv run` uses the active environment, or else the nearest `.venv`.
 fn with_own_venv(options: &EnvironmentOptions, root: &Path) -> EnvironmentOptions {
     let mut own = options.clone();
     let start = root.join(&options.working_directory);
@@ -99,6 +99,12 @@ fn with_own_venv(options: &EnvironmentOptions, root: &Path) -> EnvironmentOption
         .map(|above| above.join(".venv/bin/python"));
     own.code.interpreter =
         candidates.find(|python| std::env::var_os("VIRTUAL_ENV").is_none() && python.is_file());
+    if nearest_project(root, &options.working_directory).is_none() {
+        let active =
+            std::env::var_os("VIRTUAL_ENV").map(|prefix| Path::new(&prefix).join("bin/python"));
+        let python = own.code.interpreter.clone().or(active);
+        own.code.active = python.and_then(|python| Active::of(python, root, true));
+    }
     own
 }
 
