@@ -56,6 +56,15 @@ fn is_number(word: &str) -> bool {
     word.parse::<f64>().is_ok()
 }
 
+/// The name in `--lr`, or in `-lr` before a number. Before any other word, that may be a switch.
+fn option_of<'a>(word: &'a str, next: Option<&String>) -> Option<&'a str> {
+    let is_short = |name: &&str| {
+        name.starts_with(char::is_alphabetic) && next.is_some_and(|next| is_number(next))
+    };
+    word.strip_prefix("--")
+        .or(word.strip_prefix('-').filter(is_short))
+}
+
 /// What follows the script or module, because the options of an interpreter or launcher come before it.
 fn arguments(command: &[String]) -> Vec<Argument<'_>> {
     let is_script = |at: &usize| {
@@ -66,14 +75,15 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
         is_file && !word.contains('=')
             || *at > 1 && command[at - 1] == "-m" && !word.contains('=') && !word.starts_with('-')
     };
-    let mut at = (0..command.len()).find(is_script).unwrap_or(0) + 1;
+    let script = (0..command.len()).find(is_script);
+    let mut at = script.unwrap_or(0) + 1;
     let (mut found, mut lists) = (Vec::new(), Vec::new());
     let options = command[at.min(command.len())..]
         .iter()
         .filter_map(|word| word.strip_prefix("--")?.split('=').next());
     let options = Vec::from_iter(options);
     while let Some(word) = command.get(at) {
-        let option = word.strip_prefix("--");
+        let option = option_of(word, command.get(at + 1).filter(|_| script.is_some()));
         let (name, words, start) = match word.split_once('=') {
             // Hydra adds a setting with `+`.
             Some((name, _)) => (
@@ -248,6 +258,8 @@ mod tests {
                 "python a.py --name lr=0.1 --from epoch=3-step=9.ckpt --no-tag wd=1",
                 "name=lr=0.1 from=epoch=3-step=9.ckpt wd=1",
             ),
+            ("python a.py -lr 0.1 -v data -b 2 -1 -3", "lr=0.1 b=2 -1 -3"),
+            ("head -n 5", ""),
             ("yolo train imgsz=64", "imgsz=64"),
             ("sh -c a=1;b", ""),
         ] {

@@ -4,7 +4,8 @@ use std::path::Path;
 
 /// In a line or a path, these mark a result of an earlier run.
 const OUTPUT_WORDS: &str = "save saved savefig write writer dump makedirs mkdir rmtree remove unlink export out output outputs outdir \
-    log logs logdir runs result results checkpoint checkpoints ckpt cache pycache wandb mlruns tmp temp summarywriter w wb";
+    log logs logdir runs result results checkpoint checkpoints ckpt cache pycache wandb mlruns tmp temp summarywriter";
+const WRITING_MODES: [&str; 6] = ["w", "wb", "wt", "w+", "wb+", "w+b"];
 
 pub(super) fn identifier(text: &str) -> &str {
     let end = text.find(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
@@ -48,7 +49,10 @@ fn is_output_word(word: &str) -> bool {
 
 pub(super) fn has_output_word(text: &str) -> bool {
     let mut words = text.split(|letter: char| !letter.is_ascii_alphabetic());
-    text.contains(".to_") || words.any(is_output_word)
+    let has_mode = text
+        .split(['"', '\''])
+        .any(|part| WRITING_MODES.contains(&part));
+    text.contains(".to_") || has_mode || words.any(is_output_word)
 }
 
 /// The parts of a line that describe the path `text`: not a comment or the other arguments, nor the variable for the result of a call on data.
@@ -106,6 +110,7 @@ pub(super) fn is_loaded(path: &Path, text: &str, context: &str) -> bool {
     let has = |words: [&str; 2]| words.iter().any(|word| context.contains(word));
     // Programs create the directory of their data in case they must download it.
     has(["load", "read"])
+        || text.contains("pretrain") && path.is_file() && !has(["save", "dump"])
         || has(["exists", "isfile"]) && text.contains('.') && path.is_file()
         || has(["makedirs", "mkdir"]) && text.contains("data")
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::Scan;
-use super::lines::identifier;
+use super::lines::{has_output_word, identifier};
 
 impl Scan<'_> {
     pub(super) fn yaml_line(&mut self, directory: &Path, line: &str) {
@@ -21,7 +21,13 @@ impl Scan<'_> {
             value = rest.trim_start();
         }
         let value = value.trim_matches(['"', '\'']);
-        let value = value.trim_start_matches("${hydra:runtime.cwd}/");
+        // Another setting mostly stands for the start directory, as in `${paths.root}/data`.
+        let below = value.split_once("}/").filter(|(first, _)| {
+            let is_setting = first.starts_with("${")
+                && first.contains(|letter: char| letter.is_ascii_lowercase());
+            is_setting && !first.contains("oc.env:") && !has_output_word(first)
+        });
+        let value = below.map_or(value, |(_, rest)| rest);
         let default = value
             .strip_prefix("${oc.env:")
             .and_then(|call| call.split_once(','));

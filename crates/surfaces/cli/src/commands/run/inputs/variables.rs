@@ -12,12 +12,14 @@ pub(super) const READERS: [&str; 6] = [
     "oc.env:",
 ];
 /// Python or its libraries read these, and they change results.
-pub(super) const OF_RUNTIME: [&str; 7] = [
+pub(super) const OF_RUNTIME: [&str; 9] = [
     "PYTHONHASHSEED",
     "PYTHONOPTIMIZE",
     "CUBLAS_WORKSPACE_CONFIG",
     "NVIDIA_TF32_OVERRIDE",
     "TF_DETERMINISTIC_OPS",
+    "TF_USE_LEGACY_KERAS",
+    "TORCH_FORCE_NO_WEIGHTS_ONLY_LOAD",
     "KERAS_BACKEND",
     "JAX_ENABLE_X64",
 ];
