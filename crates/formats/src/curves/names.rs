@@ -42,7 +42,16 @@ pub(super) fn is_result(name: &str) -> bool {
 
 /// Whether a lower-case name is that of a setting or a duration.
 pub(super) fn is_setting(name: &str) -> bool {
-    parts(name).any(|part| is_among(part, SETTINGS))
+    // A cut-off qualifies a result, as in `top_k_acc` and `recall@k`.
+    let has_cut_off = ["top_k_", "top-k", "_top_k", "_at_k", "@k"]
+        .iter()
+        .any(|form| name.contains(form));
+    parts(name).any(|part| is_among(part, SETTINGS) && !(part == "k" && has_cut_off))
+}
+
+/// Whether a lower-case name may be that of a result although it has a word of settings, as `target_acc` and `smooth_loss` have.
+pub(super) fn ends_in_result(name: &str) -> bool {
+    parts(name).last().is_some_and(is_result)
 }
 
 /// A quick test: false only if a line has neither the name of a result, nor an epoch, nor a word for a part of the data.

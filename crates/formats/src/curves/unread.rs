@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::names::{is_among, is_result, is_setting, is_split, parts};
+use super::names::{ends_in_result, is_among, is_result, is_setting, is_split, parts};
 use super::text::{compiled, without_other_numbers};
 
 /// Kinds of lines that get a warning.
@@ -118,11 +118,12 @@ impl Unread {
         if self.reported.len() == MAX_WARNINGS || line.len() > MAX_LINE_BYTES {
             return;
         }
-        let plain = without_other_numbers(&line.to_ascii_lowercase());
+        let plain = without_other_numbers(&line.to_ascii_lowercase().replace('│', "|"));
         let plain = JOINED.replace_all(&plain, "$1 $2");
-        let is_of_results = has_counter
-            || !used.is_empty()
-            || parts(&plain).any(|part| is_result(part) || is_split(part));
+        // In a later column, a split is the mode of a layer, as in Lightning's summary of a model.
+        let has_split = plain.split('|').take(3).flat_map(parts).any(is_split);
+        let is_of_results =
+            has_counter || !used.is_empty() || has_split || parts(&plain).any(is_result);
         if !is_of_results || used.is_empty() && REMARK.is_match(&plain) {
             return;
         }
@@ -203,13 +204,16 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
         let may_count =
             !has_counter && !used.is_empty() && !is_in_ratio && !is_among(last_word, GROUPS);
         // In `loss over 100 steps: 0.4`, the word is the unit of the number before it.
-        let is_other = is_setting(last_word) && !is_unit
+        let is_other = is_setting(last_word) && !is_unit && !ends_in_result(last_word)
             || parts(last_word).any(|part| is_among(part, OTHER_NUMBERS) || part == "epoch");
         let is_counter = |part: &str| part == "step" || is_among(part, COUNTERS);
         let is_count = may_count
             && !is_fraction
             && parts(last_word).any(|part| is_counter(part.trim_end_matches('s')));
+        // As in `1.2 K` parameters.
+        let is_thousands = name.is_none() && after.starts_with(" k ");
         if !has_unit(after)
+            && !is_thousands
             && (name.is_some() || is_count || !is_other && (is_fraction || may_count))
         {
             let is_negative = before
@@ -308,6 +312,7 @@ mod tests {
             ("loss array([0.25, 0.5])", "0.25"),
             ("epoch N loss 0.5 mcc -0.N", "-0.2"),
             ("Epoch N: 2.7N", "2.72"),
+            ("target_acc: 0.N", "0.2"),
             ("Evaluation over 10 episodes: -14.N", "-14.2"),
             ("Average loss over the last 100 steps: 0.N", "0.2"),
             ("N00: loss 0.5", "200"),
@@ -351,6 +356,8 @@ mod tests {
             "  box_loss: 0.5",
             "{'loss': 'mse', 'dropout': 0.25}",
             "HTTP error 404",
+            "│ 1N │ train_loss │ MeanMetric │      0 │ train │",
+            "N | net.layer.N | Linear | 1.N K | train",
             "Loss after N00 iterations: 0.7",
             "[N] train-rmse:0.5N+0.0N",
             "Removing ckpt/eN-val_loss=0.3N.pt",

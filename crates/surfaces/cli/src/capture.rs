@@ -127,19 +127,19 @@ pub(crate) fn capture_plain(
     capture_of(options, (&directory, None), progress, true)
 }
 
-fn capture_of(
+/// The paths to capture.
+fn list(
     options: &CaptureOptions,
-    (directory, checkout): (&Path, Option<Checkout>),
-    progress: &Progress,
+    (directory, checkout): (&Path, Option<&Checkout>),
+    rules: &IgnoreRules,
     is_data: bool,
-) -> Result<Capture, Error> {
-    let root = checkout.as_ref().map_or(directory, Checkout::root);
-    let rules = ignore_rules(root, &options.included)?;
-    let mut listing = match &checkout {
-        Some(checkout) => checkout.list(&rules)?,
-        None => walk::list(root, &rules, is_data)?,
+) -> Result<Listing, Error> {
+    let root = checkout.map_or(directory, Checkout::root);
+    let mut listing = match checkout {
+        Some(checkout) => checkout.list(rules)?,
+        None => walk::list(root, rules, is_data)?,
     };
-    if let Some(checkout) = &checkout {
+    if let Some(checkout) = checkout {
         checkout.add_ignored_scripts(directory, &options.command, &mut listing)?;
     }
     // A data set takes the place of a link to its directory.
@@ -153,6 +153,18 @@ fn capture_of(
             .paths
             .retain(|path| path.bytes != inside.as_encoded_bytes());
     }
+    Ok(listing)
+}
+
+fn capture_of(
+    options: &CaptureOptions,
+    (directory, checkout): (&Path, Option<Checkout>),
+    progress: &Progress,
+    is_data: bool,
+) -> Result<Capture, Error> {
+    let root = checkout.as_ref().map_or(directory, Checkout::root);
+    let rules = ignore_rules(root, &options.included)?;
+    let mut listing = list(options, (directory, checkout.as_ref()), &rules, is_data)?;
     let (mut found, mut warnings) = entries::look_at(root, &listing, &rules, is_data)?;
     listing.paths.retain(|path| path.untracked && !is_data);
     listing.paths.shrink_to_fit();

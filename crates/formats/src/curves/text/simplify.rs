@@ -136,6 +136,9 @@ static NORM: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)('s l[12]):"));
 static TEST_ROW: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"^[│ ]+((?:test|val)[_/][0-9a-z_/@]+)[│ ]+(-?[0-9][0-9.e+-]*)[│ ]*$")
 });
+/// timm's `Train: 2 [ 10/50`, where the first number is the epoch.
+static UNNAMED_EPOCH: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)\btrain: (\d+ \[ *\d+/\d+)"));
 /// `loss0.691`.
 static TOUCHING: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)\b(loss|acc)(\d+\.\d+(?:[ ,;|]|-\||$))"));
@@ -190,6 +193,7 @@ pub(super) fn simplified(line: &str) -> String {
     let line = without_remarks(line).replace('\u{2212}', "-");
     let line = line.replace("train_and_", "trainand"); // A name such as `train_and_eval` is no split.
     let line = TEST_ROW.replace(&line, "$1: $2");
+    let line = UNNAMED_EPOCH.replace(&line, "train epoch $1");
     let line = COCO.replace(&line, "$1@$2/$3/$4");
     let line = counters::plain(&HYPHENATED.replace_all(&line, "$1$2 $3$4"));
     let line = COUNTER_IN_LIST.replace(&line, "$1 $3 $2: $4");

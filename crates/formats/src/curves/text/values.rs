@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex::{Captures, Regex};
 
 use super::{NOISE, compiled, is_noise};
-use crate::curves::names::{is_among, is_result, is_split, parts};
+use crate::curves::names::{ends_in_result, is_among, is_result, is_split, parts};
 
 /// Without a counter, a line with more numbers lists settings.
 const MAX_VALUES_WITHOUT_COUNTER: usize = 8;
@@ -292,8 +292,10 @@ fn name_of(written: &str, has_counter: bool) -> Option<String> {
         words.retain(|_| has_counter);
     }
     let name = words.join("_");
+    // Settings are rarely printed beside a counter.
+    let is_result = |name: &str| is_result(name) || has_counter && ends_in_result(name);
     // One short word may follow, as in `loss d` or `accuracy val`.
-    let ends_in_result = match words[..] {
+    let has_result = match words[..] {
         [.., last] if is_result(last) => true,
         [.., result, last] => {
             is_result(result) && (last.len() <= 3 || is_split(last) || last == "estimate")
@@ -301,7 +303,7 @@ fn name_of(written: &str, has_counter: bool) -> Option<String> {
         _ => false,
     };
     let is_whole = name.matches('(').count() == name.matches(')').count();
-    (ends_in_result && is_whole && words.len() <= 4 && is_result(&name)
+    (has_result && is_whole && words.len() <= 4 && is_result(&name)
         || RATES.contains(&name.as_str()))
     .then_some(name)
 }

@@ -74,10 +74,11 @@ def outdated_file(package: Any, source: str) -> str | None:
     return None
 
 
-def is_outside_copy(package: Any, place: str) -> bool:
-    """Whether `pip install --target` put it into a directory that is not submitted with a checkout."""
-    places = [Path(place), *Path(place).parents]
-    return package.read_text("RECORD") is not None and not any(one == Path.cwd() or (one / ".git").exists() for one in places)
+def is_among_code(place: str) -> bool:
+    """Whether a directory is in the checkout, or without one in the current directory."""
+    here = Path.cwd()
+    root = next((above for above in [here, *here.parents] if (above / ".git").exists()), here)
+    return root in [Path(place), *Path(place).parents]
 
 
 def needed_by(imported: list[str], requires: dict[str, list[str]]) -> set[str]:
@@ -118,9 +119,12 @@ def installed(wanted: dict[str, str]) -> list[dict[str, Any]]:
         if source and direct["dir_info"].get("editable"):
             # Its metadata may not name its modules.
             modules |= {module for module, origin in wanted.items() if origin.startswith(source) and "-packages/" not in origin}
-        is_usual = place in homes or "dist-packages" in place or is_outside_copy(package, place)
-        if not is_usual and not direct and package.read_text("RECORD") is not None:
-            continue  # `pip install --target` put it among the code.
+        is_at_home = place in homes or "dist-packages" in place
+        # `pip install --target` makes such a copy.
+        is_copy = not is_at_home and package.read_text("RECORD") is not None
+        if is_copy and not direct and is_among_code(place):
+            continue
+        is_usual = is_at_home or is_copy and not is_among_code(place)
         found[name] = {"name": name, "version": package.version, "direct": direct, "place": None if is_usual else place}
         found[name]["modules"] = sorted(modules)
         found[name]["edited"] = edited_file(package) if modules and is_usual and not direct else None

@@ -5,7 +5,9 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::time::{Duration, Instant};
 
+use rustix::event::poll;
 use rustix::process::Signal;
+use rustix::time::Timespec;
 
 use super::signal_order::is_shell;
 use crate::os::process_tree::{self, Process};
@@ -14,6 +16,10 @@ use crate::workspace::outputs::is_model;
 
 /// A process that takes longer to stop hangs in the kernel.
 const SUSPEND_TIMEOUT: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Timespec = Timespec {
+    tv_sec: 0,
+    tv_nsec: 1_000_000,
+};
 /// The mode of a link in `/proc/<pid>/fd` shows how the file was opened.
 const WRITABLE: u32 = 0o200;
 
@@ -50,7 +56,7 @@ pub(super) fn between_writes(
     // A file that is being opened has no descriptor until the call returns, and a process stops only then.
     let start = Instant::now();
     while !suspended.0.iter().all(is_halted) && start.elapsed() < SUSPEND_TIMEOUT {
-        std::thread::sleep(Duration::from_millis(1));
+        poll(&mut [], Some(&POLL_INTERVAL)).unwrap_or_default(); // An interruption only shortens the pause.
     }
     let open = suspended.0.iter().find_map(open_model);
     open.map_or(Ok(suspended), Err)

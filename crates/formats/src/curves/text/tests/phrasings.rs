@@ -229,6 +229,15 @@ fn a_counter_may_follow_its_name_and_a_value_may_touch_it() {
         ("epoch 2 loss0.5 acc0.25", "loss@2=0.5 acc@2=0.25"),
         ("│    test_loss    │    1.25    │", "test_loss@0=1.25"),
         ("        test_acc       0.25", "test_acc@0=0.25"),
+        (
+            "top_k_acc : 0.5 recall@k: 0.25 top_k: 5",
+            "top_k_acc@0=0.5 recall@k@0=0.25",
+        ),
+        (
+            "iter 2 smooth_loss 0.5 target acc 0.25 loss_scale 128",
+            "smooth_loss@2=0.5 target_acc@2=0.25",
+        ),
+        ("Train: 2 [   1/5 ( 40%)]  Loss: 6.5 (6.9)", "loss@11=6.5"),
         ("epoch 2 wrote loss0.5.pt", ""),
         ("epoch 3 loss 0.5 iters: 27", "loss@3=0.5"),
     ] {
