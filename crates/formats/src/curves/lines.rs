@@ -119,8 +119,10 @@ impl LineMetrics {
 
     /// Whether [`Self::read`] would make nothing of a line that ends in a line break. This is much faster than that.
     pub fn skips(&mut self, line: &[u8], is_stdout: bool, at_ms: u64) -> bool {
-        let has_marks =
-            line.is_empty() || line.iter().any(|byte| matches!(byte, b':' | b'|' | b'"'));
+        let has_marks = line.is_empty()
+            || line
+                .iter()
+                .any(|byte| matches!(byte, b':' | b'=' | b'|' | b'"'));
         let is_plain = self.patterns.is_empty()
             && !has_marks
             && !self.text.boxes.is_open()

@@ -20,7 +20,7 @@ pub(super) use self::simplify::{without_other_numbers, without_remarks};
 use self::values::{Reported, values_in};
 use super::boxes::{Boxes, Read};
 use super::columns::{Columns, Row};
-use super::names::{is_among, is_split, may_have_result, parts, split_field};
+use super::names::{has_named_fraction, is_among, is_split, may_have_result, parts, split_field};
 use super::steps::{Curves, Position, Steps};
 use super::unread::Unread;
 use crate::events::Scalar;
@@ -166,7 +166,12 @@ impl TextCurves {
             return Vec::new();
         }
         let lower = line.to_ascii_lowercase();
-        if !may_have_result(lower.as_bytes()) || RESTORED.is_match(&lower) {
+        let may_have_result = may_have_result(lower.as_bytes());
+        if !may_have_result && !has_named_fraction(lower.as_bytes()) || RESTORED.is_match(&lower) {
+            return Vec::new();
+        }
+        if !may_have_result {
+            self.unread.see(line, &[], COUNTER.is_match(&lower));
             return Vec::new();
         }
         let (counters, rest) = take_counters(&simplified(&lower));

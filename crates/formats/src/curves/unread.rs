@@ -8,7 +8,9 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::names::{ends_in_result, is_among, is_result, is_setting, is_split, parts};
+use super::names::{
+    ends_in_result, has_named_fraction, is_among, is_result, is_setting, is_split, parts,
+};
 use super::text::{compiled, without_other_numbers};
 
 /// Kinds of lines that get a warning.
@@ -25,7 +27,7 @@ const GROUPS: &str = "top fold trial seed class rank run split task client";
 const UNITS: &str = "s ms us ns sec secs second seconds min mins minutes m h hours it iter batch batches step steps samples \
     examples img imgs images tok tokens fps x b kb mb gb g mib gib";
 /// Beside those of settings, these words name numbers that are no results.
-const OTHER_NUMBERS: &str = "lr rate epsilon elapsed eta took duration runtime remaining speed throughput fps data mem memory \
+const OTHER_NUMBERS: &str = "lr learning epsilon elapsed eta took duration runtime remaining speed throughput fps data mem memory \
     norm progress pid ms sec";
 /// Without a counter, these may be part of a message or of source code.
 const AMBIGUOUS: &str = "error err return cost map ap ar precision score";
@@ -124,7 +126,9 @@ impl Unread {
         let has_split = plain.split('|').take(3).flat_map(parts).any(is_split);
         let is_of_results =
             has_counter || !used.is_empty() || has_split || parts(&plain).any(is_result);
-        if !is_of_results || used.is_empty() && REMARK.is_match(&plain) {
+        if !is_of_results && !has_named_fraction(plain.as_bytes())
+            || used.is_empty() && REMARK.is_match(&plain)
+        {
             return;
         }
         let (shape, unused) = scan(&plain, used, has_counter);
@@ -205,7 +209,8 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
             !has_counter && !used.is_empty() && !is_in_ratio && !is_among(last_word, GROUPS);
         // In `loss over 100 steps: 0.4`, the word is the unit of the number before it.
         let is_other = is_setting(last_word) && !is_unit && !ends_in_result(last_word)
-            || parts(last_word).any(|part| is_among(part, OTHER_NUMBERS) || part == "epoch");
+            || parts(last_word).any(|part| is_among(part, OTHER_NUMBERS) || part == "epoch")
+            || last_word == "rate";
         let is_counter = |part: &str| part == "step" || is_among(part, COUNTERS);
         let is_count = may_count
             && !is_fraction
@@ -313,6 +318,9 @@ mod tests {
             ("epoch N loss 0.5 mcc -0.N", "-0.2"),
             ("Epoch N: 2.7N", "2.72"),
             ("target_acc: 0.N", "0.2"),
+            ("C-index: 0.N", "0.2"),
+            ("nmi = 0.N", "0.2"),
+            ("success_rate: 0.N", "0.2"),
             ("Evaluation over 10 episodes: -14.N", "-14.2"),
             ("Average loss over the last 100 steps: 0.N", "0.2"),
             ("N00: loss 0.5", "200"),
@@ -356,6 +364,8 @@ mod tests {
             "  box_loss: 0.5",
             "{'loss': 'mse', 'dropout': 0.25}",
             "HTTP error 404",
+            "epoch N learning rate: 0.0N",
+            "Time: 1.N, elapsed=2.N, size: 3.N MB",
             "│ 1N │ train_loss │ MeanMetric │      0 │ train │",
             "N | net.layer.N | Linear | 1.N K | train",
             "Loss after N00 iterations: 0.7",

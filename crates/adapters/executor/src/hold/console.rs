@@ -353,6 +353,7 @@ impl Console {
                 self.judge(name, *step, *value_bits);
             }
             if let Some(latest) = self.restarts.note(name, source, *step)
+                && !["epoch", "iter"].contains(&name.as_str())
                 && self.warned.insert("steps")
             {
                 say(

@@ -172,9 +172,10 @@ fn history_rows(text: &str) -> impl Iterator<Item = Row> {
 }
 
 fn object_row(line: u64, object: &Map<String, Value>) -> Row {
+    let fields = json::fields(object, &|_| false);
     let mut row = Row {
         line,
-        numbers: json::fields(object, &|_| false).values,
+        numbers: fields.values,
         ..Row::default()
     };
     for (name, value) in object {
@@ -190,6 +191,14 @@ fn object_row(line: u64, object: &Map<String, Value>) -> Row {
             Some(number) => row.numbers.push((name.clone(), number)),
             None => row.texts.push((name.clone(), text)),
         }
+    }
+    if let Some(name) = fields.list.filter(|name| row.number(name).is_none()) {
+        row.fault = Some((
+            "list",
+            format!(
+                "{name:.100} and lists like it give no curves; give each number a field of its own"
+            ),
+        ));
     }
     make_unique(row.numbers.iter_mut().map(|(name, _)| name));
     row

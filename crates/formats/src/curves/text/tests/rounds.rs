@@ -152,3 +152,16 @@ fn a_curve_that_goes_on_under_another_name_is_reported_once() {
         "{warnings:?}"
     );
 }
+
+#[test]
+fn a_list_of_results_in_a_table_is_noticed() {
+    let rows = r#"{"epoch": 1, "loss": 0.5, "coco_eval": [0.25, 0.5]}"#;
+    let content = tables::read(
+        "log.txt",
+        &format!("{rows}\n"),
+        &tables::Earlier::default(),
+        true,
+    )
+    .unwrap();
+    assert!(content.faults["list"].starts_with("coco_eval"));
+}
