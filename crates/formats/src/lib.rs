@@ -8,6 +8,7 @@ pub mod metric_pattern;
 pub mod path_pattern;
 pub mod table;
 pub mod text;
+pub mod weights;
 
 /// EC2's instance types and their prices in us-east-1, as CSV.
 pub const EC2_PRICES: &str = include_str!("../data/ec2-us-east-1.csv");

@@ -8,7 +8,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::SystemTime;
 
-use super::priority::is_model;
+use super::is_model;
 use super::walk::{Found, Seen, Walk};
 use super::{LeftKind, Selection};
 use crate::os::beneath::open_start;

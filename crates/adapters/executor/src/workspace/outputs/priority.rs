@@ -4,34 +4,15 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use formats::weights::is_model;
+
 use super::LeftKind;
 use super::walk::Found;
 
-const MODEL_EXTENSIONS: [&str; 14] = [
-    "bin",
-    "ckpt",
-    "gguf",
-    "h5",
-    "joblib",
-    "keras",
-    "msgpack",
-    "npz",
-    "onnx",
-    "pickle",
-    "pkl",
-    "pt",
-    "pth",
-    "safetensors",
-];
 /// More similar files than this are samples or shards of data.
 const BULK_FILES: usize = 100;
 /// A larger file may be a model whatever its name.
 const LARGE_BYTES: u64 = 1 << 20;
-
-/// Whether the extension is one that frameworks use for weights.
-pub(crate) fn is_model(path: &str) -> bool {
-    MODEL_EXTENSIONS.contains(&extension(path).as_str())
-}
 
 fn extension(path: &str) -> String {
     let extension = Path::new(path).extension().unwrap_or_default();

@@ -3,6 +3,7 @@
 //! It reads only what the command starts: the scripts that it names, the modules that those import, and their settings.
 
 mod advice;
+mod earlier;
 mod lines;
 mod python;
 mod settings;
@@ -123,6 +124,8 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture, sweep: &str) -> 
     if !scan.anchors.is_empty() || scan.places.len() > 1 {
         scan.all_files();
     }
+    scan.add_earlier_models();
+    scan.add_dotenv();
 
     let given = request
         .variables
@@ -387,8 +390,10 @@ impl<'a> Scan<'a> {
             .ancestors()
             .any(|above| above.join("pyvenv.cfg").exists() || above.ends_with(".git"));
         let is_loaded = is_loaded(&path, text, context);
-        if is_environment
-            || !is_loaded && has_output_word(text)
+        if is_environment {
+            return;
+        }
+        if !is_loaded && has_output_word(text)
             || has_output_word(&context_of(context, text).replace(text, "")) && !is_loaded
         {
             self.written.insert(path);

@@ -17,6 +17,16 @@ const DOTENV_READERS: [&str; 5] = [
     "from decouple import",
 ];
 
+/// Packages that load `.env` by themselves.
+const DOTENV_PACKAGES: [&str; 6] = [
+    "dotenv",
+    "rootutils",
+    "pyrootutils",
+    "pydantic_settings",
+    "dynaconf",
+    "environs",
+];
+
 /// The paths below `directory` that the parts of a pattern match. As in the shell, hidden files do not; nor do environments.
 fn matches(directory: &Path, parts: &[&str], budget: &mut usize) -> Vec<PathBuf> {
     let [part, rest @ ..] = parts else {
@@ -102,6 +112,23 @@ impl Scan<'_> {
                 self.follow_files_of(directory, module);
             }
         }
+    }
+
+    /// Notes the project's `.env` if a package may load it: a known one, or any if only that file has a variable that the code reads.
+    pub(super) fn add_dotenv(&mut self) {
+        let has_loader = DOTENV_PACKAGES
+            .iter()
+            .any(|name| self.imported.contains(*name));
+        let is_needed = |line: &str| {
+            let name = identifier(line.trim_start_matches("export "));
+            !name.is_empty() && self.variables.contains(name) && std::env::var_os(name).is_none()
+        };
+        let files = [&self.start, &self.code.root].map(|directory| directory.join(".env"));
+        let is_loaded = |file: &PathBuf| {
+            formats::text::read(file).is_ok_and(|text| has_loader || text.lines().any(is_needed))
+        };
+        let loaded = files.into_iter().find(is_loaded);
+        self.read.extend(loaded);
     }
 
     fn follow_files_of(&mut self, directory: &Path, module: &str) {
