@@ -389,13 +389,12 @@ impl<'a> Scan<'a> {
         let is_environment = path
             .ancestors()
             .any(|above| above.join("pyvenv.cfg").exists() || above.ends_with(".git"));
-        let is_loaded = is_loaded(&path, text, context);
         if is_environment {
             return;
         }
-        if !is_loaded && has_output_word(text)
-            || has_output_word(&context_of(context, text).replace(text, "")) && !is_loaded
-        {
+        let is_output =
+            has_output_word(text) || has_output_word(&context_of(context, text).replace(text, ""));
+        if is_output && !is_loaded(&path, text, context) {
             self.written.insert(path);
         } else if self.is_submitted(&path) {
             self.follow(&path);
