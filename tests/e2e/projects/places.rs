@@ -97,6 +97,7 @@ const PLACES: &[(&str, &str)] = &[
     (".env", "SITE=a"),
     ("rooted.py", "import rootutils"),
     ("site_of.py", "import os\nos.getenv('SITE')"),
+    ("suffix.py", "load('data/lab_' + kind + '.csv')"),
     ("exp/.env", "RATE=1"),
     ("far.py", "listdir('../../far')"),
     ("../../far/a.csv", "1"),
@@ -123,6 +124,7 @@ const WARNINGS: &[(&str, &str)] = &[
     ("python3 score.py", "--include logs`"),
     ("python3 rooted.py", "--include .env`"),
     ("python3 site_of.py", "--include .env`"),
+    ("python3 suffix.py", "--include data/lab_results.csv`"),
     ("python3 launch.py", "--include ../scans`"),
     ("python3 settings.py", "--include ../scans`"),
     ("true conf/list.yaml", "--include ../scans`"),
@@ -174,4 +176,31 @@ fn inputs_are_named_wherever_the_code_looks_for_them() {
     }
     let said = ran(&node, &root, "--env-mode none python3 fit.py", &[]).said;
     assert!(!said.contains("warning"), "{said}");
+}
+
+#[test]
+fn a_word_of_a_script_counts_whatever_operator_touches_it() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, PLACES);
+    let (file, variable) = ("--include exp/local.yaml`", "--env STUDY_FOLD`");
+    for (script, expected) in [
+        ("$(sed -n 1p exp/local.yaml)", file),
+        ("(cd lib && python3 helper.py)", variable),
+        ("R=$(python3 option.py)", variable),
+        ("R=`python3 option.py`", variable),
+        ("python3 option.py>log", variable),
+        ("python3 option.py&", variable),
+        ("python3 option.py|cat", variable),
+        ("cat <exp/local.yaml", file),
+        ("python3 - <<'END'\nimport option\nEND", variable),
+        ("python3 -c 'import option'", variable),
+        ("python3 -c \"\nimport option\n\"", variable),
+        ("true $(pwd)/exp/local.yaml", file),
+    ] {
+        std::fs::write(root.join("job.sh"), script).unwrap();
+        let shell = [("STUDY_FOLD", "3")];
+        let said = ran(&node, &root, "--env-mode none sh job.sh", &shell).said;
+        assert!(said.contains(expected), "{script}: {said}");
+    }
 }

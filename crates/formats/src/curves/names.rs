@@ -6,7 +6,7 @@ use regex::bytes::Regex;
 
 const RESULTS: &str = "loss losses acc accuracy err error mse rmse mae mape nll ppl perplexity auc auroc auprc ap ar map f iou \
     miou dice dsc precision prec recall psnr ssim fid bleu rouge wer cer reward rew return score r kl kld elbo top cost entropy \
-    mrr ndcg bpc sensitivity specificity kappa pearson spearman";
+    mrr ndcg bpc sensitivity specificity kappa pearson spearman roc";
 /// These are results only with a number, as in `f1`, `r2` and `top5`.
 const NUMBERED: [&str; 3] = ["f", "r", "top"];
 /// Beside the name of a result, these make it a setting or a duration.
@@ -63,6 +63,7 @@ pub(super) fn may_have_result(line: &[u8]) -> bool {
                 true => format!("{word}[ :=#]*[0-9]"),
                 // It is part of too many words.
                 false if word == "ar" => r"\bar\b".to_owned(),
+                false if word == "roc" => r"roc\b".to_owned(),
                 false => word.to_owned(),
             });
         Regex::new(&format!(

@@ -139,6 +139,9 @@ static TEST_ROW: LazyLock<Regex> = LazyLock::new(|| {
 /// timm's `Train: 2 [ 10/50`, where the first number is the epoch.
 static UNNAMED_EPOCH: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)\btrain: (\d+ \[ *\d+/\d+)"));
+/// `Epoch 1: 3/6 Loss`. Before other words, the fraction may count correct samples.
+static BARE_BATCH: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)\b(epoch \d+)[:,]? (\d+/\d+)( +loss\b)"));
 /// `loss0.691`.
 static TOUCHING: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)\b(loss|acc)(\d+\.\d+(?:[ ,;|]|-\||$))"));
@@ -194,6 +197,7 @@ pub(super) fn simplified(line: &str) -> String {
     let line = line.replace("train_and_", "trainand"); // A name such as `train_and_eval` is no split.
     let line = TEST_ROW.replace(&line, "$1: $2");
     let line = UNNAMED_EPOCH.replace(&line, "train epoch $1");
+    let line = BARE_BATCH.replace(&line, "$1 [$2]$3");
     let line = COCO.replace(&line, "$1@$2/$3/$4");
     let line = counters::plain(&HYPHENATED.replace_all(&line, "$1$2 $3$4"));
     let line = COUNTER_IN_LIST.replace(&line, "$1 $3 $2: $4");

@@ -238,6 +238,10 @@ fn a_counter_may_follow_its_name_and_a_value_may_touch_it() {
             "smooth_loss@2=0.5 target_acc@2=0.25",
         ),
         ("Train: 2 [   1/5 ( 40%)]  Loss: 6.5 (6.9)", "loss@11=6.5"),
+        (
+            "Train Epoch 1: 3/6 Loss: 0.5 train_roc: 0.25",
+            "loss@3=0.5 train_roc@3=0.25",
+        ),
         ("epoch 2 wrote loss0.5.pt", ""),
         ("epoch 3 loss 0.5 iters: 27", "loss@3=0.5"),
     ] {

@@ -223,6 +223,9 @@ impl<'a> Scan<'a> {
             }
             if at > 0 && command[at - 1] == "-c" {
                 self.shell_line(&start, word);
+                if at > 1 && command[at - 2].contains("python") {
+                    word.lines().for_each(|line| self.python_line(&start, line));
+                }
             }
             // argparse reads more arguments from `@FILE`.
             if let Some(file) = word
@@ -299,6 +302,8 @@ impl<'a> Scan<'a> {
         let (kind, text) = source_of(path);
         if kind == "py" {
             self.follow_named_modules(directory, &text);
+        } else {
+            self.embedded_python(&text);
         }
         // The name of a variable may be in a constant, or on another line than the call.
         if kind == "py"

@@ -217,6 +217,12 @@ impl Scan<'_> {
         for path in joined_paths(line, up.as_deref().unwrap_or_default(), &parts) {
             self.path(&base, &path, line);
         }
+        // In `'data/train' + suffix`, only the directory is known.
+        for pair in parts[1..].chunks_exact(2) {
+            if pair[1].trim_start().starts_with('+') && pair[0].contains('/') {
+                self.path(&base, &format!("{}*", pair[0]), line);
+            }
+        }
         for (before, literal) in parts.iter().zip(&parts[1..]).step_by(2) {
             // As in `f"{HERE}/data"`, `"%s/data" % HERE` and `HERE + "/data"`.
             if let (Some(up), Some((start, rest))) = (&up, literal.split_once('/'))

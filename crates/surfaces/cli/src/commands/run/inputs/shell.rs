@@ -22,8 +22,55 @@ pub(super) fn without_variable(word: &str) -> &str {
     relative.map_or(word, |(_, rest)| rest)
 }
 
+/// Separates words from the operators that touch them. In `$(dirname x)/../data`, the bracket marks the start of a path.
+fn spaced(line: &str) -> String {
+    let line = line
+        .replace("$(pwd)", "$PWD")
+        .replace("`pwd`", "$PWD")
+        .replace("$(", " ");
+    let mut spaced = String::new();
+    for (at, letter) in line.char_indices() {
+        match letter {
+            ')' if line[at + 1..].starts_with('/') => spaced.push(letter),
+            '(' | ')' | '`' | '<' | '\\' => spaced.push(' '),
+            '>' | '|' | '&' => spaced.extend([' ', letter, ' ']),
+            _ => spaced.push(letter),
+        }
+    }
+    spaced
+}
+
 impl Scan<'_> {
+    /// Reads the Python code in here-documents and after `-c`.
+    pub(super) fn embedded_python(&mut self, text: &str) {
+        let start = self.start.clone();
+        let mut lines = text
+            .lines()
+            .map(str::trim)
+            .filter(|line| !line.starts_with('#'));
+        while let Some(line) = lines.find(|line| line.contains("python")) {
+            if let Some((_, rest)) = line.split_once("<<") {
+                let end = identifier(rest.trim_start_matches(['-', ' ', '"', '\'']));
+                for code in lines.by_ref().take_while(|line| *line != end) {
+                    self.python_line(&start, code);
+                }
+            } else if let Some((_, quoted)) = line.split_once(" -c ")
+                && let Some((quote, first)) = quoted.split_at_checked(1)
+                && ["\"", "'"].contains(&quote)
+            {
+                for code in [first].into_iter().chain(lines.by_ref()) {
+                    let last = code.rsplit_once(quote).map(|(last, _)| last);
+                    self.python_line(&start, last.unwrap_or(code));
+                    if last.is_some() {
+                        break;
+                    }
+                }
+            }
+        }
+    }
+
     pub(super) fn follow_words(&mut self, text: &str) {
+        let text = spaced(text);
         let words = text.split([' ', '\t', '=', '"', '\'', ';']);
         for word in words.filter(|word| !word.is_empty()) {
             for place in self.places.clone() {
@@ -63,6 +110,7 @@ impl Scan<'_> {
             .extend(assigned.map(|(name, _)| name.to_owned()));
         let line = &self.expanded(directory, line);
         self.directories_of(line);
+        let line = &spaced(line);
         if let Some((_, value)) = line.split_once("PYTHONPATH=") {
             self.add_search_path(value.split([' ', ';']).next().unwrap_or_default());
         }
@@ -154,7 +202,7 @@ impl Scan<'_> {
     /// Notes the directories that the line changes to, and those that it redirects output into without having made them.
     fn directories_of(&mut self, line: &str) {
         let words = Vec::from_iter(
-            line.split([' ', '"', '\'', ';', '('])
+            line.split([' ', '"', '\'', ';', '(', '&'])
                 .filter(|word| !word.is_empty()),
         );
         self.makes_directories |= words.contains(&"mkdir");
