@@ -225,6 +225,31 @@ fn a_file_of_an_ignored_repository_can_be_included() {
 }
 
 #[test]
+fn an_included_file_or_search_path_arrives_wherever_it_is() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let files = [
+        (".gitignore", "*.pt\n"),
+        ("w[1].pt", "odd "),
+        ("nested/.gitignore", "*.pt\n"),
+        ("nested/start.pt", "warm"),
+        ("../fork/patched.py", "print('patched')"),
+        ("train.py", "import patched"),
+    ];
+    let root = checkout(&lab, &files);
+    let mut git = std::process::Command::new("git");
+    run(git.arg("init").arg(root.join("nested")), "git").success();
+    let line = "--include w[1].pt --include nested/start.pt cat w[1].pt nested/start.pt";
+    let job = ran(&node, &root, line, &[]);
+    assert!(job.log.contains("odd warm"), "{}{}", job.said, job.log);
+
+    let fork = root.with_file_name("fork");
+    let shell = [("PYTHONPATH", fork.to_str().unwrap())];
+    let job = ran(&node, &root, "--include ../fork python3 train.py", &shell);
+    assert!(job.log.contains("patched"), "{}{}", job.said, job.log);
+}
+
+#[test]
 fn a_directory_that_is_partly_ignored_is_named_and_can_be_included() {
     let lab = Lab::new();
     let node = lab.one();

@@ -22,7 +22,7 @@ use entries::{FoundFile, FoundKind};
 use git::Checkout;
 use ignore::IgnoreRules;
 pub(crate) use ignore::glob_matches;
-use listing::Listing;
+use listing::{ListedPath, Listing};
 use stat_cache::StatCache;
 
 /// The file whose lines leave things out.
@@ -141,6 +141,17 @@ fn list(
     };
     if let Some(checkout) = checkout {
         checkout.add_ignored_scripts(directory, &options.command, &mut listing)?;
+    }
+    // git does not list an ignored file of a submodule.
+    let files = options.included.iter().filter(|path| path.is_file());
+    for inside in files.flat_map(|file| file.strip_prefix(root)) {
+        let bytes = inside.as_os_str().as_encoded_bytes().to_vec();
+        if listing.paths.iter().all(|path| path.bytes != bytes) {
+            listing.paths.push(ListedPath {
+                bytes,
+                untracked: checkout.is_some(),
+            });
+        }
     }
     // A data set takes the place of a link to its directory.
     for link in options
@@ -411,7 +422,10 @@ fn ignore_rules(root: &Path, included: &[PathBuf]) -> Result<IgnoreRules, Error>
                 problem: format!("{} is outside the checkout", file.display()),
                 hint: "give --include its directory".to_owned(),
             })?;
-        text.push_str(&format!("\n!/{}", inside.display()));
+        // No pattern can have these characters, and the file is listed anyway.
+        if !inside.to_string_lossy().contains(['[', '\\']) {
+            text.push_str(&format!("\n!/{}", inside.display()));
+        }
     }
     IgnoreRules::parse(&text)
 }

@@ -21,20 +21,32 @@ const OUTPUT_WORDS: [&str; 9] = [
     "o", "out", "outdir", "output", "outputs", "save", "log", "logdir", "results",
 ];
 
-/// Gives the job the entries of the shell's `PYTHONPATH` that lead to the submitted code, unless the variable is set by an option.
+/// Gives the job the entries of the shell's `PYTHONPATH` that lead to the submitted code or into a data set, unless the variable is set by an option.
 pub(super) fn pass_search_path(request: &mut SubmitRequest, code: &Capture) {
     let start = code.root.join(&code.working_directory);
     let search_path = std::env::var(SEARCH_PATH).unwrap_or_default();
-    let is_code = |entry: &&str| {
-        let real = start.join(entry).canonicalize().unwrap_or_default();
-        real.strip_prefix(&code.root)
-            .is_ok_and(|inside| code.contains(&inside.to_string_lossy()))
+    let data = request
+        .data
+        .iter()
+        .filter(|data| !["", "."].contains(&data.path.as_str()));
+    let included = Vec::from_iter(data.map(|data| normalized(&start.join(&data.path))));
+    let in_job = |entry: &str| {
+        let (path, real) = (
+            normalized(&start.join(entry)),
+            start.join(entry).canonicalize().unwrap_or_default(),
+        );
+        let inside = real.strip_prefix(&code.root);
+        if inside.is_ok_and(|inside| code.contains(&inside.to_string_lossy())) {
+            return Some(entry.to_owned());
+        }
+        let is_included = included.iter().any(|above| path.starts_with(above));
+        is_included.then(|| format!("{WORKSPACE_PATH}/{}", relative(&code.root, &path)))
     };
     // Python reads an empty entry as the current directory.
     let entries = search_path
         .split(':')
         .map(|entry| if entry.is_empty() { "." } else { entry });
-    let entries = Vec::from_iter(entries.filter(is_code));
+    let entries = Vec::from_iter(entries.filter_map(in_job));
     let is_given = request
         .variables
         .iter()

@@ -195,6 +195,7 @@ impl<'a> Scan<'a> {
 
     /// Notes the directories of a `PYTHONPATH`. An ignored one is an input, unless it is an environment.
     fn add_search_path(&mut self, value: &str) {
+        let value = value.replace(types::WORKSPACE_PATH, &self.code.root.to_string_lossy());
         for entry in value.split(':').filter(|entry| !entry.is_empty()) {
             let path = normalized(&self.start.join(shell::without_variable(entry)));
             if self.is_available(&path) {

@@ -195,10 +195,7 @@ impl Scan<'_> {
         }
     }
 
-    pub(super) fn python_line(&mut self, directory: &Path, line: &str) {
-        for statement in line.split([';', ':']) {
-            self.follow_import(directory, statement);
-        }
+    fn note_dotenv_call(&mut self, directory: &Path, line: &str) {
         if DOTENV_READERS.iter().any(|call| line.contains(call)) {
             // They search from the script upwards.
             let mut files = directory.ancestors().map(|above| above.join(".env"));
@@ -209,6 +206,13 @@ impl Scan<'_> {
                 "",
             );
         }
+    }
+
+    pub(super) fn python_line(&mut self, directory: &Path, line: &str) {
+        for statement in line.split([';', ':']) {
+            self.follow_import(directory, statement);
+        }
+        self.note_dotenv_call(directory, line);
         let line = &line
             .replace("os.path.pardir", "'..'")
             .replace("os.pardir", "'..'");
