@@ -172,9 +172,33 @@ fn scan(id: &str) -> Result<BTreeMap<i32, Stat>, Error> {
 /// Whether the environment of a process holds the mark. One that cannot be read is another user's or has ended:
 /// not ours.
 fn carries(pid: i32, mark: &str) -> bool {
-    let environment = fs::read(proc_path(pid, "environ")).unwrap_or_default();
-    let mut variables = environment.split(|byte| *byte == 0);
-    variables.any(|variable| variable == mark.as_bytes())
+    for _ in 0..MAX_ENVIRONMENT_READS {
+        let Ok(environment) = fs::read(proc_path(pid, "environ")) else {
+            break;
+        };
+        // The environment reads as empty during `exec`.
+        if !environment.is_empty() || has_no_environment(pid) {
+            let mut variables = environment.split(|byte| *byte == 0);
+            return variables.any(|variable| variable == mark.as_bytes());
+        }
+        std::thread::yield_now();
+    }
+    false
+}
+
+/// Bounds the wait for a process that hangs in `exec`.
+const MAX_ENVIRONMENT_READS: usize = 10_000;
+
+/// Whether it is gone, has no memory of its own, or was started without variables.
+fn has_no_environment(pid: i32) -> bool {
+    let stat = fs::read(proc_path(pid, "stat")).unwrap_or_default();
+    let stat = String::from_utf8_lossy(&stat);
+    let (_, rest) = stat.rsplit_once(')').unwrap_or_default();
+    let fields = Vec::from_iter(rest.split_ascii_whitespace());
+    // The fields `vsize`, `env_start` and `env_end` of proc_pid_stat(5), which counts from the pid.
+    let [size, start, end] =
+        [23, 50, 51].map(|number| fields.get(number - 3).copied().unwrap_or("0"));
+    size == "0" || end != "0" && start == end
 }
 
 /// What the kernel tells of a process, none if there is none of that number.
