@@ -195,10 +195,10 @@ fn has_no_environment(pid: i32) -> bool {
     let stat = String::from_utf8_lossy(&stat);
     let (_, rest) = stat.rsplit_once(')').unwrap_or_default();
     let fields = Vec::from_iter(rest.split_ascii_whitespace());
-    // The fields `vsize`, `env_start` and `env_end` of proc_pid_stat(5), which counts from the pid.
-    let [size, start, end] =
-        [23, 50, 51].map(|number| fields.get(number - 3).copied().unwrap_or("0"));
-    size == "0" || end != "0" && start == end
+    // The fields `vsize`, `startcode`, `env_start` and `env_end` of proc_pid_stat(5). `exec` sets `startcode` last.
+    let [size, code, start, end] =
+        [23, 26, 50, 51].map(|number| fields.get(number - 3).copied().unwrap_or("0"));
+    size == "0" || code != "0" && start == end
 }
 
 /// What the kernel tells of a process, none if there is none of that number.
