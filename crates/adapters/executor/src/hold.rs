@@ -141,7 +141,8 @@ fn hold_attempt(directory: &AttemptDirectory) -> Result<(), HoldError> {
     let lines = metric::RecordLines::new(&plan);
     let is_path_unstable = !plan.is_mounted && !plan.checkpoint.is_empty();
     let start = order.0.working_directory.clone();
-    let follow_files = metric::files::MetricFiles::prepare(directory.work(), start, plan);
+    let roots = metric::files::Roots::of(directory);
+    let follow_files = metric::files::MetricFiles::prepare(roots, start, plan);
     let job = job::Job::spawn(&order.1, &secrets, order.0.terminal).map_err(HoldError::Spawn)?;
     let node = node_connection().map_err(HoldError::Socket)?;
     let hidden = Hidden::new(&secrets);

@@ -44,9 +44,14 @@ pub(crate) fn root(directory: &AttemptDirectory) -> PathBuf {
     directory.root.join("data")
 }
 
-/// Where the files are that the job added: the upper layer of an overlay on [`root`], or else that itself.
+/// The upper layer of the overlay on [`root`]. It exists only if the job has one.
+pub(crate) fn upper_layer(directory: &AttemptDirectory) -> PathBuf {
+    root(directory).with_extension("added")
+}
+
+/// Where the files are that the job added: [`upper_layer`], or else [`root`].
 pub(crate) fn added(directory: &AttemptDirectory) -> PathBuf {
-    let upper = root(directory).with_extension("added");
+    let upper = upper_layer(directory);
     let is_used = upper
         .read_dir()
         .is_ok_and(|mut entries| entries.next().is_some());

@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::os::beneath;
 
 /// Larger files are not recognized.
-const MAX_BYTES: u64 = 16 << 20;
+pub(crate) const MAX_BYTES: u64 = 16 << 20;
 
 fn start_of(work: &Path, path: &str) -> Vec<u8> {
     let mut bytes = Vec::new();

@@ -1,29 +1,31 @@
-//! Follows the metric files that a job writes in its working tree: `TensorBoard` events, Lightning's `metrics.csv` and other tables.
+//! Follows the metric files that a job writes in its working tree and its data sets: `TensorBoard` events, Lightning's `metrics.csv` and other tables.
 //!
 //! The supervisor's own thread never touches a disk, so a second thread reads them.
 
 mod names;
 mod open_logs;
+mod roots;
 mod tables;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use formats::events::{Batch, EventReader, Item, ItemKind, MAX_RECORD_BYTES, is_event_file};
 use types::{BlobHash, Media, MediaContent, MediaKind, MetricPoint, Source, Timestamp};
 
 use self::names::Names;
 use self::open_logs::OpenLogs;
+pub(in crate::hold) use self::roots::Roots;
 use self::tables::{Job, Tables, Text};
 use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath;
 use crate::workspace::outputs::checkout;
 use crate::workspace::outputs::walk::{Seen, Walk};
-use crate::workspace::outputs::{LeftKind, output_path};
+use crate::workspace::outputs::{ADDED, LeftKind, output_path};
 use crate::workspace::start::may_hold_metrics;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -86,7 +88,7 @@ impl MetricFiles {
     /// Reads the restored tables, which must precede the job's start: its first rows would count as an earlier attempt's.
     /// Returns the function that starts the thread.
     pub(in crate::hold) fn prepare(
-        work: PathBuf,
+        roots: Roots,
         start: String,
         mut plan: WorkspacePlan,
     ) -> impl FnOnce() -> io::Result<Self> {
@@ -94,9 +96,9 @@ impl MetricFiles {
         let (running, ended) = sync_channel(1);
         let mut follower = Follower {
             start,
-            tables: Tables::new(work.clone(), plan.earlier_metrics.clone()),
+            tables: Tables::new(roots.clone(), plan.earlier_metrics.clone()),
             names: Names::new(std::mem::take(&mut plan.earlier_metrics)),
-            work,
+            roots,
             plan,
             sender,
             files: BTreeMap::new(),
@@ -125,8 +127,8 @@ impl MetricFiles {
 }
 
 struct Follower {
-    work: PathBuf,
-    /// Where the command started, below `work`.
+    roots: Roots,
+    /// Where the command started, below the working tree.
     start: String,
     plan: WorkspacePlan,
     sender: SyncSender<Logged>,
@@ -169,10 +171,10 @@ impl Follower {
                 Ok(()) => Job::Killed,
             };
             let started = Instant::now();
-            let mut changed = self.changed_files();
+            let mut changed = self.changed_files(job);
             // After the walk, so that the list covers every checked-out file that the walk saw.
             if !changed.is_empty() && !has_checkout {
-                match checkout::fingerprints(&self.work) {
+                match checkout::fingerprints(&self.roots.work) {
                     Some(code) => {
                         has_checkout = !code.is_empty();
                         changed.retain(|(_, _, fingerprint)| !code.contains(fingerprint));
@@ -205,10 +207,10 @@ impl Follower {
     /// The results of `add_hparams` wait for the job's end, so that they do not take the names of the curves that they summarize.
     fn read_events(&mut self, mut files: Vec<(String, u64)>, job: Job) {
         // At once, because an open file that was deleted still takes disk space.
-        for path in self.open.lost_paths(&self.work) {
+        for path in self.open.lost_paths(&self.roots) {
             match self.files.get(&path) {
                 Some((_, fingerprint)) => self.read(&path, fingerprint.or(Some(0))),
-                None => drop(self.open.reopen(&self.work, &path)),
+                None => drop(self.open.reopen(&self.roots, &path)),
             }
         }
         for (path, _) in &files {
@@ -216,10 +218,7 @@ impl Follower {
         }
         // As for tables, the older file comes first, so that a renamed log keeps its curves and its copy does not take them.
         files.sort_by_cached_key(|(path, _)| {
-            (
-                self.names.is_of_hparams(path),
-                created(&self.work.join(path)),
-            )
+            (self.names.is_of_hparams(path), self.roots.created(path))
         });
         for (path, fingerprint) in files {
             if job != Job::Running || !self.names.is_of_hparams(&path) {
@@ -229,10 +228,25 @@ impl Follower {
     }
 
     /// Modification time, path and fingerprint, oldest first.
-    fn changed_files(&self) -> Vec<(i128, String, u64)> {
+    fn changed_files(&self, job: Job) -> Vec<(i128, String, u64)> {
+        let mut changed = self.changed_below(&self.roots.work, "");
+        // Without an overlay the walk covers whole data sets, which would delay the other logs.
+        if self.roots.has_overlay() || job != Job::Running {
+            let start = self.plan.written.unwrap_or(UNIX_EPOCH);
+            let start = start.duration_since(UNIX_EPOCH).unwrap_or_default();
+            let mut added = self.changed_below(self.roots.added(), ADDED);
+            added.retain(|(modified, ..)| *modified > start.as_nanos().cast_signed());
+            changed.append(&mut added);
+        }
+        changed.sort();
+        changed
+    }
+
+    fn changed_below(&self, root: &Path, prefix: &str) -> Vec<(i128, String, u64)> {
         let mut changed = Vec::new();
         let visit = |path: &str, seen| {
             let Seen::Entry(found) = seen else { return };
+            let path = &format!("{prefix}{path}");
             let fingerprint = found.fingerprint(path);
             let is_read = self
                 .files
@@ -241,13 +255,12 @@ impl Follower {
                 || !is_event_file(path) && self.tables.has_read(path, fingerprint);
             let is_log = matches!(found.kind, LeftKind::File { .. }) && may_hold_metrics(path);
             if is_log && !is_read && !self.plan.baseline.contains(&fingerprint) {
-                changed.push((found.modified_ns, path.to_owned(), fingerprint));
+                changed.push((found.modified_ns, path.clone(), fingerprint));
             }
         };
         let mut walk = Walk::without_caches(visit).only_files(may_hold_metrics);
         // A tree that cannot be read now is tried again at the next pass.
-        drop(beneath::open_start(&self.work, "").and_then(|root| walk.tree(&root)));
-        changed.sort();
+        drop(beneath::open_start(root, "").and_then(|root| walk.tree(&root)));
         changed
     }
 
@@ -266,7 +279,7 @@ impl Follower {
             self.warn_of_replacement(path);
         }
         let mut reader = known.unwrap_or_default();
-        for file in self.open.reopen(&self.work, path).into_iter().flatten() {
+        for file in self.open.reopen(&self.roots, path).into_iter().flatten() {
             self.read_to_end((path, &file), &mut reader, fingerprint.is_none());
         }
         self.files.insert(path.to_owned(), (reader, fingerprint));
@@ -337,7 +350,7 @@ impl Follower {
     fn has_deleted_sibling(&self, path: &str) -> bool {
         let mut known = self.files.keys();
         let sibling = known.find(|known| directory_of(known) == directory_of(path));
-        sibling.is_some_and(|known| !self.work.join(known).exists())
+        sibling.is_some_and(|known| !self.roots.exists(known))
     }
 
     fn warn_of_replacement(&mut self, path: &str) {
@@ -356,8 +369,7 @@ impl Follower {
             return None;
         }
         let is_moved = |known: &&String| {
-            Path::new(known).file_name() == Path::new(path).file_name()
-                && !self.work.join(known).exists()
+            Path::new(known).file_name() == Path::new(path).file_name() && !self.roots.exists(known)
         };
         let former = self.files.keys().find(is_moved)?.clone();
         self.names.rename(directory_of(&former), directory_of(path));
@@ -393,7 +405,10 @@ impl Follower {
     }
 
     fn media(&self, path: &str, item: &Item) -> Media {
-        let path = output_path(&self.start, path);
+        let path = match self.roots.among_data(path) {
+            Some(_) => path.to_owned(),
+            None => output_path(&self.start, path),
+        };
         let directory = directory_of(&path);
         let tag = &item.tag[..item.tag.floor_char_boundary(MetricPoint::MAX_NAME_BYTES)];
         Media {
@@ -417,10 +432,6 @@ impl Follower {
             },
         }
     }
-}
-
-fn created(file: &Path) -> Option<SystemTime> {
-    file.symlink_metadata().and_then(|file| file.created()).ok() // Some file systems do not record it.
 }
 
 fn directory_of(path: &str) -> &str {

@@ -3,10 +3,9 @@
 use std::collections::VecDeque;
 use std::fs::File;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
 use std::sync::Arc;
 
-use crate::os::beneath;
+use super::Roots;
 
 /// Well below the usual limit of 1,024 descriptors. The file that was read longest ago is closed first.
 const MAX_OPEN: usize = 128;
@@ -16,12 +15,12 @@ pub(super) struct OpenLogs(VecDeque<(String, Arc<File>)>);
 
 impl OpenLogs {
     /// The file that had this path at the last call, if it has lost it, and the file that has it now.
-    pub(super) fn reopen(&mut self, work: &Path, path: &str) -> [Option<Arc<File>>; 2] {
+    pub(super) fn reopen(&mut self, roots: &Roots, path: &str) -> [Option<Arc<File>>; 2] {
         let position = self.0.iter().position(|(known, _)| known == path);
         let former = position
             .and_then(|at| self.0.remove(at))
             .map(|(_, file)| file);
-        let current = beneath::open((work, ""), path).ok().map(Arc::new); // The job may have deleted it.
+        let current = roots.open(path).ok().map(Arc::new); // The job may have deleted it.
         if let Some(file) = &current {
             self.0.truncate(MAX_OPEN - 1);
             self.0.push_front((path.to_owned(), Arc::clone(file)));
@@ -31,9 +30,9 @@ impl OpenLogs {
     }
 
     /// The paths whose open files have lost them.
-    pub(super) fn lost_paths(&self, work: &Path) -> Vec<String> {
+    pub(super) fn lost_paths(&self, roots: &Roots) -> Vec<String> {
         let lost = self.0.iter().filter(|(path, file)| {
-            let current = beneath::open((work, ""), path).ok(); // As above.
+            let current = roots.open(path).ok(); // As above.
             !is_same(file, current.as_ref())
         });
         lost.map(|(path, _)| path.clone()).collect()

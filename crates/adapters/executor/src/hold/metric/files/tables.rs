@@ -7,7 +7,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{Read as _, Seek as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::SystemTime;
 
 use formats::curves::tables::{self, Content, Earlier, TRAINER_STATE};
@@ -16,11 +16,9 @@ use types::Source;
 use self::recorded::Recorded;
 use super::names::Names;
 use super::open_logs::OpenLogs;
-use super::{BATCH_POINTS, Logged, MAX_FILES, created, directory_of};
+use super::{BATCH_POINTS, Logged, MAX_FILES, Roots, directory_of};
 use crate::attempt::workspace_plan::WorkspacePlan;
-use crate::os::beneath;
 use crate::workspace::start::is_metric_file;
-use crate::workspace::submitted_log;
 
 const MAX_BYTES: u64 = 16 << 20;
 /// Lightning's `metrics.csv` may have a row for every step.
@@ -65,7 +63,7 @@ struct Followed {
 }
 
 pub(super) struct Tables {
-    work: PathBuf,
+    roots: Roots,
     /// The fingerprint of each candidate at its last read.
     seen: BTreeMap<String, u64>,
     followed: BTreeMap<String, Followed>,
@@ -83,9 +81,9 @@ pub(super) struct Tables {
 }
 
 impl Tables {
-    pub(super) fn new(work: PathBuf, earlier_metrics: BTreeSet<String>) -> Self {
+    pub(super) fn new(roots: Roots, earlier_metrics: BTreeSet<String>) -> Self {
         Self {
-            work,
+            roots,
             seen: BTreeMap::new(),
             followed: BTreeMap::new(),
             open: OpenLogs::default(),
@@ -151,7 +149,7 @@ impl Tables {
         }
         // The older table gets the plain names, whichever was written to last.
         let mut paths = Vec::from_iter(paths);
-        paths.sort_by_cached_key(|path| created(&self.work.join(path)));
+        paths.sort_by_cached_key(|path| self.roots.created(path));
         paths.extend(self.history.take_if(|_| job != Job::Running));
         for path in paths {
             if !self.followed.contains_key(&path)
@@ -160,7 +158,7 @@ impl Tables {
                 continue;
             }
             // The last rows of a file that was rotated or deleted come first.
-            let [former, current] = self.open.reopen(&self.work, &path);
+            let [former, current] = self.open.reopen(&self.roots, &path);
             if let Some(file) = former {
                 let job = if current.is_some() { Job::Running } else { job };
                 self.read_followed((&path, &file), job, file_names, send);
@@ -188,7 +186,7 @@ impl Tables {
         // Its directory may have been renamed.
         let is_moved = |(known, followed): &(&String, &Followed)| {
             Path::new(known).file_name() == Path::new(path).file_name()
-                && !self.work.join(known).exists()
+                && !self.roots.exists(known)
                 && followed.recorded.starts_like(&start)
         };
         let followed = if let Some(former) = self
@@ -202,14 +200,12 @@ impl Tables {
             file_names.rename(directory_of(&former), directory_of(path));
             self.followed.remove(&former).unwrap_or_default()
         } else if self.followed.len() < MAX_FILES {
-            let submitted =
-                submitted_log::find(&self.work, path, &plan.baseline).unwrap_or_default();
-            if self.is_of_another_run(path, &submitted, plan) {
+            let Some(submitted) = self.roots.submitted_start(path, plan) else {
                 if !path.ends_with(TRAINER_STATE) && self.warned.insert("older") {
                     send(Logged::of_another_run(path));
                 }
                 return false;
-            }
+            };
             let rows =
                 tables::count_rows(path, &formats::text::decode(&submitted).unwrap_or_default());
             Followed {
@@ -227,18 +223,6 @@ impl Tables {
         };
         self.followed.insert(path.to_owned(), followed);
         true
-    }
-
-    /// Whether the job only moved or copied the file here. A job that writes a submitted log again in its place has repeated that run.
-    fn is_of_another_run(&self, path: &str, submitted: &[u8], plan: &WorkspacePlan) -> bool {
-        self.work.join(path).symlink_metadata().is_ok_and(|file| {
-            let is_older = file
-                .modified()
-                .is_ok_and(|modified| Some(modified) < plan.written);
-            let is_copy = file.len() == submitted.len() as u64
-                && !plan.baseline.contains(&submitted_log::path_key(path));
-            is_older || is_copy
-        })
     }
 
     fn read_followed(
@@ -323,7 +307,7 @@ impl Tables {
 
     /// Empty if the job has deleted the file.
     fn text_of(&self, path: &str, limit: u64, job: Job) -> Text {
-        let file = beneath::open((&self.work, ""), path);
+        let file = self.roots.open(path);
         file.map(|file| Text::read((path, &file), limit, job))
             .unwrap_or_default()
     }

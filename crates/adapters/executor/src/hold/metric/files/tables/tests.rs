@@ -22,7 +22,11 @@ impl Attempt {
         let file = File::open(work.path().join(path)).unwrap();
         file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
         let earlier = (!restored.is_empty()).then(|| "loss".to_owned());
-        let mut tables = Tables::new(work.path().to_owned(), earlier.into_iter().collect());
+        let roots = Roots {
+            work: work.path().to_owned(),
+            ..Roots::default()
+        };
+        let mut tables = Tables::new(roots, earlier.into_iter().collect());
         let mut names = Names::default();
         if let Some(text) = tables.restored_text(path) {
             tables.skip_restored(path, text, &mut names);

@@ -1,0 +1,104 @@
+//! The directories in which a job writes logs: its working tree, and its view of its data sets.
+
+use std::fs::{File, Metadata};
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::attempt::workspace_plan::WorkspacePlan;
+use crate::os::beneath;
+use crate::workspace::outputs::ADDED;
+use crate::workspace::{data, submitted_log};
+
+/// Resolves the path of a log, which is relative to the working tree, or starts with [`ADDED`] as among the outputs.
+#[derive(Clone, Debug, Default)]
+pub(in crate::hold) struct Roots {
+    pub(super) work: PathBuf,
+    pub(super) data: PathBuf,
+    pub(super) upper_layer: PathBuf,
+}
+
+impl Roots {
+    pub(in crate::hold) fn of(directory: &AttemptDirectory) -> Self {
+        Self {
+            work: directory.work(),
+            data: data::root(directory),
+            upper_layer: data::upper_layer(directory),
+        }
+    }
+
+    pub(super) fn has_overlay(&self) -> bool {
+        self.upper_layer.exists()
+    }
+
+    /// Where the files are that the job wrote into its data sets.
+    pub(super) fn added(&self) -> &Path {
+        match self.has_overlay() {
+            true => &self.upper_layer,
+            false => &self.data,
+        }
+    }
+
+    /// The path below [`Self::added`], if the file is there. What an earlier attempt added is restored into the working tree.
+    pub(super) fn among_data<'a>(&self, path: &'a str) -> Option<&'a str> {
+        let inside = path.strip_prefix(ADDED)?;
+        self.added().join(inside).exists().then_some(inside)
+    }
+
+    fn resolve<'a>(&self, path: &'a str) -> (&Path, &'a str) {
+        self.among_data(path)
+            .map_or((&self.work, path), |inside| (self.added(), inside))
+    }
+
+    pub(super) fn open(&self, path: &str) -> io::Result<File> {
+        let (root, path) = self.resolve(path);
+        beneath::open((root, ""), path)
+    }
+
+    fn metadata(&self, path: &str) -> io::Result<Metadata> {
+        let (root, path) = self.resolve(path);
+        root.join(path).symlink_metadata()
+    }
+
+    pub(super) fn exists(&self, path: &str) -> bool {
+        self.metadata(path).is_ok()
+    }
+
+    pub(super) fn created(&self, path: &str) -> Option<SystemTime> {
+        self.metadata(path).and_then(|file| file.created()).ok() // Some file systems do not record it.
+    }
+
+    /// The start of a table that is from before the attempt. `None` if the job only moved or copied the file here, or if that start is
+    /// unknown. A job that writes a submitted log again in its place has repeated that run.
+    pub(super) fn submitted_start(&self, path: &str, plan: &WorkspacePlan) -> Option<Vec<u8>> {
+        let Ok(file) = self.metadata(path) else {
+            return Some(Vec::new());
+        };
+        if file.modified().is_ok_and(|time| Some(time) < plan.written) {
+            return None;
+        }
+        if let Some(inside) = self.among_data(path) {
+            // The files of a data set are read-only, but not for root. Without an overlay, the original is then gone.
+            let is_unknown = !self.has_overlay() && file.permissions().readonly();
+            return (!is_unknown).then(|| self.original_start(inside).unwrap_or_default());
+        }
+        let submitted = submitted_log::find(&self.work, path, &plan.baseline).unwrap_or_default();
+        let is_copy = file.len() == submitted.len() as u64
+            && !plan.baseline.contains(&submitted_log::path_key(path));
+        (!is_copy).then_some(submitted)
+    }
+
+    /// The data set's own version of a file, if the job's version begins with it.
+    fn original_start(&self, path: &str) -> io::Result<Vec<u8>> {
+        let (mut original, mut start) = (Vec::new(), Vec::new());
+        if self.has_overlay() {
+            let file = beneath::open((&self.data, ""), path)?;
+            file.take(submitted_log::MAX_BYTES)
+                .read_to_end(&mut original)?;
+            let file = beneath::open((&self.upper_layer, ""), path)?;
+            file.take(original.len() as u64).read_to_end(&mut start)?;
+        }
+        Ok(if start == original { start } else { Vec::new() })
+    }
+}
