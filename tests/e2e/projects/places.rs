@@ -204,3 +204,40 @@ fn a_word_of_a_script_counts_whatever_operator_touches_it() {
         assert!(said.contains(expected), "{script}: {said}");
     }
 }
+
+#[test]
+fn variables_are_named_also_if_a_prefix_or_a_settings_class_selects_them() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let cases = [
+        (
+            "class S(BaseSettings):\n    study_fold: int = 0\n\nother: int = 1",
+            "STUDY_FOLD",
+        ),
+        (
+            "class S(BaseSettings):\n    study_fold: int = Field(0, alias='OTHER')",
+            "OTHER --env STUDY_FOLD",
+        ),
+        (
+            "class S(BaseSettings):\n    model_config = dict(env_prefix='study_')\n    fold: int\n    other: int",
+            "STUDY_FOLD",
+        ),
+        ("Dynaconf(envvar_prefix=\"STUDY\")", "STUDY_FOLD"),
+        ("os.getenv(f'STUDY_{name.upper()}')", "STUDY_FOLD"),
+        (
+            "[name for name in os.environ if name.startswith('STUDY_')]",
+            "STUDY_FOLD",
+        ),
+        (
+            "class S(Base):\n    study_fold: int = 0\n    name = 'STUDY_'",
+            "",
+        ),
+    ];
+    for (script, expected) in cases {
+        let root = checkout(&lab, &[("train.py", script)]);
+        let shell = [("STUDY_FOLD", "3"), ("OTHER", "1")];
+        let said = ran(&node, &root, "true train.py", &shell).said;
+        let options = said.split("`--env ").nth(1).unwrap_or_default();
+        assert_eq!(options.split('`').next(), Some(expected), "{script}");
+    }
+}

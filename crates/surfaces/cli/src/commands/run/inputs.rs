@@ -20,7 +20,7 @@ pub(super) use self::advice::{includable, too_far, warnings_of};
 pub(super) use self::lines::is_output_in;
 use self::lines::{context_of, has_output_word, identifier, is_loaded};
 use self::source::{extension, is_script, source_of};
-use self::variables::{OF_RUNTIME, READERS, variable_warnings};
+use self::variables::{OF_RUNTIME, READERS, names_in_python, variable_warnings};
 use super::included::{normalized, relative};
 use crate::capture::Capture;
 
@@ -306,25 +306,8 @@ impl<'a> Scan<'a> {
         } else {
             self.embedded_python(&text);
         }
-        // The name of a variable may be in a constant, or on another line than the call.
-        if kind == "py"
-            && ["environ", "getenv", "expandvars", "envvar"]
-                .iter()
-                .any(|word| text.contains(word))
-        {
-            let is_name = |word: &&str| {
-                word.len() > 1 && !word.contains(|letter: char| letter.is_ascii_lowercase())
-            };
-            let literals = text
-                .split(['"', '\''])
-                .filter(|literal| identifier(literal) == *literal);
-            let expanded = text
-                .split('$')
-                .skip(1)
-                .map(|rest| identifier(rest.trim_start_matches('{')));
-            let names = literals.chain(expanded);
-            self.variables
-                .extend(names.filter(is_name).map(str::to_owned));
+        if kind == "py" {
+            self.variables.extend(names_in_python(&text));
         }
         for line in text
             .lines()

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use super::lines::identifier;
+
 /// What precedes the name of a variable that Python or Hydra reads.
 pub(super) const READERS: [&str; 6] = [
     "environ.get(",
@@ -38,6 +40,76 @@ const PROVIDED_PREFIXES: [&str; 8] = [
     "BASH",
 ];
 const CREDENTIAL_WORDS: [&str; 5] = ["TOKEN", "KEY", "SECRET", "PASSWORD", "CREDENTIAL"];
+
+/// Python that has none of these reads no variable.
+const READER_WORDS: [&str; 6] = [
+    "environ",
+    "getenv",
+    "expandvars",
+    "envvar",
+    "env_prefix",
+    "BaseSettings",
+];
+
+fn is_upper_case(word: &str) -> bool {
+    word.len() > 1 && !word.contains(|letter: char| letter.is_ascii_lowercase())
+}
+
+/// The variables that a module may read. A name may be in a constant, on another line than the call, or only begin with a literal.
+pub(super) fn names_in_python(text: &str) -> Vec<String> {
+    if !READER_WORDS.iter().any(|word| text.contains(word)) {
+        return Vec::new();
+    }
+    let literals = text.split(['"', '\'']);
+    let whole = literals.clone().filter(|text| identifier(text) == *text);
+    let expanded = text
+        .split('$')
+        .skip(1)
+        .map(|rest| identifier(rest.trim_start_matches('{')));
+    let named = whole.chain(expanded).filter(|word| is_upper_case(word));
+
+    // As in `f"APP_{name}"`, and in the options of pydantic, Dynaconf and Click.
+    let starts = literals.filter_map(|text| text.split('{').next());
+    let starts = starts
+        .filter(|start| is_upper_case(start) && start.ends_with('_') && !start.starts_with('_'));
+    let options = ["env_prefix", "envvar_prefix"]
+        .into_iter()
+        .flat_map(|option| text.split(option).skip(1));
+    let options = options.filter_map(|rest| {
+        rest.trim_start_matches([' ', '='])
+            .strip_prefix(['"', '\''])
+    });
+    let prefixes = starts
+        .chain(options.map(identifier))
+        .filter(|prefix| !prefix.is_empty());
+    let prefixes = Vec::from_iter(prefixes.map(str::to_ascii_uppercase));
+
+    let fields = settings_fields(text);
+    let is_selected = |name: &String| {
+        let name = name.to_ascii_uppercase();
+        // `DB__HOST` sets a part of the field `db`.
+        let field = name.split("__").next().unwrap_or_default();
+        prefixes.iter().any(|prefix| name.starts_with(prefix))
+            || fields.iter().any(|known| known.eq_ignore_ascii_case(field))
+    };
+    let exported = std::env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned());
+    Vec::from_iter(named.map(str::to_owned).chain(exported.filter(is_selected)))
+}
+
+/// The fields of pydantic's settings classes without a prefix. Each is read from the variable of its name.
+fn settings_fields(text: &str) -> Vec<&str> {
+    let mut fields = Vec::new();
+    for class in text.split("class ").skip(1) {
+        let mut lines = class.lines();
+        let is_settings = lines.next().is_some_and(|head| head.contains("Settings)"));
+        let body = lines.take_while(|line| line.is_empty() || line.starts_with([' ', '\t']));
+        if is_settings && !class.contains("env_prefix") {
+            let names = body.filter_map(|line| Some(line.split_once(':')?.0.trim()));
+            fields.extend(names.filter(|name| !name.is_empty()));
+        }
+    }
+    fields
+}
 
 pub(super) fn variable_warnings(names: &BTreeSet<String>) -> Vec<String> {
     let is_provided = |name: &str| {
