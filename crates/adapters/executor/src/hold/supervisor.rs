@@ -1,6 +1,7 @@
 //! The holder's loop: pipes into records, requests into deadlines, deadlines into signals, the end into a
 //! file. One thread, one `poll`, one timer; while the job runs it touches no disk, so that none can delay a kill.
 
+mod arrival;
 mod attending;
 mod finishing;
 mod saving;
@@ -66,6 +67,7 @@ pub(super) struct Supervisor {
     failure: Option<(CauseKind, String)>,
     /// It does nothing, and was asked where it is.
     is_stuck: bool,
+    arrival: arrival::Arrival,
     /// Until then what it writes is the answer to that, and no progress.
     answers_until_ms: u64,
     /// Kills for lack of memory on the whole machine when it started.
@@ -108,6 +110,7 @@ impl Supervisor {
             gone_since_ms: None,
             failure: None,
             is_stuck: false,
+            arrival: arrival::Arrival::of([job.stdout.as_ref(), job.stderr.as_ref()]),
             answers_until_ms: 0,
             machine_kills: ending::machine_kills(),
             directory,
@@ -232,12 +235,17 @@ impl Supervisor {
         if screen.is_some_and(Screen::is_busy) {
             return Ok(());
         }
-        let pipes = [
-            (&mut self.job.stdout, (ConsoleStream::Stdout, screen)),
-            (&mut self.job.stderr, (ConsoleStream::Stderr, None)),
-        ];
-        for (pipe, stream) in pipes {
-            if let Err(error) = self.console.read(pipe, stream, &mut self.recorder) {
+        let mut read = Vec::new();
+        while let Some(stream) = self.arrival.next(&read) {
+            read.push(stream);
+            let (pipe, screen) = match stream == ConsoleStream::Stdout {
+                true => (&mut self.job.stdout, screen),
+                false => (&mut self.job.stderr, None),
+            };
+            if let Err(error) = self
+                .console
+                .read(pipe, (stream, screen), &mut self.recorder)
+            {
                 *pipe = None;
                 let problem = format!("reading the job's output failed: {error}");
                 self.failure
