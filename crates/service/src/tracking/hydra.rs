@@ -87,6 +87,8 @@ struct Printed {
     patterns: Vec<MetricPattern>,
     trials: BTreeMap<String, Curves>,
     current: Option<(String, LineMetrics)>,
+    /// The trials whose end no next one marks.
+    open_ended: Vec<String>,
     is_sequential: bool,
     count: usize,
     last_at: u64,
@@ -96,7 +98,10 @@ impl Printed {
     fn read(&mut self, line: Line<'_>) {
         self.last_at = line.at_ms;
         let of_hydra = line.text.split_once("HYDRA").map_or("", |(_, rest)| rest);
-        self.is_sequential |= of_hydra.contains("jobs locally");
+        if of_hydra.contains("jobs locally") {
+            self.is_sequential = true;
+            self.end_multirun();
+        }
         let start = of_hydra
             .split_once("\t#")
             .and_then(|(_, rest)| rest.split_once(" : "));
@@ -107,6 +112,23 @@ impl Printed {
         } else if let Some((_, metrics)) = &mut self.current {
             metrics.read(line);
             self.keep(line.at_ms);
+        }
+    }
+
+    fn end_multirun(&mut self) {
+        self.keep(u64::MAX);
+        self.open_ended
+            .extend(self.current.take().map(|(name, _)| name));
+    }
+
+    /// A script may go on after its multirun. What no other trial has printed is taken for that script's, and stays with the job.
+    fn drop_later_output(&mut self) {
+        let (mut open, closed): (Vec<_>, Vec<_>) =
+            (self.trials.iter_mut()).partition(|(name, _)| self.open_ended.contains(name));
+        for (_, curves) in open.iter_mut().filter(|_| !closed.is_empty()) {
+            curves
+                .0
+                .retain(|name, _| closed.iter().any(|(_, other)| other.0.contains_key(name)));
         }
     }
 
@@ -320,7 +342,11 @@ impl Handle {
                 });
             }
         }
-        printed.keep(u64::MAX);
+        printed.end_multirun();
+        let mut arguments = job.spec.command.iter().skip(2);
+        if !arguments.any(|word| word == "-m" || word == "--multirun") {
+            printed.drop_later_output();
+        }
         Ok(printed)
     }
 
