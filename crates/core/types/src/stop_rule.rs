@@ -87,7 +87,7 @@ impl FromStr for StopRule {
         let metric = metric.trim();
         if metric.is_empty()
             || metric.len() > MAX_METRIC_BYTES
-            || metric.contains(|c: char| c.is_whitespace() || c.is_control() || "<>=".contains(c))
+            || metric.contains(|c: char| c.is_control() || "<>=".contains(c))
         {
             return Err(error(format!("{metric:?} is no name of a metric")));
         }
@@ -156,6 +156,8 @@ mod tests {
         assert_eq!(rule.to_string(), "loss > 2 after step 1000");
         assert_eq!(rule.to_string().parse(), Ok(rule.clone()));
         assert!(rule.ends("loss", 1_001, 2.5));
+        let spaced: StopRule = "Train Loss > 2".parse().unwrap();
+        assert!(spaced.ends("Train Loss", 1, 2.5));
         assert!(!rule.ends("loss", 1_000, 2.5), "not before the step");
         assert!(!rule.ends("loss", 1_001, 2.0), "not at the bound");
         assert!(!rule.ends("accuracy", 1_001, 2.5), "not another metric");
@@ -179,7 +181,7 @@ mod tests {
             ("loss", "it has no comparison"),
             ("loss=2", "it has no comparison"),
             ("> 2", "\"\" is no name of a metric"),
-            ("a b > 2", "\"a b\" is no name"),
+            ("a\tb > 2", "\"a\\tb\" is no name"),
             ("loss > much", "\"much\" is no number"),
             ("loss > nan", "\"nan\" is no number"),
             ("loss => 2", "\"loss =\" is no name"),

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use super::lines::PREFIX;
+use super::names::{is_among, is_result, is_split, parts};
 
 const STEP: &str = "step";
 
@@ -109,11 +110,17 @@ pub(super) fn python_dict(line: &str) -> Option<Fields> {
     Some(fields)
 }
 
-/// Whether these values are results. Printed settings have neither a loss nor an evaluation result.
+/// Whether these values are results. Printed settings may have an epoch, and a weight that is named like a result, such as `dice`.
 pub(super) fn are_results(values: &[(String, f64)]) -> bool {
     let has = |test: fn(&str) -> bool| values.iter().any(|(name, _)| test(name));
-    has(|name| name.ends_with("loss"))
-        || has(|name| name == "epoch") && has(|name| name.starts_with("eval_"))
+    has(|name| name.ends_with("loss")) || has(|name| name == "epoch") && has(is_evaluation)
+}
+
+fn is_evaluation(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    name.starts_with("eval_")
+        || is_among(&name, "acc accuracy auc f1")
+        || is_result(&name) && parts(&name).any(is_split)
 }
 
 /// Removes the control sequences of colours and nested progress bars.
