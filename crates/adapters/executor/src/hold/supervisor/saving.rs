@@ -12,7 +12,7 @@ use rustix::time::Timespec;
 use super::signal_order::is_shell;
 use crate::os::process_tree::{self, Process};
 use crate::os::python;
-use crate::workspace::outputs::is_model;
+use crate::workspace::outputs::{is_model, is_surely_model};
 
 /// A process that takes longer to stop hangs in the kernel.
 const SUSPEND_TIMEOUT: Duration = Duration::from_millis(500);
@@ -22,6 +22,10 @@ const POLL_INTERVAL: Timespec = Timespec {
 };
 /// The mode of a link in `/proc/<pid>/fd` shows how the file was opened.
 const WRITABLE: u32 = 0o200;
+const MODEL_WORDS: [&str; 4] = ["ckpt", "checkpoint", "model", "weights"];
+const LOG_EXTENSIONS: [&str; 10] = [
+    "log", "txt", "csv", "tsv", "jsonl", "out", "err", "lock", "db", "tfevents",
+];
 
 /// Processes that are stopped until this is dropped.
 #[derive(Debug, Default)]
@@ -84,10 +88,19 @@ fn open_model(process: &Process) -> Option<String> {
     writable.find_map(|entry| {
         let path = std::fs::read_link(entry.path()).unwrap_or_default();
         let name = path.file_name()?.to_string_lossy();
-        let is_weights = is_model(name.trim_end_matches(".tar"))
-            || ["ckpt", "checkpoint"]
-                .iter()
-                .any(|word| name.contains(word));
-        is_weights.then(|| name.into_owned())
+        may_be_model(&name).then(|| name.into_owned())
     })
+}
+
+/// A log stays open for the whole run, also if it is named after the model.
+fn may_be_model(name: &str) -> bool {
+    let has_word = MODEL_WORDS.iter().any(|word| name.contains(word));
+    let is_log = name
+        .split('.')
+        .skip(1)
+        .any(|part| LOG_EXTENSIONS.contains(&part));
+    is_model(name)
+        || is_surely_model(name)
+        || name.rsplit('.').next() == Some("npy")
+        || has_word && !is_log
 }

@@ -19,7 +19,10 @@ pub(crate) const TEMPORARY: &str = "@tmp/";
 /// Prefix of outputs that the job added to its data sets.
 pub(crate) const ADDED: &str = "@data/";
 /// Beside those that [`is_model`] knows.
-const MODEL_ENDINGS: [&str; 14] = [
+const MODEL_ENDINGS: [&str; 17] = [
+    ".skops",
+    ".dill",
+    ".eqx",
     "model.tar",
     "checkpoint.tar",
     ".pth.tar",
@@ -35,10 +38,9 @@ const MODEL_ENDINGS: [&str; 14] = [
     ".pdparams",
     ".weights",
 ];
-/// A path with one of these may be a result.
-const NAMED_PARTS: &str = "/ model weights checkpoint .csv .tsv .json .parquet .xlsx .npy .npz .txt .png .jpg .svg .pdf .html .mp4";
-/// A smaller file directly in `/tmp` is scratch data.
-const NAMED_BYTES: u64 = 1 << 20;
+/// Directly in `/tmp`, a file with one of these extensions or none is scratch data, unless it is large or named like a model.
+const SCRATCH_EXTENSIONS: [&str; 9] = ["", "lock", "pid", "tmp", "log", "sh", "py", "so", "o"];
+const LARGE_BYTES: u64 = 1 << 20;
 /// The names that `tempfile`, compilers and libraries give to their scratch directories start like this.
 const SCRATCH: [&str; 12] = [
     ".",
@@ -54,6 +56,16 @@ const SCRATCH: [&str; 12] = [
     "hsperf",
     "tfhub",
 ];
+const TRAINED_WORDS: [&str; 8] = [
+    "best",
+    "last",
+    "final",
+    "epoch",
+    "ckpt",
+    "checkpoints",
+    "results",
+    "runs",
+];
 /// More files than this that a job adds to its data sets, or larger ones, are data that it has unpacked or converted.
 const MAX_ADDED_FILES: usize = 100;
 const MAX_ADDED_BYTES: u64 = 16 << 20;
@@ -66,19 +78,43 @@ fn directory_of(path: &str) -> &str {
 }
 
 /// `.bin`, `.npz` and pickles are as often data as they are weights.
-fn is_surely_model(path: &str) -> bool {
+pub(crate) fn is_surely_model(path: &str) -> bool {
+    let path = [".gz", ".xz", ".bz2", ".z"]
+        .iter()
+        .fold(path, |path, ending| path.trim_end_matches(ending));
     is_model(path) && (!path.ends_with(".bin") || path.contains("model"))
         || MODEL_ENDINGS.iter().any(|ending| path.ends_with(ending))
 }
 
-/// The files that are wanted, and neither empty nor hidden.
+fn may_be_result(path: &str, found: &Found) -> bool {
+    let extension = path.rsplit_once('.').map_or("", |(_, extension)| extension);
+    !SCRATCH_EXTENSIONS.contains(&extension)
+        || ["/", "model", "weights", "checkpoint"]
+            .iter()
+            .any(|part| path.contains(part))
+        || matches!(
+            found.kind,
+            LeftKind::File {
+                bytes: LARGE_BYTES..,
+                ..
+            }
+        )
+}
+
+/// Libraries keep downloaded and temporary models in hidden and scratch directories, but not under such names.
+fn is_trained_model(path: &str) -> bool {
+    let mut words = path.split(|letter: char| !letter.is_ascii_alphabetic());
+    let is_download = path.contains("/hub/") || path.contains("cache");
+    is_surely_model(path) && !is_download && words.any(|word| TRAINED_WORDS.contains(&word))
+}
+
+/// The files that are wanted, and neither empty nor hidden. A trained model counts wherever it is.
 fn files_in(directory: &Path, is_wanted: impl Fn(&str) -> bool) -> Vec<(String, Found)> {
     let mut files = Vec::new();
     let visit = |path: &str, seen| {
         if let Seen::Entry(found) = seen
             && matches!(found.kind, LeftKind::File { bytes: 1.., .. })
-            && !path.starts_with('.')
-            && !path.contains("/.")
+            && (!path.starts_with('.') && !path.contains("/.") || is_trained_model(path))
             && files.len() < super::MAX_CANDIDATES
             && is_wanted(path)
         {
@@ -104,6 +140,7 @@ impl Selection {
         let mut files = files_in(temporary, |_| true);
         files.retain(|(path, _)| {
             !SCRATCH.iter().any(|start| path.starts_with(start)) && !path.ends_with(".cache")
+                || is_trained_model(path)
         });
         let models = files.iter().filter(|(path, _)| is_surely_model(path));
         let beside: BTreeSet<_> = models
@@ -114,15 +151,7 @@ impl Selection {
         for (path, found) in files {
             if is_surely_model(&path) || beside.contains(directory_of(&path)) {
                 self.add_outside(&format!("{TEMPORARY}{path}"), found);
-            } else if NAMED_PARTS.split(' ').any(|part| path.contains(part))
-                || matches!(
-                    found.kind,
-                    LeftKind::File {
-                        bytes: NAMED_BYTES..,
-                        ..
-                    }
-                )
-            {
+            } else if may_be_result(&path, &found) {
                 others.push(path);
             }
         }
