@@ -98,7 +98,7 @@ for n in 0 1; do
   printf '[HYDRA] \t#%s : lr=%s +depth=3\n' $n 0.$n; mkdir -p multirun/$n/.hydra; touch multirun/multirun.yaml
   printf -- '- lr=%s\n- +depth=3\n' 0.$n > multirun/$n/.hydra/overrides.yaml
   echo "epoch 1 acc $n.5"; printf 'step,val/loss\n7,%s\n' $((9 - n)) > multirun/$n/metrics.csv
-done"#;
+done; echo 'test auc 0.99'"#;
     let job = ran(
         &node,
         &checkout(&lab, &[("train.sh", script)]),
@@ -125,6 +125,8 @@ done"#;
         Vec::from_iter(rows),
         [r#"[1.5,8.0,"0.1"]"#, r#"[0.5,9.0,"0.0"]"#]
     );
+    let has_auc = |id: &str| node.muster(&["metrics", id]).success().contains("test_auc");
+    assert!(has_auc(&job.id) && !has_auc("train.sh#1"));
 }
 
 #[test]

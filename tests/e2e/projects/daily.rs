@@ -100,22 +100,27 @@ fn a_stop_lets_a_model_be_written_to_its_end_or_names_it() {
     let lab = Lab::new();
     let node = lab.one();
     let script = "import sys, time
-with open('ckpt.pth.tar', 'w', buffering=1) as file:
+log = open('checkpoint.log', 'w')
+with open(sys.argv[2], 'w', buffering=1) as file:
     print('first', file=file)
     print('step 1: loss 9')
     time.sleep(float(sys.argv[1]))
     print('second', file=file)
 time.sleep(600)";
     let root = checkout(&lab, &[("train.py", script)]);
-    for (grace, seconds, content) in [("60s", "2", "first\nsecond\n"), ("2s", "600", "first\n")] {
+    for (grace, seconds, name, content) in [
+        ("60s", "2", "ckpt.pth.tar", "first\nsecond\n"),
+        ("60s", "2", "w1.npy", "first\nsecond\n"),
+        ("2s", "600", "best_model", "first\n"),
+    ] {
         let line = format!(
-            "--env-mode none --stop-when loss>5 --grace {grace} python3 train.py {seconds}"
+            "--env-mode none --stop-when loss>5 --grace {grace} python3 train.py {seconds} {name}"
         );
         let job = ran(&node, &root, &line, &[]);
-        let kept = node.muster(&["get", &job.id, "ckpt.pth.tar", "--to", "-"]);
+        let kept = node.muster(&["get", &job.id, name, "--to", "-"]);
         assert_eq!(kept.success(), content, "{}", job.log);
-        let is_named =
-            (node.muster(&["logs", &job.id]).err).contains("ckpt.pth.tar is still being written");
+        let is_named = (node.muster(&["logs", &job.id]).err)
+            .contains(&format!("{name} is still being written"));
         assert_eq!(is_named, seconds == "600", "{}", job.log);
     }
 }

@@ -109,6 +109,8 @@ fn models_outside_the_working_tree_are_kept_and_other_results_are_named() {
     let node = lab.one();
     let script = "mkdir -p $TMPDIR/results $TMPDIR/plots; cd $TMPDIR; echo w > results/model.pt; echo c > results/config.json
 echo hush > token.json; echo p > plots/roc.png; echo b > best.pth.tar; echo z > plots/zoo; mkdir -p ~/study; echo h > ~/study/home.pt
+echo w > clf.pkl.gz; echo z > ppo.zip; echo 1 > server.pid
+mkdir .study tmp_results tmpx7k2m9qa; for d in .study/best tmp_results/model tmpx7k2m9qa/model; do echo w > $d.pkl; done
 cd $OLDPWD; mkdir @tmp; echo own > @tmp/best.pth.tar";
     let job = ran(
         &node,
@@ -125,13 +127,19 @@ cd $OLDPWD; mkdir @tmp; echo own > @tmp/best.pth.tar";
     for name in [
         "@tmp/results/config.json",
         "@tmp/best.pth.tar",
-        "not kept: plots/roc.png and 2 more",
+        "@tmp/.study/best.pkl",
+        "@tmp/clf.pkl.gz",
+        "@tmp/tmp_results/model.pkl",
+        "not kept: plots/roc.png and 3 more",
         "study/home.pt",
         "not kept: @tmp/best.pth.tar (of the working directory",
     ] {
         assert!(listed.contains(name), "{listed}");
     }
-    assert!(!listed.contains("token"), "{listed}");
+    assert!(
+        !listed.contains("token") && !listed.contains("tmpx7"),
+        "{listed}"
+    );
 }
 
 #[test]

@@ -35,7 +35,29 @@ const PLACES: &[(&str, &str)] = &[
     ("exp/local.yaml", "a: 1"),
     ("cd.sh", "cd exp\npython3 train.py"),
     ("here.sh", "true --data ${SLURM_SUBMIT_DIR:-$PWD}/../scans"),
-    ("log.sh", "true > logs/train.log"),
+    (
+        "up8.py",
+        "R = Path(__file__).parents[1]\n[Path(__file__).parent / 'a.csv', R / 'scans' / 'a.csv']",
+    ),
+    ("up9.py", "os.chdir('..')\nexists('scans/a.csv')"),
+    (
+        "constant.py",
+        "BEST = 'logs/old.log'\njson.load(open(BEST))",
+    ),
+    (
+        "rewritten.py",
+        "BEST = 'logs/old.log'\nopen(BEST).read()\nopen(BEST, 'w')",
+    ),
+    ("joined.py", "best = join('logs', 'old.log')\nload(best)"),
+    (
+        "default.py",
+        "add('--best-of', default='logs/old.log')\nload(args.best_of)",
+    ),
+    ("beside.py", "save(model, '../scans/model.pt')"),
+    (
+        "up7.py",
+        "R = Path(__file__).parents[1]\nf(R / 'scans', dirname(__file__))",
+    ),
     (
         "settings.py",
         "import os\nopen(os.path.join('conf', 'a.json'))",
@@ -133,7 +155,18 @@ const WARNINGS: &[(&str, &str)] = &[
     ("python3 ./tool", "--include ../scans`"),
     ("sh cd.sh", "--include exp"),
     ("sh here.sh", "--include ../scans`"),
-    ("sh log.sh", "`mkdir -p logs`"),
+    (
+        "python3 beside.py",
+        "writes into ../scans, which the job will not have",
+    ),
+    ("python3 up7.py", "--include ../scans`"),
+    ("python3 up8.py", "--include ../scans`"),
+    ("python3 up9.py", "--include ../scans`"),
+    ("python3 joined.py", "--include logs/old.log`"),
+    ("python3 default.py", "--include logs/old.log`"),
+    ("python3 constant.py", "--include logs/old.log`"),
+    ("python3 fit.py --load 1", "--include logs`"),
+    ("python3 fit.py --resume --seed 2", "--include logs`"),
     ("bash submit", "--env STUDY_FOLD`"),
     ("true --train data/*.csv", "--include data/lab_results.csv`"),
     ("true cfg=[conf/list.yaml,exp/local.yaml]", "exp/local.yaml"),
@@ -174,8 +207,16 @@ fn inputs_are_named_wherever_the_code_looks_for_them() {
         let said = ran(&node, &root, &line, &[("STUDY_FOLD", "3")]).said;
         assert!(said.contains(expected), "{line}: {said}");
     }
-    let said = ran(&node, &root, "--env-mode none python3 fit.py", &[]).said;
-    assert!(!said.contains("warning"), "{said}");
+    for script in ["fit.py", "fit.py --load 0", "rewritten.py"] {
+        let said = ran(
+            &node,
+            &root,
+            &format!("--env-mode none python3 {script}"),
+            &[],
+        )
+        .said;
+        assert!(!said.contains("warning"), "{said}");
+    }
 }
 
 #[test]
@@ -239,5 +280,46 @@ fn variables_are_named_also_if_a_prefix_or_a_settings_class_selects_them() {
         let said = ran(&node, &root, "true train.py", &shell).said;
         let options = said.split("`--env ").nth(1).unwrap_or_default();
         assert_eq!(options.split('`').next(), Some(expected), "{script}");
+    }
+}
+
+#[test]
+fn the_job_has_an_ignored_directory_that_the_code_writes_into_and_does_not_make() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let listing = "\nprint(glob.glob('*/'), glob.glob('*/*'))";
+    for (script, expected) in [
+        (
+            "open(f'models/{1}.pkl', 'w')",
+            "['models/'] ['models/1.pkl']",
+        ),
+        ("open('models/a/b.pkl', 'w')", "['models/'] ['models/a']"),
+        (
+            "open(os.path.join('runs', 'b.pkl'), 'w')",
+            "['runs/'] ['runs/b.pkl']",
+        ),
+        (
+            "OUT = 'runs'\nopen(OUT + '/b.pkl', 'w')",
+            "['runs/'] ['runs/b.pkl']",
+        ),
+        ("os.system('sh log.sh')", "['runs/'] ['runs/a.log']"),
+        ("OUT = 'runs'\nif os.path.exists(OUT): exit()", "[] []"),
+        ("if os.path.isdir('runs'): open('runs/b.pkl', 'w')", "[] []"),
+    ] {
+        let script = format!("import glob, os\n{script}{listing}");
+        let files = [
+            (".gitignore", "*.pkl"),
+            ("models/a/old.pkl", "1"),
+            ("runs/old.pkl", "1"),
+            ("log.sh", "true > runs/a.log"),
+            ("train.py", &script),
+        ];
+        let job = ran(
+            &node,
+            &checkout(&lab, &files),
+            "--env-mode none python3 train.py",
+            &[],
+        );
+        assert_eq!(job.log.trim(), expected, "{script}{}", job.said);
     }
 }

@@ -75,6 +75,30 @@ impl Capture {
         self.paths.iter().map(String::as_str)
     }
 
+    pub(crate) fn decoded_tree(&self) -> Option<SourceTree> {
+        match &self.blobs.last()?.content {
+            Content::Memory(bytes) => {
+                types::codec::decode(bytes, types::codec::MAX_MESSAGE_BYTES).ok()
+            } // It was encoded just now.
+            Content::File(_) => None,
+        }
+    }
+
+    /// The encoded tree with these empty directories, if there are any.
+    pub(crate) fn tree_with(&self, directories: Vec<String>) -> Option<Blob> {
+        directories.first()?;
+        let SourceTree::V1 { entries, git } = self.decoded_tree()?;
+        let mut assembly = Assembly {
+            entries,
+            ..Assembly::default()
+        };
+        // The deepest come first, because they imply their parents.
+        for path in directories.into_iter().rev() {
+            assembly.keep_directory(&path);
+        }
+        assembly.finish(git, String::new(), Vec::new()).blobs.pop()
+    }
+
     /// Whether a file or directory is captured. The path is relative to the root.
     pub(crate) fn contains(&self, path: &str) -> bool {
         let below = format!("{path}/");
@@ -291,7 +315,7 @@ impl Assembly {
         }
     }
 
-    /// The command starts in this directory, even if nothing in it is captured.
+    /// The job has this directory, even if nothing in it is captured.
     fn keep_directory(&mut self, path: &str) {
         let inside = format!("{path}/");
         let exists = |entry: &TreeEntry| entry.path == path || entry.path.starts_with(&inside);

@@ -78,12 +78,12 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
         checkout_paths::pass_search_path(&mut request, code);
     }
     let values = arguments.sweep.sweep.as_deref().unwrap_or_default();
-    for warning in source
-        .iter()
-        .flat_map(|code| checkout_paths::redirect(&mut request, code, link.as_deref(), values))
-        .chain(standard_input_warning())
-    {
-        session.terminal.warn(&plain(&warning));
+    if let Some(code) = &source {
+        let lacking = checkout_paths::redirect(&mut request, code, link.as_deref(), values);
+        supply(lacking, code, &mut request, session).await?;
+    }
+    if let Some(warning) = standard_input_warning() {
+        session.terminal.warn(&warning);
     }
     if arguments.sweep.sweep.is_some() {
         let request = GroupRequest {
@@ -110,6 +110,25 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
         (false, true) => follow(&reply, session).await,
         (false, false) => Ok(ExitCode::SUCCESS),
     }
+}
+
+/// Adds the directories that the job lacks to its code, and warns of the rest.
+async fn supply(
+    lacking: checkout_paths::Lacking,
+    code: &Capture,
+    request: &mut SubmitRequest,
+    session: &Session,
+) -> Result<(), Error> {
+    for warning in lacking.warnings {
+        session.terminal.warn(&plain(&warning));
+    }
+    if let Some(source) = &mut request.source
+        && let Some(tree) = code.tree_with(lacking.directories)
+    {
+        source.tree = tree.hash.to_string();
+        upload(&[tree], &session.client, &session.terminal).await?;
+    }
+    Ok(())
 }
 
 /// A file of which a part has been read belongs to a loop around this command.

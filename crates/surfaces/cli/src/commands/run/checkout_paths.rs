@@ -91,14 +91,20 @@ fn declared_paths(request: &SubmitRequest) -> (Vec<PathBuf>, Vec<PathBuf>) {
         .partition(|path| path.is_absolute())
 }
 
-/// Rewrites absolute paths into the checkout so that they lead to the submitted code. Returns warnings about paths that
-/// exist here but were not submitted. The job finds its environment at `link`.
+/// What the job lacks of the paths that exist here.
+pub(super) struct Lacking {
+    pub(super) warnings: Vec<String>,
+    /// Directories for results, relative to the root. The job needs them, but not their files.
+    pub(super) directories: Vec<String>,
+}
+
+/// Rewrites absolute paths into the checkout so that they lead to the submitted code. The job finds its environment at `link`.
 pub(super) fn redirect(
     request: &mut SubmitRequest,
     code: &Capture,
     link: Option<&str>,
     sweep: &str,
-) -> Vec<String> {
+) -> Lacking {
     let named = inputs::named_by(request, code, sweep);
     let start = code.root.join(&code.working_directory);
     let (shared, provided) = declared_paths(request);
@@ -141,17 +147,37 @@ pub(super) fn redirect(
     };
     let of_code = inputs::warnings_of((&code.root, &start), named.paths.iter().filter(is_new));
     let of_imports = search_path_warning(&checkout, &start, &named.imported);
-    let absent = named
-        .absent_directories
-        .iter()
-        .find(|path| checkout.is_left_out(path));
-    let of_output = absent.map(|path| {
-        let path = relative(&start, path);
-        format!("a script redirects output into {path}, which the job will not have: let it run `mkdir -p {path}` first")
-    });
+    let absent = named.output_directories.iter().filter(is_new);
+    let (directories, of_output) = output_directories(absent, &code.root, &start);
     let of_scripts = of_code.into_iter().chain([of_imports, of_output]).flatten();
     let warnings = abridged(checkout.warnings).into_iter().chain(of_scripts);
-    Vec::from_iter(warnings.chain(named.variable_warnings))
+    Lacking {
+        warnings: Vec::from_iter(warnings.chain(named.variable_warnings)),
+        directories,
+    }
+}
+
+/// The directories that can be added to the code, and a warning about one beside the checkout.
+fn output_directories<'a>(
+    absent: impl Iterator<Item = &'a PathBuf>,
+    root: &Path,
+    start: &Path,
+) -> (Vec<String>, Option<String>) {
+    let is_real = |path: &&PathBuf| path.canonicalize().is_ok_and(|real| real == **path);
+    let (inside, outside): (Vec<_>, Vec<_>) = absent
+        .filter(is_real)
+        .partition(|path| path.starts_with(root));
+    let is_beside = |path: &&PathBuf| {
+        !root.starts_with(path) && root.parent().is_some_and(|parent| path.starts_with(parent))
+    };
+    let warning = outside.into_iter().find(is_beside).map(|path| {
+        let path = relative(start, path);
+        format!("the code writes into {path}, which the job will not have: let it make that directory, or write below the checkout")
+    });
+    let inside = inside.into_iter().map(|path| relative(root, path));
+    let is_valid =
+        |path: &String| types::validate_tree_path(path).is_ok() && !path.starts_with(".git/");
+    (Vec::from_iter(inside.filter(is_valid)), warning)
 }
 
 fn abridged(warnings: BTreeSet<String>) -> Vec<String> {

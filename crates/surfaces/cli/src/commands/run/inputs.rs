@@ -3,6 +3,7 @@
 //! It reads only what the command starts: the scripts that it names, the modules that those import, and their settings.
 
 mod advice;
+mod directories;
 mod earlier;
 mod lines;
 mod python;
@@ -17,6 +18,7 @@ use std::path::{Path, PathBuf};
 use api::SubmitRequest;
 
 pub(super) use self::advice::{includable, too_far, warnings_of};
+use self::directories::OutputDirectories;
 pub(super) use self::lines::is_output_in;
 use self::lines::{context_of, has_output_word, identifier, is_loaded};
 use self::source::{extension, is_script, source_of};
@@ -39,8 +41,8 @@ pub(super) struct Named {
     /// Those that exist here, whether or not they are submitted.
     pub(super) paths: BTreeSet<PathBuf>,
     pub(super) variable_warnings: Vec<String>,
-    /// Directories that are not submitted, and into which a script redirects output.
-    pub(super) absent_directories: BTreeSet<PathBuf>,
+    /// Directories that exist here, and that the code writes into without making them.
+    pub(super) output_directories: BTreeSet<PathBuf>,
     pub(super) imported: BTreeSet<String>,
 }
 
@@ -57,8 +59,7 @@ struct Scan<'a> {
     anchors: BTreeMap<String, PathBuf>,
     /// Shell variables that hold a directory.
     shell_directories: BTreeMap<String, PathBuf>,
-    makes_directories: bool,
-    absent_directories: BTreeSet<PathBuf>,
+    output_directories: OutputDirectories,
     /// The files to read, in order.
     files: Vec<PathBuf>,
     read: BTreeSet<PathBuf>,
@@ -124,7 +125,7 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture, sweep: &str) -> 
     if !scan.anchors.is_empty() || scan.places.len() > 1 {
         scan.all_files();
     }
-    scan.add_earlier_models();
+    scan.add_earlier_models(&request.command);
     scan.add_dotenv();
 
     let given = request
@@ -157,7 +158,7 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture, sweep: &str) -> 
         paths: &scan.read - &scan.written,
         variable_warnings: variable_warnings(&(&scan.variables - &scan.assigned)),
         imported: scan.imported,
-        absent_directories: scan.absent_directories,
+        output_directories: scan.output_directories.needed(),
     }
 }
 
@@ -176,8 +177,7 @@ impl<'a> Scan<'a> {
             start,
             anchors: BTreeMap::new(),
             shell_directories: BTreeMap::new(),
-            makes_directories: false,
-            absent_directories: BTreeSet::new(),
+            output_directories: OutputDirectories::default(),
             files: Vec::new(),
             read: BTreeSet::new(),
             written: BTreeSet::new(),
@@ -336,6 +336,9 @@ impl<'a> Scan<'a> {
                 _ => self.shell_line(directory, line),
             }
         }
+        if kind == "py" {
+            self.add_read_constants(&text);
+        }
     }
 
     /// Notes a text that may be a relative path. `context` shows whether the code writes to it.
@@ -346,6 +349,7 @@ impl<'a> Scan<'a> {
         let text = database
             .and_then(|url| url.split('?').next())
             .unwrap_or(text);
+        self.output_directories.see_path(&self.start, text, context);
         // The part before a placeholder or wildcard may name a directory.
         let text = match text.find(['{', '*', '?', '[', '%', '$']) {
             Some(at) => text[..at].rsplit_once('/').map_or("", |(fixed, _)| fixed),

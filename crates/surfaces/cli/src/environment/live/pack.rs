@@ -1,6 +1,6 @@
 //! The source of a local package that is outside the checkout.
 
-use types::{EnvironmentSpecV1, SourceTree, TreeEntryKind, codec};
+use types::{EnvironmentSpecV1, SourceTree, TreeEntryKind};
 
 use crate::capture::{Blob, Capture, CaptureOptions, Content, capture as capture_code};
 use crate::error::Error;
@@ -50,11 +50,7 @@ pub(super) fn pack(directory: &str, at: &str, spec: &mut EnvironmentSpecV1) -> R
 /// The files of a capture with their paths; links and empty directories are no part of a package.
 fn files_of(captured: &Capture) -> Vec<(String, &Blob)> {
     let blob = |hash| captured.blobs.iter().find(|blob| blob.hash == hash);
-    let tree = blob(captured.tree).and_then(|tree| match &tree.content {
-        Content::Memory(bytes) => codec::decode::<SourceTree>(bytes, codec::MAX_MESSAGE_BYTES).ok(), // made just now
-        Content::File(_) => None,
-    });
-    let Some(SourceTree::V1 { entries, .. }) = tree else {
+    let Some(SourceTree::V1 { entries, .. }) = captured.decoded_tree() else {
         return Vec::new();
     };
     let files = entries.into_iter().filter_map(|entry| match entry.kind {

@@ -1,11 +1,13 @@
-//! Results of earlier runs that are inputs, because the command evaluates a model.
+//! Results of earlier runs that are inputs, because the command evaluates or resumes a model, or the code only reads them.
 
 use std::path::Path;
 
 use formats::weights::is_model;
 
 use super::Scan;
+use super::lines::{has_output_word, identifier};
 use super::source::source_of;
+use crate::commands::run::included::normalized;
 
 /// The start of the name of a script that uses a model.
 const USERS: [&str; 10] = [
@@ -22,6 +24,19 @@ const LOADS: [&str; 8] = [
     "pickle.load(",
 ];
 const TRAINS: [&str; 6] = ["backward(", "fit(", "train(", "save(", "dump(", "Trainer("];
+/// Options that make a training script load its earlier model.
+const SWITCHES: [&str; 10] = [
+    "resume",
+    "restore",
+    "load",
+    "load_model",
+    "load_checkpoint",
+    "load_ckpt",
+    "load_weights",
+    "evaluate",
+    "eval_only",
+    "test_only",
+];
 /// Entries of one directory tree among which a model is looked for.
 const MAX_ENTRIES: usize = 2_000;
 
@@ -33,11 +48,71 @@ fn only_uses_model(script: &Path) -> bool {
     kind == "py" && (is_named_so || has(&LOADS) && !has(&TRAINS))
 }
 
+/// Whether one of [`SWITCHES`] is on. With a path as its value, the command names the input itself.
+fn asks_for_model(command: &[String]) -> bool {
+    command.iter().enumerate().any(|(at, word)| {
+        let next = command
+            .get(at + 1)
+            .filter(|next| !next.starts_with('-') && !next.contains('='));
+        let option = word
+            .starts_with("--")
+            .then_some((word.as_str(), next.map_or("1", String::as_str)));
+        word.split_once('=')
+            .or(option)
+            .is_some_and(|(name, value)| {
+                let name = name.trim_start_matches(['-', '+']).replace('-', "_");
+                let is_on = ["1", "true", "yes", "auto", "last", "latest", "best"]
+                    .contains(&&*value.to_lowercase());
+                SWITCHES.contains(&&*name) && is_on
+            })
+    })
+}
+
+/// The variable or option that a line defines, and the path that its literals form.
+fn named_path(line: &str) -> Option<(String, String)> {
+    fn literals(text: &str) -> impl Iterator<Item = &str> {
+        text.split(['"', '\'']).skip(1).step_by(2)
+    }
+    if let Some((options, default)) = line.split_once("default=") {
+        let option = literals(options).find_map(|option| option.strip_prefix("--"))?;
+        return Some((
+            format!(".{}", option.replace('-', "_")),
+            literals(default).next()?.to_owned(),
+        ));
+    }
+    let (name, value) = line.split_once('=')?;
+    let name = name.trim();
+    (!name.is_empty() && identifier(name) == name)
+        .then(|| (name.to_owned(), Vec::from_iter(literals(value)).join("/")))
+}
+
 impl Scan<'_> {
-    /// If the first script uses a model, the paths that look like outputs and hold one are inputs.
-    pub(super) fn add_earlier_models(&mut self) {
+    /// A file is an input, whatever its name, if a variable or an option holds its path and the module only reads that.
+    pub(super) fn add_read_constants(&mut self, text: &str) {
+        for line in text.lines() {
+            let Some((name, path)) = named_path(line) else {
+                continue;
+            };
+            let path = normalized(&self.start.join(path));
+            if !self.written.contains(&path) || !path.is_file() {
+                continue;
+            }
+            let is_use = |other: &&str| *other != line && other.contains(&name);
+            let uses = Vec::from_iter(text.lines().filter(is_use))
+                .join(" ")
+                .replace(&name, "");
+            if (uses.contains("load") || uses.contains("read")) && !has_output_word(&uses) {
+                self.written.remove(&path);
+                self.read.insert(path);
+            }
+        }
+    }
+
+    /// If the command or its first script uses a model, the paths that look like outputs and hold one are inputs.
+    pub(super) fn add_earlier_models(&mut self, command: &[String]) {
         let mut scripts = self.files.iter().filter(|file| source_of(file).0 == "py");
-        if !scripts.next().is_some_and(|script| only_uses_model(script)) {
+        if !asks_for_model(command) && !scripts.next().is_some_and(|script| only_uses_model(script))
+        {
             return;
         }
         let models = self
@@ -53,7 +128,9 @@ impl Scan<'_> {
     fn holds_absent_model(&self, path: &Path) -> bool {
         let (mut paths, mut next) = (vec![path.to_owned()], 0);
         while let Some(path) = paths.get(next).cloned() {
-            if is_model(&path.to_string_lossy()) && !self.is_available(&path) {
+            if is_model(path.to_string_lossy().trim_end_matches(".tar"))
+                && !self.is_available(&path)
+            {
                 return true;
             }
             // What cannot be read is not named.

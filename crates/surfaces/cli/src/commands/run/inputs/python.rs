@@ -208,11 +208,49 @@ impl Scan<'_> {
         }
     }
 
+    /// In a line that starts paths at several known directories, each has its own way up.
+    fn add_paths_of_anchors(&mut self, line: &str) {
+        let is_word = |(at, name): &(usize, &str)| {
+            identifier(&line[*at..]) == *name
+                && !line[..*at].ends_with(|letter: char| letter.is_alphanumeric() || letter == '_')
+        };
+        let names = self.anchors.keys().map(String::as_str).chain(["__file__"]);
+        let mut starts = Vec::from_iter(
+            names
+                .flat_map(|name| line.match_indices(name))
+                .filter(is_word),
+        );
+        if starts.len() < 2 {
+            return;
+        }
+        starts.sort_unstable();
+        let ends = starts.iter().skip(1).map(|(at, _)| *at).chain([line.len()]);
+        for ((at, name), end) in starts.iter().zip(ends) {
+            let Some(base) = self.anchors.get(*name).cloned() else {
+                continue;
+            };
+            // The calls around the next directory begin after the last comma.
+            let own = &line[*at..end];
+            let own = own
+                .rsplit_once(", ")
+                .filter(|_| end < line.len())
+                .map_or(own, |(own, _)| own);
+            let literals = Vec::from_iter(own.split(['"', '\'']).skip(1).step_by(2));
+            self.path(
+                &base,
+                &format!("{}{}", levels_above(own), literals.join("/")),
+                line,
+            );
+        }
+    }
+
     pub(super) fn python_line(&mut self, directory: &Path, line: &str) {
         for statement in line.split([';', ':']) {
             self.follow_import(directory, statement);
         }
         self.note_dotenv_call(directory, line);
+        self.output_directories.see_line(line);
+        self.add_paths_of_anchors(line);
         let line = &line
             .replace("os.path.pardir", "'..'")
             .replace("os.pardir", "'..'");
@@ -313,6 +351,13 @@ impl Scan<'_> {
         if line.contains("sys.path") || line.contains("chdir(") {
             self.add_place(&own.join(&path));
             self.add_place(&self.start.join(&path));
+        }
+        let place = normalized(&own.join(&path));
+        if line.contains("chdir(")
+            && self.code.root.parent() == Some(&place)
+            && !self.places.contains(&place)
+        {
+            self.places.push(place);
         }
         (base, is_known.then_some(up))
     }

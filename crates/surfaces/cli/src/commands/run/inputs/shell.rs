@@ -1,6 +1,6 @@
 //! What a shell script starts and reads.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::Scan;
 use super::lines::{has_output_word, identifier};
@@ -199,13 +199,13 @@ impl Scan<'_> {
         }
     }
 
-    /// Notes the directories that the line changes to, and those that it redirects output into without having made them.
+    /// Notes the directories that the line changes to, and those that it redirects output into.
     fn directories_of(&mut self, line: &str) {
         let words = Vec::from_iter(
             line.split([' ', '"', '\'', ';', '(', '&'])
                 .filter(|word| !word.is_empty()),
         );
-        self.makes_directories |= words.contains(&"mkdir");
+        self.output_directories.see_line(line);
         for (before, word) in words.iter().zip(words.iter().skip(1)) {
             if ["cd", "pushd"].contains(before) {
                 self.add_place(&self.start.join(without_variable(word)));
@@ -213,12 +213,10 @@ impl Scan<'_> {
             let target = word.rsplit_once('>').map(|(_, target)| target);
             let target = target.or(before.ends_with('>').then_some(word));
             let directory = target.and_then(|target| without_variable(target).rsplit_once('/'));
-            let directory = directory.map(|(path, _)| normalized(&self.start.join(path)));
-            let is_absent = |path: &PathBuf| {
-                path.is_dir() && path.starts_with(&self.code.root) && !self.is_submitted(path)
-            };
-            let absent = directory.filter(|path| !self.makes_directories && is_absent(path));
-            self.absent_directories.extend(absent);
+            if let Some((path, _)) = directory {
+                let path = normalized(&self.start.join(path));
+                self.output_directories.see_redirection(path);
+            }
         }
     }
 }
