@@ -235,9 +235,7 @@ impl Supervisor {
         if screen.is_some_and(Screen::is_busy) {
             return Ok(());
         }
-        let mut read = Vec::new();
-        while let Some(stream) = self.arrival.next(&read) {
-            read.push(stream);
+        self.arrival.in_order(|stream| {
             let (pipe, screen) = match stream == ConsoleStream::Stdout {
                 true => (&mut self.job.stdout, screen),
                 false => (&mut self.job.stderr, None),
@@ -251,7 +249,7 @@ impl Supervisor {
                 self.failure
                     .get_or_insert((CauseKind::HolderFailed, problem));
             }
-        }
+        });
         self.console.read_files(&mut self.recorder);
         if now_ms >= self.job.started_boottime_ms + RULE_WARNING_MS {
             self.console.warn_of_unused_rule(&mut self.recorder);

@@ -28,25 +28,24 @@ impl Arrival {
         Self(watch())
     }
 
-    /// The stream that has had output for the longest time, other than those in `read`.
-    ///
-    /// Call it after each read too: only that removes an emptied pipe from its place in the list.
-    pub(super) fn next(&self, read: &[ConsoleStream]) -> Option<ConsoleStream> {
-        let is_unread = |stream: &ConsoleStream| !read.contains(stream);
+    /// Calls `read` once for each stream that has output, starting with the one that has had it longer.
+    pub(super) fn in_order(&self, read: impl FnMut(ConsoleStream)) {
+        self.ready().into_iter().for_each(read);
+        // Only a further wait removes an emptied pipe from its place in the list.
+        self.ready();
+    }
+
+    fn ready(&self) -> Vec<ConsoleStream> {
         let mut events = [MaybeUninit::uninit(); 2];
         let now = Timespec::default();
+        let stream_of = |event: &epoll::Event| STREAMS[usize::from({ event.data }.u64() == 1)];
         match self
             .0
             .as_ref()
             .map(|instance| epoll::wait(instance, &mut events, Some(&now)))
         {
-            Some(Ok((ready, _))) => {
-                let streams = ready
-                    .iter()
-                    .map(|event| STREAMS[usize::from({ event.data }.u64() == 1)]);
-                streams.into_iter().find(is_unread)
-            }
-            Some(Err(_)) | None => STREAMS.into_iter().find(is_unread),
+            Some(Ok((ready, _))) => Vec::from_iter(ready.iter().map(stream_of)),
+            Some(Err(_)) | None => STREAMS.to_vec(),
         }
     }
 }
@@ -54,6 +53,21 @@ impl Arrival {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn output_that_arrives_during_a_read_keeps_its_order() {
+        let pipes = [(); 2].map(|()| rustix::pipe::pipe().unwrap());
+        let arrival = Arrival::of([Some(&pipes[0].0), Some(&pipes[1].0)]);
+        let write = |index: usize| rustix::io::write(&pipes[index].1, b"x").unwrap();
+        write(1);
+        arrival.in_order(|stream| {
+            assert_eq!(stream, STREAMS[1]);
+            rustix::io::read(&pipes[1].0, &mut [0; 8]).unwrap();
+            write(1);
+            write(0);
+        });
+        assert_eq!(arrival.ready(), [STREAMS[1], STREAMS[0]]);
+    }
 
     #[test]
     fn the_pipe_that_was_written_to_first_is_read_first() {
@@ -64,11 +78,11 @@ mod tests {
                 rustix::io::write(&pipes[*index].1, b"x").unwrap();
             }
             let mut read = Vec::new();
-            while let Some(stream) = arrival.next(&read) {
+            arrival.in_order(|stream| {
                 let pipe = &pipes[usize::from(stream == STREAMS[1])].0;
                 rustix::io::read(pipe, &mut [0; 8]).unwrap();
                 read.push(stream);
-            }
+            });
             assert_eq!(
                 read,
                 Vec::from_iter(order.iter().map(|index| STREAMS[*index]))
