@@ -4,6 +4,7 @@ mod boxes;
 mod columns;
 mod fields;
 mod gaps;
+pub mod hydra;
 pub mod json;
 mod kinds;
 pub mod lines;

@@ -351,3 +351,73 @@ echo 3,0.125 >> runs/history.csv && echo appended; true >> runs/old/log.csv; tru
     }
     assert!(!notes.contains("log.csv"), "{notes}");
 }
+
+#[test]
+fn a_result_on_standard_error_stays_with_its_trial() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = r#"echo '[HYDRA] Launching 9 jobs locally'
+for n in 0 1 2 3 4 5 6 7 8; do mkdir -p multirun/$n/.hydra; echo "- k=$n" > multirun/$n/.hydra/overrides.yaml; done
+touch multirun/multirun.yaml
+for n in 0 1 2 3 4 5 6 7 8; do
+  printf '[HYDRA] \t#%s : k=%s\n' $n $n
+  until ./m logs "$MUSTER_EXPERIMENT_ID" 2>&1 | grep -q "k=$n"; do sleep 0.05; done
+  echo "epoch 1 loss $n.25"; echo "epoch 1 acc $n.5" >&2
+done"#;
+    let root = checkout(
+        &lab,
+        &[(
+            "train.sh",
+            &script.replace("./m", env!("CARGO_BIN_EXE_muster")),
+        )],
+    );
+    ran(&node, &root, "--name study sh train.sh", &[]);
+    for trial in 0..9 {
+        assert_eq!(
+            points(&node, &[&format!("study#{trial}"), "acc"]),
+            format!("1={trial}.5")
+        );
+    }
+}
+
+#[test]
+fn the_trials_of_two_multiruns_get_their_own_printed_results_or_none() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let functions = r#"launch() { echo '[HYDRA] Launching 1 jobs locally'; }
+trial() { mkdir -p $1/$2/.hydra; touch $1/multirun.yaml; echo "- k=$3" > $1/$2/.hydra/overrides.yaml
+  printf '[HYDRA] \t#0 : k=%s\n' $3; echo "epoch 1 acc 0.$2"; }"#;
+    for (name, script, expected) in [
+        (
+            "dated",
+            "launch; trial multirun/2026 1 a; launch; trial multirun/2027 2 a",
+            ["1=0.1", "1=0.2"],
+        ),
+        (
+            "named",
+            "launch; trial z 1 a; launch; trial b 2 a",
+            ["", ""],
+        ),
+        (
+            "parallel",
+            "launch; launch; trial y 1 a; trial z 2 b",
+            ["", ""],
+        ),
+    ] {
+        let root = checkout(&lab, &[("train.sh", &format!("{functions}\n{script}"))]);
+        ran(&node, &root, &format!("--name {name} sh train.sh"), &[]);
+        for (number, expected) in (1..).zip(expected) {
+            let child = format!("{name}#{number}");
+            if expected.is_empty() {
+                assert!(
+                    node.muster(&["show", &child])
+                        .success()
+                        .contains("cannot be told")
+                );
+                assert!(!node.muster(&["metrics", &child]).out.contains("acc"));
+            } else {
+                assert_eq!(points(&node, &[&child, "acc"]), expected);
+            }
+        }
+    }
+}

@@ -110,7 +110,7 @@ fn models_outside_the_working_tree_are_kept_and_other_results_are_named() {
     let script = "mkdir -p $TMPDIR/results $TMPDIR/plots; cd $TMPDIR; echo w > results/model.pt; echo c > results/config.json
 echo hush > token.json; echo p > plots/roc.png; echo b > best.pth.tar; echo z > plots/zoo; mkdir -p ~/study; echo h > ~/study/home.pt
 echo w > clf.pkl.gz; echo z > ppo.zip; echo 1 > server.pid
-mkdir .study tmp_results tmpx7k2m9qa; for d in .study/best tmp_results/model tmpx7k2m9qa/model; do echo w > $d.pkl; done
+mkdir .study tmp_results tmpx7k2m9qa; for d in .study/best .study/model tmp_results/model tmpx7k2m9qa/model; do echo w > $d.pkl; done
 cd $OLDPWD; mkdir @tmp; echo own > @tmp/best.pth.tar";
     let job = ran(
         &node,
@@ -130,7 +130,7 @@ cd $OLDPWD; mkdir @tmp; echo own > @tmp/best.pth.tar";
         "@tmp/.study/best.pkl",
         "@tmp/clf.pkl.gz",
         "@tmp/tmp_results/model.pkl",
-        "not kept: plots/roc.png and 3 more",
+        "not kept: .study/model.pkl and 4 more",
         "study/home.pt",
         "not kept: @tmp/best.pth.tar (of the working directory",
     ] {

@@ -53,6 +53,11 @@ const PLACES: &[(&str, &str)] = &[
         "default.py",
         "add('--best-of', default='logs/old.log')\nload(args.best_of)",
     ),
+    (
+        "equals.py",
+        "run(['python', 'a.py', '--config=exp/local.yaml'])",
+    ),
+    ("comma.py", "FILES = 'base.json,exp/local.yaml'"),
     ("beside.py", "save(model, '../scans/model.pt')"),
     (
         "up7.py",
@@ -164,6 +169,8 @@ const WARNINGS: &[(&str, &str)] = &[
     ("python3 up9.py", "--include ../scans`"),
     ("python3 joined.py", "--include logs/old.log`"),
     ("python3 default.py", "--include logs/old.log`"),
+    ("python3 equals.py", "--include exp/local.yaml`"),
+    ("python3 comma.py", "--include exp/local.yaml`"),
     ("python3 constant.py", "--include logs/old.log`"),
     ("python3 fit.py --load 1", "--include logs`"),
     ("python3 fit.py --resume --seed 2", "--include logs`"),
@@ -304,6 +311,10 @@ fn the_job_has_an_ignored_directory_that_the_code_writes_into_and_does_not_make(
         ),
         ("os.system('sh log.sh')", "['runs/'] ['runs/a.log']"),
         ("OUT = 'runs'\nif os.path.exists(OUT): exit()", "[] []"),
+        (
+            "D = 'models'\nif os.path.exists(D): open('models/b.pkl', 'w')",
+            "[] []",
+        ),
         ("if os.path.isdir('runs'): open('runs/b.pkl', 'w')", "[] []"),
     ] {
         let script = format!("import glob, os\n{script}{listing}");

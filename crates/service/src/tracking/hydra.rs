@@ -1,5 +1,7 @@
 //! Records each trial of a Hydra multirun as a child run of its job.
 
+mod printed;
+
 use std::collections::BTreeMap;
 
 use ::tracking::events::Event;
@@ -15,6 +17,7 @@ use state_machine::{AttemptEnd, Experiment};
 use tokio::io::AsyncReadExt as _;
 use types::{AttemptToken, BlobHash, MetricPoint, Role, Source, SourceTree, Timestamp};
 
+use self::printed::Printed;
 use crate::error::ServiceError;
 use crate::handle::Handle;
 use crate::records::logs::LogOptions;
@@ -27,6 +30,7 @@ const MULTIRUN: &str = "multirun.yaml";
 const OVERRIDES: &str = "/.hydra/overrides.yaml";
 /// Attribute of a trial: its directory among the job's outputs.
 const DIRECTORY: &str = "hydra_directory";
+const UNCLEAR: &str = " It has no metrics from the console, where its lines cannot be told from those of another multirun.";
 const MAX_TRIALS: usize = 1_000;
 /// Of one trial, and of what all trials printed.
 const MAX_POINTS: usize = 2_000_000;
@@ -77,76 +81,6 @@ impl Curves {
                 at,
                 bits: value.to_bits(),
             });
-        }
-    }
-}
-
-/// What the trials have printed, by their overrides.
-#[derive(Default)]
-struct Printed {
-    patterns: Vec<MetricPattern>,
-    trials: BTreeMap<String, Curves>,
-    current: Option<(String, LineMetrics)>,
-    /// The trials whose end no next one marks.
-    open_ended: Vec<String>,
-    is_sequential: bool,
-    count: usize,
-    last_at: u64,
-}
-
-impl Printed {
-    fn read(&mut self, line: Line<'_>) {
-        self.last_at = line.at_ms;
-        let of_hydra = line.text.split_once("HYDRA").map_or("", |(_, rest)| rest);
-        if of_hydra.contains("jobs locally") {
-            self.is_sequential = true;
-            self.end_multirun();
-        }
-        let start = of_hydra
-            .split_once("\t#")
-            .and_then(|(_, rest)| rest.split_once(" : "));
-        if let Some((_, overrides)) = start.filter(|_| self.is_sequential) {
-            self.keep(u64::MAX);
-            let overrides = overrides.trim_end_matches("\u{1b}[0m").trim().to_owned();
-            self.current = Some((overrides, LineMetrics::new(self.patterns.clone(), false)));
-        } else if let Some((_, metrics)) = &mut self.current {
-            metrics.read(line);
-            self.keep(line.at_ms);
-        }
-    }
-
-    fn end_multirun(&mut self) {
-        self.keep(u64::MAX);
-        self.open_ended
-            .extend(self.current.take().map(|(name, _)| name));
-    }
-
-    /// A script may go on after its multirun. What no other trial has printed is taken for that script's, and stays with the job.
-    fn drop_later_output(&mut self) {
-        let (mut open, closed): (Vec<_>, Vec<_>) =
-            (self.trials.iter_mut()).partition(|(name, _)| self.open_ended.contains(name));
-        for (_, curves) in open.iter_mut().filter(|_| !closed.is_empty()) {
-            curves
-                .0
-                .retain(|name, _| closed.iter().any(|(_, other)| other.0.contains_key(name)));
-        }
-    }
-
-    fn keep(&mut self, now_ms: u64) {
-        let Some((name, metrics)) = &mut self.current else {
-            return;
-        };
-        for (scalar, form) in metrics
-            .take(now_ms)
-            .into_iter()
-            .take(MAX_POINTS.saturating_sub(self.count))
-        {
-            self.trials.entry(name.clone()).or_default().add(
-                (source_of(form), ""),
-                scalar,
-                Timestamp(self.last_at),
-            );
-            self.count += 1;
         }
     }
 }
@@ -215,13 +149,15 @@ impl Handle {
                 .filter_map(|line| line.strip_prefix("- "))
                 .map(unquoted)
                 .collect();
-            let Some(id) = self.open_trial(&job, directory, &overrides).await? else {
+            let own = printed.take(&overrides.join(" "), directory);
+            let remark = if own.is_some() { "" } else { UNCLEAR };
+            let Some(id) = self
+                .open_trial(&job, (directory, remark), &overrides)
+                .await?
+            else {
                 continue;
             };
-            let mut curves = printed
-                .trials
-                .remove(&overrides.join(" "))
-                .unwrap_or_default();
+            let mut curves = own.unwrap_or_default();
             if curves.0.is_empty() {
                 self.add_lines(&mut curves, (&files, directory), &printed.patterns, end.at)
                     .await?;
@@ -255,7 +191,7 @@ impl Handle {
     async fn open_trial(
         &self,
         job: &Experiment,
-        directory: &str,
+        (directory, remark): (&str, &str),
         overrides: &[String],
     ) -> Result<Option<Id>, ServiceError> {
         let tracker = self.tracker(&owner_of(job));
@@ -285,7 +221,7 @@ impl Handle {
             Edit::Project(project),
             Edit::Status(Status::Running),
             Edit::Notes(format!(
-                "Its files are in {directory} among the outputs of {}.",
+                "Its files are in {directory} among the outputs of {}.{remark}",
                 job.id
             )),
             Edit::attribute(DIRECTORY, directory),
@@ -315,16 +251,8 @@ impl Handle {
         let mut items = self
             .logs(&Caller::node(Role::Viewer), &job.id.to_string(), options)
             .await?;
-        let mut printed = Printed {
-            patterns: job
-                .spec
-                .policy
-                .metric_patterns
-                .iter()
-                .flat_map(|text| text.parse())
-                .collect(),
-            ..Printed::default()
-        };
+        let patterns = job.spec.policy.metric_patterns.iter();
+        let mut printed = Printed::new(patterns.flat_map(|text| text.parse()).collect());
         let mut buffers = <[LineBuffer; 2]>::default();
         while let Some(item) = items.next().await {
             if let LogItem::Console {

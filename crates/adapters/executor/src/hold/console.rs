@@ -3,6 +3,7 @@
 mod flood;
 mod sources;
 mod tail;
+mod trials;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -37,6 +38,8 @@ const MAX_MEDIA: u32 = 200_000;
 #[derive(Debug)]
 pub(super) struct Console {
     buffer: Vec<u8>,
+    /// Standard output that waits for one read of standard error.
+    held: Vec<u8>,
     lines: RecordLines,
     files: MetricFiles,
     sources: Sources,
@@ -76,6 +79,7 @@ impl Console {
         let stream = |hidden: &Arc<Hidden>| HiddenStream::new(Arc::clone(hidden));
         Self {
             buffer: vec![0; MAX_CONSOLE_BYTES],
+            held: Vec::new(),
             lines,
             files,
             sources: Sources::new(*order.records_sources),
@@ -133,10 +137,10 @@ impl Console {
         // Lent for a moment: nothing is copied that is not kept.
         let buffer = std::mem::take(&mut self.buffer);
         match &mut self.hidden {
-            None => self.take(stream, &buffer[..length], recorder),
+            None => self.take_or_hold(stream, &buffer[..length], recorder),
             Some((streams, _)) => {
                 let shown = streams[place(stream)].take(&buffer[..length]);
-                self.take(stream, &shown, recorder);
+                self.take_or_hold(stream, &shown, recorder);
             }
         }
         self.buffer = buffer;

@@ -235,19 +235,28 @@ impl Supervisor {
         if screen.is_some_and(Screen::is_busy) {
             return Ok(());
         }
-        self.arrival.in_order(|stream| {
+        let mut read = |console: &mut Console, stream, recorder: &mut Recorder| {
             let (pipe, screen) = match stream == ConsoleStream::Stdout {
                 true => (&mut self.job.stdout, screen),
                 false => (&mut self.job.stderr, None),
             };
-            if let Err(error) = self
-                .console
-                .read(pipe, (stream, screen), &mut self.recorder)
-            {
-                *pipe = None;
-                let problem = format!("reading the job's output failed: {error}");
-                self.failure
-                    .get_or_insert((CauseKind::HolderFailed, problem));
+            console
+                .read(pipe, (stream, screen), recorder)
+                .unwrap_or_else(|error| {
+                    *pipe = None;
+                    let problem = format!("reading the job's output failed: {error}");
+                    self.failure
+                        .get_or_insert((CauseKind::HolderFailed, problem));
+                    false
+                })
+        };
+        let (console, recorder) = (&mut self.console, &mut self.recorder);
+        let mut has_errors = false;
+        self.arrival.in_order(|stream| {
+            has_errors |= read(console, stream, recorder) && stream == ConsoleStream::Stderr;
+            if console.holds_trial() {
+                has_errors |= read(console, ConsoleStream::Stderr, recorder);
+                console.release_trial(has_errors, recorder);
             }
         });
         self.console.read_files(&mut self.recorder);

@@ -102,6 +102,12 @@ static FINISHED_BAR: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)(\.\d+):
 /// The parts before a total, as in `loss 0.5 + 0.25 = 0.75`.
 static SUM: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)([:= ])(?:\d*\.\d+ ?\+ ?)+\d*\.\d+ ?= ?"));
+/// The parts after a total, as in `loss 0.75 = 0.5 + 0.25`.
+static TERMS: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)(loss[:= ]+\d*\.\d+) ?= ?\d*\.\d+(?: ?\(\w+\))?(?: ?[+*] ?[\w.]+(?: ?\(\w+\))?)+",
+    )
+});
 /// The deviation over folds, which `XGBoost` and `LightGBM` write as `mean + deviation`.
 static DEVIATION: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
@@ -232,6 +238,7 @@ pub(super) fn simplified(line: &str) -> String {
     let line = QUALIFIED.replace_all(&line, qualified);
     let line = NORM.replace_all(&line, "${1}_loss:");
     let line = SUM.replace_all(&line, "$1");
+    let line = TERMS.replace_all(&line, "$1 |");
     let line = CUT_OFF.replace_all(&line, "${1}_$2 $3");
     let line = AT_COUNTER.replace(&line, |found: &Captures<'_>| {
         let (whole, [gap, name, counter]) = found.extract();

@@ -23,6 +23,10 @@ fn results_get_the_counter_of_their_line() {
         ),
         ("20 | loss 5.5 | 12.1ms", "loss@20=5.5"),
         (
+            "epoch 1 loss 0.75 = 0.5 * mse + 0.25 (kl) acc 0.9",
+            "loss@1=0.75 acc@1=0.9",
+        ),
+        (
             "Step 4\tTrain ELBO estimate: -4.5 Vali Loss: 2",
             "train_elbo_estimate@4=-4.5 vali_loss@4=2",
         ),

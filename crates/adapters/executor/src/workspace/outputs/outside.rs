@@ -104,17 +104,35 @@ fn may_be_result(path: &str, found: &Found) -> bool {
 /// Libraries keep downloaded and temporary models in hidden and scratch directories, but not under such names.
 fn is_trained_model(path: &str) -> bool {
     let mut words = path.split(|letter: char| !letter.is_ascii_alphabetic());
-    let is_download = path.contains("/hub/") || path.contains("cache");
-    is_surely_model(path) && !is_download && words.any(|word| TRAINED_WORDS.contains(&word))
+    may_be_own_model(path) && words.any(|word| TRAINED_WORDS.contains(&word))
 }
 
-/// The files that are wanted, and neither empty nor hidden. A trained model counts wherever it is.
+fn may_be_own_model(path: &str) -> bool {
+    let is_download = ["/hub/", "cache", ".keras/", "tfhub"]
+        .iter()
+        .any(|part| path.contains(part));
+    is_surely_model(path) && !is_download
+}
+
+fn is_scratch(path: &str) -> bool {
+    SCRATCH.iter().any(|start| path.starts_with(start))
+        || path.contains("/.")
+        || path.ends_with(".cache")
+}
+
+/// `tempfile` appends eight random characters to `tmp`.
+fn is_of_tempfile(path: &str) -> bool {
+    let top = path.split(['/', '.']).next().unwrap_or_default();
+    top.starts_with("tmp") && top.len() == 11
+}
+
+/// The files that are wanted, and neither empty nor hidden. A model counts wherever it is.
 fn files_in(directory: &Path, is_wanted: impl Fn(&str) -> bool) -> Vec<(String, Found)> {
     let mut files = Vec::new();
     let visit = |path: &str, seen| {
         if let Seen::Entry(found) = seen
             && matches!(found.kind, LeftKind::File { bytes: 1.., .. })
-            && (!path.starts_with('.') && !path.contains("/.") || is_trained_model(path))
+            && (!path.starts_with('.') && !path.contains("/.") || may_be_own_model(path))
             && files.len() < super::MAX_CANDIDATES
             && is_wanted(path)
         {
@@ -137,17 +155,15 @@ impl Selection {
     }
 
     pub(super) fn add_temporary(&mut self, temporary: &Path) {
-        let mut files = files_in(temporary, |_| true);
-        files.retain(|(path, _)| {
-            !SCRATCH.iter().any(|start| path.starts_with(start)) && !path.ends_with(".cache")
-                || is_trained_model(path)
-        });
+        let (scratch, files): (Vec<_>, Vec<_>) = (files_in(temporary, |_| true).into_iter())
+            .partition(|(path, _)| is_scratch(path) && !is_trained_model(path));
         let models = files.iter().filter(|(path, _)| is_surely_model(path));
         let beside: BTreeSet<_> = models
             .map(|(path, _)| directory_of(path).to_owned())
             .filter(|directory| !directory.is_empty())
             .collect();
-        let mut others = Vec::new();
+        let mut others = Vec::from_iter(scratch.into_iter().map(|(path, _)| path));
+        others.retain(|path| may_be_own_model(path) && !is_of_tempfile(path));
         for (path, found) in files {
             if is_surely_model(&path) || beside.contains(directory_of(&path)) {
                 self.add_outside(&format!("{TEMPORARY}{path}"), found);

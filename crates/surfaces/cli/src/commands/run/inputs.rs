@@ -391,31 +391,28 @@ impl<'a> Scan<'a> {
             self.written.insert(path);
         } else if self.is_submitted(&path) {
             self.follow(&path);
-            // Only a placeholder keeps such a directory in git.
-            let inside = std::fs::read_dir(&path)
-                .into_iter()
-                .flatten()
-                .flatten()
-                .map(|entry| entry.path())
-                .take(MAX_FILES);
-            let (submitted, ignored): (Vec<_>, Vec<_>) =
-                inside.partition(|entry| self.is_submitted(entry));
-            let is_ignored_data =
-                submitted.len() <= 2 && ignored.iter().any(|entry| !is_output_in(&path, entry));
-            // Otherwise the caller looks for an ignored file in it.
-            self.read
-                .extend((!is_ignored_data && path.is_dir()).then(|| path.clone()));
-            self.read.extend(
-                ignored
-                    .into_iter()
-                    .filter(|entry| is_ignored_data && !is_output_in(&path, entry)),
-            );
+            self.add_ignored_entries(&path);
         } else if path.is_file()
             || path
                 .read_dir()
                 .is_ok_and(|mut entries| entries.next().is_some())
         {
             self.read.insert(path);
+        }
+    }
+
+    /// Notes the ignored files of a submitted directory. Often only a placeholder keeps it in git.
+    fn add_ignored_entries(&mut self, path: &Path) {
+        let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
+        let inside = entries.map(|entry| entry.path()).take(MAX_FILES);
+        let (submitted, mut ignored): (Vec<_>, Vec<_>) =
+            inside.partition(|entry| self.is_submitted(entry));
+        ignored.retain(|entry| !is_output_in(path, entry));
+        if submitted.len() <= 2 && !ignored.is_empty() {
+            self.read.extend(ignored);
+        } else if path.is_dir() {
+            // The caller looks for an ignored file in it.
+            self.read.insert(path.to_owned());
         }
     }
 }

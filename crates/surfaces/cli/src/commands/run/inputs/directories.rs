@@ -18,6 +18,8 @@ pub(super) struct OutputDirectories {
     written: BTreeSet<PathBuf>,
     /// These are only named like outputs.
     named: BTreeSet<PathBuf>,
+    /// A line names each of these without writing to it, so a variable may hold it.
+    mentioned: BTreeSet<PathBuf>,
     /// The lines that have one of [`GUARDS`].
     guards: BTreeSet<String>,
 }
@@ -37,16 +39,21 @@ impl OutputDirectories {
     pub(super) fn see_path(&mut self, base: &Path, text: &str, line: &str) {
         let context = context_of(line, text).replace(text, "");
         let is_written = has_output_word(&context);
-        let is_read = context.contains("load") || context.contains("read");
-        if is_read || !is_written && !has_output_word(text) || text.starts_with('/') {
-            return;
-        }
         let fixed = text
             .split(['{', '*', '?', '[', '%', '$'])
             .next()
             .unwrap_or_default();
         let whole = normalized(&base.join(fixed));
-        if fixed == text && whole.is_dir() {
+        let is_directory = fixed == text && whole.is_dir();
+        if is_directory && !(is_written && line.contains("join(")) {
+            self.mentioned.insert(whole.clone());
+        }
+
+        let is_read = context.contains("load") || context.contains("read");
+        if is_read || !is_written && !has_output_word(text) || text.starts_with('/') {
+            return;
+        }
+        if is_directory {
             self.named.insert(whole);
         } else if let Some((directory, _)) = fixed.rsplit_once('/') {
             let kind = if is_written {
@@ -62,11 +69,14 @@ impl OutputDirectories {
         self.written.insert(directory);
     }
 
-    /// Those that exist here. A guard on a variable may concern any directory that is only named.
+    /// Those that exist here. A guard on a variable may concern any directory that a line names as a whole.
     pub(super) fn needed(self) -> BTreeSet<PathBuf> {
         let is_guarded = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
-            self.guards.iter().any(|line| line.contains(&*name))
+            let may_be_in_variable = self.mentioned.contains(path);
+            self.guards
+                .iter()
+                .any(|line| may_be_in_variable || line.contains(&*name))
         };
         let written = self.written.iter().filter(|path| !is_guarded(path));
         let named = self.named.iter().filter(|_| self.guards.is_empty());

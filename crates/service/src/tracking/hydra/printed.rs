@@ -1,0 +1,116 @@
+//! Divides a job's console among the trials that Hydra's basic launcher announces there.
+
+use std::collections::BTreeSet;
+
+use formats::curves::lines::{Line, LineMetrics};
+use formats::metric_pattern::MetricPattern;
+use types::Timestamp;
+
+use super::{Curves, MAX_POINTS, source_of};
+
+struct Trial {
+    overrides: String,
+    /// `None` once it is taken.
+    curves: Option<Curves>,
+    /// No next trial marks its end.
+    is_last: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Printed {
+    pub(super) patterns: Vec<MetricPattern>,
+    trials: Vec<Trial>,
+    /// Reads the lines of the newest trial.
+    current: Option<LineMetrics>,
+    /// The trials that the newest multirun has yet to start. `None` with a launcher that runs several at once.
+    remaining: Option<usize>,
+    /// Several multiruns printed at the same time.
+    is_interleaved: bool,
+    count: usize,
+    last_at: u64,
+}
+
+impl Printed {
+    pub(super) fn new(patterns: Vec<MetricPattern>) -> Self {
+        Self {
+            patterns,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn read(&mut self, line: Line<'_>) {
+        self.last_at = line.at_ms;
+        let of_hydra = line.text.split_once("HYDRA").map_or("", |(_, rest)| rest);
+        if let Some((start, _)) = of_hydra.split_once(" jobs locally") {
+            self.end_multirun();
+            let count = start.rsplit(' ').next().unwrap_or_default();
+            self.remaining = Some(count.parse().unwrap_or(usize::MAX));
+        }
+        let start = of_hydra
+            .split_once("\t#")
+            .and_then(|(_, rest)| rest.split_once(" : "));
+        if let Some(((_, overrides), remaining)) = start.zip(self.remaining) {
+            self.keep(u64::MAX);
+            self.is_interleaved |= remaining == 0;
+            self.remaining = Some(remaining.saturating_sub(1));
+            self.trials.push(Trial {
+                overrides: overrides.trim_end_matches("\u{1b}[0m").trim().to_owned(),
+                curves: Some(Curves::default()),
+                is_last: false,
+            });
+            self.current = Some(LineMetrics::new(self.patterns.clone(), false));
+        } else if let Some(metrics) = &mut self.current {
+            metrics.read(line);
+            self.keep(line.at_ms);
+        }
+    }
+
+    pub(super) fn end_multirun(&mut self) {
+        self.keep(u64::MAX);
+        if let Some((trial, _)) = self.trials.last_mut().zip(self.current.take()) {
+            trial.is_last = true;
+        }
+    }
+
+    /// A script may go on after its multirun. What no other trial has printed is taken for that script's, and stays with the job.
+    pub(super) fn drop_later_output(&mut self) {
+        let (last, others): (Vec<_>, Vec<_>) =
+            self.trials.iter_mut().partition(|trial| trial.is_last);
+        let curves = others.iter().flat_map(|trial| &trial.curves);
+        let names = BTreeSet::from_iter(curves.flat_map(|curves| curves.0.keys()));
+        for trial in last.into_iter().filter(|_| !others.is_empty()) {
+            if let Some(curves) = &mut trial.curves {
+                curves.0.retain(|name, _| names.contains(name));
+            }
+        }
+    }
+
+    /// The curves of the next trial with these overrides; `None` if it is unknown which lines are its own.
+    ///
+    /// Directories come in the order of their names. That is the order of the multiruns only with Hydra's default, which is their time.
+    pub(super) fn take(&mut self, overrides: &str, directory: &str) -> Option<Curves> {
+        let mut same = Vec::from_iter(
+            self.trials
+                .iter_mut()
+                .filter(|trial| trial.overrides == overrides),
+        );
+        let is_ordered = same.len() < 2 || directory.starts_with("multirun/20");
+        let next = same.iter_mut().find_map(|trial| trial.curves.take());
+        (is_ordered && !self.is_interleaved).then(|| next.unwrap_or_default())
+    }
+
+    fn keep(&mut self, now_ms: u64) {
+        let curves = self
+            .trials
+            .last_mut()
+            .and_then(|trial| trial.curves.as_mut());
+        let Some((metrics, curves)) = self.current.as_mut().zip(curves) else {
+            return;
+        };
+        let room = MAX_POINTS.saturating_sub(self.count);
+        for (scalar, form) in metrics.take(now_ms).into_iter().take(room) {
+            curves.add((source_of(form), ""), scalar, Timestamp(self.last_at));
+            self.count += 1;
+        }
+    }
+}
