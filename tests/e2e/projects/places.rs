@@ -58,6 +58,12 @@ const PLACES: &[(&str, &str)] = &[
         "run(['python', 'a.py', '--config=exp/local.yaml'])",
     ),
     ("comma.py", "FILES = 'base.json,exp/local.yaml'"),
+    ("conf/comma.yaml", "files: base.json,exp/local.yaml"),
+    ("comma.sh", "true --files base.json,exp/local.yaml"),
+    (
+        "decoupled.py",
+        "import decouple\ndecouple.config('STUDY_FOLD')",
+    ),
     ("beside.py", "save(model, '../scans/model.pt')"),
     (
         "up7.py",
@@ -171,6 +177,9 @@ const WARNINGS: &[(&str, &str)] = &[
     ("python3 default.py", "--include logs/old.log`"),
     ("python3 equals.py", "--include exp/local.yaml`"),
     ("python3 comma.py", "--include exp/local.yaml`"),
+    ("true conf/comma.yaml", "--include exp/local.yaml`"),
+    ("sh comma.sh", "--include exp/local.yaml`"),
+    ("python3 decoupled.py", "--env STUDY_FOLD`"),
     ("python3 constant.py", "--include logs/old.log`"),
     ("python3 fit.py --load 1", "--include logs`"),
     ("python3 fit.py --resume --seed 2", "--include logs`"),

@@ -127,7 +127,9 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
             at = words.end;
             // Of a repeated number or setting the last one counts. Any other repeated option may collect its values.
             let repeats = found
-                .extract_if(.., |other: &mut Argument<'_>| other.name == name)
+                .extract_if(.., |other: &mut Argument<'_>| {
+                    is_same_name(other.name, name)
+                })
                 .count()
                 > 0;
             if repeats && option.is_some() && !is_number(&command[words.start][start..]) {
@@ -136,7 +138,7 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
             found.push(Argument { name, words, start });
         }
     }
-    found.retain(|one| !lists.contains(&one.name));
+    found.retain(|one| !lists.iter().any(|list| is_same_name(list, one.name)));
     found
 }
 
@@ -245,6 +247,7 @@ mod tests {
                 "model.depth=3 lr=2",
             ),
             ("python -m lab.train --seed 1", "seed=1"),
+            ("python a.py --top-k 1 --top_k 2", "top_k=2"),
             (
                 "python a.py --verbose data.csv --cuda 0 --no-eval in/",
                 "cuda=0",

@@ -50,7 +50,14 @@ impl StopRule {
             Comparison::AtMost => value <= bound,
             Comparison::NotANumber => value.is_nan(),
         };
-        self.metric == metric && self.after_step.is_none_or(|after| step > after) && holds
+        // A curve whose steps start over, as in a second fold, goes on as `loss/2`.
+        let is_later_curve = self.comparison == Comparison::NotANumber
+            && metric
+                .rsplit_once('/')
+                .is_some_and(|(name, number)| name == self.metric && number.parse::<u32>().is_ok());
+        (self.metric == metric || is_later_curve)
+            && self.after_step.is_none_or(|after| step > after)
+            && holds
     }
 }
 
@@ -156,6 +163,8 @@ mod tests {
         assert_eq!(rule.to_string(), "loss > 2 after step 1000");
         assert_eq!(rule.to_string().parse(), Ok(rule.clone()));
         assert!(rule.ends("loss", 1_001, 2.5));
+        let of_nan: StopRule = "loss is nan".parse().unwrap();
+        assert!(of_nan.ends("loss/2", 1, f64::NAN) && !of_nan.ends("loss/kl", 1, f64::NAN));
         let spaced: StopRule = "Train Loss > 2".parse().unwrap();
         assert!(spaced.ends("Train Loss", 1, 2.5));
         assert!(!rule.ends("loss", 1_000, 2.5), "not before the step");

@@ -349,6 +349,7 @@ impl<'a> Scan<'a> {
         let text = database
             .and_then(|url| url.split('?').next())
             .unwrap_or(text);
+        self.add_listed_paths(directory, text, context);
         self.output_directories.see_path(&self.start, text, context);
         // The part before a placeholder or wildcard may name a directory.
         let text = match text.find(['{', '*', '?', '[', '%', '$']) {
@@ -398,6 +399,22 @@ impl<'a> Scan<'a> {
                 .is_ok_and(|mut entries| entries.next().is_some())
         {
             self.read.insert(path);
+        }
+    }
+
+    /// As in `--config=local.ini` and `a.csv,b.csv`.
+    fn add_listed_paths(&mut self, base: &Path, text: &str, line: &str) {
+        const SEPARATORS: [char; 4] = ['=', ',', ':', ';'];
+        if text.contains(SEPARATORS) && !text.contains(' ') && !text.contains("://") {
+            for path in text
+                .split(SEPARATORS)
+                .filter(|piece| piece.contains(['/', '.']))
+            {
+                let is_result = text
+                    .split_once('=')
+                    .is_some_and(|(option, _)| has_output_word(option));
+                self.path(base, path, if is_result { "output" } else { line });
+            }
         }
     }
 

@@ -208,22 +208,6 @@ impl Scan<'_> {
         }
     }
 
-    /// As in `--config=local.ini` and `a.csv,b.csv`.
-    fn add_listed_paths(&mut self, base: &Path, literal: &str, line: &str) {
-        const SEPARATORS: [char; 4] = ['=', ',', ':', ';'];
-        if literal.contains(SEPARATORS) && !literal.contains(' ') && !literal.contains("://") {
-            for path in literal
-                .split(SEPARATORS)
-                .filter(|piece| piece.contains(['/', '.']))
-            {
-                let is_result = literal
-                    .split_once('=')
-                    .is_some_and(|(option, _)| has_output_word(option));
-                self.path(base, path, if is_result { "output" } else { line });
-            }
-        }
-    }
-
     /// In a line that starts paths at several known directories, each has its own way up.
     fn add_paths_of_anchors(&mut self, line: &str) {
         let is_word = |(at, name): &(usize, &str)| {
@@ -314,7 +298,6 @@ impl Scan<'_> {
             if is_command(literal, line) {
                 self.shell_line(directory, literal);
             }
-            self.add_listed_paths(&base, literal, line);
             if ["import_module(", "run_module(", "__import__("]
                 .iter()
                 .any(|call| before.ends_with(call))

@@ -42,7 +42,9 @@ const PROVIDED_PREFIXES: [&str; 8] = [
 const CREDENTIAL_WORDS: [&str; 5] = ["TOKEN", "KEY", "SECRET", "PASSWORD", "CREDENTIAL"];
 
 /// Python that has none of these reads no variable.
-const READER_WORDS: [&str; 6] = [
+const READER_WORDS: [&str; 8] = [
+    "decouple",
+    "starlette.config",
     "environ",
     "getenv",
     "expandvars",
