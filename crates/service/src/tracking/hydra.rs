@@ -44,6 +44,18 @@ type Files = BTreeMap<String, (BlobHash, u64)>;
 struct Curves(BTreeMap<String, (Source, String, Vec<Sample>)>);
 
 impl Curves {
+    fn into_events(self) -> Vec<Event> {
+        let named = self
+            .0
+            .into_iter()
+            .filter(|(name, _)| MetricPoint::is_name(name));
+        Vec::from_iter(named.flat_map(|(name, (.., points))| {
+            points
+                .into_iter()
+                .map(move |point| Event::Point(name.clone(), point))
+        }))
+    }
+
     fn add(
         &mut self,
         (source, file): (Source, &str),
@@ -164,17 +176,8 @@ impl Handle {
             }
             self.add_logged(&mut curves, (&files, directory), end.at)
                 .await?;
-            let named = curves
-                .0
-                .into_iter()
-                .filter(|(name, _)| MetricPoint::is_name(name));
-            let events = named.flat_map(|(name, (.., points))| {
-                points
-                    .into_iter()
-                    .map(move |point| Event::Point(name.clone(), point))
-            });
             let tracker = self.tracker(&owner_of(&job));
-            for batch in Vec::from_iter(events).chunks(BATCH_POINTS) {
+            for batch in curves.into_events().chunks(BATCH_POINTS) {
                 tracker.append(id, batch).await?;
             }
             tracker
