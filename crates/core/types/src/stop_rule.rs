@@ -50,11 +50,13 @@ impl StopRule {
             Comparison::AtMost => value <= bound,
             Comparison::NotANumber => value.is_nan(),
         };
-        // A curve whose steps start over, as in a second fold, goes on as `loss/2`.
+        // A curve whose steps start over, as in a second fold, goes on as `loss/2` or `fold1/loss`.
         let is_later_curve = self.comparison == Comparison::NotANumber
-            && metric
-                .rsplit_once('/')
-                .is_some_and(|(name, number)| name == self.metric && number.parse::<u32>().is_ok());
+            && metric.rsplit_once('/').is_some_and(|(first, last)| {
+                first == self.metric && last.parse::<u32>().is_ok()
+                    || last == self.metric
+                        && first.ends_with(|letter: char| letter.is_ascii_digit())
+            });
         (self.metric == metric || is_later_curve)
             && self.after_step.is_none_or(|after| step > after)
             && holds
@@ -165,6 +167,7 @@ mod tests {
         assert!(rule.ends("loss", 1_001, 2.5));
         let of_nan: StopRule = "loss is nan".parse().unwrap();
         assert!(of_nan.ends("loss/2", 1, f64::NAN) && !of_nan.ends("loss/kl", 1, f64::NAN));
+        assert!(of_nan.ends("fold1/loss", 1, f64::NAN) && !of_nan.ends("val/loss", 1, f64::NAN));
         let spaced: StopRule = "Train Loss > 2".parse().unwrap();
         assert!(spaced.ends("Train Loss", 1, 2.5));
         assert!(!rule.ends("loss", 1_000, 2.5), "not before the step");

@@ -92,6 +92,11 @@ pub(super) fn is_split(word: &str) -> bool {
     )
 }
 
+/// Whether a lower-case word names a part of the data other than that for training.
+pub(super) fn is_evaluation(word: &str) -> bool {
+    is_split(word) && !word.starts_with("train")
+}
+
 /// The part of the data that a line names in a field, as in `split=val` or `'phase': 'test'`. Training is what a plain name means.
 pub(super) fn split_field(line: &str) -> Option<&str> {
     static FIELD: LazyLock<regex::Regex> = LazyLock::new(|| {

@@ -1,9 +1,12 @@
 //! Turns the counters that a program prints into steps, and keeps apart the curves that share a name.
 
+mod evaluations;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+pub(super) use self::evaluations::Phase;
 use crate::events::Scalar;
 use crate::log_directory::is_later_sibling;
 
@@ -92,6 +95,8 @@ pub(super) struct Steps {
     earlier_length: Option<i64>,
     /// The epochs start over within the other counter, so the steps mean nothing.
     pub(super) is_inverted: bool,
+    training: Option<evaluations::Training>,
+    of_evaluation: Option<Box<Self>>,
 }
 
 impl Steps {

@@ -431,7 +431,10 @@ impl Reader {
         self.is_counted |= row.number("epoch").is_some() && at == Position::default();
         let (step, column) = match self.is_counted && !self.has_steps {
             true => (self.next_count, ""),
-            false => (self.steps.of(at)?, column),
+            false => (
+                self.steps.of_phase(at, groups::phase_of(row, column))?,
+                column,
+            ),
         };
         if self.steps.is_inverted {
             self.content.note_fault("inverted", || INVERTED.to_owned());

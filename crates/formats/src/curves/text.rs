@@ -20,8 +20,10 @@ pub(super) use self::simplify::{without_other_numbers, without_remarks};
 use self::values::{Reported, values_in};
 use super::boxes::{Boxes, Read};
 use super::columns::{Columns, Row};
-use super::names::{has_named_fraction, is_among, is_split, may_have_result, parts, split_field};
-use super::steps::{Curves, Position, Steps};
+use super::names::{
+    has_named_fraction, is_among, is_evaluation, is_split, may_have_result, parts, split_field,
+};
+use super::steps::{Curves, Phase, Position, Steps};
 use super::unread::Unread;
 use crate::events::Scalar;
 
@@ -215,7 +217,17 @@ impl TextCurves {
             return Vec::new();
         }
 
-        let step = self.step_of(own).filter(|_| fraction.is_none());
+        let is_of_evaluation = |name: &String| parts(name).any(is_evaluation);
+        let phase = match words.iter().any(is_of_evaluation)
+            || values
+                .iter()
+                .take(1)
+                .any(|(name, _)| is_of_evaluation(name))
+        {
+            true => Phase::Evaluation,
+            false => Phase::Training,
+        };
+        let step = self.step_of(own, phase).filter(|_| fraction.is_none());
         self.curves.has_fraction = fraction.is_some();
         words.extend(match (own.step, own.epoch) {
             (Some(_), _) => Some("step".to_owned()),
@@ -322,7 +334,7 @@ impl TextCurves {
         self.headings.set(is_heading.then_some(split));
     }
 
-    fn step_of(&mut self, own: Position) -> Option<i64> {
+    fn step_of(&mut self, own: Position, phase: Phase) -> Option<i64> {
         if own.epoch.is_some() && own.step.is_some() && self.steps.precedes_epoch(own.total) {
             self.steps.forget_preceding();
         }
@@ -342,7 +354,7 @@ impl TextCurves {
         {
             return None;
         }
-        let step = self.steps.of(position);
+        let step = self.steps.of_phase(position, phase);
         self.step = step.filter(|_| own.step.is_some()).or(self.step);
         step.or(self.step)
     }

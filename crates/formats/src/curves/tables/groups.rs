@@ -4,8 +4,8 @@ use std::collections::{BTreeSet, HashMap};
 
 use super::Content;
 use super::rows::Row;
-use crate::curves::names::{is_among, is_result, is_split};
-use crate::curves::steps::continues;
+use crate::curves::names::{is_among, is_evaluation, is_result, is_split};
+use crate::curves::steps::{Phase, continues};
 
 const GROUP_COLUMNS: &str = "split phase mode stage set subset fold seed trial run model";
 /// In a table with one value per row, the columns that name it.
@@ -32,6 +32,19 @@ pub(super) fn group_of(row: &Row) -> String {
         .map(|(name, number)| format!("{name}{number}/"))
         .chain(texts.map(|(_, text)| format!("{text}/")))
         .collect()
+}
+
+/// `column` gives the row's step.
+pub(super) fn phase_of(row: &Row, column: &str) -> Phase {
+    let mut texts = row.texts.iter();
+    // MMCV writes one such row for each evaluation.
+    if column == "iter" && texts.any(|(name, text)| name == "mode" && text == "val") {
+        Phase::WholeEvaluation
+    } else if group_of(row).split('/').any(is_evaluation) {
+        Phase::Evaluation
+    } else {
+        Phase::Training
+    }
 }
 
 /// The group of a row, and its values by name.

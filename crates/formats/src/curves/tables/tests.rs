@@ -458,3 +458,38 @@ fn an_epoch_with_a_total_or_a_word_is_read_and_any_other_gives_a_warning() {
 fn the_case_of_an_extension_does_not_matter() {
     assert!(may_hold_curves("RESULTS.CSV") && may_hold_curves("Log.Txt"));
 }
+
+#[test]
+fn the_batches_of_an_evaluation_do_not_move_the_steps_of_training() {
+    for (column, count, expected) in [
+        (
+            "split",
+            500,
+            "train/loss@50=1 train/loss@100=1 val/loss@500=1 train/loss@150=1 train/loss@200=1 val/loss@1000=1",
+        ),
+        (
+            "split",
+            120,
+            "train/loss@50=1 train/loss@100=1 val/loss@120=1 train/loss@170=1 train/loss@220=1 val/loss@240=1",
+        ),
+        (
+            "mode",
+            500,
+            "train/loss@50=1 train/loss@100=1 val/loss@100=1 train/loss@150=1 train/loss@200=1 val/loss@200=1",
+        ),
+        (
+            "mode",
+            20,
+            "train/loss@50=1 train/loss@100=1 val/loss@100=1 train/loss@150=1 train/loss@200=1 val/loss@200=1",
+        ),
+    ] {
+        let rows = [1, 2].into_iter().flat_map(|epoch| {
+            [("train", 50), ("train", 100), ("val", count)].map(|(split, iter)| {
+                format!("{{\"{column}\": \"{split}\", \"epoch\": {epoch}, \"iter\": {iter}, \"loss\": 1}}\n")
+            })
+        });
+        let all = points("log.json", &String::from_iter(rows), 0);
+        let losses = Vec::from_iter(all.split(' ').filter(|point| point.contains("loss")));
+        assert_eq!(losses.join(" "), expected);
+    }
+}

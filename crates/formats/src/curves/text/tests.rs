@@ -23,6 +23,19 @@ fn results_get_the_counter_of_their_line() {
         ),
         ("20 | loss 5.5 | 12.1ms", "loss@20=5.5"),
         (
+            "epoch 1 iter 5 loss 0.5\nepoch 1 iter 10 loss 0.5\nVal epoch 1 iter 40 acc 0.5\nepoch 2 iter 5 loss 0.5",
+            "loss@5=0.5 loss@10=0.5 val_acc@40=0.5 loss@15=0.5",
+        ),
+        (
+            "epoch 1 step 50 loss 0.5\nVal epoch 1 step 1 acc 0.5\nepoch 1 step 50 val_auc 0.5\n\
+        epoch 2 step 100 loss 0.5\nVal epoch 2 step 1 acc 0.5\nepoch 2 step 100 val_auc 0.5",
+            "loss@50=0.5 val_acc@1=0.5 val_auc@50=0.5 loss@100=0.5 val_acc@2=0.5 val_auc@100=0.5",
+        ),
+        (
+            "Epoch: 2, train loss: 0.5, loss: 0.75, recall: 0.25",
+            "train_loss@2=0.5 loss@2=0.75 recall@2=0.25",
+        ),
+        (
             "epoch 1 loss 0.75 = 0.5 * mse + 0.25 (kl) acc 0.9",
             "loss@1=0.75 acc@1=0.9",
         ),

@@ -68,6 +68,12 @@ fn with_splits(written: &[Written<'_>]) -> Vec<(String, f64)> {
         let has_split = RATES.contains(&one.name.as_str()) || parts(&one.name).any(is_split);
         let (split, is_label) = one.split.filter(|_| !has_split)?;
         let name = format!("{split}_{}", one.name);
+        // In `train loss 1, loss 2, recall 3`, the plain `loss` starts other results.
+        let has_ended = (1..at).any(|plain| {
+            let described = format!("{split}_{}", written[plain].name);
+            written[..plain].iter().any(|other| other.name == described)
+        });
+        let is_label = is_label && !has_ended;
         let is_repeated = written[..at].iter().any(|other| other.name == one.name);
         ((is_label || is_repeated) && written.iter().all(|other| other.name != name))
             .then_some(name)
