@@ -64,6 +64,10 @@ const PLACES: &[(&str, &str)] = &[
         "decoupled.py",
         "import decouple\ndecouple.config('STUDY_FOLD')",
     ),
+    (
+        "exp/prior.py",
+        "HERE = dirname(__file__)\nlog_prior = join(HERE, 'local.yaml')\nload(log_prior)",
+    ),
     ("beside.py", "save(model, '../scans/model.pt')"),
     (
         "up7.py",
@@ -180,6 +184,7 @@ const WARNINGS: &[(&str, &str)] = &[
     ("true conf/comma.yaml", "--include exp/local.yaml`"),
     ("sh comma.sh", "--include exp/local.yaml`"),
     ("python3 decoupled.py", "--env STUDY_FOLD`"),
+    ("python3 exp/prior.py", "--include exp/local.yaml`"),
     ("python3 constant.py", "--include logs/old.log`"),
     ("python3 fit.py --load 1", "--include logs`"),
     ("python3 fit.py --resume --seed 2", "--include logs`"),
@@ -341,5 +346,30 @@ fn the_job_has_an_ignored_directory_that_the_code_writes_into_and_does_not_make(
             &[],
         );
         assert_eq!(job.log.trim(), expected, "{script}{}", job.said);
+    }
+}
+
+#[test]
+fn a_submitted_link_to_an_ignored_file_is_named_and_can_be_included() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let files = [
+        (".gitignore", "local"),
+        ("local/rate.txt", "0.25"),
+        ("train.py", "print(open('rate.txt').read())"),
+    ];
+    let root = checkout(&lab, &files);
+    std::os::unix::fs::symlink("local/rate.txt", root.join("rate.txt")).unwrap();
+    let said = ran(&node, &root, "--env-mode none python3 train.py", &[]).said;
+    assert!(said.contains("--include rate.txt`"), "{said}");
+    for path in ["rate.txt", "local/rate.txt"] {
+        let job = ran(
+            &node,
+            &root,
+            &format!("--env-mode none --include {path} python3 train.py"),
+            &[],
+        );
+        assert_eq!(job.log, "0.25\n");
+        assert!(!job.said.contains("warning"), "{}", job.said);
     }
 }

@@ -66,6 +66,8 @@ pub(crate) struct Capture {
     pub(crate) working_directory: String,
     /// What the user should know.
     pub(crate) warnings: Vec<String>,
+    /// As in [`CaptureOptions`].
+    pub(crate) included: Vec<PathBuf>,
     paths: BTreeSet<String>,
 }
 
@@ -200,7 +202,8 @@ fn capture_of(
     let root = checkout.as_ref().map_or(directory, Checkout::root);
     let rules = ignore_rules(root, &options.included)?;
     let mut listing = list(options, (directory, checkout.as_ref()), &rules, is_data)?;
-    let (mut found, mut warnings) = entries::look_at(root, &listing, &rules, is_data)?;
+    let (mut found, mut warnings) =
+        entries::look_at(root, &listing, &rules, (is_data, &options.included))?;
     listing.paths.retain(|path| path.untracked && !is_data);
     listing.paths.shrink_to_fit();
     let lfs_missing = match &checkout {
@@ -258,6 +261,7 @@ fn capture_of(
     let captured = assembly.finish(git, working_directory, warnings);
     Ok(Capture {
         root: root.to_owned(),
+        included: options.included.clone(),
         ..captured
     })
 }
@@ -371,6 +375,7 @@ impl Assembly {
             blobs: self.blobs,
             tree,
             root: PathBuf::new(),
+            included: Vec::new(),
             files: self.files,
             bytes: self.bytes,
             revision,

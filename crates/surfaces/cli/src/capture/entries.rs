@@ -76,7 +76,7 @@ pub(super) fn look_at(
     root: &Path,
     listing: &Listing,
     rules: &IgnoreRules,
-    is_data: bool,
+    (is_data, included): (bool, &[PathBuf]),
 ) -> Result<(Vec<FoundFile>, Vec<String>), Error> {
     let mut paths: Vec<&[u8]> = listing
         .paths
@@ -90,7 +90,11 @@ pub(super) fn look_at(
         if rules.leave_out(&String::from_utf8_lossy(bytes), false) {
             continue;
         }
-        let location = root.join(OsStr::from_bytes(bytes));
+        let mut location = root.join(OsStr::from_bytes(bytes));
+        // An included link stands for its file, which the job may lack.
+        if included.contains(&location) && location.is_file() {
+            location = location.canonicalize().unwrap_or(location);
+        }
         let metadata = match std::fs::symlink_metadata(&location) {
             Ok(metadata) => metadata,
             Err(error) if is_deleted(&error) => continue,
@@ -111,7 +115,7 @@ pub(super) fn look_at(
                 Err(target) if is_data => return Err(Error::LinkLeavesData { path, target }),
                 Err(target) => {
                     warnings.push(format!(
-                        "{path} is a link to {target}, which is not part of the code: it is left out (for a directory, use --include or --mount)"
+                        "{path} is a link to {target}, which is not part of the code: it is left out (use --include, or --mount for a directory)"
                     ));
                     continue;
                 }

@@ -374,6 +374,7 @@ impl Checkout<'_> {
             let inside = real.strip_prefix(&self.code.root);
             inside.is_ok_and(|inside| self.code.contains(&inside.to_string_lossy()))
         };
-        !is_provided && path.canonicalize().is_ok_and(|real| !is_submitted(real))
+        let is_included = path.is_symlink() && self.code.included.contains(&normalized(path));
+        !is_provided && !is_included && path.canonicalize().is_ok_and(|real| !is_submitted(real))
     }
 }

@@ -393,6 +393,8 @@ impl<'a> Scan<'a> {
         } else if self.is_submitted(&path) {
             self.follow(&path);
             self.add_ignored_entries(&path);
+            // The caller checks whether its target is submitted.
+            self.read.extend(path.is_symlink().then_some(path));
         } else if path.is_file()
             || path
                 .read_dir()

@@ -1,13 +1,12 @@
 //! Results of earlier runs that are inputs, because the command evaluates or resumes a model, or the code only reads them.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use formats::weights::is_model;
 
 use super::Scan;
 use super::lines::{has_output_word, identifier};
 use super::source::source_of;
-use crate::commands::run::included::normalized;
 
 /// The start of the name of a script that uses a model.
 const USERS: [&str; 10] = [
@@ -93,10 +92,12 @@ impl Scan<'_> {
             let Some((name, path)) = named_path(line) else {
                 continue;
             };
-            let path = normalized(&self.start.join(path));
-            if !self.written.contains(&path) || !path.is_file() {
+            let end = path.trim_start_matches(['.', '/']);
+            let is_named =
+                |file: &&PathBuf| !end.is_empty() && file.ends_with(end) && file.is_file();
+            let Some(path) = self.written.iter().find(is_named).cloned() else {
                 continue;
-            }
+            };
             let is_use = |other: &&str| *other != line && other.contains(&name);
             let uses = Vec::from_iter(text.lines().filter(is_use))
                 .join(" ")
