@@ -362,6 +362,14 @@ fn a_submitted_link_to_an_ignored_file_is_named_and_can_be_included() {
     std::os::unix::fs::symlink("local/rate.txt", root.join("rate.txt")).unwrap();
     let said = ran(&node, &root, "--env-mode none python3 train.py", &[]).said;
     assert!(said.contains("--include rate.txt`"), "{said}");
+    let said = ran(
+        &node,
+        &root,
+        "--env-mode none python3 train.py rate.txt",
+        &[],
+    )
+    .said;
+    assert_eq!(said.matches("warning").count(), 1, "{said}");
     for path in ["rate.txt", "local/rate.txt"] {
         let job = ran(
             &node,

@@ -302,6 +302,7 @@ impl Checkout<'_> {
                 "{path} is not submitted, because it is ignored or outside the checkout; if the job reads it, add `--include {included}`"
             )));
             self.warned.extend(start.join(path).canonicalize());
+            self.warned.push(whole);
         } else if !path.is_empty() && !path.starts_with('/') {
             self.check_directory(&normalized(&start.join(path)), start);
         } else if self.is_temporary_input(Path::new(path)) {
