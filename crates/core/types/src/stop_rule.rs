@@ -50,13 +50,13 @@ impl StopRule {
             Comparison::AtMost => value <= bound,
             Comparison::NotANumber => value.is_nan(),
         };
-        // A curve whose steps start over, as in a second fold, goes on as `loss/2` or `fold1/loss`.
+        // Later folds go on as `fold1/loss`. Other numbered curves may be of classes, whose results are often NaN.
+        let fold = metric
+            .strip_prefix("fold")
+            .and_then(|rest| rest.split_once('/'));
         let is_later_curve = self.comparison == Comparison::NotANumber
-            && metric.rsplit_once('/').is_some_and(|(first, last)| {
-                first == self.metric && last.parse::<u32>().is_ok()
-                    || last == self.metric
-                        && first.ends_with(|letter: char| letter.is_ascii_digit())
-            });
+            && fold
+                .is_some_and(|(number, name)| name == self.metric && number.parse::<u32>().is_ok());
         (self.metric == metric || is_later_curve)
             && self.after_step.is_none_or(|after| step > after)
             && holds
@@ -166,7 +166,7 @@ mod tests {
         assert_eq!(rule.to_string().parse(), Ok(rule.clone()));
         assert!(rule.ends("loss", 1_001, 2.5));
         let of_nan: StopRule = "loss is nan".parse().unwrap();
-        assert!(of_nan.ends("loss/2", 1, f64::NAN) && !of_nan.ends("loss/kl", 1, f64::NAN));
+        assert!(!of_nan.ends("loss/2", 1, f64::NAN) && !of_nan.ends("class3/loss", 1, f64::NAN));
         assert!(of_nan.ends("fold1/loss", 1, f64::NAN) && !of_nan.ends("val/loss", 1, f64::NAN));
         let spaced: StopRule = "Train Loss > 2".parse().unwrap();
         assert!(spaced.ends("Train Loss", 1, 2.5));

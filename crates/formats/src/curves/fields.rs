@@ -116,11 +116,12 @@ pub(super) fn are_results(values: &[(String, f64)]) -> bool {
     has(|name| name.ends_with("loss")) || has(|name| name == "epoch") && has(is_measured)
 }
 
+/// A precision may be a number of bits.
 fn is_measured(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     name.starts_with("eval_")
         || is_among(&name, "acc accuracy auc f1")
-        || is_result(&name) && parts(&name).any(is_split)
+        || is_result(&name) && parts(&name).any(is_split) && !name.contains("precision")
 }
 
 /// Removes the control sequences of colours and nested progress bars.

@@ -318,10 +318,7 @@ impl TextCurves {
                 self.headings.set(None);
             }
         }
-        let Some(split) = words
-            .iter()
-            .rfind(|word| is_split(word) && !word.starts_with("train"))
-        else {
+        let Some(split) = words.iter().rfind(|word| is_evaluation(word)) else {
             if line.contains("train") {
                 self.headings.set(None);
             }
