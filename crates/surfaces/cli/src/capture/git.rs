@@ -1,6 +1,7 @@
 //! What git says about a checkout. git is run by its arguments, without hooks, filesystem monitor or locks.
 
 mod command;
+mod diff;
 mod hidden;
 mod metadata;
 mod remote;
@@ -16,7 +17,7 @@ use super::ignore::IgnoreRules;
 use super::listing::{ListedPath, ListedRepository, Listing, join};
 use super::walk;
 use crate::error::Error;
-use command::{Input, git, git_with};
+use command::git;
 use remote::without_credentials;
 
 /// Most bytes of a listing: the file limit at generous path lengths.
@@ -269,7 +270,7 @@ impl Checkout {
                 // git fails without a word where there is no remote.
                 unless_silent(git(root, &urls, ANSWER_LIMIT_BYTES))
             });
-            let diff = self.diff(b"", rules, limit);
+            let diff = diff::of(root, b"", rules, limit);
             let [head, remotes] =
                 [head, remotes].map(|thread| thread.join().expect("git's threads do not panic"));
             (head, remotes, diff)
@@ -328,7 +329,7 @@ impl Checkout {
         state.commit = String::from_utf8_lossy(&commit).trim().to_owned();
         let diff = match state.commit.is_empty() {
             true => Vec::new(),
-            false => self.diff(&listed.path, rules, limit)?,
+            false => diff::of(&self.root, &listed.path, rules, limit)?,
         };
         Ok((state, diff))
     }
@@ -345,55 +346,6 @@ impl Checkout {
             none if none.is_empty() => Ok(none),
             _ => Err(error),
         }
-    }
-
-    /// How the files of the repository at `prefix` differ from its commit, with their paths in the tree.
-    fn diff(&self, prefix: &[u8], rules: &IgnoreRules, limit: u64) -> Result<Vec<u8>, Error> {
-        let directory = self.root.join(OsStr::from_bytes(prefix));
-        let index = hidden::unmarked_index(&directory)?;
-        let input = Input {
-            stdin: &[],
-            index: index.as_deref(),
-        };
-        let inside = if prefix.is_empty() { &b""[..] } else { b"/" };
-        let mut arguments: Vec<Vec<u8>> = [
-            "diff",
-            "HEAD",
-            "--binary",
-            "--no-color",
-            "--no-ext-diff",
-            "--no-textconv",
-            "--submodule=short",
-        ]
-        .map(|argument| argument.as_bytes().to_vec())
-        .to_vec();
-        arguments.push([b"--src-prefix=a/", prefix, inside].concat());
-        arguments.push([b"--dst-prefix=b/", prefix, inside].concat());
-        arguments.extend([b"--".to_vec(), b".".to_vec()]);
-        if !rules.is_empty() {
-            let names = [
-                "diff",
-                "HEAD",
-                "--name-only",
-                "--no-renames",
-                "-z",
-                "--no-ext-diff",
-            ];
-            let names = git_with(&directory, &names, LISTING_LIMIT_BYTES, input)?;
-            for name in names
-                .split(|&byte| byte == 0)
-                .filter(|name| !name.is_empty())
-            {
-                if rules.leave_out(&String::from_utf8_lossy(&join(prefix, name)), false) {
-                    arguments.push([b":(top,exclude,literal)", name].concat());
-                }
-            }
-        }
-        let arguments: Vec<&OsStr> = arguments
-            .iter()
-            .map(|argument| OsStr::from_bytes(argument))
-            .collect();
-        git_with(&directory, &arguments, limit, input)
     }
 }
 

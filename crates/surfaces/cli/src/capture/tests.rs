@@ -35,7 +35,7 @@ impl Place {
         std::fs::write(path, text).unwrap();
     }
 
-    fn git(&self, arguments: &[&str]) {
+    fn git(&self, arguments: &[&str]) -> String {
         let done = Command::new("git")
             .arg("-C")
             .arg(self.path())
@@ -47,6 +47,7 @@ impl Place {
             "{arguments:?}: {}",
             String::from_utf8_lossy(&done.stderr)
         );
+        String::from_utf8(done.stdout).unwrap()
     }
 
     fn commit(&self) {
@@ -528,4 +529,28 @@ fn the_cache_knows_settled_files_and_notices_changes() {
         capture(&options, &Progress::hidden()).unwrap().tree,
         third.tree
     );
+}
+
+#[test]
+fn a_change_whose_committed_version_git_lacks_is_named_in_the_diff() {
+    for is_deleted in [false, true] {
+        let place = Place::checkout();
+        place.write("train.py", "print(2)");
+        place.write("pkg/model.py", "x = 2");
+        if is_deleted {
+            std::fs::remove_file(place.path().join("pkg/model.py")).unwrap();
+        }
+        let blob = place.git(&["rev-parse", "HEAD:pkg/model.py"]);
+        let object = format!(".git/objects/{}/{}", &blob[..2], blob[2..].trim());
+        std::fs::remove_file(place.path().join(object)).unwrap();
+
+        let captured = place.capture();
+        assert_eq!(captured.contains("pkg/model.py"), !is_deleted);
+        let diff = captured.memory(&captured.decoded().1.unwrap().diff.unwrap());
+        assert!(
+            diff.starts_with("# \"pkg/model.py\" is not shown"),
+            "{diff}"
+        );
+        assert!(diff.contains("+print(2)"), "{diff}");
+    }
 }

@@ -1,0 +1,117 @@
+//! The uncommitted changes of one repository, as a patch.
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+
+use super::command::{Input, git_with};
+use super::{LISTING_LIMIT_BYTES, hidden, records};
+use crate::capture::ignore::IgnoreRules;
+use crate::capture::listing::join;
+use crate::error::Error;
+
+struct Diff<'a> {
+    directory: &'a Path,
+    prefix: &'a [u8],
+    input: Input<'a>,
+    rules: &'a IgnoreRules,
+    limit: u64,
+}
+
+/// How the files of the repository at `prefix` differ from its commit, with their paths in the tree.
+pub(super) fn of(
+    root: &Path,
+    prefix: &[u8],
+    rules: &IgnoreRules,
+    limit: u64,
+) -> Result<Vec<u8>, Error> {
+    let directory = root.join(OsStr::from_bytes(prefix));
+    let index = hidden::unmarked_index(&directory)?;
+    let input = Input {
+        stdin: &[],
+        index: index.as_deref(),
+    };
+    let diff = Diff {
+        directory: &directory,
+        prefix,
+        input,
+        rules,
+        limit,
+    };
+    let error = match diff.without(&[]) {
+        Err(error @ Error::Git { .. }) => error,
+        other => return other,
+    };
+
+    // A partial clone may lack committed versions. `git apply` skips the lines before a patch.
+    let missing = diff.without_committed_version().ok();
+    let missing = missing.filter(|paths| !paths.is_empty()).ok_or(error)?;
+    let lines = missing.iter().map(|path| {
+        let path = String::from_utf8_lossy(&join(prefix, path)).into_owned();
+        format!("# {path:?} is not shown, because git lacks its committed version\n")
+    });
+    Ok([
+        String::from_iter(lines).into_bytes(),
+        diff.without(&missing)?,
+    ]
+    .concat())
+}
+
+impl Diff<'_> {
+    fn git(&self, words: &str, more: &[Vec<u8>], limit: u64) -> Result<Vec<u8>, Error> {
+        let more = more.iter().map(|argument| OsStr::from_bytes(argument));
+        let arguments = Vec::from_iter(words.split(' ').map(OsStr::new).chain(more));
+        git_with(self.directory, &arguments, limit, self.input)
+    }
+
+    fn without(&self, excluded: &[Vec<u8>]) -> Result<Vec<u8>, Error> {
+        let exclude = |path: &[u8]| [b":(top,exclude,literal)", path].concat();
+        let mut paths = vec![b"--".to_vec(), b".".to_vec()];
+        paths.extend(excluded.iter().map(|path| exclude(path)));
+        if !self.rules.is_empty() {
+            let words = "diff HEAD --name-only --no-renames -z --no-ext-diff";
+            let names = self.git(words, &paths, LISTING_LIMIT_BYTES)?;
+            let is_left_out = |name: &&[u8]| {
+                (self.rules).leave_out(&String::from_utf8_lossy(&join(self.prefix, name)), false)
+            };
+            paths.extend(records(&names).filter(is_left_out).map(exclude));
+        }
+        let inside = if self.prefix.is_empty() {
+            &b""[..]
+        } else {
+            b"/"
+        };
+        let prefixes = [b"--src-prefix=a/", b"--dst-prefix=b/"]
+            .map(|flag| [flag, self.prefix, inside].concat());
+        let words = "diff HEAD --binary --no-color --no-ext-diff --no-textconv --submodule=short";
+        self.git(words, &[prefixes.to_vec(), paths].concat(), self.limit)
+    }
+
+    /// The files that may have changed, and whose committed content is not in the repository.
+    fn without_committed_version(&self) -> Result<Vec<Vec<u8>>, Error> {
+        // Each entry is `:MODE MODE HASH HASH STATUS` and a path. Unlike `git diff`, this reads no content.
+        let words = "diff-index HEAD --no-renames -z --ignore-submodules --diff-filter=DMT";
+        let listing = self.git(words, &[], LISTING_LIMIT_BYTES)?;
+        let listing = Vec::from_iter(records(&listing));
+        let entries = listing.chunks_exact(2);
+        let hashes = (entries.clone()).map(|entry| {
+            entry[0]
+                .split(|byte| *byte == b' ')
+                .nth(2)
+                .unwrap_or_default()
+        });
+        let input = Input {
+            stdin: &Vec::from_iter(hashes).join(&b'\n'),
+            index: None,
+        };
+        let answers = git_with(
+            self.directory,
+            &["cat-file", "--batch-check"],
+            LISTING_LIMIT_BYTES,
+            input,
+        )?;
+        let answered = entries.zip(answers.split(|byte| *byte == b'\n'));
+        let missing = answered.filter(|(_, answer)| answer.ends_with(b" missing"));
+        Ok(Vec::from_iter(missing.map(|(entry, _)| entry[1].to_vec())))
+    }
+}
