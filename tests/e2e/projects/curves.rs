@@ -127,6 +127,9 @@ done; echo 'test auc 0.99'"#;
     );
     let has_auc = |id: &str| node.muster(&["metrics", id]).success().contains("test_auc");
     assert!(has_auc(&job.id) && !has_auc("train.sh#1"));
+    let says_so =
+        |child| (node.muster(&["show", child]).success()).contains("job's metrics: test_auc");
+    assert!(says_so("train.sh#1") && !says_so("train.sh#0"));
 }
 
 #[test]

@@ -30,7 +30,6 @@ const MULTIRUN: &str = "multirun.yaml";
 const OVERRIDES: &str = "/.hydra/overrides.yaml";
 /// Attribute of a trial: its directory among the job's outputs.
 const DIRECTORY: &str = "hydra_directory";
-const UNCLEAR: &str = " It has no metrics from the console, where its lines cannot be told from those of another multirun.";
 const MAX_TRIALS: usize = 1_000;
 /// Of one trial, and of what all trials printed.
 const MAX_POINTS: usize = 2_000_000;
@@ -161,15 +160,13 @@ impl Handle {
                 .filter_map(|line| line.strip_prefix("- "))
                 .map(unquoted)
                 .collect();
-            let own = printed.take(&overrides.join(" "), directory);
-            let remark = if own.is_some() { "" } else { UNCLEAR };
+            let (mut curves, remark) = printed.take(&overrides.join(" "), directory);
             let Some(id) = self
-                .open_trial(&job, (directory, remark), &overrides)
+                .open_trial(&job, (directory, &remark), &overrides)
                 .await?
             else {
                 continue;
             };
-            let mut curves = own.unwrap_or_default();
             if curves.0.is_empty() {
                 self.add_lines(&mut curves, (&files, directory), &printed.patterns, end.at)
                     .await?;

@@ -14,7 +14,11 @@ struct Trial {
     curves: Option<Curves>,
     /// No next trial marks its end.
     is_last: bool,
+    /// For its notes.
+    remark: String,
 }
+
+const UNCLEAR: &str = " It has no metrics from the console, where its lines cannot be told from those of another multirun.";
 
 #[derive(Default)]
 pub(super) struct Printed {
@@ -57,6 +61,7 @@ impl Printed {
                 overrides: overrides.trim_end_matches("\u{1b}[0m").trim().to_owned(),
                 curves: Some(Curves::default()),
                 is_last: false,
+                remark: String::new(),
             });
             self.current = Some(LineMetrics::new(self.patterns.clone(), false));
         } else if let Some(metrics) = &mut self.current {
@@ -78,25 +83,41 @@ impl Printed {
             self.trials.iter_mut().partition(|trial| trial.is_last);
         let curves = others.iter().flat_map(|trial| &trial.curves);
         let names = BTreeSet::from_iter(curves.flat_map(|curves| curves.0.keys()));
-        for trial in last.into_iter().filter(|_| !others.is_empty()) {
-            if let Some(curves) = &mut trial.curves {
-                curves.0.retain(|name, _| names.contains(name));
-            }
+        for trial in last {
+            let Some(curves) = &mut trial.curves else {
+                continue;
+            };
+            let is_later = |name: &String, _: &mut _| !others.is_empty() && !names.contains(name);
+            let dropped = Vec::from_iter(curves.0.extract_if(.., is_later).map(|(name, _)| name));
+            " Hydra does not mark the end of its last trial, so this one has any results that the job printed afterwards"
+                .clone_into(&mut trial.remark);
+            trial.remark += &match &dropped[..] {
+                [] => ".".to_owned(),
+                names => format!(
+                    ". Those that no other trial has are only in the job's metrics: {}.",
+                    api::abridged(names)
+                ),
+            };
         }
     }
 
-    /// The curves of the next trial with these overrides; `None` if it is unknown which lines are its own.
+    /// The curves of the next trial with these overrides, if it is known which lines are its own, and a remark for its notes.
     ///
     /// Directories come in the order of their names. That is the order of the multiruns only with Hydra's default, which is their time.
-    pub(super) fn take(&mut self, overrides: &str, directory: &str) -> Option<Curves> {
+    pub(super) fn take(&mut self, overrides: &str, directory: &str) -> (Curves, String) {
         let mut same = Vec::from_iter(
             self.trials
                 .iter_mut()
                 .filter(|trial| trial.overrides == overrides),
         );
         let is_ordered = same.len() < 2 || directory.starts_with("multirun/20");
-        let next = same.iter_mut().find_map(|trial| trial.curves.take());
-        (is_ordered && !self.is_interleaved).then(|| next.unwrap_or_default())
+        let next =
+            (same.iter_mut()).find_map(|trial| Some((trial.curves.take()?, trial.remark.clone())));
+        if is_ordered && !self.is_interleaved {
+            next.unwrap_or_default()
+        } else {
+            (Curves::default(), UNCLEAR.to_owned())
+        }
     }
 
     fn keep(&mut self, now_ms: u64) {
