@@ -126,6 +126,26 @@ time.sleep(600)";
 }
 
 #[test]
+fn a_stop_rule_says_that_it_does_not_cover_a_further_curve_that_meets_it() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "for loss in 1.5 $1; do echo epoch 1 loss $loss; echo epoch 2 loss $loss; done";
+    let root = checkout(&lab, &[("train.sh", script)]);
+    for (loss, warnings) in [("9.5", 1), ("0.5", 0)] {
+        let job = ran(
+            &node,
+            &root,
+            &format!("--stop-when loss>5 sh train.sh {loss}"),
+            &[],
+        );
+        let log = node.muster(&["logs", &job.id]).err;
+        let warning = "loss/2 = 9.5 at step 1 does not stop the job";
+        assert_eq!(log.matches(warning).count(), warnings, "{log}");
+        assert_eq!(log.matches("does not stop").count(), warnings, "{log}");
+    }
+}
+
+#[test]
 fn muster_inside_a_job_submits_as_its_owner_but_gets_no_token() {
     let lab = Lab::new();
     let node = lab.one();

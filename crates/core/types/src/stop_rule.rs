@@ -42,6 +42,31 @@ impl StopRule {
     /// Whether this value ends it.
     #[must_use]
     pub fn ends(&self, metric: &str, step: i64, value: f64) -> bool {
+        let is_covered = self.comparison == Comparison::NotANumber && self.is_of_fold(metric);
+        (self.metric == metric || is_covered) && self.holds(step, value)
+    }
+
+    /// Whether a further curve of its metric, such as `loss/2`, meets the condition without ending it. Such a curve may be
+    /// that of a class, whose results are often NaN.
+    #[must_use]
+    pub fn passes_over(&self, metric: &str, step: i64, value: f64) -> bool {
+        let number = metric
+            .strip_prefix(&self.metric)
+            .and_then(|rest| rest.strip_prefix('/'));
+        let is_further =
+            number.is_some_and(|number| number.parse::<u32>().is_ok()) || self.is_of_fold(metric);
+        is_further && self.holds(step, value) && !self.ends(metric, step, value)
+    }
+
+    /// Later folds go on as `fold1/loss`.
+    fn is_of_fold(&self, metric: &str) -> bool {
+        let fold = metric
+            .strip_prefix("fold")
+            .and_then(|rest| rest.split_once('/'));
+        fold.is_some_and(|(number, name)| name == self.metric && number.parse::<u32>().is_ok())
+    }
+
+    fn holds(&self, step: i64, value: f64) -> bool {
         let bound = f64::from_bits(self.value_bits);
         let holds = match self.comparison {
             Comparison::Above => value > bound,
@@ -50,16 +75,7 @@ impl StopRule {
             Comparison::AtMost => value <= bound,
             Comparison::NotANumber => value.is_nan(),
         };
-        // Later folds go on as `fold1/loss`. Other numbered curves may be of classes, whose results are often NaN.
-        let fold = metric
-            .strip_prefix("fold")
-            .and_then(|rest| rest.split_once('/'));
-        let is_later_curve = self.comparison == Comparison::NotANumber
-            && fold
-                .is_some_and(|(number, name)| name == self.metric && number.parse::<u32>().is_ok());
-        (self.metric == metric || is_later_curve)
-            && self.after_step.is_none_or(|after| step > after)
-            && holds
+        holds && self.after_step.is_none_or(|after| step > after)
     }
 }
 

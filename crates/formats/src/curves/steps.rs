@@ -1,6 +1,7 @@
 //! Turns the counters that a program prints into steps, and keeps apart the curves that share a name.
 
 mod evaluations;
+mod lengths;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -96,6 +97,8 @@ pub(super) struct Steps {
     /// The epochs start over within the other counter, so the steps mean nothing.
     pub(super) is_inverted: bool,
     training: Option<evaluations::Training>,
+    /// The epoch of the latest line of training whose counter has a total.
+    epoch_with_total: Option<i64>,
     of_evaluation: Option<Box<Self>>,
 }
 

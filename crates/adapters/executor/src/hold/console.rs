@@ -356,6 +356,16 @@ impl Console {
             if !self.of_clients.contains(name) {
                 self.judge(name, *step, *value_bits);
             }
+            let value = f64::from_bits(*value_bits);
+            if let Some(rule) = &self.stop_rule
+                && rule.passes_over(name, *step, value)
+                && self.warned.insert("rule")
+            {
+                let line = format!(
+                    "warning: {name} = {value} at step {step} does not stop the job: the rule `{rule}` is for another curve"
+                );
+                say(recorder, &line);
+            }
             if let Some(latest) = self.restarts.note(name, source, *step)
                 && !["epoch", "iter"].contains(&name.as_str())
                 && self.warned.insert("steps")

@@ -31,6 +31,9 @@ impl Training {
 impl Steps {
     /// As [`Self::of`], but an evaluation whose counter is not that of training has its own count. With a total it has one anyway.
     pub(in crate::curves) fn of_phase(&mut self, at: Position, phase: Phase) -> Option<i64> {
+        if phase == Phase::Training {
+            self.follow_previous_epoch(at);
+        }
         let Some((epoch, counter)) = at.epoch.zip(at.step).filter(|_| at.total.is_none()) else {
             return self.of(at);
         };

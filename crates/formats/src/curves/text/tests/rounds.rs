@@ -165,3 +165,20 @@ fn a_list_of_results_in_a_table_is_noticed() {
     .unwrap();
     assert!(content.faults["list"].starts_with("coco_eval"));
 }
+
+#[test]
+fn epochs_of_different_lengths_follow_each_other() {
+    for lengths in [[2, 4, 6], [6, 4, 2], [3, 4, 3], [3, 3, 5]] {
+        for validation in ["", "batch 1/9 val_acc 0.5\n", "Val batch 1/9 acc 0.5\n"] {
+            let mut lines = String::new();
+            for (epoch, length) in (1..).zip(lengths) {
+                let line = |batch| format!("Epoch {epoch} batch {batch}/{length} loss 0.5\n");
+                lines.extend((1..=length).map(line).chain([validation.to_owned()]));
+            }
+            let points = read(&lines);
+            let losses = points.split(' ').filter(|point| point.contains("loss"));
+            let expected = (1..=lengths.iter().sum()).map(|step: i32| format!("loss@{step}=0.5"));
+            assert_eq!(Vec::from_iter(losses), Vec::from_iter(expected), "{lines}");
+        }
+    }
+}
