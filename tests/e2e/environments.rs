@@ -216,7 +216,7 @@ fn packages_are_built_once_and_the_next_experiment_finds_them() {
     assert!(
         first
             .err
-            .contains("packages: requirements.txt, 1 requirements, with hashes"),
+            .contains("packages: requirements.txt, 1 requirement, with hashes"),
         "{first:?}"
     );
     assert!(first.err.contains("environment: built in"), "{first:?}");
@@ -235,7 +235,7 @@ fn packages_are_built_once_and_the_next_experiment_finds_them() {
     assert_eq!(builds_begun(&a), 1);
     let shown = a.muster(&["show", "show.py"]).success();
     assert!(
-        shown.contains("packages      requirements.txt, 1 requirements, with hashes"),
+        shown.contains("packages      requirements.txt, 1 requirement, with hashes"),
         "{shown}"
     );
 }
@@ -505,7 +505,7 @@ fn code_without_a_list_has_the_packages_that_it_imports_here() {
     };
     let shown = submit("show.py");
     assert!(shown.out.starts_with("1.0 "), "not the newest: {shown:?}");
-    assert!(shown.err.contains(", 1 packages\n"), "{shown:?}");
+    assert!(shown.err.contains(", 1 package\n"), "{shown:?}");
     // What imports nothing needs no packages, but the same Python.
     fs::write(code.join("show.py"), "import sys; print(sys.prefix)\n").unwrap();
     let plain = submit("show.py");

@@ -7,5 +7,5 @@ mod text;
 pub mod verification;
 mod view;
 
-pub use text::abridged;
+pub use text::{abridged, counted};
 pub use view::*;

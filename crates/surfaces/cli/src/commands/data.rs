@@ -292,10 +292,7 @@ async fn put(
     let text = |view: &DataView, _look: &_| {
         let mut own = view.versions.iter().rev().filter(|one| one.name == name);
         let newest = own.next().map_or(0, |newest| newest.version);
-        let files = match captured.files {
-            1 => "1 file".to_owned(),
-            count => format!("{count} files"),
-        };
+        let files = api::counted(captured.files, "file");
         let size = bytes(captured.bytes);
         format!("{name}@{newest}  {files}, {size}  (muster run --data {name} …)")
     };

@@ -79,15 +79,16 @@ pub(super) fn describe(root: &Path, path: &str) -> Result<Found, Error> {
                 conda.python, spec.python
             ));
         }
-        format!("{} requirements of pip", conda.pip.len())
+        format!("{} of pip", api::counted(conda.pip.len(), "requirement"))
     } else {
         warnings.extend(overridden_variables(&text).map(|name| {
             format!("muster sets {name}, in place of the value in {path}: pass yours with --env")
         }));
-        let (own, pip) = (conda.packages.len(), conda.pip.len());
-        format!(
-            "{own} packages of conda and {pip} of pip, on a machine with micromamba, mamba or conda"
-        )
+        let (own, pip) = (
+            api::counted(conda.packages.len(), "package"),
+            conda.pip.len(),
+        );
+        format!("{own} of conda and {pip} of pip, on a machine with micromamba, mamba or conda")
     };
     spec.files = files.finish();
     Ok(Found {

@@ -137,7 +137,10 @@ impl Listing<'_> {
                 self.requirements.clear();
                 self.require("locked-requirements.txt", &(locked.lines.join("\n") + "\n"));
                 let hashes = if locked.hashed { ", with hashes" } else { "" };
-                Ok(format!("{} packages{hashes}", locked.lines.len()))
+                Ok(format!(
+                    "{}{hashes}",
+                    api::counted(locked.lines.len(), "package")
+                ))
             }
             EnvironmentKind::Project if self.is_of_poetry() => {
                 let listed = poetry::unlocked(&without_credentials(&self.project), extras)?;
@@ -183,7 +186,10 @@ impl Listing<'_> {
                 } else {
                     ""
                 };
-                Ok(format!("{} requirements{hashes}", self.files.count))
+                Ok(format!(
+                    "{}{hashes}",
+                    api::counted(self.files.count, "requirement")
+                ))
             }
         }
     }
@@ -249,7 +255,10 @@ impl Listing<'_> {
         } else {
             ""
         };
-        Ok(format!("{by}{} packages{hashes}", lock.packages()))
+        Ok(format!(
+            "{by}{}{hashes}",
+            api::counted(lock.packages(), "package")
+        ))
     }
 
     /// Tells the build which default groups to leave out, and returns all that it installs.

@@ -289,7 +289,11 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
     files.add_made(LIST, listed);
     spec.files.extend(files.finish());
     spec.files.sort_by(|a, b| a.path.cmp(&b.path));
-    let mut summary = format!("live Python {}, {count} packages", live.python);
+    let mut summary = format!(
+        "live Python {}, {}",
+        live.python,
+        api::counted(count, "package")
+    );
     if local > 0 {
         summary.push_str(&format!(" and the source of {local} local"));
     }

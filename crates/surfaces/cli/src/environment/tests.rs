@@ -89,12 +89,12 @@ fn the_nearest_file_above_the_command_counts_and_locks_come_first() {
     write(root, "a/requirements-gpu.txt", "x==1 --hash=sha256:00\n");
     assert_eq!(
         summary("a/b"),
-        "a/requirements-gpu.txt, 1 requirements, with hashes"
+        "a/requirements-gpu.txt, 1 requirement, with hashes"
     );
     write(root, "a/uv.lock", UV_LOCK);
     assert_eq!(
         summary("a/b"),
-        "a/requirements-gpu.txt, 1 requirements, with hashes",
+        "a/requirements-gpu.txt, 1 requirement, with hashes",
         "uv.lock without its project is none"
     );
     write(
@@ -138,7 +138,7 @@ fn what_is_there_and_not_used_is_said() {
     let found = find(&options(root, "")).unwrap();
     assert_eq!(found.spec.unwrap().kind, EnvironmentKind::Conda);
     assert!(
-        found.summary.contains("1 packages of conda and 1 of pip"),
+        found.summary.contains("1 package of conda and 1 of pip"),
         "{}",
         found.summary
     );
@@ -163,7 +163,7 @@ fn what_is_there_and_not_used_is_said() {
     let several = lock(None).unwrap_err();
     assert!(several.hint().contains("--env-file"), "{several:?}");
     let chosen = lock(Some("requirements-b.txt")).unwrap();
-    assert_eq!(chosen.summary, "requirements-b.txt, 1 requirements");
+    assert_eq!(chosen.summary, "requirements-b.txt, 1 requirement");
     let outside = EnvironmentOptions {
         file: Some("/etc/hostname".into()),
         ..options(root, "")

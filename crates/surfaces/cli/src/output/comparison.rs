@@ -257,9 +257,10 @@ fn amount(amount: u64, text: fn(u64) -> String) -> String {
 fn source(source: &SourceView) -> String {
     let tree = source.tree.get(..12).unwrap_or(&source.tree);
     let short = source.revision.get(..12).unwrap_or(&source.revision);
+    let files = api::counted(source.files, "file");
     match short {
-        "" => format!("{} files, tree {tree}", source.files),
-        commit => format!("commit {commit}, {} files, tree {tree}", source.files),
+        "" => format!("{files}, tree {tree}"),
+        commit => format!("commit {commit}, {files}, tree {tree}"),
     }
 }
 

@@ -344,10 +344,7 @@ fn checkpoints(detail: &ExperimentDetail, look: &Look) -> String {
 }
 
 fn checkpoint(checkpoint: &CheckpointView, look: &Look) -> String {
-    let files = match checkpoint.files {
-        1 => "1 file".to_owned(),
-        count => format!("{count} files"),
-    };
+    let files = api::counted(checkpoint.files, "file");
     let maker = match checkpoint.attempt {
         0 => "the original".to_owned(),
         number => format!("attempt {number}"),
@@ -391,7 +388,11 @@ fn records(attempt: &AttemptView) -> String {
 }
 
 fn code(source: &SourceView) -> String {
-    let size = format!("{} files, {}", source.files, bytes(source.bytes));
+    let size = format!(
+        "{}, {}",
+        api::counted(source.files, "file"),
+        bytes(source.bytes)
+    );
     let short = source.revision.get(..12).unwrap_or(&source.revision);
     let changed = if source.revision.ends_with('+') {
         " with changes"

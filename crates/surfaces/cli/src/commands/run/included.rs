@@ -40,9 +40,9 @@ pub(super) async fn store(
             .map(|one| one.version)
             .max();
         session.terminal.note(&format!(
-            "{}: {} files, as the data set {name}@{}",
+            "{}: {}, as the data set {name}@{}",
             written.display(),
-            captured.files,
+            api::counted(captured.files, "file"),
             version.unwrap_or(0)
         ));
         sets.push(DataRequest {
