@@ -389,7 +389,11 @@ impl Environments {
         let own = Arc::clone(self);
         let collected = tokio::task::spawn_blocking(move || {
             let in_use = |key: &str| lock(&own.pins).contains_key(key);
-            for key in own.shelf.surplus(own.config.max_bytes, &in_use)? {
+            let free_bytes = own.shelf.free_bytes()?;
+            for key in own
+                .shelf
+                .surplus(own.config.max_bytes, free_bytes, &in_use)?
+            {
                 // Nobody finds one while it goes. Whoever starts an attempt waits for this lock: nothing slow happens under it.
                 let flights = lock(&own.flights);
                 if flights.contains_key(&key) || in_use(&key) {

@@ -150,10 +150,18 @@ impl Shelf {
         Ok(())
     }
 
-    /// Those that go so that the rest has at most `limit_bytes`: least recently used first, none that `in_use` names.
+    /// Free space on their disk.
+    pub(super) fn free_bytes(&self) -> io::Result<u64> {
+        let disk = rustix::fs::statvfs(&self.directory)?;
+        Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
+    }
+
+    /// Those to evict, least recently used first, so that the rest takes at most `limit_bytes` and no more than it leaves free.
+    /// Those that `in_use` names stay.
     pub(super) fn surplus(
         &self,
         limit_bytes: u64,
+        free_bytes: u64,
         in_use: &dyn Fn(&str) -> bool,
     ) -> io::Result<Vec<String>> {
         let mut known = Vec::new();
@@ -168,6 +176,7 @@ impl Shelf {
         }
         known.sort();
         let mut total: u64 = known.iter().map(|(_, _, bytes)| bytes).sum();
+        let limit_bytes = limit_bytes.min(total.midpoint(free_bytes));
         let mut surplus = Vec::new();
         for (_, key, bytes) in known {
             if total <= limit_bytes {
@@ -291,15 +300,24 @@ mod tests {
     fn the_least_recently_used_goes_first_and_none_that_is_in_use() {
         let (_root, shelf, keys) = shelf_with(&[10, 10, 10]);
         let none = |_: &str| false;
-        assert_eq!(shelf.surplus(30, &none).unwrap(), Vec::<String>::new());
-        assert_eq!(shelf.surplus(20, &none).unwrap(), [keys[0].clone()]);
+        assert_eq!(shelf.surplus(30, 100, &none).unwrap(), Vec::<String>::new());
+        assert_eq!(shelf.surplus(20, 100, &none).unwrap(), [keys[0].clone()]);
         let first = |key: &str| key == keys[0];
         assert_eq!(
-            shelf.surplus(15, &first).unwrap(),
+            shelf.surplus(15, 100, &first).unwrap(),
             [keys[1].clone(), keys[2].clone()]
         );
         shelf.touch(&keys[0]).unwrap();
-        assert_eq!(shelf.surplus(20, &none).unwrap(), [keys[1].clone()]);
+        assert_eq!(shelf.surplus(20, 100, &none).unwrap(), [keys[1].clone()]);
+    }
+
+    #[test]
+    fn environments_do_not_fill_a_disk_that_is_smaller_than_their_limit() {
+        let (_root, shelf, keys) = shelf_with(&[10, 10, 10]);
+        for (free_bytes, evicted) in [(30, 0), (10, 1), (0, 2)] {
+            let surplus = shelf.surplus(50, free_bytes, &|_| false).unwrap();
+            assert_eq!(surplus, keys[..evicted]);
+        }
     }
 
     #[test]
