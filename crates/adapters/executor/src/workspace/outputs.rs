@@ -1,6 +1,7 @@
 //! Selects the outputs of an attempt in its working tree, within the limits.
 
 pub(crate) mod checkout;
+mod home;
 mod outside;
 mod priority;
 pub(crate) mod walk;

@@ -70,8 +70,6 @@ const TRAINED_WORDS: [&str; 8] = [
 const MAX_ADDED_FILES: usize = 100;
 const MAX_ADDED_BYTES: u64 = 16 << 20;
 const BELOW_START: &str = "save results below the working directory";
-/// Entries of a real home that are looked at.
-const MAX_HOME_ENTRIES: usize = 5_000;
 
 fn directory_of(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(directory, _)| directory)
@@ -234,38 +232,7 @@ impl Selection {
 
     /// Names the models that appeared in the directories of a real home since `start`, in seconds since 1970.
     pub(super) fn name_models_at_home(&mut self, home: &Path, start: i64, node_directory: &Path) {
-        let (mut waiting, mut models, mut left) =
-            (vec![home.to_owned()], Vec::new(), MAX_HOME_ENTRIES);
-        while let Some(directory) = waiting.pop() {
-            // What cannot be read is not named.
-            for entry in std::fs::read_dir(&directory)
-                .into_iter()
-                .flatten()
-                .flatten()
-                .take(left)
-            {
-                left -= 1;
-                let (path, is_hidden) = (
-                    entry.path(),
-                    entry.file_name().as_encoded_bytes().starts_with(b"."),
-                );
-                let Some(facts) = entry
-                    .metadata()
-                    .into_iter()
-                    .find(|_| !is_hidden && path != node_directory)
-                else {
-                    continue;
-                };
-                if facts.is_dir() && (facts.mtime() >= start || directory == home) {
-                    waiting.push(path);
-                } else if facts.is_file()
-                    && facts.mtime() >= start
-                    && is_surely_model(&path.to_string_lossy())
-                {
-                    models.push(path.to_string_lossy().into_owned());
-                }
-            }
-        }
+        let models = super::home::models_since(home, start, node_directory);
         self.name_outside(
             &models,
             "written to the home directory while it ran, and still on its node",

@@ -1,0 +1,83 @@
+//! Searches a real home directory for the models that a job wrote.
+
+use std::collections::VecDeque;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use std::time::UNIX_EPOCH;
+
+use super::outside::is_surely_model;
+
+/// A home may be huge, and the job holds its resources during the search. So the effort grows with the job's duration.
+const ENTRIES_PER_SECOND: usize = 2_000;
+const MAX_ENTRIES: usize = 100_000;
+/// Of one unchanged directory, so that a data set does not use up the budget.
+const MAX_UNCHANGED_ENTRIES: usize = 200;
+
+/// The models that were modified since `start`, in seconds since 1970.
+///
+/// Changed directories come first. The others follow by depth, because overwriting a file does not change its directory.
+pub(super) fn models_since(home: &Path, start: i64, node_directory: &Path) -> Vec<String> {
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+    let seconds = usize::try_from(now.saturating_sub(start.unsigned_abs())).unwrap_or(0);
+    let mut budget = (seconds + 1)
+        .saturating_mul(ENTRIES_PER_SECOND)
+        .min(MAX_ENTRIES);
+
+    let (mut waiting, mut models) = (VecDeque::from([(home.to_owned(), MAX_ENTRIES)]), Vec::new());
+    while let Some((directory, limit)) = waiting.pop_front().filter(|_| budget > 0) {
+        let skips_unchanged = directory != home && is_code(&directory);
+        // What cannot be read is not named.
+        let entries = directory.read_dir().into_iter().flatten().flatten();
+        for entry in entries.take(limit.min(budget)) {
+            budget -= 1;
+            let path = entry.path();
+            if entry.file_name().as_encoded_bytes().starts_with(b".") || path == node_directory {
+                continue;
+            }
+            let is_new = || entry.metadata().is_ok_and(|file| file.mtime() >= start);
+            let Ok(kind) = entry.file_type() else {
+                continue;
+            };
+            if kind.is_file() && is_surely_model(&path.to_string_lossy()) && is_new() {
+                models.push(path.to_string_lossy().into_owned());
+            } else if kind.is_dir() && is_new() {
+                waiting.push_front((path, MAX_ENTRIES));
+            } else if kind.is_dir() && !skips_unchanged {
+                waiting.push_back((path, MAX_UNCHANGED_ENTRIES));
+            }
+        }
+    }
+    models
+}
+
+/// Checkouts and environments are large, and their new models are those of direct runs.
+fn is_code(directory: &Path) -> bool {
+    [".git", "pyvenv.cfg", "conda-meta"]
+        .iter()
+        .any(|mark| directory.join(mark).exists())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{self, File};
+
+    use super::*;
+
+    #[test]
+    fn a_model_is_found_below_directories_that_did_not_change() {
+        let home = tempfile::tempdir().unwrap();
+        let at = |path: &str| home.path().join(path);
+        fs::create_dir_all(at("study/fold/1")).unwrap();
+        for name in ["new", "old"] {
+            fs::write(at(&format!("study/fold/1/{name}.pt")), "weights").unwrap();
+        }
+        for old in ["study", "study/fold", "study/fold/1", "study/fold/1/old.pt"] {
+            File::open(at(old))
+                .unwrap()
+                .set_modified(UNIX_EPOCH)
+                .unwrap();
+        }
+        let found = models_since(home.path(), 1, &at("node"));
+        assert_eq!(found, [at("study/fold/1/new.pt").to_str().unwrap()]);
+    }
+}
