@@ -424,3 +424,30 @@ trial() { mkdir -p $1/$2/.hydra; touch $1/multirun.yaml; echo "- k=$3" > $1/$2/.
         }
     }
 }
+
+#[test]
+fn a_job_without_curves_names_a_log_in_another_format() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "cp draft $1; echo $2";
+    for (arguments, text, is_named) in [
+        ("history.json", r#"{"loss": [0.9, 0.8, 0.7]}"#, true),
+        ("log.csv", "epoch,1,2,3\nloss,0.9,0.8,0.7\n", true),
+        ("train.log", "loss 0.9\nloss 0.8\nloss 0.7\n", true),
+        (
+            "train.log loss=0.7",
+            "loss 0.9\nloss 0.8\nloss 0.7\n",
+            false,
+        ),
+        ("predictions.csv", "id,score\n1,0.9\n2,0.8\n3,0.7\n", false),
+    ] {
+        let root = checkout(&lab, &[("train.sh", script), ("draft", text)]);
+        let job = ran(&node, &root, &format!("sh train.sh {arguments}"), &[]);
+        let log = node.muster(&["logs", &job.id]).err;
+        assert_eq!(
+            log.contains("give no curves"),
+            is_named,
+            "{arguments}: {log}"
+        );
+    }
+}

@@ -1,6 +1,7 @@
 //! Curves in tables with a row for each epoch or step: CSV, JSON lines, and the history of the Hugging Face Trainer.
 
 mod batches;
+mod candidates;
 mod counters;
 mod gaps;
 mod groups;
@@ -13,22 +14,21 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use self::batches::{counts_batches, with_batch_step};
+use self::candidates::{is_named_like_log, stem_and_extension};
+pub use self::candidates::{may_hold_curves, resembles_log};
 use self::counters::STEP_COLUMNS;
 pub(super) use self::counters::position;
 use self::gaps::Gaps;
 use self::groups::{Repeats, grouped_values};
 use self::rows::{Format, Row};
 use super::json;
-use super::names::{is_among, is_result, parts};
+use super::names::is_result;
 use super::steps::{INVERTED, Position, Steps, continues};
 use crate::events::Scalar;
 
 /// The Trainer writes its whole history into each checkpoint, under this name.
 pub const TRAINER_STATE: &str = "trainer_state.json";
 
-/// Words in the names of logs. Other tables need a column that is named like a result.
-const LOG_NAMES: &str =
-    "log logs metric metrics result results history progress summary stats scalars";
 const MAX_FAULTS: usize = 10;
 const MAX_CURVES: usize = 1_000;
 
@@ -128,25 +128,6 @@ impl Content {
             .map(|(_, repeats)| repeats.saturating_sub(is_resumed.into()))
             .sum();
         repeated > 0 && repeated * 2 >= seen.len()
-    }
-}
-
-fn stem_and_extension(path: &str) -> (&str, &str) {
-    let name = path.rsplit('/').next().unwrap_or(path);
-    name.rsplit_once('.').unwrap_or((name, ""))
-}
-
-fn is_named_like_log(path: &str) -> bool {
-    parts(&stem_and_extension(path).0.to_ascii_lowercase()).any(|part| is_among(part, LOG_NAMES))
-}
-
-/// Whether a file of this name may hold curves.
-#[must_use]
-pub fn may_hold_curves(path: &str) -> bool {
-    match stem_and_extension(path).1.to_ascii_lowercase().as_str() {
-        "csv" | "tsv" | "jsonl" | "ndjson" | "log" => true,
-        "txt" | "json" => is_named_like_log(path) || path.ends_with(TRAINER_STATE),
-        _ => false,
     }
 }
 

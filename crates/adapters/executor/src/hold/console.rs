@@ -2,6 +2,7 @@
 
 mod flood;
 mod sources;
+mod stop_rule;
 mod tail;
 mod trials;
 
@@ -223,6 +224,15 @@ impl Console {
         if let Some(line) = batch.warning {
             say(recorder, &line);
         }
+        if let Some(path) = batch.unread_log
+            && self.points.is_empty()
+            && self.of_clients.is_empty()
+        {
+            let remedy =
+                "print them too, or write CSV or JSON lines with an `epoch` or `step` column";
+            let line = format!("warning: the results in {path} give no curves: {remedy}");
+            say(recorder, &self.hide(&line));
+        }
         for mut last in batch.kept_rows.into_iter().filter(|_| self.records_sources) {
             last.name = self.hide(&last.name);
             recorder.append_from(batch.source, RecordBody::KeptRows(Requires, last), None);
@@ -237,18 +247,6 @@ impl Console {
             if let Some(scalar) = self.scalar_of(point, recorder) {
                 self.take_scalar(batch.source, (scalar, at), recorder);
             }
-        }
-    }
-
-    /// Warns, once, if the metric of the stop rule has not appeared.
-    pub(super) fn warn_of_unused_rule(&mut self, recorder: &mut Recorder) {
-        if let Some(rule) = self.stop_rule.as_ref().filter(|_| self.awaits_rule_metric) {
-            let (metric, seen) = (&rule.metric, self.points.some_names());
-            let line = format!(
-                "warning: --stop-when '{rule}' has no effect, because the job has reported no metric {metric:?} (seen: {seen})"
-            );
-            say(recorder, &line);
-            self.awaits_rule_metric = false;
         }
     }
 
@@ -356,16 +354,7 @@ impl Console {
             if !self.of_clients.contains(name) {
                 self.judge(name, *step, *value_bits);
             }
-            let value = f64::from_bits(*value_bits);
-            if let Some(rule) = &self.stop_rule
-                && rule.passes_over(name, *step, value)
-                && self.warned.insert("rule")
-            {
-                let line = format!(
-                    "warning: {name} = {value} at step {step} does not stop the job: the rule `{rule}` is for another curve"
-                );
-                say(recorder, &line);
-            }
+            self.warn_of_uncovered_curve(name, *step, f64::from_bits(*value_bits), recorder);
             if let Some(latest) = self.restarts.note(name, source, *step)
                 && !["epoch", "iter"].contains(&name.as_str())
                 && self.warned.insert("steps")
@@ -396,31 +385,12 @@ impl Console {
         }
     }
 
-    /// Looks at a value for the diagnosis, and with the rule to stop by; only the first that meets it counts.
-    fn judge(&mut self, name: &str, step: i64, value_bits: u64) {
-        let value = f64::from_bits(value_bits);
-        self.losses.see(name, step, value);
-        self.awaits_rule_metric &= self
-            .stop_rule
-            .as_ref()
-            .is_none_or(|rule| rule.metric != name);
-        let Some(rule) = self.stop_rule.take_if(|rule| rule.ends(name, step, value)) else {
-            return;
-        };
-        self.met_rule = Some(format!("{rule} ({name} = {value} at step {step})"));
-    }
-
     /// The text without the job's secrets.
     pub(super) fn hide(&self, text: &str) -> String {
         self.hidden.as_ref().map_or_else(
             || text.to_owned(),
             |(_, hidden)| hidden.hide(text).into_owned(),
         )
-    }
-
-    /// The rule by which it must end, once.
-    pub(super) fn take_met_rule(&mut self) -> Option<String> {
-        self.met_rule.take()
     }
 
     /// Takes what was held back, and marks what was dropped last, when nothing more is read; waits for its artifacts.

@@ -81,6 +81,10 @@ impl PointQuota {
         }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.names.is_empty()
+    }
+
     fn fill(&mut self, now_ms: u64) {
         let elapsed_ms = now_ms.saturating_sub(self.filled_ms);
         let new = elapsed_ms.saturating_mul(POINTS_PER_SECOND) / 1_000;

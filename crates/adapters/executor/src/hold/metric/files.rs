@@ -50,6 +50,8 @@ pub(in crate::hold) struct Logged {
     /// For [`types::RecordBody::KeptRows`].
     pub(in crate::hold) kept_rows: Vec<MetricPoint>,
     pub(in crate::hold) warning: Option<String>,
+    /// In the last batch, a file that looks like a log and gave no points.
+    pub(in crate::hold) unread_log: Option<String>,
     pub(in crate::hold) source: Source,
     /// The points are a whole history, saved at some moment of the job.
     pub(in crate::hold) is_history: bool,
@@ -199,7 +201,10 @@ impl Follower {
             pause = pause.max(started.elapsed() * TABLE_IDLE_FACTOR);
             self.read_events(events, job);
             if job != Job::Running {
-                return;
+                return drop(self.sender.send(Logged {
+                    unread_log: self.tables.unread_log(),
+                    ..Logged::default()
+                }));
             }
         }
     }

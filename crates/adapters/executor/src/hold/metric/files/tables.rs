@@ -169,6 +169,20 @@ impl Tables {
         }
     }
 
+    /// A file that the job wrote, that looks like a log and gave no curves.
+    pub(super) fn unread_log(&self) -> Option<String> {
+        const MAX_CANDIDATES: usize = 20;
+        let unread = self
+            .seen
+            .keys()
+            .filter(|path| !self.followed.contains_key(*path));
+        let is_log = |path: &&String| {
+            let text = self.text_of(path, START_BYTES, Job::Exited);
+            tables::resembles_log(path, &(text.lines + &text.rest))
+        };
+        unread.take(MAX_CANDIDATES).find(is_log).cloned()
+    }
+
     /// Starts to follow a file if it has curves.
     fn follow(
         &mut self,
