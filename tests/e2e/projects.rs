@@ -4,6 +4,7 @@ mod curves;
 mod daily;
 mod environment;
 mod inputs;
+mod lookups;
 mod places;
 mod slurm;
 

@@ -95,6 +95,21 @@ fn exercise(nodes: &[Node; 3]) {
     assert_eq!(verified.matches("signed  by").count(), 3, "{verified}");
 }
 
+/// The current command line names the directories beside the code, which a released node cannot store.
+fn submit_with_an_omitted_path(lab: &Lab, nodes: &mut [Node; 3], current: &Build) {
+    let code = lab.path().join("project/code");
+    fs::create_dir_all(&code).unwrap();
+    fs::create_dir(lab.path().join("project/data")).unwrap();
+    fs::write(code.join("job.sh"), "true").unwrap();
+    for node in nodes {
+        let own = std::mem::replace(&mut node.binary, current.binary.clone());
+        let job: SubmitReply =
+            node.ask(&["run", "--source", code.to_str().unwrap(), "sh", "job.sh"]);
+        node.binary = own;
+        assert_eq!(node.wait_end(&job.id).summary.state, "finished");
+    }
+}
+
 /// Every node takes a point of one run and serves all of them, before and after they are sealed.
 fn track_through_every_node(nodes: &[Node; 3]) {
     let client = Client::of(&nodes[0]);
@@ -151,6 +166,7 @@ fn upgrade_node_by_node(released: &Build, current: &Build) {
     install(&mut nodes[1], current);
     wait_held_back_by(&nodes[1], released, &["a", "c"].map(outdated).join(", "));
     exercise(&nodes);
+    submit_with_an_omitted_path(&lab, &mut nodes, current);
     install(&mut nodes[2], current);
     make_leader(&nodes, "b");
     exercise(&nodes);

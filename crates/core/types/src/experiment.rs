@@ -179,6 +179,8 @@ pub struct ExperimentSpec {
     pub begins_from: Option<Checkpoint>,
     /// What must succeed before it starts.
     pub after: Since<8, Vec<Prerequisite>>,
+    /// Paths that the submitter has and the code lacks, relative to its root. The log warns if the job looks for one.
+    pub omitted_paths: Since<9, Vec<String>>,
 }
 
 impl ExperimentSpec {

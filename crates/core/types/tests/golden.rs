@@ -136,6 +136,7 @@ fn spec() -> ExperimentSpec {
         policy: Policy::default(),
         sandbox: types::Sandbox::default(),
         after: Default::default(),
+        omitted_paths: Default::default(),
         outputs: types::Outputs {
             disabled: Default::default(),
             paths: vec!["out/model.pt".to_owned()],

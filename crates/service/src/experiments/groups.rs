@@ -14,7 +14,6 @@ use crate::handle::Handle;
 use crate::rpc::arguments::{GroupAnswer, GroupAsk};
 use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
 use crate::rpc::caller::Caller;
-use crate::storage::safe_trees::REPLICATION_PATIENCE;
 
 /// The combinations of a sweep, and its text as it is stored. A random sweep gets a seed if it has none.
 fn combinations(request: &mut GroupRequest) -> Result<(Choices, String), ServiceError> {
@@ -68,12 +67,7 @@ impl Handle {
     ) -> Result<GroupReply, ServiceError> {
         // Before anything is copied.
         parse(&request.sweep).map_err(|error| invalid(&error.to_string()))?;
-        if let Some(source) = &request.experiment.source {
-            let tree = source.tree.parse();
-            let tree = tree.map_err(|error: types::IdError| invalid(&error.to_string()))?;
-            self.secure_tree(tree, REPLICATION_PATIENCE).await?;
-        }
-        self.secure_packages(&mut request.experiment).await?;
+        self.prepare_submission(&mut request.experiment).await?;
         if let Some(original) = &mut request.original {
             let (_, record) = self
                 .latest_job(caller, &original.experiment, ReadOptions::default())

@@ -66,7 +66,12 @@ pub(crate) fn spec_of(request: SubmitRequest) -> Result<ExperimentSpec, ServiceE
         })
     });
     check_words(&request.variables, &request.command)?;
+    for path in &request.omitted_paths {
+        validate_tree_path(path.strip_prefix("../").unwrap_or(path))
+            .map_err(|error| invalid(&error.to_string()))?;
+    }
     Ok(ExperimentSpec {
+        omitted_paths: Since(request.omitted_paths),
         begins_from: None,
         after: Since::default(), // Resolved by the leader.
         name,

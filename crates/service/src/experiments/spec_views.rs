@@ -124,6 +124,7 @@ pub(crate) fn request_of(spec: &ExperimentSpec) -> SubmitRequest {
         data: spec.data.iter().map(data_request).collect(),
         environment: environment_view(&spec.environment),
         terminal: spec.sandbox.terminal,
+        omitted_paths: spec.omitted_paths.to_vec(),
         working_directory: spec.working_directory.clone(),
         variables: spec.variables.clone(),
         secrets: spec.sandbox.secrets.iter().map(secret_request).collect(),

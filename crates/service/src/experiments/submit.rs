@@ -27,14 +27,7 @@ impl Handle {
         mut request: SubmitRequest,
         idempotency_key: Option<&str>,
     ) -> Result<SubmitReply, ServiceError> {
-        if let Some(source) = &request.source {
-            let tree = source
-                .tree
-                .parse()
-                .map_err(|error: types::IdError| invalid(&error.to_string()))?;
-            self.secure_tree(tree, REPLICATION_PATIENCE).await?;
-        }
-        self.secure_packages(&mut request).await?;
+        self.prepare_submission(&mut request).await?;
         match self
             .call(caller, Request::Submit(Box::new(request)), idempotency_key)
             .await?
@@ -42,6 +35,25 @@ impl Handle {
             Reply::Submit(reply) => Ok(reply),
             other => Err(unexpected(&other)),
         }
+    }
+
+    /// Replicates the code and the package list, before the request goes to the leader.
+    pub(super) async fn prepare_submission(
+        &self,
+        request: &mut SubmitRequest,
+    ) -> Result<(), ServiceError> {
+        // The user did not ask for them, so they must not block submissions during an upgrade.
+        if self.data_level() < 9 {
+            request.omitted_paths.clear();
+        }
+        if let Some(source) = &request.source {
+            let tree = source
+                .tree
+                .parse()
+                .map_err(|error: types::IdError| invalid(&error.to_string()))?;
+            self.secure_tree(tree, REPLICATION_PATIENCE).await?;
+        }
+        self.secure_packages(request).await
     }
 
     /// Asks for the end of an experiment.

@@ -7,6 +7,7 @@ mod hash;
 mod ignore;
 mod lfs;
 mod listing;
+mod omitted;
 mod stat_cache;
 mod walk;
 

@@ -50,6 +50,9 @@ pub(crate) struct WorkspacePlan {
     pub(crate) counting: formats::curves::lines::Counting,
     #[serde(skip)]
     pub(crate) data_mounts: Vec<DataMount>,
+    /// As in the experiment's specification.
+    #[serde(skip)]
+    pub(crate) omitted_paths: Vec<String>,
     /// When it was written, by the clock of the file system. The job wrote no file that is older.
     #[serde(skip)]
     pub(crate) written: Option<SystemTime>,
@@ -58,8 +61,16 @@ pub(crate) struct WorkspacePlan {
 impl WorkspacePlan {
     /// Not synced: after a power cut a damaged file reads as an empty baseline, which keeps every file.
     pub(crate) fn write(&self, directory: &AttemptDirectory) -> io::Result<()> {
-        if !self.earlier_metrics.is_empty() || !self.data_mounts.is_empty() {
-            let additions = (&self.earlier_metrics, &self.counting, &self.data_mounts);
+        if !self.earlier_metrics.is_empty()
+            || !self.data_mounts.is_empty()
+            || !self.omitted_paths.is_empty()
+        {
+            let additions = (
+                &self.earlier_metrics,
+                &self.counting,
+                &self.data_mounts,
+                &self.omitted_paths,
+            );
             durable_file::create(&directory.root.join(ADDITIONS), &codec::encode(&additions))?;
         }
         durable_file::create(&directory.root.join(FILE), &codec::encode(self)).map(drop)
@@ -69,7 +80,7 @@ impl WorkspacePlan {
     pub(crate) fn read(directory: &AttemptDirectory) -> io::Result<Option<Self>> {
         let read = |name| durable_file::read_if_there(&directory.root.join(name), MAX_STORED_BYTES);
         let additions = read(ADDITIONS)?.unwrap_or_default();
-        let (earlier_metrics, counting, data_mounts) =
+        let (earlier_metrics, counting, data_mounts, omitted_paths) =
             codec::decode(&additions, MAX_STORED_BYTES).unwrap_or_default();
         let written = directory
             .root
@@ -81,6 +92,7 @@ impl WorkspacePlan {
             earlier_metrics,
             counting,
             data_mounts,
+            omitted_paths,
             ..codec::decode(&bytes, MAX_STORED_BYTES).unwrap_or_default()
         }))
     }

@@ -19,6 +19,7 @@ use super::HoldError;
 use super::console::{Console, say};
 use super::ending;
 use super::job::Job;
+use super::missing_inputs::MissingInputs;
 use super::recorder::Recorder;
 use super::sampler::Sampler;
 use super::screen::Screen;
@@ -58,6 +59,7 @@ pub(super) struct Supervisor {
     console: Console,
     cgroups: JobCgroups,
     sampler: Sampler,
+    inputs: MissingInputs,
     sessions: Sessions,
     timer: OwnedFd,
     stopping: Stopping,
@@ -81,6 +83,7 @@ impl Supervisor {
         (order, confinement, gpu_terms): WholeOrder,
         (job, console): (Job, Console),
         (listener, node, door): (UnixListener, Option<UnixStream>, UnixListener),
+        inputs: MissingInputs,
     ) -> Result<Self, HoldError> {
         let limits = SegmentLimits {
             max_bytes: order.segment_max_bytes,
@@ -103,6 +106,7 @@ impl Supervisor {
             cgroups: JobCgroups::default(),
             sampler: Sampler::new(now_ms),
             sessions: Sessions::start(door, &job).map_err(HoldError::Sessions)?,
+            inputs,
             timer,
             stopping: Stopping::new(&order, job.started_boottime_ms),
             told_at_ms: 0,
@@ -319,6 +323,9 @@ impl Supervisor {
     fn sample(&mut self, now_ms: u64) {
         if now_ms < self.sampler.next_look_ms() || self.job.tree_is_gone {
             return;
+        }
+        if let Some(line) = self.inputs.poll(now_ms) {
+            self.say(&format!("warning: {line}"));
         }
         let written = self.console.take_written();
         if now_ms >= self.answers_until_ms {

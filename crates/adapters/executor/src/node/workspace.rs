@@ -79,6 +79,7 @@ pub(super) fn materialize(
             has_earlier_outputs: start.earlier_outputs.is_some(),
             metric_patterns: spec.policy.metric_patterns.to_vec(),
             earlier_metrics: start.earlier_metrics.iter().cloned().collect(),
+            omitted_paths: spec.omitted_paths.to_vec(),
             counting: start.counting.clone(),
             data_mounts: data::mounts(attacher, directory).map_err(PrepareError::Directory)?,
             ..WorkspacePlan::default()

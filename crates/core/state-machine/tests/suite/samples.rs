@@ -104,6 +104,7 @@ pub(crate) fn spec(name: &str) -> ExperimentSpec {
         policy: Policy::default(),
         sandbox: types::Sandbox::default(),
         after: Default::default(),
+        omitted_paths: Default::default(),
         outputs: types::Outputs {
             disabled: Default::default(),
             paths: vec!["out/model.pt".to_owned()],

@@ -554,3 +554,19 @@ fn a_change_whose_committed_version_git_lacks_is_named_in_the_diff() {
         assert!(diff.contains("+print(2)"), "{diff}");
     }
 }
+
+#[test]
+fn the_names_of_samples_and_excluded_files_are_not_submitted() {
+    let place = Place::checkout();
+    place.write(".gitignore", "scans\n.env\n");
+    place.write(".musterignore", "private\n");
+    for name in [".env", "scans/labels.csv", "private/a.txt"] {
+        place.write(name, "");
+    }
+    for number in 0..17 {
+        place.write(&format!("scans/case-{number}.dcm"), "");
+    }
+    let mut omitted = place.capture().omitted_paths();
+    omitted.retain(|path| !path.starts_with("../"));
+    assert_eq!(omitted, ["scans", ".env", "scans/labels.csv"]);
+}

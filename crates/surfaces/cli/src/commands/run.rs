@@ -85,6 +85,22 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
     if let Some(warning) = standard_input_warning() {
         session.terminal.warn(&warning);
     }
+    match submit_and_report(request.clone(), &arguments, &key, session).await {
+        // A node of release 0.2 rejects the field.
+        Err(Error::Refused { view, .. }) if view.message.contains("`omitted_paths`") => {
+            request.omitted_paths.clear();
+            submit_and_report(request, &arguments, &key, session).await
+        }
+        result => result,
+    }
+}
+
+async fn submit_and_report(
+    request: SubmitRequest,
+    arguments: &Arguments,
+    key: &HeaderValue,
+    session: &Session,
+) -> Result<ExitCode, Error> {
     if arguments.sweep.sweep.is_some() {
         let request = GroupRequest {
             experiment: request,
@@ -93,12 +109,12 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
         return sweep::submit(
             request,
             (&arguments.sweep, &arguments.labels, arguments.follow),
-            &key,
+            key,
             session,
         )
         .await;
     }
-    let bytes = submit(&request, &key, &session.client, &session.terminal).await?;
+    let bytes = submit(&request, key, &session.client, &session.terminal).await?;
     let reply: SubmitReply = parse(&bytes, "a submission's answer")?;
     arguments
         .labels

@@ -33,17 +33,14 @@ impl Supervisor {
         self.apply_rule_to_last_points();
         // Now: how long ago something was said counts, and a disk may take its time.
         let console = self.console.last_words();
-        let ignored = self.explain_ignored_file(&console);
-        if let Some(line) = &ignored {
-            say(&mut self.recorder, line);
-        }
+        let explanations = self.explain_files(&console);
         let ran_ms = boottime_ms().saturating_sub(self.job.started_boottime_ms);
         if let Err(error) = self.recorder.finish() {
             self.fail_records(&error);
         }
         let mut ended = self.ended(&console, DurationMs(ran_ms));
-        if let Some(line) = ignored {
-            let evidence = [vec![line], ended.cause.evidence.clone()].concat();
+        if !explanations.is_empty() {
+            let evidence = [explanations, ended.cause.evidence.clone()].concat();
             ended.cause = ended.cause.with_evidence(evidence);
         }
         let tail = self.tail();
@@ -54,6 +51,19 @@ impl Supervisor {
         self.remove_cgroups();
         self.sessions.finish();
         stored
+    }
+
+    /// Logs what the working tree shows about the job's end, and returns it as evidence.
+    fn explain_files(&mut self, console: &[Said]) -> Vec<String> {
+        // First, because the other explanation looks up paths itself.
+        if let Some(line) = self.inputs.finish() {
+            self.say(&format!("warning: {line}"));
+        }
+        let ignored = self.explain_ignored_file(console);
+        if let Some(line) = &ignored {
+            self.say(line);
+        }
+        Vec::from_iter(ignored.into_iter().chain(self.inputs.summary()))
     }
 
     fn explain_ignored_file(&self, console: &[Said]) -> Option<String> {

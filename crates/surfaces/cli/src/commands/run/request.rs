@@ -24,6 +24,7 @@ pub(super) fn request(
         working_directory: capture
             .map(|capture| capture.working_directory.clone())
             .unwrap_or_default(),
+        omitted_paths: capture.map(Capture::omitted_paths).unwrap_or_default(),
         // As typed, so that a name given twice is rejected.
         parameters: options.parameters.clone(),
         terminal: arguments.tty,

@@ -1,0 +1,107 @@
+//! The paths in and beside a checkout that are not submitted. The node reports those that the job looks for.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use super::ignore::IgnoreRules;
+use super::{Capture, ignore_rules};
+
+/// The list is part of the experiment, which every replica keeps in memory.
+const MAX_BYTES: usize = 2 << 10;
+const MAX_DIRECTORIES: usize = 500;
+/// Read of one directory.
+const MAX_ENTRIES: usize = 1_000;
+/// More entries of one type in a directory are samples. Programs find those by listing, and their names may identify people.
+const MAX_SIMILAR: usize = 16;
+/// Tools look for these, and work without them.
+const OF_TOOLS: &str = ".git __pycache__ .cache .ipynb_checkpoints .pytest_cache .mypy_cache .ruff_cache .DS_Store .idea .vscode \
+    node_modules wandb mlruns mlflow.db lightning_logs";
+
+impl Capture {
+    /// Relative to the root, and nearest to it first. What `.musterignore` excludes is not named.
+    pub(crate) fn omitted_paths(&self) -> Vec<String> {
+        let Ok(rules) = ignore_rules(&self.root, &self.included) else {
+            return Vec::new(); // The file has changed since the capture.
+        };
+        let mut directories = BTreeSet::from([(0, "")]);
+        for path in self.captured_paths().filter(|path| !path.contains(".git/")) {
+            let ends = (1..).zip(path.match_indices('/'));
+            directories.extend(ends.map(|(depth, (end, _))| (depth, &path[..=end])));
+        }
+        let directories = directories.into_iter().take(MAX_DIRECTORIES);
+        let outer =
+            Vec::from_iter(directories.flat_map(|(_, prefix)| self.omitted_in(prefix, &rules)));
+
+        // `--include` takes only directories from there.
+        let mut beside = self.omitted_in("../", &rules);
+        beside.retain(|path| {
+            let is_root = self.root.ends_with(&path["../".len()..]);
+            !is_root && !path.starts_with("../.") && self.root.join(path).is_dir()
+        });
+
+        // A job may create a directory such as `checkpoints`, and then look for a file in it.
+        let real = outer
+            .iter()
+            .filter(|path| !self.root.join(path).is_symlink());
+        let inner = real.flat_map(|path| self.omitted_in(&format!("{path}/"), &rules));
+
+        let mut bytes = 0;
+        let fits = |path: &String| {
+            bytes += path.len() + 1;
+            bytes <= MAX_BYTES
+        };
+        let all = outer.iter().cloned().chain(beside).chain(inner);
+        all.take_while(fits).collect()
+    }
+
+    /// `prefix` is empty, or a directory with a final slash.
+    fn omitted_in(&self, prefix: &str, rules: &IgnoreRules) -> Vec<String> {
+        // What cannot be read is no input of a direct run either.
+        let entries = self
+            .root
+            .join(prefix)
+            .read_dir()
+            .into_iter()
+            .flatten()
+            .flatten();
+        let names = entries
+            .take(MAX_ENTRIES)
+            .flat_map(|entry| entry.file_name().into_string());
+        let mut by_type = BTreeMap::<_, BTreeSet<_>>::new();
+        for name in names {
+            let path = format!("{prefix}{name}");
+            let is_valid = || types::validate_tree_path(path.trim_start_matches("../")).is_ok();
+            if !self.contains(&path) && is_valid() {
+                let extension = Path::new(&name).extension().map(ToOwned::to_owned);
+                by_type
+                    .entry((name.starts_with('.'), extension))
+                    .or_default()
+                    .insert(path);
+            }
+        }
+
+        let may_be_input = |path: &String| {
+            let whole = self.root.join(path);
+            whole.exists()
+                && !rules.leave_out(path, whole.is_dir())
+                && !self.included.contains(&whole)
+                && !is_of_tool(&whole)
+        };
+        let few = by_type
+            .into_values()
+            .filter(|paths| paths.len() <= MAX_SIMILAR);
+        few.flatten().filter(may_be_input).collect()
+    }
+}
+
+fn is_of_tool(path: &Path) -> bool {
+    OF_TOOLS
+        .split_ascii_whitespace()
+        .any(|name| path.ends_with(name))
+        || path
+            .extension()
+            .is_some_and(|end| end == "egg-info" || end == "pyc")
+        || ["pyvenv.cfg", "conda-meta", "CACHEDIR.TAG"]
+            .iter()
+            .any(|mark| path.join(mark).exists())
+}

@@ -1,0 +1,87 @@
+//! Inputs that only the running job reveals, because it computes their paths.
+
+use service::view::SubmitReply;
+
+use super::{checkout, ran};
+use crate::harness::{Lab, Node};
+
+const TMPFS_MAGIC: i64 = 0x0102_1994;
+
+/// tmpfs does not cache failed lookups.
+fn lab() -> Option<Lab> {
+    let lab = Lab::new();
+    if rustix::fs::statfs(lab.path()).unwrap().f_type == TMPFS_MAGIC {
+        eprintln!("skipped: the temporary directory is on tmpfs");
+        return None;
+    }
+    Some(lab)
+}
+
+/// The options that the job's log advises.
+fn advice(node: &Node, id: &str) -> String {
+    let log = node.muster(&["logs", id]).err;
+    let warnings = log
+        .lines()
+        .filter(|line| line.contains("the job looked for"));
+    String::from_iter(warnings.map(|line| line.split('`').nth(1).unwrap()))
+}
+
+#[test]
+fn a_path_that_the_job_looks_for_is_named_with_an_option_that_works() {
+    let Some(lab) = lab() else { return };
+    let node = lab.one();
+    let files = [
+        (".gitignore", "*.local\nweights\nscans\n"),
+        ("src/train.sh", "mkdir -p weights; xargs cat <list || true"),
+        (
+            "src/list",
+            "../rate.local scans/1/a weights/first typo.local",
+        ),
+        ("rate.local", "1"),
+        ("src/scans/1/a", "2"),
+        ("src/weights/first", "3"),
+        ("src/weights/other", ""),
+        ("src/unused.local", ""),
+    ];
+    let start = checkout(&lab, &files).join("src");
+    let options = "--include ../rate.local --include scans --include weights/first";
+    let first = ran(&node, &start, "sh train.sh", &[]);
+    assert_eq!(advice(&node, &first.id), options);
+    let why = node.muster(&["why", &first.id]).success();
+    assert!(why.contains(options), "{why}");
+
+    let clone: SubmitReply = node.ask(&["clone", &first.id]);
+    node.wait_end(&clone.id);
+    assert_eq!(advice(&node, &clone.id), options);
+
+    let second = ran(&node, &start, &format!("{options} sh train.sh"), &[]);
+    assert!(second.log.contains("123"), "{}", second.log);
+    assert_eq!(advice(&node, &second.id), "");
+}
+
+#[test]
+fn results_and_excluded_files_are_no_missing_inputs() {
+    let Some(lab) = lab() else { return };
+    let node = lab.one();
+    let script = "test -d runs || mkdir runs; test -f runs/model.pt || echo new >runs/model.pt
+test -f private.txt; test -d plots; test -d .venv; git status; find .";
+    let files = [
+        (".gitignore", "runs\nplots\n.venv\nnotes.txt\n"),
+        (".musterignore", "private.txt\n"),
+        ("train.sh", script),
+        ("runs/model.pt", ""),
+        ("runs/older.pt", ""),
+        ("plots/loss.png", ""),
+        (".venv/pyvenv.cfg", ""),
+        ("private.txt", ""),
+        ("notes.txt", ""),
+    ];
+    let job = ran(
+        &node,
+        &checkout(&lab, &files),
+        "--output plots sh train.sh",
+        &[],
+    );
+    assert!(job.log.contains("./runs/model.pt"), "{}", job.log);
+    assert_eq!(advice(&node, &job.id), "");
+}
