@@ -124,6 +124,10 @@ runpy.run_module('http.server', run_name='__main__')";
         make_wheel(&self.root, name, version)
     }
 
+    pub(crate) fn offer_with_dependency(&self, name: &str, dependency: &str) {
+        self.script(MAKE_WHEEL, &[name, "1.0", "1.0", dependency]);
+    }
+
     /// A node that knows no other index.
     pub(crate) fn told(&self, mut node: Node) -> Node {
         node.variables

@@ -1,5 +1,7 @@
 //! The active environment, beside the project's own list of packages.
 
+mod untidy;
+
 use std::path::Path;
 use std::process::Command;
 

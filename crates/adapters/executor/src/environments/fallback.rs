@@ -1,5 +1,6 @@
 //! Builds the first description that works, of one and its fallbacks.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -60,14 +61,7 @@ impl Environments {
                     result => return result,
                 },
             };
-            let instead = match next.kind {
-                EnvironmentKind::Live => {
-                    "the submitter's environment, whatever the project's files ask for"
-                }
-                _ => {
-                    "what the project's files ask for, in versions that may differ from the submitter's"
-                }
-            };
+            let instead = describe_change(&spec, &next);
             let line = format!(
                 "warning: the packages cannot be installed as submitted ({why}); trying {instead}"
             );
@@ -78,6 +72,32 @@ impl Environments {
         take_fallback(&mut spec);
         self.provide_exactly((&spec, &source), confinement, variables, (secrets, say))
             .await
+    }
+}
+
+fn describe_change(failed: &EnvironmentSpecV1, next: &EnvironmentSpecV1) -> String {
+    let lines = |spec: &EnvironmentSpecV1| {
+        let lists = spec
+            .files
+            .iter()
+            .filter(|file| spec.requirements.contains(&file.path));
+        let texts = Vec::from_iter(lists.map(|file| String::from_utf8_lossy(&file.content)));
+        let lines = texts
+            .iter()
+            .flat_map(|text| text.lines())
+            .filter(|line| !line.is_empty());
+        BTreeSet::from_iter(lines.map(str::to_owned))
+    };
+    let (before, after) = (lines(failed), lines(next));
+    let dropped = Vec::from_iter(&before - &after).join(", ");
+    let is_same_form = (failed.kind, &failed.requirements) == (next.kind, &next.requirements);
+    if is_same_form && after.is_subset(&before) && !dropped.is_empty() {
+        format!("without the packages that the code does not import, such as {dropped:.300}")
+    } else if next.kind == EnvironmentKind::Live {
+        "the submitter's environment, whatever the project's files ask for".to_owned()
+    } else {
+        "what the project's files ask for, in versions that may differ from the submitter's"
+            .to_owned()
     }
 }
 

@@ -15,6 +15,7 @@ use crate::os::durable_file;
 const PROJECT_DEPENDENCIES: &str = "import sys, tomllib; project = tomllib.load(open(sys.argv[1], 'rb')).get('project', {}); open(sys.argv[2], 'w').write('\\n'.join(project.get('dependencies', [])) + '\\n')";
 /// Writes what is installed as lines of name and version, but for what an installer of the further names brought.
 const PACKAGES: &str = "import importlib.metadata as m, sys; open(sys.argv[1], 'w').write('\\n'.join(sorted({d.metadata['Name'] + ' ' + d.version for d in m.distributions() if d.metadata['Name'] and (d.read_text('INSTALLER') or '').strip() not in sys.argv[2:]})))";
+const INSTALL: &str = include_str!("install.py");
 const COPY_TREE: &str = "import shutil, sys; shutil.copytree(*sys.argv[1:])";
 /// The file with the packages.
 const PACKAGES_FILE: &str = "packages";
@@ -161,10 +162,13 @@ fn with_uv(
     for file in given(spec, places) {
         install.extend(["--requirement".to_owned(), file]);
     }
+    let is_complete = spec.kind == EnvironmentKind::Live && spec.requirements.len() == 1;
+    let scope = if is_complete { "complete" } else { "partial" };
+    let retrying = words(&[&places.interpreter(), "-I", "-c", INSTALL, scope]);
     steps.push(with_local(
         spec,
         &Installer::new(Some(Path::new(uv)), &places.environment),
-        install,
+        [retrying, install].concat(),
     ));
     let install = words(&[uv, "pip", "install", "--python", &environment]);
     steps.extend(submitted_packages(spec, &install, places));

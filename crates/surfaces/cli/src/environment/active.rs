@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use types::{EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, python_fits};
 
-use self::builds::is_other_build;
+pub(super) use self::builds::is_other_build;
 pub(crate) use self::warnings::{activation_warning, inactive_warning, outside_warning};
 use super::declared::{fits, requirements_of, split_requirement};
 use super::describe::UNLOCKED_POETRY;
@@ -20,6 +20,7 @@ use super::{EnvironmentOptions, Found};
 
 /// The list of the active environment's packages, beside the project's own.
 const ACTIVE_LIST: &str = "muster-active.txt";
+const NOT_SHELL: [&str; 7] = [".py", ".txt", ".csv", ".tsv", ".json", ".jsonl", ".md"];
 const MAX_SCRIPT_BYTES: u64 = 1 << 20;
 
 /// A virtual or conda environment.
@@ -44,7 +45,8 @@ impl Active {
 
         let is_started = code.contains("python") || code.contains(".py");
         // A variable may hold the directory alone, as in `VENV=.venv` and `$VENV/bin/python`.
-        let bare = shell_words(&code).filter(|_| code.contains("/bin"));
+        let has_bin = code.contains("/bin");
+        let bare = shell_words(&code).filter(|_| has_bin);
         let named = shell_words(&code)
             .filter_map(before_bin)
             .chain(bare.map(|word| word.trim_start_matches('-').trim_end_matches('}')))
@@ -126,7 +128,9 @@ pub(super) fn shell_code(start: &Path, command: &[String]) -> String {
     let words = command.iter().flat_map(|word| word.split_whitespace());
     let scripts = words
         .take(8)
-        .filter(|word| !word.ends_with(".py") && !word.contains("bin/"))
+        .filter(|word| {
+            !NOT_SHELL.iter().any(|ending| word.ends_with(ending)) && !word.contains("bin/")
+        })
         .chain(makefile)
         .map(|word| start.join(word));
     let scripts = scripts.filter(|path| {
@@ -156,7 +160,7 @@ pub(super) fn minor_version(options: &EnvironmentOptions) -> Option<String> {
 /// Adds the versions and further packages of the active environment to the declared ones, if it has what the code imports.
 ///
 /// A version that the project's files rule out is taken only from an environment inside the checkout. If the node cannot build the
-/// combination, it tries the files alone, and then the environment alone.
+/// combination, it tries that without unused packages, then the files alone, and then the environment alone.
 pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
     let (Some(active), Some(spec)) = (&code.active, &mut declared.spec) else {
         return declared;
@@ -214,6 +218,8 @@ fn choose(
     };
     let absent = Vec::from_iter(requirements.keys().filter(is_absent).filter(|_| is_open));
 
+    let used = live::describe_used(live, root, |name| requirements.contains_key(name));
+
     // The files are no fallback here: the index may have an unrelated package of that name.
     let copies = own_copies(live, root, spec, &requirements);
     if !copies.is_empty() {
@@ -221,11 +227,13 @@ fn choose(
             ", because {files} lacks your copy of {}",
             api::abridged(&copies)
         );
-        return with_names(own.clone(), absent.into_iter()).or_else(own);
+        return with_names(own.clone(), absent.into_iter())
+            .or_else(own)
+            .or_else(used);
     }
     if !is_open && !imported.is_empty() {
         own.summary += &format!(", because {files} lacks {}", api::abridged(&imported));
-        return own.or_else(declared);
+        return own.or_else(used).or_else(declared);
     }
     if active.is_own && is_open && (!conflicts.is_empty() || !has_its_python) {
         own.summary += &format!(", because they differ from {files}");
@@ -234,7 +242,7 @@ fn choose(
             completed.summary +=
                 &format!("; its {} other packages come in any version", absent.len());
         }
-        return completed.or_else(own).or_else(declared);
+        return completed.or_else(own).or_else(used).or_else(declared);
     }
     imported.retain(|name| conflicts.iter().all(|package| package.name != *name));
     let python = (!has_its_python).then_some(live.python.as_str());
@@ -242,25 +250,35 @@ fn choose(
         .warnings
         .extend(difference_warning(&conflicts, python, &files));
     if !is_open || !has_its_python {
-        return with_names(declared, imported.iter().filter(|_| is_open)).or_else(own);
+        return with_names(declared, imported.iter().filter(|_| is_open))
+            .or_else(own)
+            .or_else(used);
     }
-    let summary = format!(
-        "{}, with the versions and further packages of your environment where they fit",
-        declared.summary
-    );
-    let combined = match absent.is_empty() && conflicts.is_empty() && is_plain_list(spec) {
-        // Projects that share an environment then share its build too.
-        true => own.spec.clone(),
-        false => own.spec.as_ref().map(|own| combined(spec, own, &conflicts)),
-    };
-    let warnings = [declared.warnings.clone(), own.warnings.clone()].concat();
+    let combine = |own| combination(&declared, own, &conflicts, absent.is_empty());
+    combine(&own)
+        .or_else(combine(&used))
+        .or_else(with_names(declared, imported.iter()))
+        .or_else(own)
+        .or_else(used)
+}
+
+/// `has_all`: the environment has every declared package.
+fn combination(declared: &Found, own: &Found, conflicts: &[&Installed], has_all: bool) -> Found {
+    let specs = declared.spec.as_ref().zip(own.spec.as_ref());
     Found {
-        spec: combined,
-        summary,
-        warnings,
+        spec: specs.map(|(declared, own)| {
+            match has_all && conflicts.is_empty() && is_plain_list(declared) {
+                // Projects that share an environment then share its build too.
+                true => own.clone(),
+                false => combined(declared, own, conflicts),
+            }
+        }),
+        summary: format!(
+            "{}, with the versions and further packages of your environment where they fit",
+            declared.summary
+        ),
+        warnings: [declared.warnings.clone(), own.warnings.clone()].concat(),
     }
-    .or_else(with_names(declared, imported.iter()))
-    .or_else(own)
 }
 
 /// The installed packages that the requirements rule out, by their version or by naming another build. Imported ones come first, since a warning names only a few.

@@ -81,9 +81,9 @@ def is_among_code(place: str) -> bool:
     return root in [Path(place), *Path(place).parents]
 
 
-def needed_by(imported: list[str], requires: dict[str, list[str]]) -> set[str]:
+def needed_by(imported: list[str], requires: dict[str, list[str]], extras: str = "*") -> set[str]:
     """The extras of an imported package are unknown, so all that are installed count, such as the part of JAX for GPUs."""
-    waiting = [(name, "*") for name in imported]
+    waiting = [(name, extras) for name in imported]
     seen: set[tuple[str, str]] = set()
     while waiting:
         name, extras = one = waiting.pop()
@@ -107,14 +107,15 @@ def installed(wanted: dict[str, str]) -> list[dict[str, Any]]:
     homes = [*site.getsitepackages(), site.getusersitepackages(), sysconfig.get_path("purelib"), sysconfig.get_path("platlib")]
     homes = [os.path.realpath(home) for home in homes]
     found: dict[str, dict[str, Any]] = {}
-    requires = {}
+    requires, offered = {}, {}
     for package in importlib.metadata.distributions():
         name = normalized(package.metadata["Name"] or "")
         if not name or name in found:
             continue
         place = os.path.realpath(str(package.locate_file("")))
         direct = json.loads(package.read_text("direct_url.json") or "null")
-        modules = offered_by(package, name) & set(wanted) if wanted else set()
+        offered[name] = offered_by(package, name)
+        modules = offered[name] & set(wanted)
         source = unquote(direct["url"])[len("file://") :].rstrip("/") + "/" if direct and "dir_info" in direct else ""
         if source and direct["dir_info"].get("editable"):
             # Its metadata may not name its modules.
@@ -130,8 +131,14 @@ def installed(wanted: dict[str, str]) -> list[dict[str, Any]]:
         found[name]["edited"] = edited_file(package) if modules and is_usual and not direct else None
         if modules and source:
             found[name]["edited"] = outdated_file(package, source)
-        requires[name] = (package.requires or []) if wanted else []
+        requires[name] = package.requires or []
     used = needed_by([name for name, package in found.items() if package["modules"]], requires)
+    absent = needed_by(list(found), requires, extras="") - set(found)
+    for name, package in found.items():
+        package["lacks"] = sorted(absent & {normalized(re.split(r"[^\w.-]", line)[0]) for line in requires[name]})
+        # A fork such as pygame-ce has the module of the original.
+        forks = absent & set(map(normalized, offered[name]))
+        package["replaces"] = sorted(original for original in forks if original in name)
     return [dict(package, used=name in used) for name, package in found.items()]
 
 

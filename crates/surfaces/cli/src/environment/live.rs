@@ -1,6 +1,7 @@
 //! What the active Python has: packages with exact versions, and the source of those that are installed in place.
 
 mod pack;
+mod substitutes;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -58,6 +59,12 @@ pub(super) struct Installed {
     /// One of its files that has changed since its installation, or that differs from the directory it was installed from.
     #[serde(default)]
     edited: Option<String>,
+    /// Its dependencies that are not installed.
+    #[serde(default)]
+    lacks: Vec<String>,
+    /// Those of any package whose module this one has.
+    #[serde(default)]
+    replaces: Vec<String>,
 }
 
 impl Installed {
@@ -132,7 +139,10 @@ pub(super) fn capture(root: Option<&Path>, code: &Code) -> Result<Found, Error> 
 pub(super) fn capture_needed(root: &Path, code: &Code) -> Result<Found, Error> {
     let needs = code.needs(root);
     match needed(&needs, code) {
-        Ok(live) => describe_needed(&live, root),
+        Ok(live) => {
+            let whole = describe_needed(&live, root)?;
+            Ok(whole.or_else(describe_used(&live, root, |_| false)))
+        }
         Err(why) => Ok(python_alone(&needs, code)
             .unwrap_or_else(|| Found::machine(format!("the node's own: {why}")))),
     }
@@ -194,6 +204,7 @@ pub(super) fn needed(needs: &Needs, code: &Code) -> Result<Live, String> {
             |name| lacks(name),
         ));
     }
+    substitutes::mark_used(&mut live);
     if !live.apart {
         live.packages.retain(|package| package.used);
     }
@@ -233,6 +244,24 @@ pub(super) fn describe_needed(live: &Live, root: &Path) -> Result<Found, Error> 
     }
 }
 
+/// The fallback for an environment with a package that the node cannot install: only those that the code imports, with their
+/// dependencies, and the declared ones. It has no description if that leaves out nothing.
+pub(super) fn describe_used(live: &Live, root: &Path, is_declared: impl Fn(&str) -> bool) -> Found {
+    let mut used = live.clone();
+    used.packages.retain(|package| {
+        let name = package.name.as_str();
+        let is_own = package
+            .directory()
+            .is_some_and(|place| Path::new(&place).starts_with(root));
+        // Many packages import setuptools without declaring it.
+        package.used || is_own || is_declared(name) || name == "setuptools" || TOOLS.contains(&name)
+    });
+    match (used.packages.len() < live.packages.len()).then(|| describe(&used, Some(root))) {
+        Some(Ok(found)) => found,
+        Some(Err(_)) | None => Found::machine(""),
+    }
+}
+
 fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
     let mut lines = Vec::new();
     let mut spec = EnvironmentSpecV1 {
@@ -258,7 +287,7 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
                     line.split_once("==")
                         .and_then(|(_, version)| pytorch_index(version)),
                 );
-                lines.push(line);
+                lines.push(line + &substitutes::comment(live, package));
             }
             Way::Local(directory) => {
                 local += 1;

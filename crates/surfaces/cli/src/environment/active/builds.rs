@@ -1,7 +1,7 @@
 //! Packages that are published under several names, and install the same files.
 
 /// Whether installing both would leave a mixture of the two. The names are normalized.
-pub(super) fn is_other_build(name: &str, other: &str) -> bool {
+pub(in crate::environment) fn is_other_build(name: &str, other: &str) -> bool {
     name != other && family(name) == family(other)
 }
 
