@@ -1,5 +1,7 @@
 //! Traces of other systems: the Standard Workload Format, Philly's job log, and tables with columns of their own.
 
+mod units;
+
 use formats::table::{Row, Table};
 use serde_json::Value;
 use types::{DurationMs, ResourceRequest, Timestamp};
@@ -32,6 +34,10 @@ const DURATION: usize = 1;
 const START: usize = 2;
 const END: usize = 3;
 const GPUS: usize = 4;
+const CPUS: usize = 5;
+const MEMORY: usize = 6;
+/// As seconds these would be beyond the year 30000, so they are milliseconds since 1970.
+const EPOCH_MS: std::ops::Range<f64> = 1e12..1e13;
 /// Assumed where a trace gives no number of nodes.
 const GPUS_PER_NODE: u64 = 8;
 /// The columns of the table that an SWF file becomes.
@@ -198,7 +204,7 @@ fn places(table: &Table, columns: &Columns) -> Result<[Option<usize>; FIELDS.len
         );
     }
     let has_duration = places[DURATION].is_some() || places[START].and(places[END]).is_some();
-    let has_size = places[GPUS].or(places[GPUS + 1]).is_some();
+    let has_size = places[GPUS].or(places[CPUS]).is_some();
     match [
         (ARRIVAL, places[ARRIVAL].is_some()),
         (DURATION, has_duration),
@@ -223,19 +229,43 @@ fn jobs_of(
     names_columns: bool,
 ) -> Result<(Vec<Job>, Vec<String>), Error> {
     let places = places(table, columns)?;
+    let units: [_; FIELDS.len()] = std::array::from_fn(|field| {
+        let known = match field {
+            ARRIVAL..=END => &units::TIME[..],
+            GPUS | CPUS => &units::COUNT,
+            MEMORY => &units::MEMORY,
+            _ => &[],
+        };
+        units::of(&table.header[places[field]?], known)
+    });
+    let scales = units.map(|unit| unit.map_or(1.0, |(_, size)| size));
     let (mut kinds, mut jobs) = (Kinds::default(), Vec::new());
     for row in &table.rows {
-        jobs.extend(job_of(&Cells { table, row, places }, &mut kinds)?);
+        jobs.extend(job_of(
+            &Cells {
+                table,
+                row,
+                places,
+                scales,
+            },
+            &mut kinds,
+        )?);
     }
     jobs.sort_by_key(|job| job.arrival);
 
     let used = FIELDS
         .iter()
         .zip(places)
-        .filter_map(|((field, _), at)| Some(format!("{field}={}", table.header[at?])));
+        .zip(units)
+        .filter_map(|(((field, _), at), unit)| {
+            let unit = unit
+                .map(|(name, _)| format!(" in {name}"))
+                .unwrap_or_default();
+            Some(format!("{field}={}{unit}", table.header[at?]))
+        });
     let mut warnings = Vec::from_iter(names_columns.then(|| {
         format!(
-            "Columns: {}. Times are seconds or dates.",
+            "Columns: {}. Times without a unit are seconds or dates.",
             Vec::from_iter(used).join(", ")
         )
     }));
@@ -253,6 +283,7 @@ struct Cells<'a> {
     table: &'a Table,
     row: &'a Row,
     places: [Option<usize>; FIELDS.len()],
+    scales: [f64; FIELDS.len()],
 }
 
 impl Cells<'_> {
@@ -285,11 +316,23 @@ impl Cells<'_> {
                     / 1e3,
             )
         };
-        // Milliseconds since 1970 are beyond this.
+        let scaled = |number: f64| match number * self.scales[field] {
+            time if [ARRIVAL, START, END].contains(&field) && EPOCH_MS.contains(&time) => {
+                time / 1e3
+            }
+            number => number,
+        };
         let number = self
             .row
             .number(at)
-            .or_else(date)
+            .map(scaled)
+            .or_else(|| {
+                if field == DURATION {
+                    units::clock_seconds(text)
+                } else {
+                    date()
+                }
+            })
             .filter(|number| (0.0..1e10).contains(number));
         let wrong = || {
             invalid(format!(
@@ -409,6 +452,28 @@ mod tests {
         );
         let mapped = read_table(&renamed, &[("duration_s".to_owned(), "took".to_owned())]);
         assert_eq!(facts(mapped.unwrap())[0][1], 7);
+    }
+
+    #[test]
+    fn a_column_has_the_unit_that_its_name_or_its_cells_state() {
+        for (name, cell) in [
+            ("duration_min", "90"),
+            ("Runtime (h)", "1.5"),
+            ("wallHours", "1.5"),
+            ("took_ms", "5400000"),
+            ("min_runtime", "5400"),
+            ("wall (h:m:s)", "0-01:30:00"),
+        ] {
+            let text = format!("submit,{name},gpus,mem_gb\n1740000000000,{cell},1,64\n");
+            let columns = [("duration_s", name), ("mem_mib", "mem_gb")];
+            let read = read_table(
+                &text,
+                &columns.map(|(field, name)| (field.into(), name.into())),
+            )
+            .unwrap();
+            assert_eq!(read.0[0].kind.needs.memory_bytes, 64 << 30);
+            assert_eq!(facts(read)[0][..2], [1_740_000_000, 5_400], "{name}");
+        }
     }
 
     #[test]
