@@ -4,6 +4,7 @@
 //! losses of a batch, an epoch and a test do not end up in one curve.
 
 mod headings;
+mod order;
 mod position;
 mod simplify;
 mod values;
@@ -60,6 +61,7 @@ pub(super) struct TextCurves {
     /// The last epoch and step that were printed. They apply to lines that have none.
     epoch: Option<i64>,
     step: Option<i64>,
+    order: order::Order,
     is_resumed: bool,
     /// The previous line named a place in a traceback, so this one is source code.
     pub(super) is_source: bool,
@@ -115,7 +117,10 @@ impl TextCurves {
             let names = names.join(", ");
             format!("the steps of {names:.400} start over, or lines of several kinds have these names, so some points are in curves such as {last}/2; --metric-pattern can read them otherwise")
         });
-        disorder.into_iter().chain(restart)
+        disorder
+            .into_iter()
+            .chain(restart)
+            .chain(self.order.warning())
     }
 
     pub(super) fn read(&mut self, line: &str) -> Vec<Scalar> {
@@ -179,6 +184,8 @@ impl TextCurves {
         let (counters, rest) = take_counters(&simplified(&lower));
         let has_counter = counters.own != Position::default() || counters.fraction.is_some();
         let scalars = self.read_results(&counters, &rest);
+        self.order
+            .see(self.epoch, if has_counter { &[] } else { &scalars });
         let used = Vec::from_iter(scalars.iter().map(|scalar| scalar.value));
         self.unread.see(line, &used, has_counter);
         scalars

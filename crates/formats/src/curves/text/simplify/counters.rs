@@ -20,9 +20,13 @@ static COUNT: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)(^|[ \t|,;(\[])(?:n_(epoch|iter|episode)|num_(update)s|total_(?:time)?(step)s)[ :=]+(\d+)([ \t|,;:/)\]])",
     )
 });
+/// `it 10/20` and `itrs 10/20`. Without a total, they may be a unit or a setting.
+static SHORT: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)(^|[ \t|,;(\[])(?:it|itrs)[ :=]+(\d+ */ *\d)"));
 
 /// Writes them as `step 5`.
 pub(super) fn plain(line: &str) -> String {
+    let line = &*SHORT.replace(line, "${1}iter $2");
     let line = OWN.replace_all(line, |found: &Captures<'_>| {
         let mut plain = String::new();
         // After the results, `iters` counts those of a solver.

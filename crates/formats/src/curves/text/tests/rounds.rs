@@ -182,3 +182,16 @@ fn epochs_of_different_lengths_follow_each_other() {
         }
     }
 }
+
+#[test]
+fn results_before_the_line_of_their_epoch_are_noticed() {
+    for end in ["done in 3.2s", "loss 0.5"] {
+        let mut curves = TextCurves::new(false);
+        for epoch in 1..4 {
+            curves.read("val acc 0.5");
+            assert_eq!(curves.warnings().count(), 0, "it may follow its epoch");
+            curves.read(&format!("Epoch {epoch} {end}"));
+        }
+        assert!(String::from_iter(curves.warnings()).contains("val_acc come before"));
+    }
+}
