@@ -334,7 +334,7 @@ fn logs_in_an_included_directory_give_the_points_that_the_job_wrote() {
     let lab = Lab::new();
     let node = lab.one();
     let script = "mkdir runs/new; printf 'epoch,dice\\n1,0.5\\n2,0.75\\n' > runs/new/results.csv
-echo 3,0.125 >> runs/history.csv && echo appended; true >> runs/old/log.csv; true";
+echo 1,0.125 >> runs/history.csv; true >> runs/old/log.csv; true";
     let files = [
         (".gitignore", "runs"),
         ("runs/old/log.csv", "epoch,acc\n1,0.25\n2,0.5\n"),
@@ -346,12 +346,8 @@ echo 3,0.125 >> runs/history.csv && echo appended; true >> runs/old/log.csv; tru
     assert_eq!(points(&node, &[&job.id, "dice"]), "1=0.5 2=0.75");
     let all = node.muster(&["metrics", &job.id]).success();
     assert!(!all.contains("acc"), "{all}");
-    // Only root can append to a file of a data set. Without an overlay its former rows are unknown.
+    assert_eq!(points(&node, &[&job.id, "loss"]), "1=0.125");
     let notes = node.muster(&["logs", &job.id]).err;
-    match all.contains("loss") {
-        true => assert_eq!(points(&node, &[&job.id, "loss"]), "3=0.125"),
-        false => assert_eq!(notes.contains("history.csv"), job.log.contains("appended")),
-    }
     assert!(!notes.contains("log.csv"), "{notes}");
 }
 

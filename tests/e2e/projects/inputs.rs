@@ -328,8 +328,7 @@ fn what_a_job_saves_beside_its_included_inputs_is_kept_or_named() {
         listed.contains("/results.json") && !listed.contains("labels"),
         "{listed}"
     );
-    // Only root can write to a read-only file.
-    assert_eq!(listed.contains("/last.pt"), job.log.contains("overwritten"));
+    assert!(listed.contains("/last.pt") && job.log.contains("overwritten"));
     assert!(!listed.contains("/base.pt"), "{listed}");
     let shown = node.muster(&["show", &job.id]).success();
     assert!(shown.contains("frames.raw (added to a data set"), "{shown}");

@@ -381,3 +381,32 @@ fn a_submitted_link_to_an_ignored_file_is_named_and_can_be_included() {
         assert!(!job.said.contains("warning"), "{}", job.said);
     }
 }
+
+#[test]
+fn a_results_directory_is_kept_and_a_model_in_a_cache_is_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "for file in .cache/best.pt ~/.cache/study/last.pt ~/.cache/torch/hub/checkpoints/resnet.pth $TMPDIR/results/trees.json
+do mkdir -p $(dirname $file); echo w >$file; done; stat -Lc %a data/labels.csv";
+    let files = [
+        ("train.sh", script),
+        (".gitignore", "data"),
+        ("data/labels.csv", "1"),
+    ];
+    let job = ran(
+        &node,
+        &checkout(&lab, &files),
+        "--include data sh train.sh",
+        &[],
+    );
+    assert!(job.log.starts_with('6'), "it is writable: {}", job.log);
+    let listed = node.muster(&["get", &job.id, "--list"]).success();
+    for text in [
+        "not kept: .cache/best.pt (",
+        "not kept: ~/.cache/study/last.pt (",
+        "@tmp/results/trees.json",
+    ] {
+        assert!(listed.contains(text), "{listed}");
+    }
+    assert!(!listed.contains("labels"), "{listed}");
+}

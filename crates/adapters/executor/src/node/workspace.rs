@@ -81,6 +81,7 @@ pub(super) fn materialize(
             earlier_metrics: start.earlier_metrics.iter().cloned().collect(),
             omitted_paths: spec.omitted_paths.to_vec(),
             counting: start.counting.clone(),
+            baseline: attacher.log_keys.drain(..).collect(),
             data_mounts: data::mounts(attacher, directory).map_err(PrepareError::Directory)?,
             ..WorkspacePlan::default()
         },

@@ -2,6 +2,7 @@
 
 mod attach;
 mod in_place;
+mod writable;
 
 use std::collections::BTreeMap;
 use std::fs::Permissions;
@@ -13,6 +14,7 @@ use rustix::process::geteuid;
 use types::{BlobHash, DataUse, SourceTree, TreeEntryKind, WORKSPACE_PATH};
 
 pub(crate) use self::attach::Attacher;
+pub(crate) use self::writable::is_unchanged_copy;
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::workspace_plan::DataMount;
 use crate::os::accounts::Account;
@@ -108,6 +110,11 @@ pub(crate) fn prepare(
         let how = if may_link { link_file } else { copy_read_only };
         lay_out_by(&data.tree, &data.files, &place, how)?;
         let is_data_set = !data.used.name.starts_with(Data::PREREQUISITES);
+        if is_data_set {
+            attacher
+                .log_keys
+                .extend(writable::copy(&data, &place, account).map_err(failed)?);
+        }
         set_directory_modes(&data.tree, &place, is_data_set, account).map_err(failed)?;
         if !is_data_set && data.used.path == "." {
             // The data sets have these outputs already.

@@ -144,6 +144,18 @@ pub(crate) fn find_with(
     {
         selection.add_temporary(elsewhere.temporary);
         selection.add_among_data(elsewhere.added, plan.written);
+        let of_home = elsewhere.home.map(|(home, ..)| home.join(".cache"));
+        let of_home = plan.cache.as_ref().map(PathBuf::from).or(of_home);
+        let of_tree = open_start(work, below)
+            .is_ok()
+            .then(|| work.join(below).join(".cache"));
+        for (cache, name) in [(of_tree, ".cache"), (of_home, "~/.cache")] {
+            if let Some((cache, start)) = cache.zip(plan.written)
+                && !is_within(&plan.checkpoint, name)
+            {
+                selection.name_models_in_cache(&cache, name, start);
+            }
+        }
         if let Some((home, start, node_directory)) = elsewhere.home {
             selection.name_models_at_home(home, start, node_directory);
         }

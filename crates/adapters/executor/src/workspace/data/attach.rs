@@ -17,6 +17,8 @@ pub(crate) struct Attacher {
     pub(crate) mounts: BTreeMap<PathBuf, PathBuf>,
     /// Directories below a source that are not attached.
     pub(crate) skipped: Vec<PathBuf>,
+    /// For the baseline: the attached logs that the job can append to.
+    pub(crate) log_keys: Vec<u64>,
 }
 
 impl Attacher {

@@ -12,7 +12,7 @@ use super::is_model;
 use super::walk::{Found, Seen, Walk};
 use super::{LeftKind, Selection};
 use crate::os::beneath::open_start;
-use crate::workspace::data::Data;
+use crate::workspace::data::{Data, is_unchanged_copy};
 
 /// Prefix of outputs from the job's temporary directory.
 pub(crate) const TEMPORARY: &str = "@tmp/";
@@ -66,6 +66,14 @@ const TRAINED_WORDS: [&str; 8] = [
     "results",
     "runs",
 ];
+const RESULT_DIRECTORIES: [&str; 6] = [
+    "results",
+    "output",
+    "outputs",
+    "models",
+    "checkpoints",
+    "runs",
+];
 /// More files than this that a job adds to its data sets, or larger ones, are data that it has unpacked or converted.
 const MAX_ADDED_FILES: usize = 100;
 const MAX_ADDED_BYTES: u64 = 16 << 20;
@@ -87,7 +95,7 @@ pub(crate) fn is_surely_model(path: &str) -> bool {
 fn may_be_result(path: &str, found: &Found) -> bool {
     let extension = path.rsplit_once('.').map_or("", |(_, extension)| extension);
     !SCRATCH_EXTENSIONS.contains(&extension)
-        || ["/", "model", "weights", "checkpoint"]
+        || ["/", "result", "model", "weights", "checkpoint"]
             .iter()
             .any(|part| path.contains(part))
         || matches!(
@@ -163,7 +171,10 @@ impl Selection {
         let mut others = Vec::from_iter(scratch.into_iter().map(|(path, _)| path));
         others.retain(|path| may_be_own_model(path) && !is_of_tempfile(path));
         for (path, found) in files {
-            if is_surely_model(&path) || beside.contains(directory_of(&path)) {
+            let is_among_results = path
+                .split_once('/')
+                .is_some_and(|(top, _)| RESULT_DIRECTORIES.contains(&top));
+            if is_surely_model(&path) || is_among_results || beside.contains(directory_of(&path)) {
                 self.add_outside(&format!("{TEMPORARY}{path}"), found);
             } else if may_be_result(&path, &found) {
                 others.push(path);
@@ -180,7 +191,9 @@ impl Selection {
             let is_own = |file: std::fs::Metadata| {
                 let is_newer =
                     start.is_some_and(|start| file.modified().is_ok_and(|time| time > start));
-                file.nlink() == 1 && (is_newer || !file.permissions().readonly())
+                file.nlink() == 1
+                    && !is_unchanged_copy(&file)
+                    && (is_newer || !file.permissions().readonly())
             };
             !path.ends_with(".lock") && added.join(path).symlink_metadata().is_ok_and(is_own)
         };
@@ -237,6 +250,33 @@ impl Selection {
             &models,
             "written to the home directory while it ran, and still on its node",
             BELOW_START,
+        );
+    }
+
+    /// Names the trained models that appeared in a cache directory since `start`. The user knows it as `name`.
+    pub(super) fn name_models_in_cache(&mut self, cache: &Path, name: &str, start: SystemTime) {
+        // The job may have made it a link to a directory that only the node can read.
+        if cache.is_symlink() {
+            return;
+        }
+        let start = start
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .unwrap_or_default();
+        let found = super::home::models_since(cache, start.as_secs().cast_signed(), Path::new(""));
+        let inside = found.iter().map(|path| &path[cache.as_os_str().len()..]);
+        let is_trained = |path: &&str| {
+            is_trained_model(path) || may_be_own_model(path) && path.contains("/model.")
+        };
+        let mut models = Vec::from_iter(
+            inside
+                .filter(is_trained)
+                .map(|path| format!("{name}{path}")),
+        );
+        models.retain(|path| !self.candidates.contains_key(path));
+        self.name_outside(
+            &models,
+            "in a cache directory",
+            "save results elsewhere below the working directory",
         );
     }
 

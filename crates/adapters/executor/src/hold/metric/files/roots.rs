@@ -79,9 +79,12 @@ impl Roots {
             return None;
         }
         if let Some(inside) = self.among_data(path) {
-            // The files of a data set are read-only, but not for root. Without an overlay, the original is then gone.
-            let is_unknown = !self.has_overlay() && file.permissions().readonly();
-            return (!is_unknown).then(|| self.original_start(inside).unwrap_or_default());
+            if self.has_overlay() {
+                return Some(self.original_start(inside).unwrap_or_default());
+            }
+            // Root can write to a read-only file, whose original is then gone.
+            let start = submitted_log::find(&self.data, inside, &plan.baseline);
+            return (!file.permissions().readonly()).then(|| start.unwrap_or_default());
         }
         let submitted = submitted_log::find(&self.work, path, &plan.baseline).unwrap_or_default();
         let is_copy = file.len() == submitted.len() as u64
@@ -92,13 +95,11 @@ impl Roots {
     /// The data set's own version of a file, if the job's version begins with it.
     fn original_start(&self, path: &str) -> io::Result<Vec<u8>> {
         let (mut original, mut start) = (Vec::new(), Vec::new());
-        if self.has_overlay() {
-            let file = beneath::open((&self.data, ""), path)?;
-            file.take(submitted_log::MAX_BYTES)
-                .read_to_end(&mut original)?;
-            let file = beneath::open((&self.upper_layer, ""), path)?;
-            file.take(original.len() as u64).read_to_end(&mut start)?;
-        }
+        let file = beneath::open((&self.data, ""), path)?;
+        file.take(submitted_log::MAX_BYTES)
+            .read_to_end(&mut original)?;
+        let file = beneath::open((&self.upper_layer, ""), path)?;
+        file.take(original.len() as u64).read_to_end(&mut start)?;
         Ok(if start == original { start } else { Vec::new() })
     }
 }
