@@ -343,3 +343,18 @@ fn a_model_of_a_prerequisite_is_either_read_only_or_kept_when_it_is_overwritten(
     assert_eq!(kept == "tuned\n", second.log.contains("written"), "{kept}");
     assert_eq!(content(&first, "model.pt"), "base\n");
 }
+
+#[test]
+fn a_leading_assignment_is_a_variable_and_a_clone_takes_either_spelling() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("train.sh", "echo $SEED $2")]);
+    let mut id = ran(&node, &root, "SEED=7 sh train.sh --batch-size 32", &[]).id;
+    for (change, expected) in [("batch_size=8", "7 8\n"), ("batch-size=4", "7 4\n")] {
+        id = node
+            .ask::<SubmitReply>(&["clone", &id, "--param", change])
+            .id;
+        node.wait_end(&id);
+        assert_eq!(node.logs(&id), expected);
+    }
+}

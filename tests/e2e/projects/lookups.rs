@@ -1,4 +1,4 @@
-//! Inputs that only the running job reveals, because it computes their paths.
+//! Inputs whose paths the job computes, or finds by listing a directory.
 
 use service::view::SubmitReply;
 
@@ -84,4 +84,45 @@ test -f private.txt; test -d plots; test -d .venv; git status; find .";
     );
     assert!(job.log.contains("./runs/model.pt"), "{}", job.log);
     assert_eq!(advice(&node, &job.id), "");
+}
+
+#[test]
+fn earlier_results_that_the_code_lists_are_named_at_submission() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "import glob, os
+os.makedirs('runs/a', exist_ok=True)
+print(glob.glob('runs/a/ck_*.pt'))
+print(os.listdir('results'))
+print([name for name in os.listdir('.') if name.endswith('.npz')])";
+    let files = [
+        (".gitignore", "runs\nresults\n*.npz\n"),
+        ("train.py", script),
+        ("runs/a/ck_5.pt", ""),
+        ("results/fold1.json", ""),
+        ("extra.npz", ""),
+    ];
+    let said = ran(&node, &checkout(&lab, &files), "python3 train.py", &[]).said;
+    let options = "`--include extra.npz --include results --include runs/a/ck_5.pt`";
+    assert!(said.contains(options), "{said}");
+}
+
+#[test]
+fn a_directory_whose_parts_are_all_included_is_not_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let files = [
+        (".gitignore", "data\n"),
+        ("train.py", "import os\nprint(os.listdir('data'))"),
+        ("data/a/1.csv", ""),
+        ("data/b/2.csv", ""),
+    ];
+    let root = checkout(&lab, &files);
+    for (options, is_named) in [
+        ("--include data/a", true),
+        ("--include data/a --include data/b", false),
+    ] {
+        let said = ran(&node, &root, &format!("{options} python3 train.py"), &[]).said;
+        assert_eq!(said.contains("warning"), is_named, "{said}");
+    }
 }

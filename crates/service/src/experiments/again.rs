@@ -190,8 +190,17 @@ impl Handle {
     pub(super) async fn clone_spec(
         &self,
         original: &Experiment,
-        changes: CloneRequest,
+        mut changes: CloneRequest,
     ) -> Result<ExperimentSpec, ServiceError> {
+        // `batch-size` changes the original's `batch_size`.
+        for (name, _) in &mut changes.parameters {
+            let mut known = original.spec.parameters.iter().map(|(known, _)| known);
+            if let Some(known) =
+                known.find(|known| known.replace('-', "_") == name.replace('-', "_"))
+            {
+                name.clone_from(known);
+            }
+        }
         let preferred = self.preferred(&changes.prefer_nodes)?;
         let goes_on = changes.from_checkpoint;
         let data = self.resolve_data(&changes.data)?;

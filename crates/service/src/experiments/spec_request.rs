@@ -66,12 +66,8 @@ pub(crate) fn spec_of(request: SubmitRequest) -> Result<ExperimentSpec, ServiceE
         })
     });
     check_words(&request.variables, &request.command)?;
-    for path in &request.omitted_paths {
-        validate_tree_path(path.strip_prefix("../").unwrap_or(path))
-            .map_err(|error| invalid(&error.to_string()))?;
-    }
     Ok(ExperimentSpec {
-        omitted_paths: Since(request.omitted_paths),
+        omitted_paths: omitted_paths_of(request.omitted_paths)?,
         begins_from: None,
         after: Since::default(), // Resolved by the leader.
         name,
@@ -94,6 +90,14 @@ pub(crate) fn spec_of(request: SubmitRequest) -> Result<ExperimentSpec, ServiceE
         outputs: outputs.map_err(|error| invalid(&error.to_string()))?,
         origin: None,
     })
+}
+
+fn omitted_paths_of(paths: Vec<String>) -> Result<Since<9, Vec<String>>, ServiceError> {
+    for path in &paths {
+        validate_tree_path(path.strip_prefix("../").unwrap_or(path))
+            .map_err(|error| invalid(&error.to_string()))?;
+    }
+    Ok(Since(paths))
 }
 
 /// Validates the output and checkpoint paths as they are after substitution of the parameters, `varied` ones included.

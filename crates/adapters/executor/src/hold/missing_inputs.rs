@@ -18,7 +18,7 @@ use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath;
 
 /// Programs often test for a result before they create it, so a running job gets this long to do so.
-const CREATION_TIMEOUT_MS: u64 = 60_000;
+const CREATION_TIMEOUT_MS: u64 = 5_000;
 /// A concurrent mount or rename anywhere on the machine can make a cached lookup fail.
 const LOOKUP_TRIES: usize = 3;
 const MAX_NAMED: usize = 10;

@@ -43,6 +43,7 @@ const CAPTURE_ATTEMPTS: u32 = 3;
 
 /// Submits, prints the id, and follows if asked to.
 pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<ExitCode, Error> {
+    take_assignments(&mut arguments);
     notebook::prepare(&mut arguments)?;
     let key = header_value(&key_of(arguments.key.as_deref()), "--key")?;
     if arguments.tty {
@@ -92,6 +93,21 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
             submit_and_report(request, &arguments, &key, session).await
         }
         result => result,
+    }
+}
+
+/// Turns `SEED=1 python train.py` into a variable and a command, as a shell does.
+fn take_assignments(arguments: &mut Arguments) {
+    while let [first, _, ..] = &arguments.command[..]
+        && let Some((name, value)) = first.split_once('=')
+        && name
+            .chars()
+            .all(|letter| letter.is_ascii_alphanumeric() || letter == '_')
+    {
+        let variables = &mut arguments.options.variables;
+        variables.retain(|(known, _)| known != name);
+        variables.push((name.to_owned(), value.to_owned()));
+        arguments.command.remove(0);
     }
 }
 

@@ -366,7 +366,10 @@ impl Checkout<'_> {
     /// Whether it exists here and will not exist in the job's working tree.
     fn is_left_out(&self, path: &Path) -> bool {
         let is_provided = self.provided.iter().any(|provided| {
-            path.starts_with(provided)
+            // The job has the directories above it, whose other files are checked one by one.
+            let is_above = provided.starts_with(path) && path.starts_with(&self.code.root);
+            is_above
+                || path.starts_with(provided)
                 || provided
                     .canonicalize()
                     .is_ok_and(|real| path.starts_with(real))

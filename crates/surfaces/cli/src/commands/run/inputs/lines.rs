@@ -110,6 +110,8 @@ pub(super) fn is_loaded(path: &Path, text: &str, context: &str) -> bool {
     let has = |words: [&str; 2]| words.iter().any(|word| context.contains(word));
     // Programs create the directory of their data in case they must download it.
     has(["load", "read"])
+        || has(["listdir(", "iterdir("])
+        || context.contains(").glob(")
         || text.contains("pretrain") && path.is_file() && !has(["save", "dump"])
         || has(["exists", "isfile"]) && text.contains('.') && path.is_file()
         || has(["makedirs", "mkdir"]) && text.contains("data")

@@ -80,6 +80,8 @@ fn is_command(literal: &str, line: &str) -> bool {
     literal.contains(' ') && starts_program
 }
 
+const LISTINGS_OF_START: [&str; 3] = ["listdir()", "listdir('.')", "listdir(\".\")"];
+
 impl Scan<'_> {
     /// An ignored module, such as `local_settings.py`, is an input too.
     pub(super) fn follow_module(&mut self, directory: &Path, module: &str) {
@@ -177,13 +179,19 @@ impl Scan<'_> {
         let below = pattern.trim_start_matches("./").trim_start_matches("../");
         let base = normalized(&self.start.join(&pattern[..pattern.len() - below.len()]));
         let parts = Vec::from_iter(below.split('/'));
+        // The pattern shows that the code reads from a directory that is named like an output. Other directories are named anyway.
+        let is_fixed = !parts[0].contains(['*', '?']);
         // A bare `*` also finds environments and results.
-        if !parts[0].contains(['*', '?']) || parts.last() == Some(&"*") {
+        if is_fixed && !has_output_word(below) || !is_fixed && parts.last() == Some(&"*") {
             return;
         }
         let mut budget = MAX_GLOB_ENTRIES;
         let found = matches(&base, &parts, &mut budget).into_iter();
         let found = found.filter(|path| !self.is_submitted(path));
+        if is_fixed {
+            let found = Vec::from_iter(found.take(MAX_FILES));
+            return self.read.extend(found);
+        }
         let names = found.map(|path| relative(&self.start, &path));
         let names = names.filter(|name| {
             !name
@@ -294,6 +302,11 @@ impl Scan<'_> {
                     (false, _) => literal.trim_start_matches("**/").to_owned(),
                 };
                 self.glob(directory, &pattern);
+            }
+            if before.ends_with("endswith(")
+                && LISTINGS_OF_START.iter().any(|call| line.contains(call))
+            {
+                self.glob(directory, &format!("*{literal}"));
             }
             if is_command(literal, line) {
                 self.shell_line(directory, literal);
