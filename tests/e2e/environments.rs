@@ -115,7 +115,7 @@ runpy.run_module('http.server', run_name='__main__')";
         }
     }
 
-    fn script(&self, script: &str, arguments: &[&str]) -> String {
+    pub(crate) fn script(&self, script: &str, arguments: &[&str]) -> String {
         run_script(script, &self.root, arguments)
     }
 

@@ -71,3 +71,41 @@ fn packages_that_break_each_others_requirements_are_installed_as_they_are() {
     let log = ran(&node, &root, "python show.py", &[("PATH", &path)]).log;
     assert!(log.contains("got 1.0 1.0"), "{log}");
 }
+
+/// Replaces the wheel of `legacy` with a source archive whose build fails with setuptools 82, as those that import `pkg_resources` do.
+const MAKE_LEGACY: &str = r#"
+import os, pathlib, shutil, sys
+os.chdir(sys.argv[1] + '/simple/legacy')
+wheel, source = 'legacy-1.0-py3-none-any.whl', pathlib.Path('legacy-1.0')
+os.renames(wheel, source / wheel)
+(source / 'pyproject.toml').write_text('[build-system]\nrequires = ["setuptools"]\nbuild-backend = "backend"\nbackend-path = ["."]')
+(source / 'backend.py').write_text(f'''import setuptools, shutil
+if setuptools.version == '82.0': import pkg_resources
+def build_wheel(directory, *rest, **more): return shutil.copy({wheel!r}, directory) and {wheel!r}''')
+shutil.make_archive(str(source), 'gztar', base_dir=str(source))
+pathlib.Path('index.html').write_text('<a href=legacy-1.0.tar.gz>legacy-1.0.tar.gz</a>')
+"#;
+
+#[test]
+fn a_build_that_needs_pkg_resources_gets_an_older_setuptools() {
+    if std::env::var_os("E2E_UV").is_none() {
+        return say_skipped("E2E_UV is not set");
+    }
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    for (name, version) in [
+        ("setuptools", "80.0"),
+        ("setuptools", "82.0"),
+        ("legacy", "1.0"),
+    ] {
+        index.offer(name, version);
+    }
+    index.script(MAKE_LEGACY, &[]);
+    let files = [
+        ("requirements.txt", "legacy\n"),
+        ("show.py", "import legacy\nprint('got', legacy.version)"),
+    ];
+    let node = builder(&lab, &index);
+    let log = ran(&node, &checkout(&lab, &files), "python show.py", &[]).log;
+    assert!(log.contains("got 1.0"), "{log}");
+}

@@ -134,11 +134,11 @@ def installed(wanted: dict[str, str]) -> list[dict[str, Any]]:
         requires[name] = package.requires or []
     used = needed_by([name for name, package in found.items() if package["modules"]], requires)
     absent = needed_by(list(found), requires, extras="") - set(found)
-    for name, package in found.items():
-        package["lacks"] = sorted(absent & {normalized(re.split(r"[^\w.-]", line)[0]) for line in requires[name]})
+    for name, entry in found.items():
+        entry["lacks"] = sorted(absent & {normalized(re.split(r"[^\w.-]", line)[0]) for line in requires[name]})
         # A fork such as pygame-ce has the module of the original.
         forks = absent & set(map(normalized, offered[name]))
-        package["replaces"] = sorted(original for original in forks if original in name)
+        entry["replaces"] = sorted(original for original in forks if original in name)
     return [dict(package, used=name in used) for name, package in found.items()]
 
 
