@@ -77,6 +77,8 @@ const RESULT_DIRECTORIES: [&str; 6] = [
 /// More files than this that a job adds to its data sets, or larger ones, are data that it has unpacked or converted.
 const MAX_ADDED_FILES: usize = 100;
 const MAX_ADDED_BYTES: u64 = 16 << 20;
+/// For the paths in one line about what is not kept, so that its remedy is not cut off.
+const MAX_NAME_BYTES: usize = 200;
 const BELOW_START: &str = "save results below the working directory";
 
 fn directory_of(path: &str) -> &str {
@@ -281,13 +283,18 @@ impl Selection {
     }
 
     fn name_outside(&mut self, paths: &[String], place: &str, remedy: &str) {
-        let Some(first) = paths.iter().min() else {
+        let mut sorted = Vec::from_iter(paths);
+        sorted.sort_unstable();
+        let mut rest = sorted.into_iter().peekable();
+        let Some(mut first) = rest.next().cloned() else {
             return;
         };
-        let more = if paths.len() > 1 {
-            format!(" and {} more", paths.len() - 1)
-        } else {
-            String::new()
+        while let Some(next) = rest.next_if(|next| first.len() + next.len() < MAX_NAME_BYTES) {
+            first.extend([", ", next.as_str()]);
+        }
+        let more = match rest.count() {
+            0 => String::new(),
+            count => format!(" and {count} more"),
         };
         self.leave_out(&format!("{first}{more} ({place}): {remedy}"));
     }
