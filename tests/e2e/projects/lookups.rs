@@ -126,3 +126,28 @@ fn a_directory_whose_parts_are_all_included_is_not_named() {
         assert_eq!(said.contains("warning"), is_named, "{said}");
     }
 }
+
+#[test]
+fn choosing_an_input_by_its_time_gets_a_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let newest = "import glob, os\nprint(sorted(glob.glob('runs/*'), key=os.path.getmtime))";
+    let files = [
+        (".gitignore", "runs\n"),
+        ("newest.py", newest),
+        ("newest.sh", "echo $(ls -1t runs)"),
+        ("all.sh", "ls --literal runs"),
+        ("runs/a.pt", "1"),
+        ("runs/b.pt", "2"),
+    ];
+    let root = checkout(&lab, &files);
+    for (line, is_warned) in [
+        ("--include runs python3 newest.py", true),
+        ("--include runs sh newest.sh", true),
+        ("--include runs sh all.sh", false),
+        ("python3 newest.py", false),
+    ] {
+        let said = ran(&node, &root, line, &[]).said;
+        assert_eq!(said.contains("by time"), is_warned, "{line}: {said}");
+    }
+}

@@ -152,7 +152,7 @@ pub(super) fn redirect(
     let of_scripts = of_code.into_iter().chain([of_imports, of_output]).flatten();
     let warnings = abridged(checkout.warnings).into_iter().chain(of_scripts);
     Lacking {
-        warnings: Vec::from_iter(warnings.chain(named.variable_warnings)),
+        warnings: Vec::from_iter(warnings.chain(named.warnings)),
         directories,
     }
 }

@@ -5,6 +5,7 @@
 mod advice;
 mod directories;
 mod earlier;
+mod file_times;
 mod lines;
 mod python;
 mod settings;
@@ -40,7 +41,8 @@ const SETTINGS: [&str; 8] = ["json", "yaml", "yml", "toml", "ini", "cfg", "conf"
 pub(super) struct Named {
     /// Those that exist here, whether or not they are submitted.
     pub(super) paths: BTreeSet<PathBuf>,
-    pub(super) variable_warnings: Vec<String>,
+    /// About variables and file times.
+    pub(super) warnings: Vec<String>,
     /// Directories that exist here, and that the code writes into without making them.
     pub(super) output_directories: BTreeSet<PathBuf>,
     pub(super) imported: BTreeSet<String>,
@@ -154,9 +156,11 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture, sweep: &str) -> 
             .any(leads_to_code)
             .then(|| "PYTHONPATH".to_owned()),
     );
+    let mut warnings = variable_warnings(&(&scan.variables - &scan.assigned));
+    warnings.extend(scan.file_time_warning(request));
     Named {
         paths: &scan.read - &scan.written,
-        variable_warnings: variable_warnings(&(&scan.variables - &scan.assigned)),
+        warnings,
         imported: scan.imported,
         output_directories: scan.output_directories.needed(),
     }
