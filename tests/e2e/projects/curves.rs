@@ -447,3 +447,27 @@ fn a_job_without_curves_names_a_log_in_another_format() {
         );
     }
 }
+
+#[test]
+fn results_that_are_only_in_overwritten_lines_get_a_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (form, is_warned) in [
+        (
+            r"\rEpoch $e:  ${e}0%%|## | $e/10 [00:01<00:02,  4.9it/s, loss=0.$e]",
+            true,
+        ),
+        (r"\rstep $e loss 0.$e", true),
+        (r"step $e loss 0.$e\r\n", false),
+        (r"loss 0.9\repoch $e loss 0.$e\n", false),
+    ] {
+        let script = format!("for e in 1 2 3; do printf \"{form}\"; done");
+        let job = ran(&node, &checkout(&lab, &[("t.sh", &script)]), "sh t.sh", &[]);
+        let log = node.muster(&["logs", &job.id]).err;
+        assert_eq!(
+            log.contains("loss in a progress bar"),
+            is_warned,
+            "{form}: {log}"
+        );
+    }
+}

@@ -3,6 +3,8 @@
 
 mod buffer;
 mod counting;
+mod overwritten;
+mod wrapped;
 
 use std::collections::BTreeMap;
 
@@ -67,6 +69,8 @@ pub struct LineMetrics {
     unparsed: Option<String>,
     /// For each stream, the previous line if it ended in a carriage return.
     redrawn: [String; 2],
+    overwritten: overwritten::Overwritten,
+    wrapped: Option<wrapped::Message>,
     trainer: Trainer,
     found: Vec<(Scalar, Form)>,
 }
@@ -125,6 +129,7 @@ impl LineMetrics {
                 .any(|byte| matches!(byte, b':' | b'=' | b'|' | b'"'));
         let is_plain = self.patterns.is_empty()
             && !has_marks
+            && self.wrapped.is_none()
             && !self.text.boxes.is_open()
             && !self.text.columns.is_open()
             && !names::may_have_result(line);
@@ -140,6 +145,25 @@ impl LineMetrics {
 
     /// Returns false for a line that starts with [`PREFIX`], and has a field that is not `name=number`.
     pub fn read(&mut self, line: Line<'_>) -> bool {
+        if self.wrapped.as_mut().is_some_and(|open| open.add(line)) {
+            return true;
+        }
+        self.read_wrapped(u64::MAX);
+        // Patterns are written for the lines as they are in the log.
+        if self.patterns.is_empty() {
+            self.wrapped = wrapped::Message::start(line);
+        }
+        self.wrapped.is_some() || self.read_whole(line)
+    }
+
+    fn read_wrapped(&mut self, now_ms: u64) {
+        let message = self.wrapped.take_if(|open| open.is_complete(now_ms));
+        for line in message.iter().flat_map(wrapped::Message::lines) {
+            self.read_whole(line);
+        }
+    }
+
+    fn read_whole(&mut self, line: Line<'_>) -> bool {
         let known = self.found.len();
         let is_valid = self.read_points(line);
         for (point, _) in &self.found[known..] {
@@ -162,6 +186,9 @@ impl LineMetrics {
         }
         if line.is_stdout && !line.is_redrawn {
             self.trainer.add_other_line(line.at_ms);
+        }
+        if !text.is_empty() && self.patterns.is_empty() {
+            self.overwritten.see(&previous);
         }
         if line.is_redrawn {
             self.redrawn[usize::from(line.is_stdout)] = if text.is_empty() {
@@ -207,6 +234,7 @@ impl LineMetrics {
 
     /// The points so far. Some wait up to a second for their step; `u64::MAX` takes those too.
     pub fn take(&mut self, now_ms: u64) -> Vec<(Scalar, Form)> {
+        self.read_wrapped(now_ms);
         for (values, step) in self.trainer.ready(now_ms) {
             self.add(values, step, Form::Counted);
         }
@@ -238,6 +266,12 @@ impl LineMetrics {
             format!("one step has several values of {names:.400}; if they are of different splits or groups, give them different names")
         });
         Vec::from_iter(mixed.into_iter().chain(self.text.warnings()))
+    }
+
+    /// The results of the first overwritten line that had any.
+    #[must_use]
+    pub fn overwritten(&self) -> &[String] {
+        &self.overwritten.names
     }
 
     /// A warning about the first match of a pattern that was no number.

@@ -320,7 +320,10 @@ impl TextCurves {
             let follows = epoch <= 1 || self.is_resumed || self.epoch == Some(epoch - 1);
             // As in `No improvement since epoch 1`.
             let looks_back = Some(epoch) < self.epoch && words.len() >= 3 && !is_start;
-            if (follows || !is_setting) && !looks_back {
+            // As in `Warmup ends at epoch 5`.
+            let looks_ahead = has_any("will until next scheduled")
+                || has_any("ends starts begins") && has_any("at after from") && !follows;
+            if (follows || !is_setting) && !looks_back && (!looks_ahead || line.starts_with('|')) {
                 self.epoch = Some(epoch);
                 self.headings.set(None);
             }

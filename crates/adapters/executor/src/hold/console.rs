@@ -416,7 +416,9 @@ impl Console {
         while let Ok(batch) = self.files.batches.recv() {
             self.take_batch(batch, recorder);
         }
-        if let Some(line) = self.sources.warning() {
+        let of_bars = self.sources.overwritten_warning(self.lines.overwritten());
+        let of_bars = of_bars.filter(|_| self.of_clients.is_empty());
+        for line in self.sources.warning().into_iter().chain(of_bars) {
             say(recorder, &line);
         }
         self.warn_of_unused_rule(recorder);

@@ -117,6 +117,10 @@ impl RecordLines {
         told
     }
 
+    pub(super) fn overwritten(&self) -> &[String] {
+        self.metrics.overwritten()
+    }
+
     /// The remaining points and warnings at the end of the job.
     pub(super) fn finish(&mut self) -> Vec<Told> {
         let mut told = self.waiting(u64::MAX);

@@ -79,6 +79,20 @@ impl Sources {
         ))
     }
 
+    /// Names the results of overwritten lines that have no curve. Any other source may have them under other names.
+    pub(super) fn overwritten_warning(&self, names: &[String]) -> Option<String> {
+        let has_no_curve = |name: &&str| {
+            let last_word = name.rsplit(['_', '/']).next().unwrap_or_default();
+            let mut curves = self.by_name.iter().filter(|(_, best)| best.count > 1);
+            !curves.any(|(other, best)| other.contains(last_word) || best.source != Source::Text)
+        };
+        let names =
+            Vec::from_iter(names.iter().map(String::as_str).filter(has_no_curve)).join(", ");
+        (!names.is_empty()).then(|| format!(
+            "warning: the values of {names:.400} in a progress bar or an overwritten line give no curve; --metric-pattern can read every state, also afterwards with `muster metrics`"
+        ))
+    }
+
     /// Drops the curves of a saved history that end before their printed ones, which they would hide. Returns a warning about those.
     pub(super) fn keep_covering(&self, points: &mut Vec<Timed<MetricPoint>>) -> Option<String> {
         let mut saved: BTreeMap<String, (usize, f64)> = BTreeMap::new();

@@ -195,3 +195,23 @@ fn results_before_the_line_of_their_epoch_are_noticed() {
         assert!(String::from_iter(curves.warnings()).contains("val_acc come before"));
     }
 }
+
+#[test]
+fn short_counters_count_and_future_epochs_do_not() {
+    for (log, expected) in [
+        ("Epoch 1, Itrs 10/30, Loss=0.9", "loss@10=0.9"),
+        (
+            "Finished it 10/20 of epoch 0, 1.5 ms/it, loss 0.9",
+            "loss@10=0.9",
+        ),
+        ("Done..epoch:40, acc 0.5", "acc@40=0.5"),
+        ("Epoch 2/3\nWarmup ends at epoch 5\nloss 0.5", "loss@2=0.5"),
+        (
+            "Epoch 2/3\nThe backbone is frozen until epoch 3\nloss 0.5",
+            "loss@2=0.5",
+        ),
+        ("Epoch 2/3\nEpoch 3 will use mixup\nloss 0.5", "loss@3=0.5"),
+    ] {
+        assert_eq!(read(log), expected, "{log}");
+    }
+}
