@@ -410,3 +410,15 @@ do mkdir -p $(dirname $file); echo w >$file; done; stat -Lc %a data/labels.csv";
     }
     assert!(!listed.contains("labels"), "{listed}");
 }
+
+#[test]
+fn results_among_scratch_files_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "cd $TMPDIR; for f in train.log .app/results.json tmp_run/scores.csv .app/state .local/site-packages/a.pth
+do mkdir -p $(dirname $f); echo 1 > $f; done";
+    let job = ran(&node, &checkout(&lab, &[("t.sh", script)]), "sh t.sh", &[]);
+    let page = node.muster(&["show", &job.id]).success();
+    let names = " .app/results.json, tmp_run/scores.csv, train.log (";
+    assert!(page.contains(names), "{page}");
+}

@@ -66,6 +66,7 @@ const TRAINED_WORDS: [&str; 8] = [
     "results",
     "runs",
 ];
+const RESULT_WORDS: &str = "result model weights checkpoint score metric train eval pred report";
 const RESULT_DIRECTORIES: [&str; 6] = [
     "results",
     "output",
@@ -94,12 +95,19 @@ pub(crate) fn is_surely_model(path: &str) -> bool {
         || MODEL_ENDINGS.iter().any(|ending| path.ends_with(ending))
 }
 
+fn is_named_like_result(path: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or_default();
+    let is_code = [".py", ".pyc", ".sh", ".so", ".lock", ".pid"]
+        .iter()
+        .any(|end| name.ends_with(end));
+    RESULT_WORDS.split(' ').any(|word| name.contains(word)) && !is_code && !is_download(path)
+}
+
 fn may_be_result(path: &str, found: &Found) -> bool {
     let extension = path.rsplit_once('.').map_or("", |(_, extension)| extension);
     !SCRATCH_EXTENSIONS.contains(&extension)
-        || ["/", "result", "model", "weights", "checkpoint"]
-            .iter()
-            .any(|part| path.contains(part))
+        || path.contains('/')
+        || is_named_like_result(path)
         || matches!(
             found.kind,
             LeftKind::File {
@@ -116,10 +124,20 @@ fn is_trained_model(path: &str) -> bool {
 }
 
 fn may_be_own_model(path: &str) -> bool {
-    let is_download = ["/hub/", "cache", ".keras/", "tfhub"]
-        .iter()
-        .any(|part| path.contains(part));
-    is_surely_model(path) && !is_download
+    is_surely_model(path) && !is_download(path)
+}
+
+fn is_download(path: &str) -> bool {
+    [
+        "/hub/",
+        "cache",
+        ".keras/",
+        "tfhub",
+        "site-packages/",
+        ".muster-",
+    ]
+    .iter()
+    .any(|part| path.contains(part))
 }
 
 fn is_scratch(path: &str) -> bool {
@@ -134,13 +152,15 @@ fn is_of_tempfile(path: &str) -> bool {
     top.starts_with("tmp") && top.len() == 11
 }
 
-/// The files that are wanted, and neither empty nor hidden. A model counts wherever it is.
+/// The files that are wanted, and neither empty nor hidden. A model or result counts wherever it is.
 fn files_in(directory: &Path, is_wanted: impl Fn(&str) -> bool) -> Vec<(String, Found)> {
     let mut files = Vec::new();
     let visit = |path: &str, seen| {
         if let Seen::Entry(found) = seen
             && matches!(found.kind, LeftKind::File { bytes: 1.., .. })
-            && (!path.starts_with('.') && !path.contains("/.") || may_be_own_model(path))
+            && (!path.starts_with('.') && !path.contains("/.")
+                || may_be_own_model(path)
+                || is_named_like_result(path))
             && files.len() < super::MAX_CANDIDATES
             && is_wanted(path)
         {
@@ -171,7 +191,9 @@ impl Selection {
             .filter(|directory| !directory.is_empty())
             .collect();
         let mut others = Vec::from_iter(scratch.into_iter().map(|(path, _)| path));
-        others.retain(|path| may_be_own_model(path) && !is_of_tempfile(path));
+        others.retain(|path| {
+            (may_be_own_model(path) || is_named_like_result(path)) && !is_of_tempfile(path)
+        });
         for (path, found) in files {
             let is_among_results = path
                 .split_once('/')
