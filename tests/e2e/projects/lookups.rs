@@ -151,3 +151,43 @@ fn choosing_an_input_by_its_time_gets_a_warning() {
         assert_eq!(said.contains("by time"), is_warned, "{line}: {said}");
     }
 }
+
+#[test]
+fn inputs_that_a_program_silently_does_without_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let home = lab.path().join("parent/home");
+    let variables = [("HOME", home.to_str().unwrap()), ("DYNACONF_LR", "0.7")];
+    for (code, expected) in [
+        (
+            "parser.read(expanduser('~/.lab/a.ini'))",
+            Some("~/.lab/a.ini"),
+        ),
+        (
+            "place = Path.home() / '.lab' / 'a.ini'",
+            Some("~/.lab/a.ini"),
+        ),
+        ("open(expanduser('~/.lab/a.ini'), 'w')", None),
+        ("from dynaconf import Dynaconf", Some("--env DYNACONF_LR")),
+        (
+            "create_study(storage=f'sqlite:///{name}.db')",
+            Some("--include study.db"),
+        ),
+    ] {
+        let files = [
+            ("t.py", code),
+            (".gitignore", "*.db"),
+            ("study.db", "1"),
+            ("../home/.lab/a.ini", "1"),
+        ];
+        let said = ran(
+            &node,
+            &checkout(&lab, &files),
+            "--env-mode none python3 t.py",
+            &variables,
+        )
+        .said;
+        let is_right = expected.map_or(!said.contains("a.ini"), |text| said.contains(text));
+        assert!(is_right, "{code}: {said}");
+    }
+}

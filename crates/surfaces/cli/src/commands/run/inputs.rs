@@ -6,6 +6,7 @@ mod advice;
 mod directories;
 mod earlier;
 mod file_times;
+mod home;
 mod lines;
 mod python;
 mod settings;
@@ -41,7 +42,7 @@ const SETTINGS: [&str; 8] = ["json", "yaml", "yml", "toml", "ini", "cfg", "conf"
 pub(super) struct Named {
     /// Those that exist here, whether or not they are submitted.
     pub(super) paths: BTreeSet<PathBuf>,
-    /// About variables and file times.
+    /// About variables, file times and the home directory.
     pub(super) warnings: Vec<String>,
     /// Directories that exist here, and that the code writes into without making them.
     pub(super) output_directories: BTreeSet<PathBuf>,
@@ -158,6 +159,7 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture, sweep: &str) -> 
     );
     let mut warnings = variable_warnings(&(&scan.variables - &scan.assigned));
     warnings.extend(scan.file_time_warning(request));
+    warnings.extend(scan.home_warning());
     Named {
         paths: &scan.read - &scan.written,
         warnings,

@@ -18,14 +18,7 @@ const DOTENV_READERS: [&str; 5] = [
 ];
 
 /// Packages that load `.env` by themselves.
-const DOTENV_PACKAGES: [&str; 6] = [
-    "dotenv",
-    "rootutils",
-    "pyrootutils",
-    "pydantic_settings",
-    "dynaconf",
-    "environs",
-];
+const DOTENV_PACKAGES: [&str; 5] = ["dotenv", "rootutils", "pyrootutils", "dynaconf", "environs"];
 
 /// The paths below `directory` that the parts of a pattern match. As in the shell, hidden files do not; nor do environments.
 fn matches(directory: &Path, parts: &[&str], budget: &mut usize) -> Vec<PathBuf> {
@@ -252,6 +245,43 @@ impl Scan<'_> {
         }
     }
 
+    /// Notes the files that a literal selects. `before` is the code between it and the previous one.
+    fn add_matches(&mut self, directory: &Path, line: &str, before: &str, literal: &str) {
+        if before.ends_with("glob(") && !has_output_word(&line.replace(literal, "")) {
+            // The directory in a variable is unknown, and a search of the whole checkout would find too much.
+            let is_known = [
+                "glob.glob(",
+                "glob.iglob(",
+                "__file__",
+                "Path(\".\")",
+                "Path('.')",
+                "Path()",
+                "cwd()",
+            ]
+            .iter()
+            .any(|base| line.contains(base));
+            let is_method = before.ends_with(".glob(") || before.ends_with(".rglob(");
+            let pattern = match (is_known || !is_method, before.ends_with("rglob(")) {
+                (true, true) => format!("**/{literal}"),
+                (true, false) => literal.to_owned(),
+                (false, _) => literal.trim_start_matches("**/").to_owned(),
+            };
+            self.glob(directory, &pattern);
+        }
+        if before.ends_with("endswith(") && LISTINGS_OF_START.iter().any(|call| line.contains(call))
+        {
+            self.glob(directory, &format!("*{literal}"));
+        }
+        // SQLite creates a missing database, so the node cannot notice it.
+        if let Some((_, end)) = literal
+            .strip_prefix("sqlite:///")
+            .and_then(|name| name.rsplit_once('}'))
+            && !line.to_lowercase().contains("tracking")
+        {
+            self.glob(directory, &format!("*{end}"));
+        }
+    }
+
     pub(super) fn python_line(&mut self, directory: &Path, line: &str) {
         for statement in line.split([';', ':']) {
             self.follow_import(directory, statement);
@@ -282,32 +312,7 @@ impl Scan<'_> {
             {
                 self.path(&base, &format!("{up}{rest}"), line);
             }
-            if before.ends_with("glob(") && !has_output_word(&line.replace(literal, "")) {
-                // The directory in a variable is unknown, and a search of the whole checkout would find too much.
-                let is_known = [
-                    "glob.glob(",
-                    "glob.iglob(",
-                    "__file__",
-                    "Path(\".\")",
-                    "Path('.')",
-                    "Path()",
-                    "cwd()",
-                ]
-                .iter()
-                .any(|base| line.contains(base));
-                let is_method = before.ends_with(".glob(") || before.ends_with(".rglob(");
-                let pattern = match (is_known || !is_method, before.ends_with("rglob(")) {
-                    (true, true) => format!("**/{literal}"),
-                    (true, false) => (*literal).to_owned(),
-                    (false, _) => literal.trim_start_matches("**/").to_owned(),
-                };
-                self.glob(directory, &pattern);
-            }
-            if before.ends_with("endswith(")
-                && LISTINGS_OF_START.iter().any(|call| line.contains(call))
-            {
-                self.glob(directory, &format!("*{literal}"));
-            }
+            self.add_matches(directory, line, before, literal);
             if is_command(literal, line) {
                 self.shell_line(directory, literal);
             }

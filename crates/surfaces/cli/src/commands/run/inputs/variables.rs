@@ -42,7 +42,8 @@ const PROVIDED_PREFIXES: [&str; 8] = [
 const CREDENTIAL_WORDS: [&str; 5] = ["TOKEN", "KEY", "SECRET", "PASSWORD", "CREDENTIAL"];
 
 /// Python that has none of these reads no variable.
-const READER_WORDS: [&str; 8] = [
+const READER_WORDS: [&str; 9] = [
+    "dynaconf",
     "decouple",
     "starlette.config",
     "environ",
@@ -92,6 +93,7 @@ pub(super) fn names_in_python(text: &str) -> Vec<String> {
         // `DB__HOST` sets a part of the field `db`.
         let field = name.split("__").next().unwrap_or_default();
         prefixes.iter().any(|prefix| name.starts_with(prefix))
+            || name.contains("DYNACONF") && text.contains("dynaconf")
             || fields.iter().any(|known| known.eq_ignore_ascii_case(field))
     };
     let exported = std::env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned());

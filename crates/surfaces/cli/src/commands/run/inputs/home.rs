@@ -1,0 +1,57 @@
+//! Files in the submitter's home that the code names. Programs often go on with defaults if such a file is absent.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use super::Scan;
+use super::lines::{has_output_word, is_loaded};
+use super::source::source_of;
+
+/// What stands for the home directory in Python and shell code.
+const SPELLINGS: [&str; 3] = ["~", "HOME", ".home()"];
+const SEPARATORS: [char; 12] = ['/', '"', '\'', ' ', ',', '(', ')', ']', '}', '+', ';', '\t'];
+
+/// The file that the words after the home directory name, however the code joins them.
+fn file_named(home: &Path, rest: &str) -> Option<String> {
+    let mut name = String::new();
+    for part in rest.split(SEPARATORS).filter(|part| !part.is_empty()) {
+        name += part;
+        if !home.join(&name).is_dir() {
+            return home.join(&name).is_file().then_some(name);
+        }
+        name.push('/');
+    }
+    None
+}
+
+impl Scan<'_> {
+    pub(super) fn home_warning(&self) -> Option<String> {
+        let home = std::env::home_dir()?;
+        let mut names = BTreeSet::new();
+        for file in &self.files {
+            let text = source_of(file).1;
+            for line in text
+                .lines()
+                .filter(|line| !line.trim_start().starts_with('#'))
+            {
+                let rests = SPELLINGS.iter().flat_map(|word| line.split(word).skip(1));
+                let is_input = |name: &String| {
+                    // Batch scripts load the profile and the environment of whoever runs them.
+                    let is_setup = ["shrc", "profile", "bin/", ".cache/"]
+                        .iter()
+                        .any(|part| name.contains(part));
+                    !is_setup && (!has_output_word(line) || is_loaded(&home.join(name), name, line))
+                };
+                let found = rests
+                    .filter_map(|rest| file_named(&home, rest))
+                    .filter(is_input);
+                names.extend(found.map(|name| format!("~/{name}")));
+            }
+        }
+        names.first()?;
+        Some(format!(
+            "the code names {}, but `~` is the job's home on its node; unless that has the file too, move it into the checkout",
+            api::abridged(&Vec::from_iter(names))
+        ))
+    }
+}
