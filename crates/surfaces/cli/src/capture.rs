@@ -167,6 +167,7 @@ fn list(
         None => walk::list(root, rules, is_data)?,
     };
     if let Some(checkout) = checkout {
+        listing.remove_untracked_environments(root);
         checkout.add_ignored_scripts(directory, &options.command, &mut listing)?;
     }
     // git does not list an ignored file of a submodule.

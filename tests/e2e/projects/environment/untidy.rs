@@ -109,3 +109,45 @@ fn a_build_that_needs_pkg_resources_gets_an_older_setuptools() {
     let log = ran(&node, &checkout(&lab, &files), "python show.py", &[]).log;
     assert!(log.contains("got 1.0"), "{log}");
 }
+
+#[test]
+fn included_code_gets_the_environment_and_an_untracked_environment_is_no_code() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let files = [
+        (".gitignore", "third"),
+        ("third/lib.py", SHOW),
+        ("t.py", "from third import lib"),
+    ];
+    let root = checkout(&lab, &files);
+    let path = environment(&index, &root.join("venv"));
+    let job = ran(
+        &node,
+        &root,
+        "--include third python t.py",
+        &[("PATH", &path)],
+    );
+    assert!(job.log.contains("got 1.0 1.0"), "{}{}", job.said, job.log);
+    assert!(!job.said.contains("warning"), "{}", job.said);
+}
+
+#[test]
+fn a_python_without_importlib_metadata_lists_its_packages() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let path = environment(&index, &lab.path().join("venv"));
+    let hook = "import sys\nsys.modules['importlib.metadata'] = None";
+    let root = checkout(
+        &lab,
+        &[("show.py", SHOW), ("../old/sitecustomize.py", hook)],
+    );
+    let job = ran(
+        &node,
+        &root,
+        "python show.py",
+        &[("PATH", &path), ("PYTHONPATH", "../old")],
+    );
+    assert!(job.log.contains("got 1.0 1.0"), "{}{}", job.said, job.log);
+}

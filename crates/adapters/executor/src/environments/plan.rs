@@ -13,8 +13,7 @@ use crate::os::durable_file;
 
 /// Writes the dependencies of a `pyproject.toml` as requirements: pip reads no such file itself.
 const PROJECT_DEPENDENCIES: &str = "import sys, tomllib; project = tomllib.load(open(sys.argv[1], 'rb')).get('project', {}); open(sys.argv[2], 'w').write('\\n'.join(project.get('dependencies', [])) + '\\n')";
-/// Writes what is installed as lines of name and version, but for what an installer of the further names brought.
-const PACKAGES: &str = "import importlib.metadata as m, sys; open(sys.argv[1], 'w').write('\\n'.join(sorted({d.metadata['Name'] + ' ' + d.version for d in m.distributions() if d.metadata['Name'] and (d.read_text('INSTALLER') or '').strip() not in sys.argv[2:]})))";
+const PACKAGES: &str = include_str!("list_packages.py");
 const INSTALL: &str = include_str!("install.py");
 const COPY_TREE: &str = "import shutil, sys; shutil.copytree(*sys.argv[1:])";
 /// The file with the packages.

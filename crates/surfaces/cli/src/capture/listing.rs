@@ -38,3 +38,26 @@ pub(super) fn join(prefix: &[u8], name: &[u8]) -> Vec<u8> {
         _ => [prefix, b"/", name].concat(),
     }
 }
+
+impl Listing {
+    /// Before Python 3.13, `venv` writes no `.gitignore`. Its copy would not work, because it links to an interpreter of this machine.
+    pub(super) fn remove_untracked_environments(&mut self, root: &std::path::Path) {
+        let untracked = self.paths.iter().filter(|path| path.untracked);
+        let places = untracked.filter_map(|path| path.bytes.strip_suffix(b"/pyvenv.cfg"));
+        let places = places.map(|place| format!("{}/", String::from_utf8_lossy(place)));
+        let is_linked = |place: &String| root.join(place).join("bin/python").is_symlink();
+        // Some users keep their own code in the directory of the environment.
+        let parts = ["bin/", "lib/", "lib64", "include/", "share/", "pyvenv.cfg"];
+        let starts = Vec::from_iter(
+            places
+                .filter(is_linked)
+                .flat_map(|place| parts.map(|part| format!("{place}{part}"))),
+        );
+        self.paths.retain(|path| {
+            !path.untracked
+                || !starts
+                    .iter()
+                    .any(|start| path.bytes.starts_with(start.as_bytes()))
+        });
+    }
+}

@@ -299,7 +299,7 @@ async fn store_environment(
     Ok(captured)
 }
 
-/// The captured files that may import something.
+/// The captured and included files that may import something.
 fn scripts(captured: &Capture) -> Vec<PathBuf> {
     let files = captured
         .blobs
@@ -308,7 +308,11 @@ fn scripts(captured: &Capture) -> Vec<PathBuf> {
             Content::File(path) if Code::is_script(path) => Some(path.clone()),
             Content::File(_) | Content::Memory(_) => None,
         });
-    files.collect()
+    let mut scripts = Vec::from_iter(files);
+    let mut included = included::scripts(&captured.included);
+    included.retain(|path| !scripts.contains(path));
+    scripts.append(&mut included);
+    scripts
 }
 
 async fn store_code_once(options: &CaptureOptions, session: &Session) -> Result<Capture, Error> {

@@ -105,6 +105,7 @@ impl Code {
             runs_notebooks |= text.contains("ipynb");
             needs.take(&text, named.contains(script));
             if named.contains(script) {
+                searched.extend(script.parent().map(Path::to_owned));
                 searched.extend(self.search_path(script, &text));
             }
         }
@@ -176,10 +177,13 @@ impl Code {
 
     /// Names by which the code finds its own files.
     fn own_modules(&self, root: &Path) -> BTreeSet<&str> {
-        let inside = self
-            .scripts
-            .iter()
-            .filter_map(|path| path.strip_prefix(root).ok()); // all of them
+        // An included directory may be beside the root.
+        let above = root.parent().unwrap_or(root);
+        let scripts = self.scripts.iter();
+        let inside = scripts.flat_map(|path| {
+            path.strip_prefix(root)
+                .or_else(|_| path.strip_prefix(above))
+        });
         inside
             .flat_map(|path| {
                 let directories = path.parent().into_iter().flat_map(Path::iter);

@@ -11,6 +11,7 @@ import sys
 sys.path = [place for place in sys.path if place]
 
 import base64  # noqa: E402
+import email  # noqa: E402
 import filecmp  # noqa: E402
 import hashlib  # noqa: E402
 import importlib.util  # noqa: E402
@@ -22,6 +23,32 @@ import sysconfig  # noqa: E402
 from pathlib import Path  # noqa: E402
 from typing import Any  # noqa: E402
 from urllib.parse import unquote  # noqa: E402
+
+
+class Distribution:
+    """What this script needs of `importlib.metadata`, which Python 3.7 lacks."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self.metadata = email.message_from_string(self.read_text("METADATA") or self.read_text("PKG-INFO") or "")
+        self.version = self.metadata["Version"]
+        self.requires = self.metadata.get_all("Requires-Dist") or (self.read_text("requires.txt") or "").split("\n[")[0].split()
+        self.files = [Path(line.rsplit(",", 2)[0]) for line in (self.read_text("RECORD") or "").splitlines()]
+
+    def read_text(self, name: str) -> str | None:
+        return (self.path / name).read_text("utf-8", "replace") if (self.path / name).is_file() else None
+
+    def locate_file(self, name: str) -> Path:
+        return self.path.parent / name
+
+
+def distributions() -> list[Any]:
+    try:
+        from importlib import metadata
+    except ImportError:
+        patterns = ("*.dist-info", "*.egg-info", "EGG-INFO")
+        return [Distribution(path) for place in sys.path for pattern in patterns for path in Path(place).glob(pattern)]
+    return list(metadata.distributions())
 
 
 def origin_of(module: str) -> str | None:
@@ -102,13 +129,11 @@ def needed_by(imported: list[str], requires: dict[str, list[str]], extras: str =
 
 def installed(wanted: dict[str, str]) -> list[dict[str, Any]]:
     """The first package of each name on the path, which is the one that is imported."""
-    import importlib.metadata
-
     homes = [*site.getsitepackages(), site.getusersitepackages(), sysconfig.get_path("purelib"), sysconfig.get_path("platlib")]
     homes = [os.path.realpath(home) for home in homes]
     found: dict[str, dict[str, Any]] = {}
     requires, offered = {}, {}
-    for package in importlib.metadata.distributions():
+    for package in distributions():
         name = normalized(package.metadata["Name"] or "")
         if not name or name in found:
             continue

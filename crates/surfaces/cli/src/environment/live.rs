@@ -188,8 +188,8 @@ pub(super) fn needed(needs: &Needs, code: &Code) -> Result<Live, String> {
         .interpreter
         .as_ref()
         .or(code.active.as_ref().map(|active| &active.python));
-    let mut live = ask(&needs.all, python.map(PathBuf::as_path))
-        .map_err(|_none| "no Python is active here")?;
+    let mut live =
+        ask(&needs.all, python.map(PathBuf::as_path)).map_err(|error| error.to_string())?;
     if let Some(name) = live
         .missing
         .iter()
@@ -432,6 +432,13 @@ fn ask(modules: &BTreeSet<String>, interpreter: Option<&Path>) -> Result<Live, E
         }
         let said = String::from_utf8_lossy(&output.stderr);
         last = format!("{program}: {}", said.lines().last().unwrap_or_default());
+        // Another Python would have other packages.
+        if interpreter.is_some() {
+            return Err(problem(
+                format!("your Python cannot list its packages, which takes 3.7 or later ({last})"),
+                "--env-mode none uses what the machine has",
+            ));
+        }
     }
     Err(problem(
         format!("no Python is active here ({last})"),

@@ -7,7 +7,11 @@ use api::{DataRequest, DataView};
 use super::{Arguments, directory};
 use crate::client::parse;
 use crate::commands::{Session, data};
+use crate::environment::Code;
 use crate::error::Error;
+
+/// Of one included directory, which may be a large data set.
+const MAX_SEARCHED_ENTRIES: usize = 2_000;
 
 /// Uploads each directory as a data set. Returns the absolute paths, whose files go with the code, and the data sets.
 pub(super) async fn store(
@@ -52,6 +56,25 @@ pub(super) async fn store(
         });
     }
     Ok((paths, sets))
+}
+
+/// The Python files in the included directories, nearest first.
+pub(super) fn scripts(included: &[PathBuf]) -> Vec<PathBuf> {
+    let mut scripts = Vec::new();
+    for directory in included {
+        let (mut paths, mut next) = (vec![directory.clone()], 0);
+        while let Some(path) = paths.get(next) {
+            // A file has no entries.
+            let entries = path.read_dir().into_iter().flatten().flatten();
+            let visible =
+                entries.filter(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
+            let room = MAX_SEARCHED_ENTRIES - paths.len();
+            paths.extend(visible.map(|entry| entry.path()).take(room));
+            next += 1;
+        }
+        scripts.extend(paths.into_iter().filter(|path| Code::is_script(path)));
+    }
+    scripts
 }
 
 /// The same directory of the same machine always has the same name, so that only its changes are uploaded.
