@@ -53,7 +53,10 @@ impl Environments {
                             .unwrap_or(0);
                         let words = lines[error_at..]
                             .iter()
-                            .flat_map(|line| line.split_whitespace());
+                            .enumerate()
+                            // The log has the traceback.
+                            .filter(|(at, line)| *at == 0 || !line.starts_with("          "))
+                            .flat_map(|(_, line)| line.split_whitespace());
                         let why = format!("{:.400}", Vec::from_iter(words).join(" "));
                         lock(&self.failures).insert(key, (Instant::now(), why.clone()));
                         why

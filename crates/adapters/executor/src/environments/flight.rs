@@ -133,8 +133,30 @@ pub(super) fn keep_last(last: &mut std::collections::VecDeque<String>, line: &st
         return;
     }
     if last.len() == EVIDENCE_LINES {
-        last.pop_front();
+        // uv names the package above the indented output of its build.
+        let is_detail = |line: &str| line.starts_with(' ') || line.starts_with("hint");
+        let is_heading =
+            last[0].contains("Failed to ") && last.iter().skip(1).all(|line| is_detail(line));
+        last.remove(usize::from(is_heading));
     }
     let end = line.floor_char_boundary(MAX_LINE_BYTES);
     last.push_back(line[..end].to_owned());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_traceback_does_not_displace_the_name_of_its_package() {
+        let mut last = std::collections::VecDeque::new();
+        for heading in [
+            "error: Failed to build `first`",
+            "error: Failed to build `second`",
+        ] {
+            keep_last(&mut last, heading);
+            (0..100).for_each(|_| keep_last(&mut last, "    File setup.py"));
+            assert_eq!((last[0].as_str(), last.len()), (heading, EVIDENCE_LINES));
+        }
+    }
 }

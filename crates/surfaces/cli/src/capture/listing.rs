@@ -47,12 +47,21 @@ impl Listing {
         let places = places.map(|place| format!("{}/", String::from_utf8_lossy(place)));
         let is_linked = |place: &String| root.join(place).join("bin/python").is_symlink();
         // Some users keep their own code in the directory of the environment.
-        let parts = ["bin/", "lib/", "lib64", "include/", "share/", "pyvenv.cfg"];
-        let starts = Vec::from_iter(
-            places
-                .filter(is_linked)
-                .flat_map(|place| parts.map(|part| format!("{place}{part}"))),
-        );
+        let has_no_code = |place: &String| {
+            let inside = self
+                .paths
+                .iter()
+                .filter_map(|path| path.bytes.strip_prefix(place.as_bytes()));
+            let is_installed = |path: &[u8]| {
+                ["bin/", "lib/", "lib64/", "share/"]
+                    .iter()
+                    .any(|part| path.starts_with(part.as_bytes()))
+            };
+            inside
+                .filter(|path| path.ends_with(b".py") || path.ends_with(b".ipynb"))
+                .all(is_installed)
+        };
+        let starts = Vec::from_iter(places.filter(is_linked).filter(has_no_code));
         self.paths.retain(|path| {
             !path.untracked
                 || !starts
