@@ -144,6 +144,7 @@ fn is_scratch(path: &str) -> bool {
     SCRATCH.iter().any(|start| path.starts_with(start))
         || path.contains("/.")
         || path.ends_with(".cache")
+        || path.ends_with("/cache.db")
 }
 
 /// `tempfile` appends eight random characters to `tmp`.
