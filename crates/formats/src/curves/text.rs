@@ -183,7 +183,13 @@ impl TextCurves {
         }
         let (counters, rest) = take_counters(&simplified(&lower));
         let has_counter = counters.own != Position::default() || counters.fraction.is_some();
+        let current = self.epoch;
         let scalars = self.read_results(&counters, &rest);
+        // The lines after `Best so far: epoch 1, acc 0.9` are still of the current epoch.
+        let mut before_counter = rest.split('|').take(1).flat_map(parts);
+        if before_counter.any(|word| word == "best") && !rest.contains("new best") {
+            self.epoch = self.epoch.max(current);
+        }
         self.order
             .see(self.epoch, if has_counter { &[] } else { &scalars });
         let used = Vec::from_iter(scalars.iter().map(|scalar| scalar.value));

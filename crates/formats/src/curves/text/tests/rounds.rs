@@ -215,3 +215,9 @@ fn short_counters_count_and_future_epochs_do_not() {
         assert_eq!(read(log), expected, "{log}");
     }
 }
+
+#[test]
+fn the_best_epoch_does_not_become_the_current_one() {
+    let points = read("Epoch 3: val_acc 0.3\nBest so far: epoch 1, val_acc 0.4\ntest_acc 0.2");
+    assert!(points.ends_with("test_acc@3=0.2"), "{points}");
+}
