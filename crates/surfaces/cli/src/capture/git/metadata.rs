@@ -74,8 +74,13 @@ impl Checkout {
         let kinds = [
             "*.py", "*.sh", "*.yaml", "*.yml", "*.toml", "*.cfg", "*.gin",
         ];
-        // Hydra records where an earlier run took place, and never reads it.
-        let records = [":!*.hydra/*", ":!*multirun.yaml"];
+        // Hydra and venv record where they ran, and never read it.
+        let records = [
+            ":!*.hydra/*",
+            ":!*multirun.yaml",
+            ":!*pyvenv.cfg",
+            ":!*env/bin/*",
+        ];
         let search = [
             &["grep", "--untracked", "-IlF", "-e", &root, "--"][..],
             &kinds,
