@@ -9,6 +9,8 @@ const RESULTS: &str = "loss losses acc accuracy err error mse rmse mae mape nll 
     mrr ndcg bpc sensitivity specificity kappa pearson spearman roc";
 /// These are results only with a number, as in `f1`, `r2` and `top5`.
 const NUMBERED: [&str; 3] = ["f", "r", "top"];
+/// Their coefficient is a result, whereas that of a loss is its weight.
+const COEFFICIENTS: &str = "dice iou kappa pearson spearman";
 /// Beside the name of a result, these make it a setting or a duration.
 const SETTINGS: &str = "weight weights scale scaler coef coeff coefficient lambda factor threshold thresh thr type fn func ratio \
     alpha beta gamma target patience delta smooth smoothing time step steps freq interval every size grad margin eps code \
@@ -46,7 +48,11 @@ pub(super) fn is_setting(name: &str) -> bool {
     let has_cut_off = ["top_k_", "top-k", "_top_k", "_at_k", "@k"]
         .iter()
         .any(|form| name.contains(form));
-    parts(name).any(|part| is_among(part, SETTINGS) && !(part == "k" && has_cut_off))
+    let is_of_result = |part: &str, previous: &str| {
+        part == "k" && has_cut_off || part.starts_with("coef") && is_among(previous, COEFFICIENTS)
+    };
+    let mut pairs = parts(name).zip(std::iter::once("").chain(parts(name)));
+    pairs.any(|(part, previous)| is_among(part, SETTINGS) && !is_of_result(part, previous))
 }
 
 /// Whether a lower-case name may be that of a result although it has a word of settings, as `target_acc` and `smooth_loss` have.

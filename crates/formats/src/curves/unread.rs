@@ -208,10 +208,10 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
         let may_count =
             !has_counter && !used.is_empty() && !is_in_ratio && !is_among(last_word, GROUPS);
         // In `loss over 100 steps: 0.4`, the word is the unit of the number before it.
-        let is_other = is_setting(last_word) && !is_unit && !ends_in_result(last_word)
+        let is_other = is_setting(last_word) && !is_unit && !may_be_measured(last_word)
             || parts(last_word).any(|part| is_among(part, OTHER_NUMBERS) || part == "epoch")
-            || last_word == "rate";
-        let is_counter = |part: &str| part == "step" || is_among(part, COUNTERS);
+            || last_word == "rate" && is_rate_of_setting(before);
+        let is_counter = |part: &str| part.ends_with("step") || is_among(part, COUNTERS);
         let is_count = may_count
             && !is_fraction
             && parts(last_word).any(|part| is_counter(part.trim_end_matches('s')));
@@ -237,6 +237,21 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
         }
     }
     (shape, unused)
+}
+
+/// Whether a name with a word of settings may be that of a result, as `sharpe_ratio` is.
+fn may_be_measured(name: &str) -> bool {
+    ends_in_result(name)
+        || parts(name).any(|part| part.starts_with("coef") || is_among(part, "ratio margin"))
+}
+
+/// Whether the `rate` that ends this text is a setting or a speed, unlike a success rate.
+fn is_rate_of_setting(text: &str) -> bool {
+    let kind = Vec::from_iter(parts(text)).into_iter().nth_back(1);
+    kind.is_none_or(|kind| {
+        !kind.starts_with(char::is_alphabetic)
+            || is_among(kind, "learning learn exploration dropout frame data")
+    })
 }
 
 /// The name that is open after a word or a sign. `unused` numbers came before it.

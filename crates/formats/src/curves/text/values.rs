@@ -304,7 +304,11 @@ fn name_of(written: &str, has_counter: bool) -> Option<String> {
     let has_result = match words[..] {
         [.., last] if is_result(last) => true,
         [.., result, last] => {
-            is_result(result) && (last.len() <= 3 || is_split(last) || last == "estimate")
+            is_result(result)
+                && (last.len() <= 3
+                    || is_split(last)
+                    || last == "estimate"
+                    || last.starts_with("coef"))
         }
         _ => false,
     };

@@ -17,7 +17,7 @@ static OWN: LazyLock<Regex> = LazyLock::new(|| {
 /// `n_episode` or `num_updates`, which are settings beside another counter or without a result.
 static COUNT: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)(^|[ \t|,;(\[])(?:n_(epoch|iter|episode)|num_(update)s|total_(?:time)?(step)s)[ :=]+(\d+)([ \t|,;:/)\]])",
+        r"(?-u)(^|[ \t|,;(\[])(?:n_(epoch|iter|episode)|num_(update)s|(?:total_(?:time)?|num_time)(step)s)[ :=]+(\d+)([ \t|,;:/)\]])",
     )
 });
 /// `it 10/20` and `itrs 10/20`. Without a total, they may be a unit or a setting.

@@ -221,3 +221,26 @@ fn the_best_epoch_does_not_become_the_current_one() {
     let points = read("Epoch 3: val_acc 0.3\nBest so far: epoch 1, val_acc 0.4\ntest_acc 0.2");
     assert!(points.ends_with("test_acc@3=0.2"), "{points}");
 }
+
+#[test]
+fn a_result_with_a_word_of_settings_gives_a_curve_or_a_warning() {
+    for (line, expected) in [
+        ("dice coefficient: 0.379", "dice_coefficient@0=0.379"),
+        ("epoch 2 val_dice_coef: 0.5", "val_dice_coef@2=0.5"),
+        ("entropy coef: 0.01, dice_loss_coef: 0.5", ""),
+        ("num_timesteps=1000, reward=2.5", "reward@1000=2.5"),
+    ] {
+        assert_eq!(read(line), expected);
+    }
+    for (name, count) in [
+        ("silhouette coefficient", 1),
+        ("sharpe_ratio", 1),
+        ("success rate", 1),
+        ("learning rate", 0),
+    ] {
+        let mut curves = TextCurves::new(false);
+        curves.read(&format!("{name}: 0.25"));
+        curves.read(&format!("{name}: 0.75"));
+        assert_eq!(curves.unread.warnings.len(), count, "{name}");
+    }
+}
