@@ -428,6 +428,16 @@ fn a_job_without_curves_names_a_log_in_another_format() {
     let script = "cp draft $1; echo $2";
     for (arguments, text, is_named) in [
         ("history.json", r#"{"loss": [0.9, 0.8, 0.7]}"#, true),
+        (
+            "history.json loss=0.7",
+            r#"{"val_loss": [0.9, 0.8, 0.7]}"#,
+            true,
+        ),
+        (
+            "history.json loss=0.7",
+            r#"{"loss": [0.9, 0.8, 0.7]}"#,
+            false,
+        ),
         ("log.csv", "epoch,1,2,3\nloss,0.9,0.8,0.7\n", true),
         ("train.log", "loss 0.9\nloss 0.8\nloss 0.7\n", true),
         (
@@ -470,4 +480,14 @@ fn results_that_are_only_in_overwritten_lines_get_a_warning() {
             "{form}: {log}"
         );
     }
+}
+
+#[test]
+fn a_table_in_a_results_directory_outside_the_tree_gives_curves() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script =
+        r"mkdir $TMPDIR/results; printf 'epoch,acc\n1,0.5\n2,0.75\n' > $TMPDIR/results/log.csv";
+    let job = ran(&node, &checkout(&lab, &[("t.sh", script)]), "sh t.sh", &[]);
+    assert_eq!(points(&node, &[&job.id, "acc"]), "1=0.5 2=0.75");
 }

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use self::batches::{counts_batches, with_batch_step};
 use self::candidates::{is_named_like_log, stem_and_extension};
-pub use self::candidates::{may_hold_curves, resembles_log};
+pub use self::candidates::{listed_results, may_hold_curves, resembles_log};
 use self::counters::STEP_COLUMNS;
 pub(super) use self::counters::position;
 use self::gaps::Gaps;

@@ -224,8 +224,8 @@ impl Console {
         if let Some(line) = batch.warning {
             say(recorder, &line);
         }
-        if let Some(path) = batch.unread_log
-            && self.points.is_empty()
+        if let Some((path, names)) = batch.unread_log
+            && (self.points.is_empty() || names.iter().any(|name| !self.points.has_similar(name)))
             && self.of_clients.is_empty()
         {
             let remedy =

@@ -81,6 +81,16 @@ impl PointQuota {
         }
     }
 
+    /// Whether a metric has this name, whatever its case and separators. Training is what a plain name means.
+    pub(super) fn has_similar(&self, name: &str) -> bool {
+        let plain = |name: &str| {
+            name.to_ascii_lowercase()
+                .replace(['/', '_', ' '], "")
+                .replace("train", "")
+        };
+        self.names.iter().any(|known| plain(known) == plain(name))
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.names.is_empty()
     }

@@ -19,7 +19,7 @@ use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath::{open_start, parent_of};
 
 pub(crate) use formats::weights::is_model;
-pub(crate) use outside::{ADDED, TEMPORARY, is_surely_model};
+pub(crate) use outside::{ADDED, RESULT_DIRECTORIES, TEMPORARY, is_surely_model};
 
 /// Prefix of outputs outside the directory in which the command started. The rest is the path from the root of the tree.
 pub(crate) const OUTSIDE: &str = "@root/";

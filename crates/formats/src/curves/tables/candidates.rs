@@ -39,3 +39,14 @@ pub fn resembles_log(path: &str, text: &str) -> bool {
         .any(|word| text.contains(word));
     is_series && words().any(is_result) && words().filter(is_fraction).count() >= MIN_FRACTIONS
 }
+
+/// The results whose values are lists of numbers, as in Keras' history: `"val_loss": [0.9, 0.8]`.
+#[must_use]
+pub fn listed_results(text: &str) -> Vec<String> {
+    let pieces = Vec::from_iter(text.split('"'));
+    let lists = pieces.windows(2).filter(|pair| {
+        pair[1].trim_start_matches([':', ' ']).starts_with('[') && pair[1].contains('.')
+    });
+    let names = lists.map(|pair| pair[0].to_ascii_lowercase());
+    names.filter(|name| is_result(name)).collect()
+}

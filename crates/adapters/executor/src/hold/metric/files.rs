@@ -25,7 +25,7 @@ use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath;
 use crate::workspace::outputs::checkout;
 use crate::workspace::outputs::walk::{Seen, Walk};
-use crate::workspace::outputs::{ADDED, LeftKind, output_path};
+use crate::workspace::outputs::{ADDED, LeftKind, RESULT_DIRECTORIES, TEMPORARY, output_path};
 use crate::workspace::start::may_hold_metrics;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -50,8 +50,8 @@ pub(in crate::hold) struct Logged {
     /// For [`types::RecordBody::KeptRows`].
     pub(in crate::hold) kept_rows: Vec<MetricPoint>,
     pub(in crate::hold) warning: Option<String>,
-    /// In the last batch, a file that looks like a log and gave no points.
-    pub(in crate::hold) unread_log: Option<String>,
+    /// In the last batch, a file that looks like a log and gave no points, and the results that it has lists of.
+    pub(in crate::hold) unread_log: Option<(String, Vec<String>)>,
     pub(in crate::hold) source: Source,
     /// The points are a whole history, saved at some moment of the job.
     pub(in crate::hold) is_history: bool,
@@ -234,20 +234,31 @@ impl Follower {
 
     /// Modification time, path and fingerprint, oldest first.
     fn changed_files(&self, job: Job) -> Vec<(i128, String, u64)> {
-        let mut changed = self.changed_below(&self.roots.work, "");
+        let mut changed = self.changed_below((&self.roots.work, ""), "");
         // Without an overlay the walk covers whole data sets, which would delay the other logs.
         if self.roots.has_overlay() || job != Job::Running {
             let start = self.plan.written.unwrap_or(UNIX_EPOCH);
             let start = start.duration_since(UNIX_EPOCH).unwrap_or_default();
-            let mut added = self.changed_below(self.roots.added(), ADDED);
+            let mut added = self.changed_below((self.roots.added(), ""), ADDED);
             added.retain(|(modified, ..)| *modified > start.as_nanos().cast_signed());
             changed.append(&mut added);
+        }
+        for name in RESULT_DIRECTORIES {
+            let found = self.changed_below(
+                (&self.roots.temporary, name),
+                &format!("{TEMPORARY}{name}/"),
+            );
+            changed.extend(found);
         }
         changed.sort();
         changed
     }
 
-    fn changed_below(&self, root: &Path, prefix: &str) -> Vec<(i128, String, u64)> {
+    fn changed_below(
+        &self,
+        (root, below): (&Path, &str),
+        prefix: &str,
+    ) -> Vec<(i128, String, u64)> {
         let mut changed = Vec::new();
         let visit = |path: &str, seen| {
             let Seen::Entry(found) = seen else { return };
@@ -265,7 +276,7 @@ impl Follower {
         };
         let mut walk = Walk::without_caches(visit).only_files(may_hold_metrics);
         // A tree that cannot be read now is tried again at the next pass.
-        drop(beneath::open_start(root, "").and_then(|root| walk.tree(&root)));
+        drop(beneath::open_start(root, below).and_then(|root| walk.tree(&root)));
         changed
     }
 
@@ -410,7 +421,7 @@ impl Follower {
     }
 
     fn media(&self, path: &str, item: &Item) -> Media {
-        let path = match self.roots.among_data(path) {
+        let path = match self.roots.among_data(path).or(path.strip_prefix(TEMPORARY)) {
             Some(_) => path.to_owned(),
             None => output_path(&self.start, path),
         };

@@ -67,7 +67,8 @@ const TRAINED_WORDS: [&str; 8] = [
     "runs",
 ];
 const RESULT_WORDS: &str = "result model weights checkpoint score metric train eval pred report";
-const RESULT_DIRECTORIES: [&str; 6] = [
+pub(crate) const RESULT_DIRECTORIES: [&str; 7] = [
+    "logs",
     "results",
     "output",
     "outputs",

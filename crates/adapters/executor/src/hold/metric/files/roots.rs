@@ -1,4 +1,4 @@
-//! The directories in which a job writes logs: its working tree, and its view of its data sets.
+//! The directories in which a job writes logs: its working tree, its view of its data sets, and its temporary directory.
 
 use std::fs::{File, Metadata};
 use std::io::{self, Read as _};
@@ -8,14 +8,15 @@ use std::time::SystemTime;
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath;
-use crate::workspace::outputs::ADDED;
+use crate::workspace::outputs::{ADDED, TEMPORARY};
 use crate::workspace::{data, submitted_log};
 
-/// Resolves the path of a log, which is relative to the working tree, or starts with [`ADDED`] as among the outputs.
+/// Resolves the path of a log, which is relative to the working tree, or starts with [`ADDED`] or [`TEMPORARY`] as among the outputs.
 #[derive(Clone, Debug, Default)]
 pub(in crate::hold) struct Roots {
     pub(super) work: PathBuf,
     pub(super) data: PathBuf,
+    pub(super) temporary: PathBuf,
     pub(super) upper_layer: PathBuf,
 }
 
@@ -24,6 +25,7 @@ impl Roots {
         Self {
             work: directory.work(),
             data: data::root(directory),
+            temporary: directory.temporary(),
             upper_layer: data::upper_layer(directory),
         }
     }
@@ -47,6 +49,11 @@ impl Roots {
     }
 
     fn resolve<'a>(&self, path: &'a str) -> (&Path, &'a str) {
+        if let Some(inside) = path.strip_prefix(TEMPORARY)
+            && self.temporary.join(inside).exists()
+        {
+            return (&self.temporary, inside);
+        }
         self.among_data(path)
             .map_or((&self.work, path), |inside| (self.added(), inside))
     }

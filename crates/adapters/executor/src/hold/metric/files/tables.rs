@@ -170,17 +170,19 @@ impl Tables {
     }
 
     /// A file that the job wrote, that looks like a log and gave no curves.
-    pub(super) fn unread_log(&self) -> Option<String> {
+    pub(super) fn unread_log(&self) -> Option<(String, Vec<String>)> {
         const MAX_CANDIDATES: usize = 20;
         let unread = self
             .seen
             .keys()
             .filter(|path| !self.followed.contains_key(*path));
-        let is_log = |path: &&String| {
+        let logs = unread.take(MAX_CANDIDATES).filter_map(|path| {
             let text = self.text_of(path, START_BYTES, Job::Exited);
-            tables::resembles_log(path, &(text.lines + &text.rest))
-        };
-        unread.take(MAX_CANDIDATES).find(is_log).cloned()
+            let text = text.lines + &text.rest;
+            tables::resembles_log(path, &text)
+                .then(|| (path.clone(), tables::listed_results(&text)))
+        });
+        logs.min_by_key(|(_, names)| names.is_empty())
     }
 
     /// Starts to follow a file if it has curves.
