@@ -5,18 +5,21 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::UNIX_EPOCH;
 
-use super::outside::is_surely_model;
-
 /// A home may be huge, and the job holds its resources during the search. So the effort grows with the job's duration.
 const ENTRIES_PER_SECOND: usize = 2_000;
 const MAX_ENTRIES: usize = 100_000;
 /// Of one unchanged directory, so that a data set does not use up the budget.
 const MAX_UNCHANGED_ENTRIES: usize = 200;
 
-/// The models that were modified since `start`, in seconds since 1970.
+/// The wanted files that were modified since `start`, in seconds since 1970.
 ///
 /// Changed directories come first. The others follow by depth, because overwriting a file does not change its directory.
-pub(super) fn models_since(home: &Path, start: i64, node_directory: &Path) -> Vec<String> {
+pub(super) fn files_since(
+    home: &Path,
+    start: i64,
+    node_directory: &Path,
+    is_wanted: fn(&str) -> bool,
+) -> Vec<String> {
     let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
     let seconds = usize::try_from(now.saturating_sub(start.unsigned_abs())).unwrap_or(0);
     let mut budget = (seconds + 1)
@@ -38,7 +41,7 @@ pub(super) fn models_since(home: &Path, start: i64, node_directory: &Path) -> Ve
             let Ok(kind) = entry.file_type() else {
                 continue;
             };
-            if kind.is_file() && is_surely_model(&path.to_string_lossy()) && is_new() {
+            if kind.is_file() && is_wanted(&path.to_string_lossy()) && is_new() {
                 models.push(path.to_string_lossy().into_owned());
             } else if kind.is_dir() && is_new() {
                 waiting.push_front((path, MAX_ENTRIES));
@@ -77,7 +80,7 @@ mod tests {
                 .set_modified(UNIX_EPOCH)
                 .unwrap();
         }
-        let found = models_since(home.path(), 1, &at("node"));
+        let found = files_since(home.path(), 1, &at("node"), |_| true);
         assert_eq!(found, [at("study/fold/1/new.pt").to_str().unwrap()]);
     }
 }

@@ -66,7 +66,7 @@ const TRAINED_WORDS: [&str; 8] = [
     "results",
     "runs",
 ];
-const RESULT_WORDS: &str = "result model weights checkpoint score metric train eval pred report";
+const RESULT_WORDS: &str = "result model weights checkpoint ckpt score metric train eval pred report .npy .csv .tsv .parquet .db .sqlite";
 pub(crate) const RESULT_DIRECTORIES: [&str; 7] = [
     "logs",
     "results",
@@ -271,7 +271,7 @@ impl Selection {
 
     /// Names the models that appeared in the directories of a real home since `start`, in seconds since 1970.
     pub(super) fn name_models_at_home(&mut self, home: &Path, start: i64, node_directory: &Path) {
-        let models = super::home::models_since(home, start, node_directory);
+        let models = super::home::files_since(home, start, node_directory, is_surely_model);
         self.name_outside(
             &models,
             "written to the home directory while it ran, and still on its node",
@@ -288,10 +288,18 @@ impl Selection {
         let start = start
             .duration_since(SystemTime::UNIX_EPOCH)
             .unwrap_or_default();
-        let found = super::home::models_since(cache, start.as_secs().cast_signed(), Path::new(""));
+        let found =
+            super::home::files_since(cache, start.as_secs().cast_signed(), Path::new(""), |_| {
+                true
+            });
         let inside = found.iter().map(|path| &path[cache.as_os_str().len()..]);
         let is_trained = |path: &&str| {
-            is_trained_model(path) || may_be_own_model(path) && path.contains("/model.")
+            is_trained_model(path)
+                || may_be_own_model(path) && path.contains("/model.")
+                || !is_download(path)
+                    && ["prediction", "results."]
+                        .iter()
+                        .any(|word| path.contains(word))
         };
         let mut models = Vec::from_iter(
             inside
