@@ -157,7 +157,11 @@ fn inputs_that_a_program_silently_does_without_are_named() {
     let lab = Lab::new();
     let node = lab.one();
     let home = lab.path().join("parent/home");
-    let variables = [("HOME", home.to_str().unwrap()), ("DYNACONF_LR", "0.7")];
+    let variables = [
+        ("HOME", home.to_str().unwrap()),
+        ("DYNACONF_LR", "0.7"),
+        ("FOLD", "2"),
+    ];
     for (code, expected) in [
         (
             "parser.read(expanduser('~/.lab/a.ini'))",
@@ -168,6 +172,11 @@ fn inputs_that_a_program_silently_does_without_are_named() {
             Some("~/.lab/a.ini"),
         ),
         ("open(expanduser('~/.lab/a.ini'), 'w')", None),
+        (
+            "[getenv(key.upper()) for key in ['fold']]",
+            Some("--env FOLD"),
+        ),
+        ("Path('data').rglob('*.*')", Some("--include data/a")),
         ("from dynaconf import Dynaconf", Some("--env DYNACONF_LR")),
         (
             "create_study(storage=f'sqlite:///{name}.db')",
@@ -178,6 +187,9 @@ fn inputs_that_a_program_silently_does_without_are_named() {
             ("t.py", code),
             (".gitignore", "*.db"),
             ("study.db", "1"),
+            ("data/a/x.csv", "1"),
+            ("data/a/y.db", "1"),
+            ("data/z.db", "1"),
             ("../home/.lab/a.ini", "1"),
         ];
         let said = ran(

@@ -435,6 +435,10 @@ impl<'a> Scan<'a> {
         ignored.retain(|entry| !is_output_in(path, entry));
         if submitted.len() <= 2 && !ignored.is_empty() {
             self.read.extend(ignored);
+            let directories = submitted
+                .into_iter()
+                .filter(|entry| entry.is_dir() && !is_output_in(path, entry));
+            self.read.extend(directories);
         } else if path.is_dir() {
             // The caller looks for an ignored file in it.
             self.read.insert(path.to_owned());

@@ -87,7 +87,15 @@ pub(super) fn names_in_python(text: &str) -> Vec<String> {
         .filter(|prefix| !prefix.is_empty());
     let prefixes = Vec::from_iter(prefixes.map(str::to_ascii_uppercase));
 
-    let fields = settings_fields(text);
+    let mut fields = settings_fields(text);
+    // In `environ.get(key.upper())`, any word of the module may be a key.
+    let is_computed = |line: &str| {
+        line.contains(".upper()") && (line.contains("environ") || line.contains("getenv"))
+    };
+    if text.lines().any(is_computed) {
+        let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+        fields.extend(words.filter(|word| word.len() > 1));
+    }
     let is_selected = |name: &String| {
         let name = name.to_ascii_uppercase();
         // `DB__HOST` sets a part of the field `db`.
