@@ -358,3 +358,14 @@ fn a_leading_assignment_is_a_variable_and_a_clone_takes_either_spelling() {
         assert_eq!(node.logs(&id), expected);
     }
 }
+
+#[test]
+fn the_shells_thread_count_holds_unless_an_option_sets_the_cores() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("t.sh", "echo $OMP_NUM_THREADS")]);
+    for (line, threads) in [("sh t.sh", "3"), ("--cpus 1 sh t.sh", "1")] {
+        let job = ran(&node, &root, line, &[("OMP_NUM_THREADS", "3")]);
+        assert_eq!(job.log.trim(), threads);
+    }
+}

@@ -54,6 +54,14 @@ impl Unstated {
             false => None,
         };
         spec.learned = self.take(lesson, share, &mut spec.resources, &mut spec.policy);
+        let threads = spec.resources.cpu_milli.div_ceil(1_000);
+        let is_given = spec
+            .variables
+            .iter()
+            .any(|(name, _)| name == "OMP_NUM_THREADS");
+        if self.cpu && lesson.cpu_milli > 0 && threads > 1 && !is_given {
+            spec.learned.push(format!("runs with OMP_NUM_THREADS={threads}, which can change floating-point results; --cpus keeps it fixed"));
+        }
         spec.learned.clone()
     }
 

@@ -78,6 +78,7 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
     if let Some(code) = source.as_ref().filter(|_| !is_in_image) {
         checkout_paths::pass_search_path(&mut request, code);
     }
+    pass_thread_counts(&mut request, session);
     let values = arguments.sweep.sweep.as_deref().unwrap_or_default();
     if let Some(code) = &source {
         let lacking = checkout_paths::redirect(&mut request, code, link.as_deref(), values);
@@ -93,6 +94,24 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
             submit_and_report(request, &arguments, &key, session).await
         }
         result => result,
+    }
+}
+
+/// Floating-point sums depend on the number of threads, so the shell's choice holds unless an option sets the cores.
+fn pass_thread_counts(request: &mut SubmitRequest, session: &Session) {
+    // Inside a job, the value is its node's.
+    if request.resources.cpu_milli.is_some() || std::env::var_os("MUSTER_EXPERIMENT_ID").is_some() {
+        return;
+    }
+    for name in ["OMP_NUM_THREADS", "MKL_NUM_THREADS", "OPENBLAS_NUM_THREADS"] {
+        if let Ok(value) = std::env::var(name)
+            && request.variables.iter().all(|(given, _)| given != name)
+        {
+            session
+                .terminal
+                .note(&plain(&format!("{name}={value}, as in your shell")));
+            request.variables.push((name.to_owned(), value));
+        }
     }
 }
 
