@@ -369,3 +369,24 @@ fn the_shells_thread_count_holds_unless_an_option_sets_the_cores() {
         assert_eq!(job.log.trim(), threads);
     }
 }
+
+#[test]
+fn a_clone_with_a_new_command_records_the_value_that_it_passes() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("t.sh", "true")]);
+    let first = ran(&node, &root, "--param lr=0.5 sh t.sh --lr {lr} --amp", &[]);
+    let command = [
+        "clone", &first.id, "--name", "second", "--", "sh", "t.sh", "--lr", "0.9",
+    ];
+    node.muster(&command).success();
+    let found = node
+        .muster(&["ls", "--all", "--where", "params.lr = '0.9'"])
+        .success();
+    assert!(found.contains("second"), "{found}");
+
+    let said = node
+        .muster(&["clone", &first.id, "--param", "amp=false"])
+        .err;
+    assert!(said.contains("does not change --amp"), "{said}");
+}

@@ -210,6 +210,18 @@ impl Handle {
         for (name, value) in &changed {
             spec.bind_argument(name, Some(value));
         }
+        // A new command may pass another value than the original's parameter had.
+        for at in 0..spec.parameters.len() {
+            let name = &spec.parameters[at].0;
+            let is_inherited = changed.iter().all(|(other, _)| other != name);
+            if is_inherited
+                && original.spec.has_placeholder(name)
+                && !spec.has_placeholder(name)
+                && let Some(value) = spec.argument(name)
+            {
+                spec.parameters[at].1 = value;
+            }
+        }
         check_filled_paths(&spec, std::iter::empty())?;
         if !after.is_empty() {
             *spec.after = after;

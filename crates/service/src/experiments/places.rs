@@ -64,6 +64,12 @@ pub(crate) fn useless_parameters(
     });
     let warning = |name: &String| {
         let variable = parameter_variable(name);
+        let mut options = clone.command.iter().filter(|word| word.starts_with('-'));
+        if let Some(option) = options.find(|word| word.trim_start_matches('-') == name) {
+            return format!(
+                "the parameter {name} does not change {option}, which may be a switch or take a list: give the whole command. It is passed only as the variable {variable}"
+            );
+        }
         format!(
             "the parameter {name} does not appear in the command: it is passed only as the variable {variable}"
         )
