@@ -485,6 +485,11 @@ mod tests {
     fn a_dict_without_a_step_gets_that_of_its_own_counter_or_of_its_line() {
         for (text, name, expected) in [
             ("{'iter': 100, 'loss': 0.5}", "loss", Some(100)),
+            (
+                "{'current_steps': 2, 'total_steps': 9, 'loss': 1}",
+                "loss",
+                Some(2),
+            ),
             ("{'epoch': 5, 'loss': 0.5}", "loss", Some(5)),
             (r#"{"epoch": 5, "loss": 0.5}"#, "loss", Some(5)),
             ("epoch 3: {'accuracy': 0.5, 'f1': 0.25}", "f1", Some(3)),

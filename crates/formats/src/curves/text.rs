@@ -329,7 +329,13 @@ impl TextCurves {
             // As in `Warmup ends at epoch 5`.
             let looks_ahead = has_any("will until next scheduled")
                 || has_any("ends starts begins") && has_any("at after from") && !follows;
-            if (follows || !is_setting) && !looks_back && (!looks_ahead || line.starts_with('|')) {
+            // PyTorch's schedulers count epochs by themselves.
+            let is_of_scheduler = has_any("reducing adjusting") && self.epoch.is_some();
+            if (follows || !is_setting)
+                && !looks_back
+                && !is_of_scheduler
+                && (!looks_ahead || line.starts_with('|'))
+            {
                 self.epoch = Some(epoch);
                 self.headings.set(None);
             }

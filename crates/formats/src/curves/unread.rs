@@ -28,7 +28,7 @@ const UNITS: &str = "s ms us ns sec secs second seconds min mins minutes m h hou
     examples img imgs images tok tokens fps x b kb mb gb g mib gib";
 /// Beside those of settings, these words name numbers that are no results.
 const OTHER_NUMBERS: &str = "lr learning epsilon elapsed eta took duration runtime remaining speed throughput fps data mem memory \
-    norm progress pid ms sec";
+    norm progress pid ms sec gpu cpu util usage";
 /// Without a counter, these may be part of a message or of source code.
 const AMBIGUOUS: &str = "error err return cost map ap ar precision score";
 
@@ -203,21 +203,23 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
         }
         let (before, after) = (&line[..whole.start()], &line[whole.end()..]);
         let is_in_ratio = before.ends_with('/') || after.starts_with('/');
-        let is_fraction = !text.bytes().all(|byte| byte.is_ascii_digit());
+        let is_fraction =
+            !text.bytes().all(|byte| byte.is_ascii_digit()) || is_percentage(before, after);
         // Where the points are merely counted, a whole number may be their step or their group.
         let may_count =
             !has_counter && !used.is_empty() && !is_in_ratio && !is_among(last_word, GROUPS);
-        // In `loss over 100 steps: 0.4`, the word is the unit of the number before it.
-        let is_other = is_setting(last_word) && !is_unit && !may_be_measured(last_word)
-            || parts(last_word).any(|part| is_among(part, OTHER_NUMBERS) || part == "epoch")
-            || last_word == "rate" && is_rate_of_setting(before);
+        let is_other = names_no_result(last_word, is_unit, before);
         let is_counter = |part: &str| part.ends_with("step") || is_among(part, COUNTERS);
         let is_count = may_count
             && !is_fraction
             && parts(last_word).any(|part| is_counter(part.trim_end_matches('s')));
         // As in `1.2 K` parameters.
         let is_thousands = name.is_none() && after.starts_with(" k ");
-        if !has_unit(after)
+        // An error has the unit of its target, as in `MAE: 0.67m`.
+        if (!has_unit(after)
+            || name
+                .as_ref()
+                .is_some_and(|name| name.words == 0 && name.first == unused.len()))
             && !is_thousands
             && (name.is_some() || is_count || !is_other && (is_fraction || may_count))
         {
@@ -237,6 +239,22 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
         }
     }
     (shape, unused)
+}
+
+/// Whether the number between these texts is a field such as `valid: 51%`, unlike the progress in `[50%]` or `epoch 1: 50%`.
+fn is_percentage(before: &str, after: &str) -> bool {
+    let has_name = before
+        .trim_end_matches([' ', ':', '='])
+        .ends_with(char::is_alphabetic);
+    has_name && after.starts_with('%') && !after.starts_with("%|")
+}
+
+/// Whether `word`, the last of the text `before` a number, makes that a setting or a duration.
+fn names_no_result(word: &str, is_unit: bool, before: &str) -> bool {
+    // In `loss over 100 steps: 0.4`, the word is the unit of the number before it.
+    is_setting(word) && !is_unit && !may_be_measured(word)
+        || parts(word).any(|part| is_among(part, OTHER_NUMBERS) || part == "epoch")
+        || word == "rate" && is_rate_of_setting(before)
 }
 
 /// Whether a name with a word of settings may be that of a result, as `sharpe_ratio` is.
@@ -325,6 +343,8 @@ mod tests {
                 "the numbers in dice",
             ),
             ("Epoch N loss-0.9", "0.9"),
+            ("Epoch N, Loss: 0.5, Train: 6N%, Valid: 5N%", "62, 52"),
+            ("Epoch N loss 0.5 MAE: 0.67m", "0.67"),
             ("loss N50 0.35", "150, 0.35"),
             ("AUC (<65): 0.83", "65, 0.83"),
             ("  accuracy: 0.93", "0.93"),
@@ -379,6 +399,7 @@ mod tests {
             "  box_loss: 0.5",
             "{'loss': 'mse', 'dropout': 0.25}",
             "HTTP error 404",
+            "Epoch N [N0%] loss 0.5, gpu 9N%",
             "epoch N learning rate: 0.0N",
             "Time: 1.N, elapsed=2.N, size: 3.N MB",
             "│ 1N │ train_loss │ MeanMetric │      0 │ train │",

@@ -5,10 +5,11 @@ use serde_json::Value;
 use crate::curves::json;
 use crate::curves::steps::Position;
 
-/// In order of preference. The first six count through all epochs.
-pub(super) const STEP_COLUMNS: [&str; 13] = [
+/// In order of preference. The first seven count through all epochs.
+pub(super) const STEP_COLUMNS: [&str; 14] = [
     "global_step",
     "_step",
+    "current_steps",
     "total_timesteps",
     "time/total_timesteps",
     "timesteps",
@@ -21,7 +22,7 @@ pub(super) const STEP_COLUMNS: [&str; 13] = [
     "episode",
     "round",
 ];
-const GLOBAL_COLUMNS: usize = 6;
+const GLOBAL_COLUMNS: usize = 7;
 
 /// The counters of a row, and the column that gives its step.
 pub(in crate::curves) fn position(numbers: &[(String, f64)]) -> (Position, &'static str) {

@@ -204,6 +204,10 @@ fn short_counters_count_and_future_epochs_do_not() {
             "Finished it 10/20 of epoch 0, 1.5 ms/it, loss 0.9",
             "loss@10=0.9",
         ),
+        (
+            "Epoch 2\nEpoch 00003: reducing learning rate of group 0 to 1.0e-04.\nloss 0.5",
+            "loss@2=0.5",
+        ),
         ("Done..epoch:40, acc 0.5", "acc@40=0.5"),
         ("Epoch 2/3\nWarmup ends at epoch 5\nloss 0.5", "loss@2=0.5"),
         (
