@@ -41,6 +41,8 @@ const MODEL_ENDINGS: [&str; 17] = [
 /// Directly in `/tmp`, a file with one of these extensions or none is scratch data, unless it is large or named like a model.
 const SCRATCH_EXTENSIONS: [&str; 9] = ["", "lock", "pid", "tmp", "log", "sh", "py", "so", "o"];
 const LARGE_BYTES: u64 = 1 << 20;
+/// A larger file without an extension may be a pickle.
+const MAX_MARKER_BYTES: u64 = 128;
 /// The names that `tempfile`, compilers and libraries give to their scratch directories start like this.
 const SCRATCH: [&str; 12] = [
     ".",
@@ -109,13 +111,7 @@ fn may_be_result(path: &str, found: &Found) -> bool {
     !SCRATCH_EXTENSIONS.contains(&extension)
         || path.contains('/')
         || is_named_like_result(path)
-        || matches!(
-            found.kind,
-            LeftKind::File {
-                bytes: LARGE_BYTES..,
-                ..
-            }
-        )
+        || matches!(found.kind, LeftKind::File { bytes, .. } if bytes >= LARGE_BYTES || extension.is_empty() && bytes > MAX_MARKER_BYTES)
 }
 
 /// Libraries keep downloaded and temporary models in hidden and scratch directories, but not under such names.
