@@ -161,6 +161,7 @@ fn inputs_that_a_program_silently_does_without_are_named() {
         ("HOME", home.to_str().unwrap()),
         ("DYNACONF_LR", "0.7"),
         ("FOLD", "2"),
+        ("MAX_TOKENS", "9"),
     ];
     for (code, expected) in [
         (
@@ -177,6 +178,8 @@ fn inputs_that_a_program_silently_does_without_are_named() {
             Some("--env FOLD"),
         ),
         ("Path('data').rglob('*.*')", Some("--include data/a")),
+        ("results = glob('outputs/*.db')", Some("--include outputs")),
+        ("getenv('MAX_TOKENS')", Some("--env MAX_TOKENS")),
         ("from dynaconf import Dynaconf", Some("--env DYNACONF_LR")),
         (
             "create_study(storage=f'sqlite:///{name}.db')",
@@ -187,6 +190,7 @@ fn inputs_that_a_program_silently_does_without_are_named() {
             ("t.py", code),
             (".gitignore", "*.db"),
             ("study.db", "1"),
+            ("outputs/a.db", "1"),
             ("data/a/x.csv", "1"),
             ("data/a/y.db", "1"),
             ("data/z.db", "1"),

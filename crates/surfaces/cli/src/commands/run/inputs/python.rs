@@ -247,7 +247,17 @@ impl Scan<'_> {
 
     /// Notes the files that a literal selects. `before` is the code between it and the previous one.
     fn add_matches(&mut self, directory: &Path, line: &str, before: &str, literal: &str) {
-        if before.ends_with("glob(") && !has_output_word(&line.replace(literal, "")) {
+        let deletes = || {
+            ["remove(", "unlink(", "rmtree("]
+                .iter()
+                .any(|call| line.contains(call))
+        };
+        // Before a bare pattern, a variable such as `save_dir` tells which directory it is for.
+        let is_of_outputs = || {
+            !literal.contains('/')
+                && has_output_word(before.rsplit(['=', ' ']).next().unwrap_or_default())
+        };
+        if before.ends_with("glob(") && !deletes() && !is_of_outputs() {
             // The directory in a variable is unknown, and a search of the whole checkout would find too much.
             let is_known = [
                 "glob.glob(",

@@ -135,8 +135,13 @@ pub(super) fn variable_warnings(names: &BTreeSet<String>) -> Vec<String> {
     let exported = names.iter().filter(|name| {
         !is_provided(name) && std::env::var_os(name).is_some_and(|value| !value.is_empty())
     });
-    let (credentials, settings): (Vec<_>, Vec<_>) =
-        exported.partition(|name| CREDENTIAL_WORDS.iter().any(|word| name.contains(word)));
+    let (credentials, settings): (Vec<_>, Vec<_>) = exported.partition(|name| {
+        let name = name
+            .replace("TOKENIZER", "")
+            .replace("MAX_TOKENS", "")
+            .replace("NEW_TOKENS", "");
+        CREDENTIAL_WORDS.iter().any(|word| name.contains(word))
+    });
     let warning = |(names, option, first): (Vec<&String>, &str, &str)| {
         let options = Vec::from_iter(names.iter().map(|name| format!("{option} {name}"))).join(" ");
         let names = Vec::from_iter(names.into_iter().cloned()).join(", ");
