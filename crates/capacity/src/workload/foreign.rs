@@ -1,5 +1,6 @@
 //! Traces of other systems: the Standard Workload Format, Philly's job log, and tables with columns of their own.
 
+mod ambiguous;
 mod units;
 
 use formats::table::{Row, Table};
@@ -269,6 +270,9 @@ fn jobs_of(
             Vec::from_iter(used).join(", ")
         )
     }));
+    if names_columns {
+        warnings.extend(ambiguous::warnings(table, &places));
+    }
     let skipped = (table.rows.len() - jobs.len()) as u64;
     warnings.extend((skipped > 0).then(|| {
         format!(
@@ -336,7 +340,7 @@ impl Cells<'_> {
             .filter(|number| (0.0..1e10).contains(number));
         let wrong = || {
             invalid(format!(
-                "line {}: {} is {text:?}, not a number, seconds or a date",
+                "line {}: {} is {text:?}, not a number, seconds or a date such as 2026-03-01 10:00",
                 self.row.line, self.table.header[at]
             ))
         };

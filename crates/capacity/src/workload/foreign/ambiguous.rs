@@ -1,0 +1,66 @@
+//! Columns that can be read, but probably not as their author meant.
+
+use formats::table::Table;
+
+use super::{ARRIVAL, GPUS, MEMORY};
+
+/// The years 2000 to 2099, as spreadsheets count days.
+const SERIAL_DATES: std::ops::Range<f64> = 36_526.0..73_051.0;
+
+/// `places` has the column of each field.
+pub(super) fn warnings(table: &Table, places: &[Option<usize>]) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let numeric = || places[..=MEMORY].iter().flatten().copied();
+    let cells = || {
+        table
+            .rows
+            .iter()
+            .flat_map(|row| numeric().map(move |at| (row.line, row.text(at))))
+    };
+    let is_grouped = |text: &str| {
+        text.split_once('.')
+            .is_some_and(|(first, rest)| first.len() <= 3 && rest.len() == 3)
+    };
+    if cells().any(|(_, text)| text.contains(','))
+        && let Some((line, text)) = cells().find(|(_, text)| is_grouped(text))
+    {
+        warnings.push(format!("Line {line}: {text} is read as a fraction, although other cells have a decimal comma; remove any thousands separators."));
+    }
+    if let Some(at) = places[ARRIVAL] {
+        let times = || table.rows.iter().filter_map(|row| row.number(at));
+        if times().next().is_some()
+            && times().all(|time| SERIAL_DATES.contains(&time))
+            && !table.header[at].contains("days")
+        {
+            warnings.push(format!("{} looks like a spreadsheet's count of days; if it is, export it as dates such as 2026-03-01 10:00.", table.header[at]));
+        }
+    }
+    if let Some(at) = places[GPUS]
+        && table.rows.iter().all(|row| row.text(at).is_empty())
+    {
+        warnings.push(format!(
+            "{} is empty, so no job has a GPU.",
+            table.header[at]
+        ));
+    }
+    warnings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::read_table;
+
+    #[test]
+    fn what_a_spreadsheet_may_have_changed_gets_a_warning() {
+        for (rows, expected) in [
+            ("0;90,5;2\n9;1.200;4", "Line 3: 1.200"),
+            ("46082,5;90;2\n46095;60;4", "count of days"),
+            ("0;90;\n9;60;", "gpus is empty"),
+            ("0;90.5;2\n46095;1.200;", "Columns"),
+        ] {
+            let (_, warnings) =
+                read_table(&format!("submit;duration;gpus\n{rows}\n"), &[]).unwrap();
+            assert!(warnings.last().unwrap().contains(expected), "{warnings:?}");
+        }
+    }
+}
