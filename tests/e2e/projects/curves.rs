@@ -428,11 +428,7 @@ fn a_job_without_curves_names_a_log_in_another_format() {
     let script = "cp draft $1; echo $2";
     for (arguments, text, is_named) in [
         ("history.json", r#"{"loss": [0.9, 0.8, 0.7]}"#, true),
-        (
-            "history.json loss=0.7",
-            r#"{"val_loss": [0.9, 0.8, 0.7]}"#,
-            true,
-        ),
+        ("history.json loss=0.7", r#"{"val_loss": [1, 0.5]}"#, true),
         (
             "history.json loss=0.7",
             r#"{"loss": [0.9, 0.8, 0.7]}"#,

@@ -179,8 +179,9 @@ impl Tables {
         let logs = unread.take(MAX_CANDIDATES).filter_map(|path| {
             let text = self.text_of(path, START_BYTES, Job::Exited);
             let text = text.lines + &text.rest;
-            tables::resembles_log(path, &text)
-                .then(|| (path.clone(), tables::listed_results(&text)))
+            let listed = tables::listed_results(&text);
+            (!listed.is_empty() || tables::resembles_log(path, &text))
+                .then(|| (path.clone(), listed))
         });
         logs.min_by_key(|(_, names)| names.is_empty())
     }
