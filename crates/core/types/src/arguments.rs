@@ -56,11 +56,11 @@ fn is_number(word: &str) -> bool {
     word.parse::<f64>().is_ok()
 }
 
-/// The name in `--lr`, or in `-lr` before a number. Before any other word, that may be a switch.
-fn option_of<'a>(word: &'a str, next: Option<&String>) -> Option<&'a str> {
-    let is_short = |name: &&str| {
-        name.starts_with(char::is_alphabetic) && next.is_some_and(|next| is_number(next))
-    };
+/// The name in `--lr`, `-optim` or `-lr=0.1`, or in `-lr` before a number. Before any other word, one or two letters may be switches.
+fn option_of<'a>(word: &'a str, next: Option<&String>, has_script: bool) -> Option<&'a str> {
+    let has_value = |name: &str| name.len() > 2 || next.is_some_and(|next| is_number(next));
+    let is_short =
+        |name: &&str| has_script && name.starts_with(char::is_alphabetic) && has_value(name);
     word.strip_prefix("--")
         .or(word.strip_prefix('-').filter(is_short))
 }
@@ -83,13 +83,11 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
         .filter_map(|word| word.strip_prefix("--")?.split('=').next());
     let options = Vec::from_iter(options);
     while let Some(word) = command.get(at) {
-        let option = option_of(word, command.get(at + 1).filter(|_| script.is_some()));
+        let option = option_of(word, command.get(at + 1), script.is_some());
         let (name, words, start) = match word.split_once('=') {
             // Hydra adds a setting with `+`.
             Some((name, _)) => (
-                name.strip_prefix("--")
-                    .unwrap_or(name)
-                    .trim_start_matches('+'),
+                name.trim_start_matches(if option.is_some() { '-' } else { '+' }),
                 at..at + 1,
                 name.len() + 1,
             ),
@@ -262,6 +260,10 @@ mod tests {
                 "name=lr=0.1 from=epoch=3-step=9.ckpt wd=1",
             ),
             ("python a.py -lr 0.1 -v data -b 2 -1 -3", "lr=0.1 b=2 -1 -3"),
+            (
+                "python a.py -optim adam -lr=0.1 -no-cuda in/ -amp -vv data",
+                "optim=adam lr=0.1",
+            ),
             ("head -n 5", ""),
             ("yolo train imgsz=64", "imgsz=64"),
             ("sh -c a=1;b", ""),
