@@ -28,7 +28,7 @@ pub fn decode(bytes: &[u8]) -> io::Result<String> {
         Some(text) => Ok(text.replace("\r\n", "\n").replace('\r', "\n")),
         None => Err(io::Error::new(
             io::ErrorKind::InvalidData,
-            "not a text file; save it as UTF-8",
+            "not a text file; save it as UTF-8, or unpack it if it is compressed",
         )),
     }
 }

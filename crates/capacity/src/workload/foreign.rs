@@ -188,6 +188,13 @@ fn places(table: &Table, columns: &Columns) -> Result<[Option<usize>; FIELDS.len
         names.find_map(|name| table.column(name))
     };
     let mut places = FIELDS.map(own);
+    for (field, names, known) in [
+        (DURATION, FIELDS[DURATION].1, &units::TIME[..]),
+        (MEMORY, "mem memory", &units::MEMORY),
+    ] {
+        let has_unit = |column: &String| units::is_name_with_unit(column, names, known);
+        places[field] = places[field].or_else(|| table.header.iter().position(has_unit));
+    }
     let header = table.header.join(", ");
     for (field, column) in columns {
         let fields = FIELDS.map(|(name, _)| name);
@@ -478,6 +485,14 @@ mod tests {
             assert_eq!(read.0[0].kind.needs.memory_bytes, 64 << 30);
             assert_eq!(facts(read)[0][..2], [1_740_000_000, 5_400], "{name}");
         }
+    }
+
+    #[test]
+    fn a_usual_name_with_a_unit_needs_no_option() {
+        let text = "submit,runtime_limit_h,Runtime (min),gpus,mem_gb\n1,9,90,1,64\n";
+        let read = read_table(text, &[]).unwrap();
+        assert_eq!(read.0[0].kind.needs.memory_bytes, 64 << 30);
+        assert_eq!(facts(read)[0][1], 5_400);
     }
 
     #[test]

@@ -39,6 +39,16 @@ pub(super) fn of(column: &str, units: &[Unit]) -> Option<(&'static str, f64)> {
         })
 }
 
+/// Whether a column has one of these space-separated names, followed only by a unit.
+pub(super) fn is_name_with_unit(column: &str, names: &str, units: &[Unit]) -> bool {
+    let column = column.to_ascii_lowercase();
+    let rests = names
+        .split(' ')
+        .filter_map(|name| column.strip_prefix(name));
+    let mut words = rests.map(|rest| rest.trim_matches(|letter: char| !letter.is_alphabetic()));
+    words.any(|word| word.chars().all(char::is_alphabetic) && of(word, units).is_some())
+}
+
 /// The seconds of `[D-]HH:MM:SS`.
 pub(super) fn clock_seconds(text: &str) -> Option<f64> {
     let (days, clock) = text.split_once('-').unwrap_or(("0", text));
