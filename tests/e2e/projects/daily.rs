@@ -390,3 +390,23 @@ fn a_clone_with_a_new_command_records_the_value_that_it_passes() {
         .err;
     assert!(said.contains("does not change --amp"), "{said}");
 }
+
+#[test]
+fn verify_takes_the_finished_rerun_of_a_stopped_experiment_by_its_name() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let go = lab.path().join("go");
+    let script = format!(
+        "until [ -e {} ]; do sleep 0.05; done; echo loss 0.5",
+        go.display()
+    );
+    let first = node.submit(&["--name", "fit", "--", "sh", "-c", &script]);
+    node.wait_state(&first, &["running"]);
+    node.muster(&["stop", "fit"]).success();
+    node.wait_end(&first);
+    std::fs::write(go, "").unwrap();
+    node.muster(&["rerun", "fit"]).success();
+    node.muster(&["wait", "fit"]).success();
+    node.muster(&["verify", "fit", "--report", lab.path().to_str().unwrap()])
+        .success();
+}

@@ -81,7 +81,11 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<Exit
             .as_ref()
             .filter(|origin| origin.how == "rerun")
     {
-        original = look(session, &origin.experiment).await?;
+        let earlier = look(session, &origin.experiment).await?;
+        if earlier.summary.state == "stopped" {
+            break;
+        }
+        original = earlier;
     }
     // The id alone would mean the latest job of a task that was enqueued again.
     let id = match experiment.starts_with("job:") {
