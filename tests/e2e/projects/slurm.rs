@@ -36,10 +36,30 @@ fn a_job_array_is_a_sweep_whose_jobs_have_slurms_variables_and_srun() {
 }
 
 #[test]
+fn a_sweep_runs_each_task_of_an_array_or_those_that_it_names() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "#SBATCH --array=1-2\necho $MUSTER_PARAM_NET$SLURM_ARRAY_TASK_ID";
+    let root = checkout(&lab, &[("job.sh", script)]);
+    for (values, expected) in [
+        ("net=a,b", "a1 a2 b1 b2"),
+        ("net=a,b array_task=2", "a2 b2"),
+    ] {
+        let source = root.to_str().unwrap();
+        let sweep: GroupReply = node.ask(&[
+            "run", "--source", source, "--sweep", values, "bash", "job.sh",
+        ]);
+        node.muster(&["wait", &sweep.id]).success();
+        let logs = String::from_iter(sweep.experiments.iter().map(|id| node.logs(id)));
+        assert_eq!(Vec::from_iter(logs.lines()).join(" "), expected);
+    }
+}
+
+#[test]
 fn what_sbatch_would_take_from_a_script_is_applied_or_named() {
     let lab = Lab::new();
     let node = lab.one();
-    let script = "#!/bin/bash -e\n#SBATCH -t 5 --export=ALL,FOLD=4\necho fold=$FOLD lines=$(srun --input=job.sh wc -l)\n";
+    let script = "#!/bin/bash -e\n#SBATCH -t 5 --export=ALL,FOLD=4,SITE\necho fold=$FOLD lines=$(srun --input=job.sh wc -l)\n";
     let job = ran(
         &node,
         &checkout(&lab, &[("job.sh", script)]),
@@ -48,6 +68,11 @@ fn what_sbatch_would_take_from_a_script_is_applied_or_named() {
     );
     assert!(
         job.said.contains("applied: -t 5") && job.said.contains("`#!/bin/bash -e`"),
+        "{}",
+        job.said
+    );
+    assert!(
+        job.said.contains("ignored: the variable SITE"),
         "{}",
         job.said
     );
@@ -72,4 +97,26 @@ fn a_login_shell_has_srun_and_a_clone_says_that_it_skips_directives() {
     let mut clone = node.client(&["clone", &job.id, "--", "bash", "job.sh"]);
     let said = run(clone.current_dir(&root), "muster clone").err;
     assert!(said.contains("does not apply #SBATCH"), "{said}");
+}
+
+#[test]
+fn the_memory_in_the_name_of_a_gpu_is_requested() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(
+        &lab,
+        &[("job.sh", "#SBATCH -J big --gres=gpu:a100_80gb:2\n")],
+    );
+    let said = node
+        .muster(&["run", "--source", root.to_str().unwrap(), "bash", "job.sh"])
+        .err;
+    assert!(
+        said.contains("(as --gpu-model a100 --vram 72GiB)"),
+        "{said}"
+    );
+    let page = node.muster(&["show", "big"]).success();
+    assert!(
+        page.contains("72 GiB") || page.contains("72.0 GiB"),
+        "{page}"
+    );
 }

@@ -50,20 +50,18 @@ pub(super) fn apply(arguments: &mut Arguments) -> Vec<String> {
     });
     for (name, value) in &directives {
         let written = format!("{name} {value}").trim_end().to_owned();
+        let had_model = !arguments.options.needs.gpu_models.is_empty();
         let result = match name.as_str() {
             "--array" | "-a" => set_array(arguments, value),
             _ => set(&mut arguments.options, name, value),
         };
-        match result {
-            Some(()) => applied.push(written),
-            None => ignored.push(written),
+        if result.is_none() {
+            ignored.push(written);
+            continue;
         }
-        ignored.extend(
-            value
-                .split_once('%')
-                .filter(|_| result.is_some() && name.contains("-a"))
-                .map(|(_, limit)| format!("the limit %{limit}")),
-        );
+        let translation = gpu_options(&arguments.options, value).filter(|_| !had_model);
+        applied.push(written + &translation.unwrap_or_default());
+        ignored.extend(ignored_parts(long_name(name), value));
     }
     if directives.is_empty() {
         return Vec::new();
@@ -75,6 +73,37 @@ pub(super) fn apply(arguments: &mut Arguments) -> Vec<String> {
         .map(|(verb, list)| format!("{DIRECTIVE} {verb}: {}", list.join(", ")))
         .chain(shebang_note(&script).filter(|_| has_shell))
         .collect()
+}
+
+/// What has no effect in a directive that was applied.
+fn ignored_parts(name: &str, value: &str) -> Vec<String> {
+    match name {
+        "--array" => Vec::from_iter(
+            value
+                .split_once('%')
+                .map(|(_, limit)| format!("the limit %{limit}")),
+        ),
+        "--export" => {
+            let bare = value
+                .split(',')
+                .filter(|item| *item != "ALL" && !item.contains('='));
+            Vec::from_iter(bare.map(|name| format!("the variable {name} (add `--env {name}`)")))
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// What became of a site's name for a GPU, unless it is unchanged.
+fn gpu_options(options: &Options, value: &str) -> Option<String> {
+    let model = options.needs.gpu_models.first()?;
+    let vram = options
+        .needs
+        .vram
+        .map(|bytes| format!(" --vram {}GiB", bytes >> 30));
+    let is_changed = value
+        .split(':')
+        .all(|part| !part.eq_ignore_ascii_case(model));
+    is_changed.then(|| format!(" (as --gpu-model {model}{})", vram.unwrap_or_default()))
 }
 
 /// The text of the script that a command runs, and whether it names a shell for it.
@@ -215,14 +244,13 @@ fn set(options: &mut Options, name: &str, value: &str) -> Option<()> {
                 needs
                     .gpu_models
                     .extend(parts.first().map(|name| gpu_model(name)));
+                needs.vram = needs.vram.or_else(|| gpu_memory(parts.first()?));
             }
             Some(())
         }
         "--export" => {
-            // Any other word selects among the shell's variables, which a job does not get.
-            let items = value.split(',').filter(|item| *item != "ALL");
-            let pairs: Option<Vec<_>> = items.map(|item| item.split_once('=')).collect();
-            for (name, value) in pairs.filter(|pairs| !pairs.is_empty())? {
+            value.find('=')?;
+            for (name, value) in value.split(',').filter_map(|item| item.split_once('=')) {
                 add_variable(options, name, value);
             }
             Some(())
@@ -243,7 +271,7 @@ fn add_variable(options: &mut Options, name: &str, value: &str) {
     }
 }
 
-/// Turns `0-15`, `1,3,5-7` or `0-15:4` into a sweep, unless the user chose one task or a sweep of their own.
+/// Turns `0-15`, `1,3,5-7` or `0-15:4` into a dimension of the sweep, unless the user chose the tasks.
 fn set_array(arguments: &mut Arguments, value: &str) -> Option<()> {
     let mut indexes = Vec::new();
     for part in value.split('%').next()?.split(',') {
@@ -262,17 +290,32 @@ fn set_array(arguments: &mut Arguments, value: &str) -> Option<()> {
         .variables
         .iter()
         .any(|(name, _)| name == "SLURM_ARRAY_TASK_ID");
-    if has_task || arguments.tty || arguments.sweep.sweep.is_some() {
+    let sweep = arguments.sweep.sweep.clone().unwrap_or_default();
+    let is_chosen = arguments
+        .options
+        .parameters
+        .iter()
+        .any(|(name, _)| name == ARRAY_TASK)
+        || sweep
+            .split_whitespace()
+            .any(|word| word.split('=').next() == Some(ARRAY_TASK));
+    // Random search would run only some tasks of each sample.
+    if has_task
+        || arguments.tty
+        || arguments.sweep.samples.is_some() && !sweep.is_empty() && !is_chosen
+    {
         return None;
     }
     let values = match max - min + 1 == indexes.len() && indexes.len() > 1 {
         true => format!("int:{min}..{max}"),
         false => Vec::from_iter(indexes.iter().map(usize::to_string)).join(","),
     };
-    // `--param array_task=3` runs that task alone.
-    let parameters = &arguments.options.parameters;
-    if parameters.iter().all(|(name, _)| name != ARRAY_TASK) {
-        arguments.sweep.sweep = Some(format!("{ARRAY_TASK}={values}"));
+    if !is_chosen {
+        arguments.sweep.sweep = Some(
+            format!("{sweep} {ARRAY_TASK}={values}")
+                .trim_start()
+                .to_owned(),
+        );
     }
     let stride = value
         .split(['%', ','])
@@ -318,6 +361,17 @@ fn gpu_model(name: &str) -> String {
         .to_ascii_lowercase();
     let word = word.trim_start_matches("rtx").trim_start_matches("gtx");
     word.strip_suffix("ti").unwrap_or(word).to_owned()
+}
+
+/// Nine tenths of the size in a name such as `a100_80gb` or `v100-32`, because the driver reserves some of it.
+fn gpu_memory(name: &str) -> Option<u64> {
+    let words = name.split(['_', '-', '.']).skip(1);
+    let mut sizes =
+        words.flat_map(|word| word.trim_end_matches(['g', 'G', 'b', 'B']).parse::<u64>());
+    // Smaller numbers count MIG slices, and larger ones are models.
+    sizes
+        .find(|size| (8..=400).contains(size))
+        .map(|size| (size * 9 / 10) << 30)
 }
 
 /// `M`, `M:S`, `H:M:S`, `D-H`, `D-H:M` or `D-H:M:S`.
