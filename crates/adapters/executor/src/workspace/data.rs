@@ -115,7 +115,7 @@ pub(crate) fn prepare(
                 .log_keys
                 .extend(writable::copy(&data, &place, account).map_err(failed)?);
         }
-        set_directory_modes(&data.tree, &place, is_data_set, account).map_err(failed)?;
+        set_directory_modes(&data.tree, &place, account).map_err(failed)?;
         if !is_data_set && data.used.path == "." {
             // The data sets have these outputs already.
             let merged = start.data.iter().map(|set| place.join(&set.used.path));
@@ -180,11 +180,10 @@ fn copy_read_only(from: &Path, to: &Path, executable: bool) -> io::Result<u64> {
     Ok(copied)
 }
 
-/// A job may add files, such as a cache, to its own view of a data set. Under another account it can remove none of those that are there.
+/// A job may add files, such as a cache, to its own view of a data set or of earlier outputs. Under another account it can remove none of those that are there.
 fn set_directory_modes(
     tree: &SourceTree,
     place: &Path,
-    is_open: bool,
     account: Option<&Account>,
 ) -> io::Result<()> {
     let SourceTree::V1 { entries, .. } = tree;
@@ -198,16 +197,10 @@ fn set_directory_modes(
         }
     }
     for directory in directories {
-        if let Some(account) = account.filter(|_| is_open) {
+        if let Some(account) = account {
             std::os::unix::fs::lchown(&directory, None, Some(account.gid))?;
         }
-        let mode = if !is_open {
-            0o555
-        } else if account.is_some() {
-            0o1775
-        } else {
-            0o755
-        };
+        let mode = if account.is_some() { 0o1775 } else { 0o755 };
         std::fs::set_permissions(directory, Permissions::from_mode(mode))?;
     }
     Ok(())
@@ -272,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn files_are_the_blobs_themselves_or_copies_and_nobody_may_write() {
+    fn files_are_the_blobs_themselves_or_copies_and_are_read_only() {
         let at = tempfile::tempdir().unwrap();
         let blob = at.path().join("blob");
         std::fs::write(&blob, b"cells").unwrap();
@@ -301,14 +294,14 @@ mod tests {
             let place = at.path().join(name);
             std::fs::create_dir(&place).unwrap();
             lay_out_by(&tree, &files, &place, how).unwrap();
-            set_directory_modes(&tree, &place, false, None).unwrap();
+            set_directory_modes(&tree, &place, None).unwrap();
             let is_same = inode(place.join("deep/a.bin")) == inode(blob.clone());
             assert_eq!(is_same, name == "linked");
             assert_ne!(inode(place.join("run.sh")), inode(blob.clone()));
             let mode = |path: &str| place.join(path).metadata().unwrap().mode() & 0o777;
             assert_eq!(
                 (mode("run.sh"), mode("deep"), mode("")),
-                (0o555, 0o555, 0o555)
+                (0o555, 0o755, 0o755)
             );
         }
         let work = at.path().join("work");
