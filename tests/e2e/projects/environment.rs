@@ -110,6 +110,14 @@ fn the_job_gets_the_active_versions_unless_the_files_rule_them_out() {
         let job = ran(&node, &root, "python show.py", &[("PATH", &path)]);
         let all = job.said + &job.log + &node.muster(&["logs", &job.id]).err;
         assert!(all.contains(expected) && all.contains(note), "{all}");
+        for command in ["show", "why"] {
+            let page = node.muster(&[command, &job.id]).success();
+            assert_eq!(
+                page.contains("not installed as submitted"),
+                note.contains("cannot"),
+                "{page}"
+            );
+        }
         let packages = node.muster(&["show", &job.id, "--packages"]).success();
         assert_eq!(
             packages.contains("other"),
@@ -129,6 +137,42 @@ fn the_job_gets_the_active_versions_unless_the_files_rule_them_out() {
             "the clone has another environment than {line}"
         );
     }
+}
+
+#[test]
+fn a_python_that_was_missing_is_used_with_all_packages_once_it_is_installed() {
+    let Ok(uv) = std::env::var("E2E_UV") else {
+        return eprintln!("skipped: E2E_UV is not set");
+    };
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let path = environment(&index, &lab.path().join("venv"));
+    let programs = lab.path().join("bin");
+    std::fs::create_dir(&programs).unwrap();
+    for program in std::fs::read_dir("/usr/bin").unwrap().flatten() {
+        let name = program.file_name();
+        if !name.to_string_lossy().starts_with("py") {
+            std::os::unix::fs::symlink(program.path(), programs.join(name)).unwrap();
+        }
+    }
+    let mut node = index.told(lab.machine("a"));
+    node.variables.extend([
+        ("PATH".to_owned(), format!("{uv}:{}", programs.display())),
+        ("UV_PYTHON_DOWNLOADS".to_owned(), "never".to_owned()),
+    ]);
+    node.up(&[]);
+    let root = checkout(&lab, &[("show.py", "import tiny")]);
+    let line = "--retries-node-lost 0 python show.py";
+
+    let first = ran(&node, &root, line, &[("PATH", &path)]);
+    let page = node.muster(&["why", &first.id]).success();
+    assert!(page.contains("no Python that matches"), "{page}");
+
+    let python = lab.path().join("venv/bin/python").canonicalize().unwrap();
+    std::os::unix::fs::symlink(python, programs.join("python3")).unwrap();
+    let second = ran(&node, &root, line, &[("PATH", &path)]);
+    let packages = node.muster(&["show", &second.id, "--packages"]).success();
+    assert!(packages.contains("extra"), "{packages}");
 }
 
 #[test]

@@ -92,6 +92,8 @@ pub(crate) struct Provided {
     pub(crate) python: Option<PathBuf>,
     /// It was there already.
     pub(crate) cached: bool,
+    /// How it differs from the submitted description, if that could not be built.
+    pub(crate) fallback: Option<String>,
     /// The directory of uv, if the node installed it.
     pub(crate) uv_directory: Option<PathBuf>,
     /// The image that it adds to.
@@ -296,6 +298,7 @@ impl Environments {
                         path: self.shelf.environment(key),
                         built,
                         cached,
+                        fallback: None,
                         uv_directory: self.tools.own_uv_directory(),
                         image: job.python.image.clone(),
                         job,
@@ -336,7 +339,7 @@ impl Environments {
             Ok(python) => Ok(python),
             Err(why) => {
                 missing.push(format!("uv could not install one: {why}"));
-                Err(Failure::Lacking(missing))
+                Err(Failure::NoPython(missing))
             }
         }
     }

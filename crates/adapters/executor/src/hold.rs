@@ -144,6 +144,7 @@ fn hold_attempt(directory: &AttemptDirectory) -> Result<(), HoldError> {
     let start = order.0.working_directory.clone();
     let inputs = missing_inputs::MissingInputs::watch(directory, &order.0, &plan)
         .map_err(HoldError::Spawn)?;
+    let fallback = plan.fallback.clone();
     let roots = metric::files::Roots::of(directory);
     let follow_files = metric::files::MetricFiles::prepare(roots, start, plan);
     let job = job::Job::spawn(&order.1, &secrets, order.0.terminal).map_err(HoldError::Spawn)?;
@@ -163,7 +164,8 @@ fn hold_attempt(directory: &AttemptDirectory) -> Result<(), HoldError> {
     let files = follow_files().map_err(HoldError::Records)?;
     let console = console::Console::new(&order.0, hidden, artifacts, (lines, files));
     let (job, node) = ((job, console), (listener, node, door));
-    let mut supervisor = supervisor::Supervisor::new(directory.clone(), order, job, node, inputs)?;
+    let mut supervisor =
+        supervisor::Supervisor::new(directory.clone(), order, job, node, inputs, fallback)?;
     if is_path_unstable {
         supervisor.say("warning: this node cannot mount the working directory at a fixed path, so absolute paths in checkpoints will not match after a move; see `muster doctor`");
     }

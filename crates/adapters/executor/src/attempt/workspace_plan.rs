@@ -53,6 +53,9 @@ pub(crate) struct WorkspacePlan {
     /// As in the experiment's specification.
     #[serde(skip)]
     pub(crate) omitted_paths: Vec<String>,
+    /// Which packages the job got, if the submitted ones could not be installed.
+    #[serde(skip)]
+    pub(crate) fallback: Option<String>,
     /// When it was written, by the clock of the file system. The job wrote no file that is older.
     #[serde(skip)]
     pub(crate) written: Option<SystemTime>,
@@ -64,12 +67,14 @@ impl WorkspacePlan {
         if !self.earlier_metrics.is_empty()
             || !self.data_mounts.is_empty()
             || !self.omitted_paths.is_empty()
+            || self.fallback.is_some()
         {
             let additions = (
                 &self.earlier_metrics,
                 &self.counting,
                 &self.data_mounts,
                 &self.omitted_paths,
+                &self.fallback,
             );
             durable_file::create(&directory.root.join(ADDITIONS), &codec::encode(&additions))?;
         }
@@ -80,7 +85,7 @@ impl WorkspacePlan {
     pub(crate) fn read(directory: &AttemptDirectory) -> io::Result<Option<Self>> {
         let read = |name| durable_file::read_if_there(&directory.root.join(name), MAX_STORED_BYTES);
         let additions = read(ADDITIONS)?.unwrap_or_default();
-        let (earlier_metrics, counting, data_mounts, omitted_paths) =
+        let (earlier_metrics, counting, data_mounts, omitted_paths, fallback) =
             codec::decode(&additions, MAX_STORED_BYTES).unwrap_or_default();
         let written = directory
             .root
@@ -93,6 +98,7 @@ impl WorkspacePlan {
             counting,
             data_mounts,
             omitted_paths,
+            fallback,
             ..codec::decode(&bytes, MAX_STORED_BYTES).unwrap_or_default()
         }))
     }

@@ -27,8 +27,20 @@ impl Environments {
         (secrets, say): (&Arc<[GivenSecret]>, &mpsc::Sender<Vec<Line>>),
     ) -> Result<(Provided, Pin), Failure> {
         let mut spec = spec.clone();
+        let mut fallback = None;
+        let labelled = |fallback| {
+            |(provided, pin)| {
+                (
+                    Provided {
+                        fallback,
+                        ..provided
+                    },
+                    pin,
+                )
+            }
+        };
         for _ in 0..MAX_FALLBACKS {
-            let Some(next) = take_fallback(&mut spec) else {
+            let Some(mut next) = take_fallback(&mut spec) else {
                 break;
             };
             let key = *blake3::hash(&codec::encode(&(
@@ -39,29 +51,29 @@ impl Environments {
             lock(&self.failures).retain(|_, (at, _)| at.elapsed() < RETRY_AFTER);
             let known = lock(&self.failures).get(&key).map(|(_, why)| why.clone());
             let why = match known {
-                Some(why) => why,
+                Some(why) => format!("as this node found within the last hour: {why}"),
                 None => match self
                     .provide_exactly((&spec, &source), confinement, variables, (secrets, say))
                     .await
                 {
-                    Err(Failure::Build(lines) | Failure::Lacking(lines)) => {
-                        let error_at = lines
-                            .iter()
-                            .position(|line| {
-                                line.starts_with("error") || line.contains("Failed to ")
-                            })
-                            .unwrap_or(0);
-                        let words = lines[error_at..]
-                            .iter()
-                            .enumerate()
-                            // The log has the traceback.
-                            .filter(|(at, line)| *at == 0 || !line.starts_with("          "))
-                            .flat_map(|(_, line)| line.split_whitespace());
-                        let why = format!("{:.400}", Vec::from_iter(words).join(" "));
+                    // These two are not remembered, because the user is told to install what is missing.
+                    Err(Failure::NoPython(lines)) => {
+                        let rest = std::iter::successors(Some(next), |spec| {
+                            take_fallback(&mut spec.clone())
+                        });
+                        let other = rest
+                            .take(MAX_FALLBACKS)
+                            .find(|other| other.python != spec.python);
+                        next = other.ok_or(Failure::NoPython(lines))?;
+                        format!("this node has no Python {}", spec.python)
+                    }
+                    Err(Failure::Lacking(lines)) => summarize(&lines),
+                    Err(Failure::Build(lines)) => {
+                        let why = summarize(&lines);
                         lock(&self.failures).insert(key, (Instant::now(), why.clone()));
                         why
                     }
-                    result => return result,
+                    result => return result.map(labelled(fallback)),
                 },
             };
             let instead = describe_change(&spec, &next);
@@ -70,12 +82,27 @@ impl Environments {
             );
             // Nobody listens once the attempt is stopped.
             drop(say.send(vec![Line::muster(line)]).await);
-            spec = next;
+            (spec, fallback) = (next, Some(instead));
         }
         take_fallback(&mut spec);
         self.provide_exactly((&spec, &source), confinement, variables, (secrets, say))
             .await
+            .map(labelled(fallback))
     }
+}
+
+fn summarize(lines: &[String]) -> String {
+    let error_at = lines
+        .iter()
+        .position(|line| line.starts_with("error") || line.contains("Failed to "))
+        .unwrap_or(0);
+    let words = lines[error_at..]
+        .iter()
+        .enumerate()
+        // The log has the traceback.
+        .filter(|(at, line)| *at == 0 || !line.starts_with("          "))
+        .flat_map(|(_, line)| line.split_whitespace());
+    format!("{:.400}", Vec::from_iter(words).join(" "))
 }
 
 fn describe_change(failed: &EnvironmentSpecV1, next: &EnvironmentSpecV1) -> String {

@@ -38,6 +38,8 @@ pub(crate) enum Failure {
     Build(Vec<String>),
     /// This machine has no program that it takes, which another may have: which.
     Lacking(Vec<String>),
+    /// The same for the interpreter, which no other choice of packages can help.
+    NoPython(Vec<String>),
     /// This machine could not do its part.
     Machine { full: bool, line: String },
     /// Nobody waited any more.

@@ -14,7 +14,7 @@ use crate::os::programs::on_path;
 /// What an interpreter says about itself: of an environment, the one that it was made from.
 const QUESTION: &str = "import json, platform, sys; print(json.dumps({'executable': getattr(sys, '_base_executable', None) or sys.executable, 'version': platform.python_version(), 'platform': platform.platform() + ' ' + platform.machine()}))";
 /// The names of interpreters: the machine's own first, then the newest.
-const NAMES: [&str; 9] = [
+const NAMES: [&str; 11] = [
     "python3",
     "python3.15",
     "python3.14",
@@ -23,6 +23,8 @@ const NAMES: [&str; 9] = [
     "python3.11",
     "python3.10",
     "python3.9",
+    "python3.8",
+    "python3.7",
     "python",
 ];
 /// Longest time for an interpreter to answer: one on a network file system is slow the first time.
@@ -82,7 +84,7 @@ pub(super) async fn find(
         wanted
     };
     let mut lines = vec![format!(
-        "this node has no Python that matches {wish}; install it, choose another node (--prefer-node, --constraint), or write another version into .python-version and submit again"
+        "this node has no Python that matches {wish}; install it on the node's PATH where the job's account can read it, choose another node (--prefer-node, --constraint), or write another version into .python-version and submit again"
     )];
     lines.extend(others);
     Err(lines)

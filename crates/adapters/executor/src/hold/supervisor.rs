@@ -60,6 +60,8 @@ pub(super) struct Supervisor {
     cgroups: JobCgroups,
     sampler: Sampler,
     inputs: MissingInputs,
+    /// As in the workspace plan.
+    fallback: Option<String>,
     sessions: Sessions,
     timer: OwnedFd,
     stopping: Stopping,
@@ -84,6 +86,7 @@ impl Supervisor {
         (job, console): (Job, Console),
         (listener, node, door): (UnixListener, Option<UnixStream>, UnixListener),
         inputs: MissingInputs,
+        fallback: Option<String>,
     ) -> Result<Self, HoldError> {
         let limits = SegmentLimits {
             max_bytes: order.segment_max_bytes,
@@ -107,6 +110,7 @@ impl Supervisor {
             sampler: Sampler::new(now_ms),
             sessions: Sessions::start(door, &job).map_err(HoldError::Sessions)?,
             inputs,
+            fallback,
             timer,
             stopping: Stopping::new(&order, job.started_boottime_ms),
             told_at_ms: 0,

@@ -155,12 +155,7 @@ pub(super) async fn workspace_and_packages(
     let provide = async {
         let (confinement, variables) = surroundings(shared, start).await?;
         let secrets: Arc<[GivenSecret]> = start.secrets.clone().into();
-        let source = || {
-            start.tree.clone().map(|tree| Source {
-                tree,
-                files: start.files.clone(),
-            })
-        };
+        let source = || source_of(start);
         let provided =
             environments.provide((spec, source), &confinement, &variables, (&secrets, &say));
         provided.await.map_err(PrepareError::Environment)
@@ -168,7 +163,8 @@ pub(super) async fn workspace_and_packages(
     let all_steps = async {
         let (provided, pin) = unless_stopped(shared, attempt, requests, provide).await?;
         attempt.known().pin = Some(pin);
-        let workspace = materialize().await?;
+        let mut workspace = materialize().await?;
+        workspace.plan.fallback.clone_from(&provided.fallback);
         link_environment(spec, &provided.path, &attempt.directory.work())
             .map_err(PrepareError::Directory)?;
         let spec = provided.spec();
@@ -200,6 +196,13 @@ pub(super) async fn workspace_and_packages(
         tracing::error!(%error, token = %attempt.token, "cannot record the build log");
     }
     outcome
+}
+
+fn source_of(start: &StartAttempt) -> Option<Source> {
+    start.tree.clone().map(|tree| Source {
+        tree,
+        files: start.files.clone(),
+    })
 }
 
 /// Makes `.venv/bin/python` work, or wherever the submitter has the environment in the checkout.

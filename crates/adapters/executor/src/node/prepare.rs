@@ -105,14 +105,20 @@ impl PrepareError {
             Self::Environment(Failure::Machine { full: true, .. }) => CauseKind::DiskFull,
             // It is tried on another machine.
             Self::Environment(
-                Failure::Lacking(_) | Failure::Machine { .. } | Failure::Cancelled,
+                Failure::Lacking(_)
+                | Failure::NoPython(_)
+                | Failure::Machine { .. }
+                | Failure::Cancelled,
             ) => CauseKind::RefusedByNode,
         }
     }
 
     /// The cause, with each error of the chain as a line of evidence.
     pub(super) fn cause(&self) -> Cause {
-        if let Self::Environment(Failure::Build(lines) | Failure::Lacking(lines)) = self {
+        if let Self::Environment(
+            Failure::Build(lines) | Failure::Lacking(lines) | Failure::NoPython(lines),
+        ) = self
+        {
             let kind = self.kind();
             let advice = diagnosis::advice(&kind);
             let cause = Cause::new(kind, lines.clone());

@@ -348,7 +348,7 @@ impl Protection {
     pub(crate) fn describe(&self) -> String {
         match &self.account {
             Some(account) if self.choice == JobUser::Submitter => format!(
-                "experiments run as their submitter if that user has an account here, else as {}",
+                "experiments run as their submitter if that user has an account here and is not root, else as {}",
                 account.name
             ),
             Some(account) => format!("experiments run as {} (uid {})", account.name, account.uid),

@@ -33,7 +33,10 @@ impl Supervisor {
         self.apply_rule_to_last_points();
         // Now: how long ago something was said counts, and a disk may take its time.
         let console = self.console.last_words();
-        let explanations = self.explain_files(&console);
+        let mut explanations = self.explain_files(&console);
+        explanations.extend(self.fallback.take().map(|instead| {
+            format!("the packages were not installed as submitted; instead: {instead}")
+        }));
         let ran_ms = boottime_ms().saturating_sub(self.job.started_boottime_ms);
         if let Err(error) = self.recorder.finish() {
             self.fail_records(&error);
