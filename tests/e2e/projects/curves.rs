@@ -425,7 +425,7 @@ trial() { mkdir -p $1/$2/.hydra; touch $1/multirun.yaml; echo "- k=$3" > $1/$2/.
 fn a_job_without_curves_names_a_log_in_another_format() {
     let lab = Lab::new();
     let node = lab.one();
-    let script = "cp draft $1; echo $2";
+    let script = r#"cp draft $1; echo $2; test -z "$2" || echo '{"loss": [0.9, 0.7]}' >a_log.json"#;
     for (arguments, text, is_named) in [
         ("history.json", r#"{"loss": [0.9, 0.8, 0.7]}"#, true),
         ("history.json loss=0.7", r#"{"val_loss": [1, 0.5]}"#, true),
@@ -433,6 +433,42 @@ fn a_job_without_curves_names_a_log_in_another_format() {
             "history.json loss=0.7",
             r#"{"loss": [0.9, 0.8, 0.7]}"#,
             false,
+        ),
+        (
+            "history.json loss=0.7",
+            r#"{"val_loss": [1e-3, 1e-4]}"#,
+            true,
+        ),
+        (
+            "history.json loss=0.7",
+            r#"[{"epoch": 1, "auc": 0.5}, {"epoch": 2, "auc": 0.6}]"#,
+            true,
+        ),
+        (
+            "results.json loss=0.7",
+            r#"{"cat": {"recall": 0.5}, "dog": {"recall": 0.6}}"#,
+            false,
+        ),
+        (
+            "train.log loss=0.7",
+            "epoch 1 val_acc 0.5\nepoch 2 val_acc 0.6\n",
+            true,
+        ),
+        (
+            "a.tsv loss=0.7",
+            "num_updates\tbleu\n100\t10\n200\t20\n",
+            true,
+        ),
+        ("progress.csv loss=0.7", "t,reward\n1,10\n2,20\n", true),
+        (
+            "results.csv loss=0.7",
+            "model,accuracy\nsvm,0.5\ntree,0.6\n",
+            false,
+        ),
+        (
+            "a.jsonl loss=0.7",
+            "{\"n_iter\": 1, \"auc\": 0.5}\n{\"n_iter\": 2, \"auc\": 0.6}\n",
+            true,
         ),
         ("log.csv", "epoch,1,2,3\nloss,0.9,0.8,0.7\n", true),
         ("train.log", "loss 0.9\nloss 0.8\nloss 0.7\n", true),

@@ -101,14 +101,21 @@ impl LineMetrics {
     /// Whether this line alone would give a point.
     #[must_use]
     pub fn has_points(text: &str) -> bool {
+        Self::points_in(text).next().is_some()
+    }
+
+    /// The points that a program would get by printing this text.
+    pub(super) fn points_in(text: &str) -> impl Iterator<Item = Scalar> {
         let mut metrics = Self::default();
-        metrics.read(Line {
-            text,
-            is_stdout: true,
-            is_redrawn: false,
-            at_ms: 0,
-        });
-        !metrics.take(u64::MAX).is_empty()
+        for text in text.lines() {
+            metrics.read(Line {
+                text,
+                is_stdout: true,
+                is_redrawn: false,
+                at_ms: 0,
+            });
+        }
+        metrics.take(u64::MAX).into_iter().map(|(point, _)| point)
     }
 
     /// Reads no line that the patterns do not match.
@@ -126,7 +133,7 @@ impl LineMetrics {
         let has_marks = line.is_empty()
             || line
                 .iter()
-                .any(|byte| matches!(byte, b':' | b'=' | b'|' | b'"'));
+                .any(|byte| matches!(byte, b':' | b'=' | b'|' | b'"' | 0x80..));
         let is_plain = self.patterns.is_empty()
             && !has_marks
             && self.wrapped.is_none()

@@ -6,7 +6,7 @@ use regex::bytes::Regex;
 
 const RESULTS: &str = "loss losses acc accuracy err error mse rmse mae mape nll ppl perplexity auc auroc auprc ap ar map f iou \
     miou dice dsc precision prec recall psnr ssim fid bleu rouge wer cer reward rew return score r kl kld elbo top cost entropy \
-    mrr ndcg bpc sensitivity specificity kappa pearson spearman roc";
+    mrr ndcg bpc sensitivity specificity kappa pearson spearman roc aucpr merror rmsle";
 /// These are results only with a number, as in `f1`, `r2` and `top5`.
 const NUMBERED: [&str; 3] = ["f", "r", "top"];
 /// Their coefficient is a result, whereas that of a loss is its weight.
@@ -81,11 +81,13 @@ pub(super) fn may_have_result(line: &[u8]) -> bool {
     WORDS.is_match(line)
 }
 
-/// Whether a line has a field such as `name: 0.5`, which may be a result of any name. A percentage may be progress.
+/// Whether a line has a field such as `name: 0.5` or `name: [0.5, 0.2]`, which may be a result in any language. A percentage may be progress.
 pub(super) fn has_named_fraction(line: &[u8]) -> bool {
     static FIELD: LazyLock<Regex> = LazyLock::new(|| {
-        Regex::new(r"(?-u)[\w)\]] *[:=][ \t]*-?\d*\.\d+(?:e-?\d+)?(?:[\s,;|]|$)")
-            .expect("the tests compile it")
+        Regex::new(
+            r"(?-u)[\w)\]\x80-\xBF] *[:=][ \t]*(?:\[[ ']*)?-?\d*\.\d+(?:e-?\d+)?(?:[\s,;|'\]]|$)",
+        )
+        .expect("the tests compile it")
     });
     FIELD.is_match(line)
 }

@@ -1,6 +1,6 @@
 //! Curves in tables with a row for each epoch or step: CSV, JSON lines, and the history of the Hugging Face Trainer.
 
-mod batches;
+mod ambiguous;
 mod candidates;
 mod counters;
 mod gaps;
@@ -13,9 +13,9 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use self::batches::{counts_batches, with_batch_step};
+use self::ambiguous::Ambiguous;
 use self::candidates::{is_named_like_log, stem_and_extension};
-pub use self::candidates::{listed_results, may_hold_curves, resembles_log};
+pub use self::candidates::{may_hold_curves, resembles_log, series_in};
 use self::counters::STEP_COLUMNS;
 pub(super) use self::counters::position;
 use self::gaps::Gaps;
@@ -162,15 +162,12 @@ pub fn read(
         reader.content.note_fault("quote", fault);
     }
 
-    let Some(counts_batches) = counts_batches(format.rows(&text)).or(is_final.then_some(false))
-    else {
+    // The counter of a step log is always `step`.
+    let undecided = || format.rows(&text).take_while(|_| !format.is_step_log());
+    let Some(counters) = Ambiguous::of(undecided, is_final) else {
         return Ok(Content::default());
     };
-    let rows = || {
-        format
-            .rows(&text)
-            .map(|row| with_batch_step(row, counts_batches))
-    };
+    let rows = || format.rows(&text).map(|row| counters.resolve(row));
 
     let order = |row: Row| Some(position(&row.numbers).0).map(|at| (at.epoch, at.step));
     let mut boundary = rows().skip(old_rows.saturating_sub(1));
@@ -286,8 +283,7 @@ impl Reader {
 
         // Release 0.2 named these curves after their columns alone, so the first group of each column keeps that name.
         let has_plain_names = self.is_metrics_csv && column == "step";
-        row.numbers
-            .retain(|(name, _)| !name.eq_ignore_ascii_case(column));
+        row.remove(column);
         if self.content.is_step_log {
             return self
                 .repeats

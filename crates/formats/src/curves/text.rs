@@ -45,6 +45,20 @@ pub(super) fn compiled(pattern: &str) -> Regex {
     Regex::new(pattern).expect("the tests compile every pattern")
 }
 
+/// In lower case, with ASCII in place of the full-width characters of East Asian text.
+pub(super) fn normalized(line: &str) -> String {
+    if line.is_ascii() {
+        return line.to_ascii_lowercase();
+    }
+    let narrow = |letter: char| match letter {
+        '！'..='～' => {
+            char::from_u32(u32::from(letter) - 0xFEE0).expect("that block mirrors ASCII")
+        }
+        _ => letter,
+    };
+    String::from_iter(line.replace('，', ", ").chars().map(narrow)).to_ascii_lowercase()
+}
+
 /// It repeats the results of an earlier run or epoch.
 static RESTORED: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
@@ -172,7 +186,7 @@ impl TextCurves {
         if self.is_ignored(line) {
             return Vec::new();
         }
-        let lower = line.to_ascii_lowercase();
+        let lower = normalized(line);
         let may_have_result = may_have_result(lower.as_bytes());
         if !may_have_result && !has_named_fraction(lower.as_bytes()) || RESTORED.is_match(&lower) {
             return Vec::new();
@@ -330,7 +344,8 @@ impl TextCurves {
             let looks_ahead = has_any("will until next scheduled")
                 || has_any("ends starts begins") && has_any("at after from") && !follows;
             // PyTorch's schedulers count epochs by themselves.
-            let is_of_scheduler = has_any("reducing adjusting") && self.epoch.is_some();
+            let is_of_scheduler =
+                has_any("reducing adjusting") && line.contains("of group") && self.epoch.is_some();
             if (follows || !is_setting)
                 && !looks_back
                 && !is_of_scheduler

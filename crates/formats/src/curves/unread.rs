@@ -11,7 +11,7 @@ use regex::Regex;
 use super::names::{
     ends_in_result, has_named_fraction, is_among, is_result, is_setting, is_split, parts,
 };
-use super::text::{compiled, without_other_numbers};
+use super::text::{compiled, normalized, without_other_numbers};
 
 /// Kinds of lines that get a warning.
 const MAX_WARNINGS: usize = 5;
@@ -120,7 +120,7 @@ impl Unread {
         if self.reported.len() == MAX_WARNINGS || line.len() > MAX_LINE_BYTES {
             return;
         }
-        let plain = without_other_numbers(&line.to_ascii_lowercase().replace('│', "|"));
+        let plain = without_other_numbers(&normalized(line).replace('│', "|"));
         let plain = JOINED.replace_all(&plain, "$1 $2");
         // In a later column, a split is the mode of a layer, as in Lightning's summary of a model.
         let has_split = plain.split('|').take(3).flat_map(parts).any(is_split);
@@ -355,6 +355,10 @@ mod tests {
             ("target_acc: 0.N", "0.2"),
             ("C-index: 0.N", "0.2"),
             ("nmi = 0.N", "0.2"),
+            ("row correct: ['9N.5', '4N.5']", "92.5, 42.5"),
+            ("hits = [0.N 0.5]", "0.2"),
+            ("准确率：0.N", "0.2"),
+            ("Точность: 0.N", "0.2"),
             ("success_rate: 0.N", "0.2"),
             ("Evaluation over 10 episodes: -14.N", "-14.2"),
             ("Average loss over the last 100 steps: 0.N", "0.2"),

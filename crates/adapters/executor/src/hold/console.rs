@@ -224,13 +224,15 @@ impl Console {
         if let Some(line) = batch.warning {
             say(recorder, &line);
         }
-        if let Some((path, names)) = batch.unread_log
-            && (self.points.is_empty() || names.iter().any(|name| !self.points.has_similar(name)))
-            && self.of_clients.is_empty()
-        {
+        let mut unread = batch.unread_logs;
+        unread.retain(|_, names| {
+            self.points.is_empty() || names.iter().any(|name| !self.points.has_similar(name))
+        });
+        if !unread.is_empty() && self.of_clients.is_empty() {
+            let paths = Vec::from_iter(unread.into_keys()).join(", ");
             let remedy =
                 "print them too, or write CSV or JSON lines with an `epoch` or `step` column";
-            let line = format!("warning: the results in {path} give no curves: {remedy}");
+            let line = format!("warning: the results in {paths:.400} give no curves: {remedy}");
             say(recorder, &self.hide(&line));
         }
         for mut last in batch.kept_rows.into_iter().filter(|_| self.records_sources) {

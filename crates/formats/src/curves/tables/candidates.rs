@@ -1,7 +1,15 @@
 //! Which files may be logs.
 
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+
+use regex::Regex;
+
 use super::TRAINER_STATE;
+use crate::curves::lines::LineMetrics;
 use crate::curves::names::{is_among, is_result, parts};
+use crate::curves::text::compiled;
+use crate::table;
 
 /// Words in the names of logs. Other tables need a column that is named like a result.
 const LOG_NAMES: &str =
@@ -40,13 +48,68 @@ pub fn resembles_log(path: &str, text: &str) -> bool {
     is_series && words().any(is_result) && words().filter(is_fraction).count() >= MIN_FRACTIONS
 }
 
-/// The results whose values are lists of numbers, as in Keras' history: `"val_loss": [0.9, 0.8]`.
+/// The results that have several values in a log that gives no curves.
 #[must_use]
-pub fn listed_results(text: &str) -> Vec<String> {
-    let pieces = Vec::from_iter(text.split('"'));
-    let lists = pieces.windows(2).filter(|pair| {
-        pair[1].trim_start_matches([':', ' ']).starts_with('[') && pair[1].contains('.')
+pub fn series_in(path: &str, text: &str) -> BTreeSet<String> {
+    let names = match stem_and_extension(path).1 {
+        "json" | "jsonl" | "ndjson" => json_series(text),
+        "csv" | "tsv" => column_series(path, text),
+        _ => repeated(LineMetrics::points_in(text).map(|point| point.tag)),
+    };
+    let results = names
+        .into_iter()
+        .filter(|name| is_result(&name.to_ascii_lowercase()));
+    results.collect()
+}
+
+fn may_count(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    let stems = [
+        "epoch",
+        "step",
+        "iter",
+        "itr",
+        "update",
+        "episode",
+        "generation",
+    ];
+    stems.iter().any(|stem| name.contains(stem))
+}
+
+fn repeated(names: impl Iterator<Item = String>) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    names.filter(|name| !seen.insert(name.clone())).collect()
+}
+
+/// The text may be only the start of the file, which no JSON parser takes.
+fn json_series(text: &str) -> Vec<String> {
+    static FIELD: LazyLock<Regex> =
+        LazyLock::new(|| compiled(r#""([^"]+)" *: *(\[?)[\r\n\t ]*-?[0-9]"#));
+    let names = |bracket: &'static str| {
+        let fields = FIELD
+            .captures_iter(text)
+            .filter(move |found| found[2] == *bracket);
+        fields.map(|found| found[1].to_owned())
+    };
+    let mut series = repeated(names(""));
+    // Without a counter, the objects describe classes or models.
+    if !series.iter().any(|name| may_count(name)) {
+        series.clear();
+    }
+    series.extend(names("["));
+    series
+}
+
+/// All columns, if one may be a counter and rises from row to row.
+fn column_series(path: &str, text: &str) -> Vec<String> {
+    let rows = Vec::from_iter(table::rows(text, table::delimiter_of(text)));
+    let Some((header, rows)) = rows.split_first().filter(|(_, rows)| rows.len() > 1) else {
+        return Vec::new();
+    };
+    let has_counter = header.cells().enumerate().any(|(column, name)| {
+        let is_first_of_log = column == 0 && !name.is_empty() && is_named_like_log(path);
+        (may_count(name) || is_first_of_log)
+            && rows.is_sorted_by(|a, b| a.number(column) < b.number(column))
     });
-    let names = lists.map(|pair| pair[0].to_ascii_lowercase());
-    names.filter(|name| is_result(name)).collect()
+    Vec::from_iter(header.cells().filter(|_| has_counter).map(str::to_owned))
 }

@@ -61,12 +61,11 @@ pub(super) fn grouped_values(row: Row) -> (String, Vec<(String, f64)>) {
     (group, numbers)
 }
 
-/// A result that has different values at several of its steps, as when a column such as `site` tells its rows apart.
+/// A result that has different values at one step, as when a column such as `site` tells its rows apart.
 pub(super) fn mixed_curve(content: &Content) -> Option<&str> {
     let are_results =
         Vec::from_iter((content.names.iter()).map(|name| is_result(&name.to_ascii_lowercase())));
     let mut values = HashMap::new();
-    let mut first_mixed = HashMap::new();
     let mut points = content
         .points
         .iter()
@@ -75,7 +74,6 @@ pub(super) fn mixed_curve(content: &Content) -> Option<&str> {
     let point = points.find(|point| {
         let bits = point.value.to_bits();
         *values.entry((point.curve, point.step)).or_insert(bits) != bits
-            && *first_mixed.entry(point.curve).or_insert(point.step) != point.step
     })?;
     Some(&content.names[point.curve])
 }

@@ -31,6 +31,11 @@ impl Row {
         Some(*number)
     }
 
+    pub(super) fn remove(&mut self, column: &str) {
+        self.numbers
+            .retain(|(name, _)| !name.eq_ignore_ascii_case(column));
+    }
+
     fn faulty(line: u64, kind: &'static str, text: String) -> Self {
         Self {
             line,

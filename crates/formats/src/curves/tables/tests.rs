@@ -493,3 +493,23 @@ fn the_batches_of_an_evaluation_do_not_move_the_steps_of_training() {
         assert_eq!(losses.join(" "), expected);
     }
 }
+
+#[test]
+fn a_last_row_that_repeats_its_epoch_gets_a_warning() {
+    let text = "epoch,val_loss\n0,5\n1,4\n2,3\n3,2\n3,9\n";
+    let content = read("loss.csv", text, &Earlier::default(), true).unwrap();
+    assert!(content.faults.contains_key("mixed"));
+}
+
+#[test]
+fn total_steps_is_the_step_only_if_it_grows() {
+    for (text, expected) in [
+        ("step,total_steps,loss\n1,9,3\n2,9,2\n", "loss@1=3 loss@2=2"),
+        (
+            "episode,total_steps\n1,9\n2,20\n",
+            "episode@9=1 episode@20=2",
+        ),
+    ] {
+        assert_eq!(points("log.csv", text, 0), expected);
+    }
+}

@@ -50,8 +50,8 @@ pub(in crate::hold) struct Logged {
     /// For [`types::RecordBody::KeptRows`].
     pub(in crate::hold) kept_rows: Vec<MetricPoint>,
     pub(in crate::hold) warning: Option<String>,
-    /// In the last batch, a file that looks like a log and gave no points, and the results that it has lists of.
-    pub(in crate::hold) unread_log: Option<(String, Vec<String>)>,
+    /// In the last batch, the files that look like logs and gave no points, with the results that they have series of.
+    pub(in crate::hold) unread_logs: BTreeMap<String, BTreeSet<String>>,
     pub(in crate::hold) source: Source,
     /// The points are a whole history, saved at some moment of the job.
     pub(in crate::hold) is_history: bool,
@@ -202,7 +202,7 @@ impl Follower {
             self.read_events(events, job);
             if job != Job::Running {
                 return drop(self.sender.send(Logged {
-                    unread_log: self.tables.unread_log(),
+                    unread_logs: self.tables.unread_logs(),
                     ..Logged::default()
                 }));
             }

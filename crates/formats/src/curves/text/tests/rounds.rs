@@ -208,6 +208,15 @@ fn short_counters_count_and_future_epochs_do_not() {
             "Epoch 2\nEpoch 00003: reducing learning rate of group 0 to 1.0e-04.\nloss 0.5",
             "loss@2=0.5",
         ),
+        (
+            "Epoch 2\nEpoch 3: adjusting the sampler\nloss 0.5",
+            "loss@3=0.5",
+        ),
+        ("epoch：3，loss：0.5，acc：0.25", "loss@3=0.5 acc@3=0.25"),
+        (
+            "Total T: 400 Episode Num: 2 Episode T: 200 Reward: -15.5",
+            "reward@2=-15.5",
+        ),
         ("Done..epoch:40, acc 0.5", "acc@40=0.5"),
         ("Epoch 2/3\nWarmup ends at epoch 5\nloss 0.5", "loss@2=0.5"),
         (

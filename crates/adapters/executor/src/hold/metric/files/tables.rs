@@ -169,8 +169,8 @@ impl Tables {
         }
     }
 
-    /// A file that the job wrote, that looks like a log and gave no curves.
-    pub(super) fn unread_log(&self) -> Option<(String, Vec<String>)> {
+    /// The files that the job wrote, that look like logs and gave no curves, with the results that they have series of.
+    pub(super) fn unread_logs(&self) -> BTreeMap<String, BTreeSet<String>> {
         const MAX_CANDIDATES: usize = 20;
         let unread = self
             .seen
@@ -179,11 +179,11 @@ impl Tables {
         let logs = unread.take(MAX_CANDIDATES).filter_map(|path| {
             let text = self.text_of(path, START_BYTES, Job::Exited);
             let text = text.lines + &text.rest;
-            let listed = tables::listed_results(&text);
-            (!listed.is_empty() || tables::resembles_log(path, &text))
-                .then(|| (path.clone(), listed))
+            let series = tables::series_in(path, &text);
+            (!series.is_empty() || tables::resembles_log(path, &text))
+                .then(|| (path.clone(), series))
         });
-        logs.min_by_key(|(_, names)| names.is_empty())
+        logs.collect()
     }
 
     /// Starts to follow a file if it has curves.
