@@ -386,7 +386,7 @@ fn a_submitted_link_to_an_ignored_file_is_named_and_can_be_included() {
 fn a_results_directory_is_kept_and_a_model_in_a_cache_is_named() {
     let lab = Lab::new();
     let node = lab.one();
-    let script = "for file in .cache/best.pt ~/.cache/study/last.pt ~/.cache/torch/hub/checkpoints/resnet.pth $TMPDIR/results/trees.json
+    let script = "for file in .cache/best.pt .cache/emb.npy ~/.cache/study/last.pt ~/.cache/torch/hub/checkpoints/resnet.pth $TMPDIR/results/trees.json
 do mkdir -p $(dirname $file); echo w >$file; done; stat -Lc %a data/labels.csv";
     let files = [
         ("train.sh", script),
@@ -402,7 +402,7 @@ do mkdir -p $(dirname $file); echo w >$file; done; stat -Lc %a data/labels.csv";
     assert!(job.log.starts_with('6'), "it is writable: {}", job.log);
     let listed = node.muster(&["get", &job.id, "--list"]).success();
     for text in [
-        "not kept: .cache/best.pt (",
+        "not kept: .cache/best.pt, .cache/emb.npy (",
         "not kept: ~/.cache/study/last.pt (",
         "@tmp/results/trees.json",
     ] {
@@ -421,4 +421,22 @@ do mkdir -p $(dirname $f); echo 1 > $f; done; seq 99 > policy";
     let page = node.muster(&["show", &job.id]).success();
     let names = " .app/a.npy, .app/results.json, ckpt_10, policy, tmp_run/scores.csv, train.log (";
     assert!(page.contains(names), "{page}");
+}
+
+#[test]
+fn a_temporary_home_is_apart_from_tmp_and_logs_in_both_give_curves() {
+    let lab = Lab::new();
+    let mut node = lab.machine("a");
+    node.variables
+        .push(("HOME".to_owned(), "/nonexistent".to_owned()));
+    node.up(&[]);
+    let script = r"mkdir ~/fit; echo w >~/fit/best.pt; rm -rf ${TMPDIR:?}/fit; mkdir $TMPDIR/fit
+printf 'epoch,loss\n1,0.25\n' >~/fit/log.csv; printf 'epoch,auc\n1,0.75\n' >$TMPDIR/fit/log.csv";
+    let job = ran(&node, &checkout(&lab, &[("t.sh", script)]), "sh t.sh", &[]);
+    let model = node.muster(&["get", &job.id, "@home/fit/best.pt", "--to", "-"]);
+    assert_eq!(model.success(), "w\n");
+    for (name, value) in [("loss", "0.25"), ("auc", "0.75")] {
+        let curve = node.muster(&["metrics", &job.id, name]).success();
+        assert!(curve.contains(value), "{curve}");
+    }
 }

@@ -76,3 +76,19 @@ fn a_failure_stops_everything_that_waits_for_it() {
     let late = node.muster(&["run", "--no-source", "--after", &first, "--", "true"]);
     assert!(late.err.contains("did not succeed"), "{}", late.err);
 }
+
+#[test]
+fn a_job_saves_its_model_beside_that_of_its_prerequisite() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let first = ran(&node, &[], "mkdir -p out/pre; echo 1 >out/pre/m.pt");
+    // Root could write to a read-only directory.
+    let script = "find -L out -maxdepth 0 -perm -200; mkdir out/fine; echo 2 >out/fine/m.pt";
+    let second = ran(&node, &["--after", &format!("{first}:.")], script);
+    assert_eq!(node.logs(&second), "out\n");
+    let listed = node.muster(&["get", &second, "--list"]).success();
+    assert!(
+        listed.contains("out/fine/m.pt") && !listed.contains("not kept"),
+        "{listed}"
+    );
+}

@@ -23,6 +23,9 @@ pub(crate) struct AttemptDirectory {
 }
 
 impl AttemptDirectory {
+    /// Relative to [`Self::temporary`].
+    pub(crate) const HOME: &str = ".muster-home";
+
     pub(crate) fn new(attempts: &Path, token: &AttemptToken) -> Self {
         Self {
             root: attempts.join(token.directory_name()),
@@ -35,6 +38,11 @@ impl AttemptDirectory {
 
     pub(crate) fn temporary(&self) -> PathBuf {
         self.root.join("tmp")
+    }
+
+    /// The home of a job whose account has none. It is hidden, so that clearing `/tmp` spares it.
+    pub(crate) fn home(&self) -> PathBuf {
+        self.temporary().join(Self::HOME)
     }
 
     /// What it was given by requests, to be kept with its outputs.

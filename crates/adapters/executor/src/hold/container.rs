@@ -68,7 +68,7 @@ pub(super) fn run(
         has_secrets: !secrets.is_empty(),
         variables_file: directory.container_variables(),
         working_directory,
-        temporary: text(&directory.temporary()),
+        temporary: text(&directory.home()),
         places: places(
             (
                 &plan.writable(directory),

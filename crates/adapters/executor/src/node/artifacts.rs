@@ -118,13 +118,14 @@ pub(super) fn open_output(
     if let Some(artifact) = artifacts::open(directory, path) {
         return Ok(artifact);
     }
-    for (prefix, place) in [
-        (outputs::TEMPORARY, directory.temporary()),
-        (outputs::ADDED, data::added(directory)),
+    for (prefix, place, inside) in [
+        (outputs::TEMPORARY, directory.temporary(), ""),
+        (outputs::HOME, directory.temporary(), AttemptDirectory::HOME),
+        (outputs::ADDED, data::added(directory), ""),
     ] {
         if let Some(Ok(file)) = path
             .strip_prefix(prefix)
-            .map(|path| outputs::open((&place, ""), path))
+            .map(|path| outputs::open((&place, inside), path))
         {
             return Ok(file);
         }

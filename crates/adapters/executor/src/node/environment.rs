@@ -118,9 +118,8 @@ pub(super) fn variables(
         for (_, value) in variables.iter_mut().filter(|(name, _)| name == "PATH") {
             *value = open_path(account, value);
         }
-        // Where it may write if it has none: programs keep caches there.
-        let home = account.own_home().unwrap_or(temporary);
-        variables.push(own("HOME", home.to_owned()));
+        // Otherwise `host` has a temporary one.
+        variables.extend(account.own_home().map(|home| own("HOME", home.to_owned())));
         variables.push(own("USER", account.name.clone()));
         variables.push(own("LOGNAME", account.name.clone()));
     }

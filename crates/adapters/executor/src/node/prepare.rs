@@ -160,6 +160,7 @@ pub(super) fn make_directories(attempt: &Attempt) -> Result<(), PrepareError> {
         &directory.root,
         &directory.work(),
         &directory.temporary(),
+        &directory.home(),
         &directory.records(),
     ] {
         std::fs::create_dir(path).map_err(PrepareError::Directory)?;
@@ -328,7 +329,7 @@ fn order(
         host.extend(["USER", "LOGNAME"].map(|name| (name.to_owned(), user.clone())));
     }
     if plan.cache.is_some() {
-        host.push(("HOME".to_owned(), temporary.to_owned()));
+        host.push(("HOME".to_owned(), directory.home().display().to_string()));
     }
     OrderV1 {
         token: wanted.token,

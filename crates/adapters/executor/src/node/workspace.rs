@@ -157,7 +157,7 @@ fn hand_over(
         false => Some(user_cache(shared, &start.wanted.submitted_by, account)?),
     };
     if let Some(cache) = &cache {
-        symlink(cache, directory.temporary().join(".cache"))?;
+        symlink(cache, directory.home().join(".cache"))?;
     }
     if let Some(account) = account {
         make_passable(&directory.root)?;
@@ -170,7 +170,7 @@ fn hand_over(
     Ok(cache)
 }
 
-/// Whether the job can write to the home of its account. Otherwise its temporary directory is its home.
+/// Whether the job can write to the home of its account. Otherwise it gets a temporary one.
 fn has_home(shared: &Shared, confinement: &Confinement) -> bool {
     let is_usable = |home: &Path| {
         let is_hidden = confinement

@@ -19,7 +19,7 @@ use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath::{open_start, parent_of};
 
 pub(crate) use formats::weights::is_model;
-pub(crate) use outside::{ADDED, RESULT_DIRECTORIES, TEMPORARY, is_surely_model};
+pub(crate) use outside::{ADDED, HOME, TEMPORARY, TEMPORARY_PLACES, is_scratch, is_surely_model};
 
 /// Prefix of outputs outside the directory in which the command started. The rest is the path from the root of the tree.
 pub(crate) const OUTSIDE: &str = "@root/";
@@ -142,7 +142,9 @@ pub(crate) fn find_with(
     if let Some(elsewhere) =
         elsewhere.filter(|_| outputs.paths.iter().any(|path| path == Outputs::CHANGED))
     {
-        selection.add_temporary(elsewhere.temporary);
+        for (prefix, below) in TEMPORARY_PLACES {
+            selection.add_temporary(elsewhere.temporary, below, prefix);
+        }
         selection.add_among_data(elsewhere.added, plan.written);
         let of_home = elsewhere.home.map(|(home, ..)| home.join(".cache"));
         let of_home = plan.cache.as_ref().map(PathBuf::from).or(of_home);

@@ -25,7 +25,7 @@ use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath;
 use crate::workspace::outputs::checkout;
 use crate::workspace::outputs::walk::{Seen, Walk};
-use crate::workspace::outputs::{ADDED, LeftKind, RESULT_DIRECTORIES, TEMPORARY, output_path};
+use crate::workspace::outputs::{ADDED, HOME, LeftKind, TEMPORARY, output_path};
 use crate::workspace::start::may_hold_metrics;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -234,31 +234,23 @@ impl Follower {
 
     /// Modification time, path and fingerprint, oldest first.
     fn changed_files(&self, job: Job) -> Vec<(i128, String, u64)> {
-        let mut changed = self.changed_below((&self.roots.work, ""), "");
+        let mut changed = self.changed_below(&self.roots.work, "", "");
         // Without an overlay the walk covers whole data sets, which would delay the other logs.
         if self.roots.has_overlay() || job != Job::Running {
             let start = self.plan.written.unwrap_or(UNIX_EPOCH);
             let start = start.duration_since(UNIX_EPOCH).unwrap_or_default();
-            let mut added = self.changed_below((self.roots.added(), ""), ADDED);
+            let mut added = self.changed_below(self.roots.added(), "", ADDED);
             added.retain(|(modified, ..)| *modified > start.as_nanos().cast_signed());
             changed.append(&mut added);
         }
-        for name in RESULT_DIRECTORIES {
-            let found = self.changed_below(
-                (&self.roots.temporary, name),
-                &format!("{TEMPORARY}{name}/"),
-            );
-            changed.extend(found);
+        for (below, prefix) in self.roots.temporary_directories() {
+            changed.extend(self.changed_below(&self.roots.temporary, &below, &prefix));
         }
         changed.sort();
         changed
     }
 
-    fn changed_below(
-        &self,
-        (root, below): (&Path, &str),
-        prefix: &str,
-    ) -> Vec<(i128, String, u64)> {
+    fn changed_below(&self, root: &Path, below: &str, prefix: &str) -> Vec<(i128, String, u64)> {
         let mut changed = Vec::new();
         let visit = |path: &str, seen| {
             let Seen::Entry(found) = seen else { return };
@@ -421,7 +413,12 @@ impl Follower {
     }
 
     fn media(&self, path: &str, item: &Item) -> Media {
-        let path = match self.roots.among_data(path).or(path.strip_prefix(TEMPORARY)) {
+        let path = match self
+            .roots
+            .among_data(path)
+            .or(path.strip_prefix(TEMPORARY))
+            .or(path.strip_prefix(HOME))
+        {
             Some(_) => path.to_owned(),
             None => output_path(&self.start, path),
         };

@@ -1,6 +1,6 @@
 //! Results that a job wrote outside its working tree.
 //!
-//! `/tmp`, `..` and a temporary home are one directory, which is deleted with the attempt. Models there are kept, with the files beside
+//! `/tmp`, which is also `..`, and a temporary home are deleted with the attempt. Models there are kept, with the files beside
 //! them. Other files are only named, because jobs put secrets and scratch data there. A real home stays on the node.
 
 use std::collections::BTreeSet;
@@ -11,11 +11,17 @@ use std::time::SystemTime;
 use super::is_model;
 use super::walk::{Found, Seen, Walk};
 use super::{LeftKind, Selection};
+use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::os::beneath::open_start;
 use crate::workspace::data::{Data, is_unchanged_copy};
 
 /// Prefix of outputs from the job's temporary directory.
 pub(crate) const TEMPORARY: &str = "@tmp/";
+/// Prefix of outputs from a temporary home.
+pub(crate) const HOME: &str = "@home/";
+/// Those prefixes with their directories, relative to the temporary one. The job may have replaced its home with a link.
+pub(crate) const TEMPORARY_PLACES: [(&str, &str); 2] =
+    [(TEMPORARY, ""), (HOME, AttemptDirectory::HOME)];
 /// Prefix of outputs that the job added to its data sets.
 pub(crate) const ADDED: &str = "@data/";
 /// Beside those that [`is_model`] knows.
@@ -69,7 +75,7 @@ const TRAINED_WORDS: [&str; 8] = [
     "runs",
 ];
 const RESULT_WORDS: &str = "result model weights checkpoint ckpt score metric train eval pred report .npy .csv .tsv .parquet .db .sqlite";
-pub(crate) const RESULT_DIRECTORIES: [&str; 7] = [
+const RESULT_DIRECTORIES: [&str; 7] = [
     "logs",
     "results",
     "output",
@@ -83,6 +89,8 @@ const MAX_ADDED_FILES: usize = 100;
 const MAX_ADDED_BYTES: u64 = 16 << 20;
 /// For the paths in one line about what is not kept, so that its remedy is not cut off.
 const MAX_NAME_BYTES: usize = 200;
+/// Package managers and data set libraries nest their files more deeply.
+const MAX_OWN_CACHE_DEPTH: usize = 3;
 const BELOW_START: &str = "save results below the working directory";
 
 fn directory_of(path: &str) -> &str {
@@ -137,7 +145,7 @@ fn is_download(path: &str) -> bool {
     .any(|part| path.contains(part))
 }
 
-fn is_scratch(path: &str) -> bool {
+pub(crate) fn is_scratch(path: &str) -> bool {
     SCRATCH.iter().any(|start| path.starts_with(start))
         || path.contains("/.")
         || path.ends_with(".cache")
@@ -151,7 +159,11 @@ fn is_of_tempfile(path: &str) -> bool {
 }
 
 /// The files that are wanted, and neither empty nor hidden. A model or result counts wherever it is.
-fn files_in(directory: &Path, is_wanted: impl Fn(&str) -> bool) -> Vec<(String, Found)> {
+fn files_in(
+    directory: &Path,
+    below: &str,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Vec<(String, Found)> {
     let mut files = Vec::new();
     let visit = |path: &str, seen| {
         if let Seen::Entry(found) = seen
@@ -166,7 +178,7 @@ fn files_in(directory: &Path, is_wanted: impl Fn(&str) -> bool) -> Vec<(String, 
         }
     };
     // It may not exist, or the job may have made it unreadable.
-    drop(open_start(directory, "").and_then(|root| Walk::without_caches(visit).tree(&root)));
+    drop(open_start(directory, below).and_then(|root| Walk::without_caches(visit).tree(&root)));
     files
 }
 
@@ -180,8 +192,8 @@ impl Selection {
         self.add(path, Seen::Entry(found));
     }
 
-    pub(super) fn add_temporary(&mut self, temporary: &Path) {
-        let (scratch, files): (Vec<_>, Vec<_>) = (files_in(temporary, |_| true).into_iter())
+    pub(super) fn add_temporary(&mut self, temporary: &Path, below: &str, prefix: &str) {
+        let (scratch, files): (Vec<_>, Vec<_>) = (files_in(temporary, below, |_| true).into_iter())
             .partition(|(path, _)| is_scratch(path) && !is_trained_model(path));
         let models = files.iter().filter(|(path, _)| is_surely_model(path));
         let beside: BTreeSet<_> = models
@@ -197,12 +209,16 @@ impl Selection {
                 .split_once('/')
                 .is_some_and(|(top, _)| RESULT_DIRECTORIES.contains(&top));
             if is_surely_model(&path) || is_among_results || beside.contains(directory_of(&path)) {
-                self.add_outside(&format!("{TEMPORARY}{path}"), found);
+                self.add_outside(&format!("{prefix}{path}"), found);
             } else if may_be_result(&path, &found) {
                 others.push(path);
             }
         }
-        self.name_outside(&others, "in /tmp, ~ or .., which are deleted", BELOW_START);
+        let place = match prefix {
+            HOME => "in ~, which is deleted",
+            _ => "in /tmp or .., which are deleted",
+        };
+        self.name_outside(&others, place, BELOW_START);
     }
 
     /// Keeps the models and a few small files that the job has added to its data sets or overwritten since `start`, and names the rest,
@@ -230,10 +246,12 @@ impl Selection {
                 && !is_surely_model(path)
         };
         let is_wanted = |path: &str| !is_cache(path) && is_added(path);
-        let mut files = files_in(added, is_wanted);
+        let mut files = files_in(added, "", |path| {
+            !path.starts_with(Data::PREREQUISITES) && is_wanted(path)
+        });
         // The outputs of prerequisites are in a hidden directory.
         let in_place = |path: &str| format!("{}/{path}", Data::PREREQUISITES);
-        let of_prerequisites = files_in(&added.join(Data::PREREQUISITES), |path| {
+        let of_prerequisites = files_in(added, Data::PREREQUISITES, |path| {
             is_wanted(&in_place(path))
         });
         files.extend(
@@ -275,7 +293,7 @@ impl Selection {
         );
     }
 
-    /// Names the trained models that appeared in a cache directory since `start`. The user knows it as `name`.
+    /// Names the trained models and other results that appeared in a cache directory since `start`. The user knows it as `name`.
     pub(super) fn name_models_in_cache(&mut self, cache: &Path, name: &str, start: SystemTime) {
         // The job may have made it a link to a directory that only the node can read.
         if cache.is_symlink() {
@@ -292,10 +310,7 @@ impl Selection {
         let is_trained = |path: &&str| {
             is_trained_model(path)
                 || may_be_own_model(path) && path.contains("/model.")
-                || !is_download(path)
-                    && ["prediction", "results."]
-                        .iter()
-                        .any(|word| path.contains(word))
+                || is_named_like_result(path) && path.matches('/').count() <= MAX_OWN_CACHE_DEPTH
         };
         let mut models = Vec::from_iter(
             inside

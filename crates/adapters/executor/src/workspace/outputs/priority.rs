@@ -50,6 +50,8 @@ pub(super) fn sorted(candidates: BTreeMap<String, Found>) -> Vec<(String, Found)
         )
     });
     // What is outside the working tree may be a download.
-    sorted.sort_by_key(|(path, _)| path.starts_with(super::TEMPORARY));
+    sorted.sort_by_key(|(path, _)| {
+        path.starts_with(super::TEMPORARY) || path.starts_with(super::HOME)
+    });
     sorted
 }

@@ -8,10 +8,10 @@ use std::time::SystemTime;
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath;
-use crate::workspace::outputs::{ADDED, TEMPORARY};
+use crate::workspace::outputs::{ADDED, TEMPORARY_PLACES, is_scratch};
 use crate::workspace::{data, submitted_log};
 
-/// Resolves the path of a log, which is relative to the working tree, or starts with [`ADDED`] or [`TEMPORARY`] as among the outputs.
+/// Resolves the path of a log, which is relative to the working tree, or has a prefix such as [`ADDED`] as among the outputs.
 #[derive(Clone, Debug, Default)]
 pub(in crate::hold) struct Roots {
     pub(super) work: PathBuf,
@@ -48,24 +48,52 @@ impl Roots {
         self.added().join(inside).exists().then_some(inside)
     }
 
-    fn resolve<'a>(&self, path: &'a str) -> (&Path, &'a str) {
-        if let Some(inside) = path.strip_prefix(TEMPORARY)
-            && self.temporary.join(inside).exists()
-        {
-            return (&self.temporary, inside);
+    /// The directories in `/tmp` and a temporary home that may hold logs: their paths below the former, and the prefixes of their files.
+    pub(super) fn temporary_directories(&self) -> Vec<(String, String)> {
+        let mut found = Vec::new();
+        for (prefix, below) in TEMPORARY_PLACES {
+            // They are listed, because a failed lookup would count as the job's own (see `missing_inputs`).
+            let entries = self
+                .temporary
+                .join(below)
+                .read_dir()
+                .into_iter()
+                .flatten()
+                .flatten();
+            let directories =
+                entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+            let names = directories.flat_map(|entry| entry.file_name().into_string());
+            let names = names.filter(|name| {
+                !is_scratch(name) && !Path::new(types::WORKSPACE_PATH).ends_with(name)
+            });
+            found.extend(
+                names.map(|name| (format!("./{below}/{name}"), format!("{prefix}{name}/"))),
+            );
+        }
+        found
+    }
+
+    /// A root, a directory below it, and the path from there.
+    fn resolve<'a>(&self, path: &'a str) -> (&Path, &'static str, &'a str) {
+        for (prefix, below) in TEMPORARY_PLACES {
+            if let Some(inside) = path.strip_prefix(prefix)
+                && self.temporary.join(below).join(inside).exists()
+            {
+                return (&self.temporary, below, inside);
+            }
         }
         self.among_data(path)
-            .map_or((&self.work, path), |inside| (self.added(), inside))
+            .map_or((&self.work, "", path), |inside| (self.added(), "", inside))
     }
 
     pub(super) fn open(&self, path: &str) -> io::Result<File> {
-        let (root, path) = self.resolve(path);
-        beneath::open((root, ""), path)
+        let (root, below, path) = self.resolve(path);
+        beneath::open((root, below), path)
     }
 
     fn metadata(&self, path: &str) -> io::Result<Metadata> {
-        let (root, path) = self.resolve(path);
-        root.join(path).symlink_metadata()
+        let (root, below, path) = self.resolve(path);
+        root.join(below).join(path).symlink_metadata()
     }
 
     pub(super) fn exists(&self, path: &str) -> bool {
