@@ -207,3 +207,26 @@ fn inputs_that_a_program_silently_does_without_are_named() {
         assert!(is_right, "{code}: {said}");
     }
 }
+
+#[test]
+fn own_files_in_the_directory_of_an_untracked_environment_are_submitted() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("t.sh", "find work ! -type d")]);
+    let mut venv = std::process::Command::new("python3");
+    venv.args(["-m", "venv", "--without-pip"])
+        .arg(root.join("work"));
+    assert!(venv.status().unwrap().success());
+    // Python 3.13 writes one that ignores everything.
+    drop(std::fs::remove_file(root.join("work/.gitignore")));
+    std::fs::write(root.join("work/labels.csv"), "1").unwrap();
+    std::fs::write(
+        root.join("work/bin/tool.py"),
+        format!("#!{}/work/bin/python", root.display()),
+    )
+    .unwrap();
+
+    let job = ran(&node, &root, "sh t.sh", &[]);
+    assert_eq!(job.log, "work/labels.csv\n");
+    assert!(!job.said.contains("tool.py"), "{}", job.said);
+}

@@ -221,7 +221,11 @@ fn capture_of(
                 .as_ref()
                 .map(|checkout| checkout.metadata(&listing.repositories, &rules))
         });
-        let hard_coded = scope.spawn(|| checkout.as_ref().and_then(Checkout::hard_coded_paths));
+        let hard_coded = scope.spawn(|| {
+            checkout
+                .as_ref()?
+                .hard_coded_paths(|path| listing.has(path))
+        });
         let changes = scope.spawn(|| match &checkout {
             Some(checkout) => {
                 let changes =

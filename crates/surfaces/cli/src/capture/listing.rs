@@ -1,5 +1,16 @@
 //! Paths that may belong to the tree, before they are looked at.
 
+/// What `venv` and pip put into a virtual environment.
+const ENVIRONMENT_ENTRIES: [&str; 7] = [
+    "pyvenv.cfg",
+    "bin",
+    "lib",
+    "lib64",
+    "include",
+    "share",
+    "etc/jupyter",
+];
+
 /// Paths that may belong to the tree.
 #[derive(Debug, Default)]
 pub(super) struct Listing {
@@ -40,33 +51,28 @@ pub(super) fn join(prefix: &[u8], name: &[u8]) -> Vec<u8> {
 }
 
 impl Listing {
+    pub(super) fn has(&self, path: &str) -> bool {
+        self.paths
+            .iter()
+            .any(|listed| listed.bytes == path.as_bytes())
+    }
+
     /// Before Python 3.13, `venv` writes no `.gitignore`. Its copy would not work, because it links to an interpreter of this machine.
     pub(super) fn remove_untracked_environments(&mut self, root: &std::path::Path) {
         let untracked = self.paths.iter().filter(|path| path.untracked);
         let places = untracked.filter_map(|path| path.bytes.strip_suffix(b"/pyvenv.cfg"));
         let places = places.map(|place| format!("{}/", String::from_utf8_lossy(place)));
         let is_linked = |place: &String| root.join(place).join("bin/python").is_symlink();
-        // Some users keep their own code in the directory of the environment.
-        let has_no_code = |place: &String| {
-            let inside = self
-                .paths
-                .iter()
-                .filter_map(|path| path.bytes.strip_prefix(place.as_bytes()));
-            let is_installed = |path: &[u8]| {
-                ["bin/", "lib/", "lib64/", "share/"]
-                    .iter()
-                    .any(|part| path.starts_with(part.as_bytes()))
-            };
-            inside
-                .filter(|path| path.ends_with(b".py") || path.ends_with(b".ipynb"))
-                .all(is_installed)
-        };
-        let starts = Vec::from_iter(places.filter(is_linked).filter(has_no_code));
+        // Some users keep their own files beside these.
+        let installed = places
+            .filter(is_linked)
+            .flat_map(|place| ENVIRONMENT_ENTRIES.map(|name| format!("{place}{name}")));
+        let installed = Vec::from_iter(installed);
         self.paths.retain(|path| {
-            !path.untracked
-                || !starts
-                    .iter()
-                    .any(|start| path.bytes.starts_with(start.as_bytes()))
+            let mut rests = installed
+                .iter()
+                .filter_map(|entry| path.bytes.strip_prefix(entry.as_bytes()));
+            !path.untracked || !rests.any(|rest| matches!(rest, [] | [b'/', ..]))
         });
     }
 }

@@ -69,27 +69,28 @@ impl Checkout {
     }
 
     /// A warning if the code contains the path of the checkout.
-    pub(in crate::capture) fn hard_coded_paths(&self) -> Option<String> {
+    pub(in crate::capture) fn hard_coded_paths(
+        &self,
+        is_submitted: impl Fn(&str) -> bool,
+    ) -> Option<String> {
         let root = format!("{}/", self.root.parent().and(self.root.to_str())?);
         let kinds = [
             "*.py", "*.sh", "*.yaml", "*.yml", "*.toml", "*.cfg", "*.gin",
         ];
         // Hydra and venv record where they ran, and never read it.
-        let records = [
-            ":!*.hydra/*",
-            ":!*multirun.yaml",
-            ":!*pyvenv.cfg",
-            ":!*env/bin/*",
-        ];
+        let records = [":!*.hydra/*", ":!*multirun.yaml", ":!*pyvenv.cfg"];
         let search = [
-            &["grep", "--untracked", "-IlF", "-e", &root, "--"][..],
+            &["grep", "--untracked", "-IlFz", "-e", &root, "--"][..],
             &kinds,
             &records,
         ]
         .concat();
         let found = git(&self.root, &search, LISTING_LIMIT_BYTES).ok()?; // git fails if nothing matches.
-        let files = api::abridged(&String::from_utf8_lossy(&found).lines().collect::<Vec<_>>());
-        Some(format!(
+        let found = String::from_utf8_lossy(&found);
+        let files = api::abridged(&Vec::from_iter(
+            found.split('\0').filter(|path| is_submitted(path)),
+        ));
+        (!files.is_empty()).then(|| format!(
             "the path {root} is written in {files}; it leads to the node's own files, not to the submitted code"
         ))
     }
