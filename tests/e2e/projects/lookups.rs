@@ -75,6 +75,7 @@ test -f private.txt; test -d plots; test -d .venv; git status; find .";
         (".venv/pyvenv.cfg", ""),
         ("private.txt", ""),
         ("notes.txt", ""),
+        ("../results/a.csv", ""),
     ];
     let job = ran(
         &node,
@@ -162,6 +163,8 @@ fn inputs_that_a_program_silently_does_without_are_named() {
         ("DYNACONF_LR", "0.7"),
         ("FOLD", "2"),
         ("MAX_TOKENS", "9"),
+        ("NUM_KEYPOINTS", "9"),
+        ("HUB_APIKEY", "9"),
     ];
     for (code, expected) in [
         (
@@ -180,6 +183,24 @@ fn inputs_that_a_program_silently_does_without_are_named() {
         ("Path('data').rglob('*.*')", Some("--include data/a")),
         ("results = glob('outputs/*.db')", Some("--include outputs")),
         ("getenv('MAX_TOKENS')", Some("--env MAX_TOKENS")),
+        ("getenv('NUM_KEYPOINTS')", Some("--env NUM_KEYPOINTS")),
+        ("getenv('HUB_APIKEY')", Some("--secret HUB_APIKEY")),
+        (
+            "class S(BaseSettings, frozen=True): fold: int = 0",
+            Some("--env FOLD"),
+        ),
+        (
+            "out = 'outputs'\nmakedirs(out)\nlistdir(out)",
+            Some("--include outputs"),
+        ),
+        (
+            "c = {'out_dir': 'ckpt'}\nget_last_checkpoint(c.out_dir)",
+            Some("--include ckpt"),
+        ),
+        (
+            "save('/tmp/fit/a')\nsave('../fit/a')",
+            Some("../fit and /tmp/fit"),
+        ),
         ("from dynaconf import Dynaconf", Some("--env DYNACONF_LR")),
         (
             "create_study(storage=f'sqlite:///{name}.db')",
@@ -188,7 +209,8 @@ fn inputs_that_a_program_silently_does_without_are_named() {
     ] {
         let files = [
             ("t.py", code),
-            (".gitignore", "*.db"),
+            (".gitignore", "*.db\nckpt"),
+            ("ckpt/last.pt", "1"),
             ("study.db", "1"),
             ("outputs/a.db", "1"),
             ("data/a/x.csv", "1"),

@@ -103,15 +103,18 @@ fn pass_thread_counts(request: &mut SubmitRequest, session: &Session) {
     if request.resources.cpu_milli.is_some() || std::env::var_os("MUSTER_EXPERIMENT_ID").is_some() {
         return;
     }
+    let mut passed = Vec::new();
     for name in ["OMP_NUM_THREADS", "MKL_NUM_THREADS", "OPENBLAS_NUM_THREADS"] {
         if let Ok(value) = std::env::var(name)
             && request.variables.iter().all(|(given, _)| given != name)
         {
-            session
-                .terminal
-                .note(&plain(&format!("{name}={value}, as in your shell")));
+            passed.push(format!("{name}={value}"));
             request.variables.push((name.to_owned(), value));
         }
+    }
+    if !passed.is_empty() {
+        let note = format!("{}, as in your shell", passed.join(" "));
+        session.terminal.note(&plain(&note));
     }
 }
 

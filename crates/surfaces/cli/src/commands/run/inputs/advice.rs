@@ -6,6 +6,9 @@ use super::MAX_NAMED;
 use crate::capture::link_above;
 use crate::commands::run::included::relative;
 
+/// More files of one directory are named by that directory.
+const MAX_SIBLINGS: usize = 10;
+
 /// A warning if `--include` cannot place this path.
 pub(in super::super) fn too_far((root, start): (&Path, &Path), path: &Path) -> Option<String> {
     let (name, parent) = (relative(start, path), root.parent()?);
@@ -36,12 +39,17 @@ pub(in super::super) fn warnings_of<'a>(
     paths: impl Iterator<Item = &'a PathBuf>,
 ) -> [Option<String>; 2] {
     let (mut outermost, mut of_far_path) = (Vec::<&Path>::new(), None);
-    for path in paths {
+    let paths = Vec::from_iter(paths);
+    let has_many = |directory: &&Path| {
+        let entries = paths.iter().filter(|path| path.parent() == Some(directory));
+        !start.starts_with(directory) && entries.count() > MAX_SIBLINGS
+    };
+    for path in &paths {
         if let Some(warning) = too_far((root, start), path) {
             of_far_path.get_or_insert(warning);
             continue;
         }
-        let path = includable(root, path);
+        let path = includable(root, path.parent().filter(has_many).unwrap_or(path));
         if outermost.iter().all(|known| !path.starts_with(known)) {
             outermost.push(path);
         }

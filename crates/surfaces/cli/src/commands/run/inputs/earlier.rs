@@ -36,6 +36,16 @@ const SWITCHES: [&str; 10] = [
     "eval_only",
     "test_only",
 ];
+/// Calls that list a directory. The node cannot tell what such a listing lacks.
+const LISTINGS: [&str; 7] = [
+    "listdir(",
+    "scandir(",
+    "iterdir(",
+    "glob(",
+    "os.walk(",
+    "last_checkpoint(",
+    "latest_checkpoint(",
+];
 /// Entries of one directory tree among which a model is looked for.
 const MAX_ENTRIES: usize = 2_000;
 
@@ -45,6 +55,19 @@ fn only_uses_model(script: &Path) -> bool {
     let has = |calls: &[&str]| calls.iter().any(|call| text.contains(call));
     let is_named_so = USERS.iter().any(|start| name.starts_with(start)) && !name.contains("train");
     kind == "py" && (is_named_so || has(&LOADS) && !has(&TRAINS))
+}
+
+fn has_listing(code: &str) -> bool {
+    LISTINGS.iter().any(|call| code.contains(call))
+}
+
+/// Whether a module lists a directory of results, as one does that resumes from its newest checkpoint.
+fn lists_results(module: &Path) -> bool {
+    let text = source_of(module).1;
+    let lines = text.lines().filter_map(|line| line.split('#').next());
+    let mut listings = lines.filter(|line| has_listing(line));
+    // A literal path is checked where it stands.
+    listings.any(|line| line.split(['"', '\'']).step_by(2).any(has_output_word))
 }
 
 /// Whether one of [`SWITCHES`] is on. With a path as its value, the command names the input itself.
@@ -86,15 +109,14 @@ fn named_path(line: &str) -> Option<(String, String)> {
 }
 
 impl Scan<'_> {
-    /// A file is an input, whatever its name, if a variable or an option holds its path and the module only reads that.
+    /// A path in a variable or an option is an input, whatever its name, if the module lists it or only reads it.
     pub(super) fn add_read_constants(&mut self, text: &str) {
         for line in text.lines() {
             let Some((name, path)) = named_path(line) else {
                 continue;
             };
             let end = path.trim_start_matches(['.', '/']);
-            let is_named =
-                |file: &&PathBuf| !end.is_empty() && file.ends_with(end) && file.is_file();
+            let is_named = |file: &&PathBuf| !end.is_empty() && file.ends_with(end);
             let Some(path) = self.written.iter().find(is_named).cloned() else {
                 continue;
             };
@@ -102,23 +124,35 @@ impl Scan<'_> {
             let uses = Vec::from_iter(text.lines().filter(is_use))
                 .join(" ")
                 .replace(&name, "");
-            if (uses.contains("load") || uses.contains("read")) && !has_output_word(&uses) {
+            let is_input = match path.read_dir() {
+                Ok(mut entries) => has_listing(&uses) && entries.next().is_some(),
+                Err(_file) => {
+                    (uses.contains("load") || uses.contains("read")) && !has_output_word(&uses)
+                }
+            };
+            if is_input {
                 self.written.remove(&path);
                 self.read.insert(path);
             }
         }
     }
 
-    /// If the command or its first script uses a model, the paths that look like outputs and hold one are inputs.
+    /// If the command or its code uses a model, the paths that look like outputs and hold one are inputs.
     pub(super) fn add_earlier_models(&mut self, command: &[String]) {
         let mut scripts = self.files.iter().filter(|file| source_of(file).0 == "py");
-        if !asks_for_model(command) && !scripts.next().is_some_and(|script| only_uses_model(script))
+        if !asks_for_model(command)
+            && !scripts.clone().any(|module| lists_results(module))
+            && !scripts.next().is_some_and(|script| only_uses_model(script))
         {
             return;
         }
+        let values = command.iter().filter_map(|word| word.rsplit('=').next());
+        let names = values.filter(|value| !value.is_empty() && identifier(value) == *value);
+        let given = Vec::from_iter(names.map(|name| self.start.join(name)));
         let models = self
             .written
             .iter()
+            .chain(&given)
             .filter(|path| self.holds_absent_model(path));
         for path in Vec::from_iter(models.cloned()) {
             self.written.remove(&path);

@@ -1,6 +1,8 @@
-//! Files in the submitter's home that the code names. Programs often go on with defaults if such a file is absent.
+//! Files in the submitter's home that the code names, and paths that a job cannot tell apart.
+//!
+//! Programs often go on with defaults if such a file is absent.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::Scan;
@@ -25,6 +27,36 @@ fn file_named(home: &Path, rest: &str) -> Option<String> {
 }
 
 impl Scan<'_> {
+    /// A job's `/tmp`, `/var/tmp` and the directory above its checkout are one directory.
+    pub(super) fn alias_warning(&self) -> Option<String> {
+        let above = "../".repeat(Path::new(&self.code.working_directory).iter().count() + 1);
+        let mut places = BTreeMap::<String, BTreeSet<String>>::new();
+        for file in &self.files {
+            let text = source_of(file).1;
+            for word in
+                text.split(|letter: char| letter.is_whitespace() || "\"'=>;".contains(letter))
+            {
+                for place in ["/tmp/", "/var/tmp/", &above] {
+                    let name = word
+                        .strip_prefix(place)
+                        .and_then(|rest| rest.split('/').next());
+                    if let Some(name) = name.filter(|name| name.starts_with(char::is_alphanumeric))
+                    {
+                        places
+                            .entry(name.to_owned())
+                            .or_default()
+                            .insert(format!("{place}{name}"));
+                    }
+                }
+            }
+        }
+        let same = Vec::from_iter(places.into_values().find(|paths| paths.len() > 1)?);
+        Some(format!(
+            "{} can be the same path in a job; if it writes to one, give them different names",
+            same.join(" and ")
+        ))
+    }
+
     pub(super) fn home_warning(&self) -> Option<String> {
         let home = std::env::home_dir()?;
         let mut names = BTreeSet::new();

@@ -39,7 +39,18 @@ const PROVIDED_PREFIXES: [&str; 8] = [
     "XDG_",
     "BASH",
 ];
-const CREDENTIAL_WORDS: [&str; 5] = ["TOKEN", "KEY", "SECRET", "PASSWORD", "CREDENTIAL"];
+/// A part of the name ends in one, as in `APIKEY` but not in `KEYPOINTS` or `MAX_TOKENS`.
+const CREDENTIAL_WORDS: [&str; 9] = [
+    "TOKEN",
+    "KEY",
+    "KEYS",
+    "SECRET",
+    "SECRETS",
+    "PASSWORD",
+    "PASSWD",
+    "CREDENTIAL",
+    "CREDENTIALS",
+];
 
 /// Python that has none of these reads no variable.
 const READER_WORDS: [&str; 9] = [
@@ -112,11 +123,13 @@ pub(super) fn names_in_python(text: &str) -> Vec<String> {
 fn settings_fields(text: &str) -> Vec<&str> {
     let mut fields = Vec::new();
     for class in text.split("class ").skip(1) {
-        let mut lines = class.lines();
-        let is_settings = lines.next().is_some_and(|head| head.contains("Settings)"));
-        let body = lines.take_while(|line| line.is_empty() || line.starts_with([' ', '\t']));
-        if is_settings && !class.contains("env_prefix") {
-            let names = body.filter_map(|line| Some(line.split_once(':')?.0.trim()));
+        let (head, body) = class.split_once("):").unwrap_or_default();
+        let lines = body
+            .lines()
+            .take_while(|line| line.is_empty() || line.starts_with([' ', '\t']));
+        if head.contains("Settings") && !class.contains("env_prefix") {
+            let statements = lines.flat_map(|line| line.split(';'));
+            let names = statements.filter_map(|text| Some(text.split_once(':')?.0.trim()));
             fields.extend(names.filter(|name| !name.is_empty()));
         }
     }
@@ -136,11 +149,8 @@ pub(super) fn variable_warnings(names: &BTreeSet<String>) -> Vec<String> {
         !is_provided(name) && std::env::var_os(name).is_some_and(|value| !value.is_empty())
     });
     let (credentials, settings): (Vec<_>, Vec<_>) = exported.partition(|name| {
-        let name = name
-            .replace("TOKENIZER", "")
-            .replace("MAX_TOKENS", "")
-            .replace("NEW_TOKENS", "");
-        CREDENTIAL_WORDS.iter().any(|word| name.contains(word))
+        let mut parts = name.split(|letter: char| !letter.is_ascii_alphabetic());
+        parts.any(|part| CREDENTIAL_WORDS.iter().any(|word| part.ends_with(word)))
     });
     let warning = |(names, option, first): (Vec<&String>, &str, &str)| {
         let options = Vec::from_iter(names.iter().map(|name| format!("{option} {name}"))).join(" ");
