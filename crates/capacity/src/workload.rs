@@ -4,6 +4,7 @@ mod foreign;
 pub(crate) mod generator;
 pub(crate) mod history;
 mod sacct;
+mod spread;
 mod trace;
 
 use std::borrow::Cow;

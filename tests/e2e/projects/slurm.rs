@@ -120,3 +120,23 @@ fn the_memory_in_the_name_of_a_gpu_is_requested() {
         "{page}"
     );
 }
+
+#[test]
+fn idle_cost_agrees_with_utilization_where_no_job_uses_a_gpu() {
+    let lab = Lab::new();
+    let trace = lab.path().join("jobs.csv");
+    std::fs::write(&trace, "submit,duration,cpus\n0,86400,32\n86400,86400,32\n").unwrap();
+    let plan: serde_json::Value = lab.one().ask(&[
+        "simulate",
+        "--trace",
+        trace.to_str().unwrap(),
+        "--add",
+        "8xH100",
+    ]);
+    let [idle, cost, used] = ["idle_dollars", "cost_dollars", "utilization"]
+        .map(|name| plan["options"][0][name].as_f64().unwrap());
+    assert!(
+        used > 0.1 && (idle / cost + used - 1.0).abs() < 0.01,
+        "{plan}"
+    );
+}

@@ -159,7 +159,7 @@ impl Engine<'_> {
         let job = &self.jobs[progress.job];
         let nodes = placement.ranks.iter().map(|(rank, _)| rank.node.clone());
         let nodes: Vec<_> = nodes.collect();
-        let load = Load::of(&placement, &self.cluster.nodes);
+        let load = Load::of(&placement, &self.cluster.nodes, &self.meter);
         let token = match self
             .cluster
             .apply_as(None, Command::PlaceAttempt(placement))

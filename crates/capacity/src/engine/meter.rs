@@ -28,14 +28,18 @@ pub(crate) fn uses_gpus(jobs: &[Job]) -> bool {
 pub(super) struct Load {
     gpu_milli: u64,
     cpu_milli: u64,
-    /// Its nodes' price times its share of their GPUs, or of their cores if they have no GPU.
+    /// Its nodes' price times its share of their GPUs, or of their cores if they have no GPU or no job uses one.
     microdollars_per_hour: u64,
     /// That of its slowest node.
     pub(super) speed_milli: u64,
 }
 
 impl Load {
-    pub(super) fn of(placement: &PlaceAttempt, nodes: &BTreeMap<NodeId, Node>) -> Self {
+    pub(super) fn of(
+        placement: &PlaceAttempt,
+        nodes: &BTreeMap<NodeId, Node>,
+        meter: &Meter,
+    ) -> Self {
         let gpu_milli =
             |resources: &Resources| -> u64 { resources.gpus.iter().map(|gpu| gpu.milli).sum() };
         let mut load = Self {
@@ -45,8 +49,8 @@ impl Load {
         for (rank, capacity) in &placement.ranks {
             let (node, held) = (nodes[&rank.node], &rank.resources);
             let (part, whole) = match gpu_milli(&capacity.total) {
-                0 => (held.cpu_milli, capacity.total.cpu_milli),
-                whole => (gpu_milli(held), whole),
+                whole @ 1.. if meter.counts_gpus => (gpu_milli(held), whole),
+                _ => (held.cpu_milli, capacity.total.cpu_milli),
             };
             let price = u128::from(node.microdollars_per_hour) * u128::from(part);
             load.microdollars_per_hour += narrow(price / u128::from(whole.max(1)));

@@ -7,6 +7,7 @@ use formats::table::{Row, Table};
 use serde_json::Value;
 use types::{DurationMs, ResourceRequest, Timestamp};
 
+use super::spread::Spread;
 use super::{CPU_MILLI_PER_GPU, Job, Kind, Kinds, MEMORY_MIB_PER_GPU};
 use crate::error::{Error, invalid};
 use crate::numbers::{MIB, whole};
@@ -248,6 +249,7 @@ fn jobs_of(
     });
     let scales = units.map(|unit| unit.map_or(1.0, |(_, size)| size));
     let (mut kinds, mut jobs) = (Kinds::default(), Vec::new());
+    let mut spread = Spread::default();
     for row in &table.rows {
         jobs.extend(job_of(
             &Cells {
@@ -257,6 +259,7 @@ fn jobs_of(
                 scales,
             },
             &mut kinds,
+            &mut spread,
         )?);
     }
     jobs.sort_by_key(|job| job.arrival);
@@ -280,6 +283,7 @@ fn jobs_of(
     if names_columns {
         warnings.extend(ambiguous::warnings(table, &places));
     }
+    warnings.extend(spread.warning());
     let skipped = (table.rows.len() - jobs.len()) as u64;
     warnings.extend((skipped > 0).then(|| {
         format!(
@@ -355,7 +359,7 @@ impl Cells<'_> {
     }
 }
 
-fn job_of(cells: &Cells<'_>, kinds: &mut Kinds) -> Result<Option<Job>, Error> {
+fn job_of(cells: &Cells<'_>, kinds: &mut Kinds, spread: &mut Spread) -> Result<Option<Job>, Error> {
     let [arrival, duration, start, end, gpus, cpus, memory, nodes] =
         [0, 1, 2, 3, 4, 5, 6, 7].map(|field| cells.number(field));
     let (start, end) = (start?, end?);
@@ -382,7 +386,7 @@ fn job_of(cells: &Cells<'_>, kinds: &mut Kinds) -> Result<Option<Job>, Error> {
         gpu_milli: if gpu_milli < 1_000 {
             gpu_milli
         } else {
-            gpus.div_ceil(nodes) * 1_000
+            spread.gpus_per_node(gpus, nodes) * 1_000
         },
         cpu_milli: (cpu_milli.unwrap_or(CPU_MILLI_PER_GPU * gpus) / nodes).max(default.cpu_milli),
         memory_bytes: (memory?.map_or(MEMORY_MIB_PER_GPU * gpus, whole) / nodes * MIB)

@@ -2,6 +2,7 @@
 
 use types::{DurationMs, ResourceRequest, Timestamp};
 
+use super::spread::Spread;
 use super::{Job, Kind, Kinds};
 use crate::numbers::{MIB, whole};
 use crate::table::{Row, Table, TableError};
@@ -65,12 +66,13 @@ pub(super) fn read(text: &str) -> Result<(Vec<Job>, Vec<String>), TableError> {
     let no_gpus = (!has_any(&[2, 10, 15, 16])).then(|| no_gpus.to_owned());
     let (required, optional) = COLUMNS.split_at(REQUIRED);
     let (mut kinds, mut unstarted) = (Kinds::default(), Vec::new());
+    let mut spread = Spread::default();
     let jobs = Table::of(table, required, optional)?.rows(|row| {
         // A step runs inside its job's allocation. Outputs that were concatenated repeat the header.
         if row.text(5).contains('.') || row.text(0) == COLUMNS[0] {
             return Ok(None);
         }
-        let job = job(&row, &mut kinds)?;
+        let job = job(&row, &mut kinds, &mut spread)?;
         if job.is_none() {
             unstarted.push(row.line().to_string());
         }
@@ -84,7 +86,14 @@ pub(super) fn read(text: &str) -> Result<(Vec<Job>, Vec<String>), TableError> {
         let count = crate::study::text::count(unstarted.len() as u64, "job");
         format!("Left out {count} that never started, so that the run time is unknown: line {lines}{more}.")
     });
-    Ok((jobs, warning.into_iter().chain(no_gpus).collect()))
+    Ok((
+        jobs,
+        warning
+            .into_iter()
+            .chain(no_gpus)
+            .chain(spread.warning())
+            .collect(),
+    ))
 }
 
 /// Turns padded columns into `|`-separated ones. The second line has dashes under each column.
@@ -103,7 +112,7 @@ fn without_padding(text: &str) -> Option<String> {
     Some(lines.collect())
 }
 
-fn job(row: &Row<'_>, kinds: &mut Kinds) -> Result<Option<Job>, TableError> {
+fn job(row: &Row<'_>, kinds: &mut Kinds, spread: &mut Spread) -> Result<Option<Job>, TableError> {
     let submitted = moment(row, 0)?.ok_or_else(|| row.unexpected(0, "a time"))?;
     let raw = row
         .number(9, u32::MAX.into())
@@ -124,7 +133,7 @@ fn job(row: &Row<'_>, kinds: &mut Kinds) -> Result<Option<Job>, TableError> {
     let expected = "resources such as cpu=8,mem=32G,gres/gpu=1,node=1 (sacct --parsable2 does not truncate them)";
     let kind = Kind {
         needs: tres(row)
-            .and_then(|tres| resources(&tres))
+            .and_then(|tres| resources(&tres, spread))
             .ok_or_else(|| row.unexpected(2, expected))?,
         user: row.text(6).to_owned(),
         queue: row.text(7).to_owned(),
@@ -202,7 +211,7 @@ fn tres(row: &Row<'_>) -> Option<String> {
 }
 
 /// Slurm counts resources over all nodes, and muster per node. GPU models are dropped, so that other machines can be tried.
-fn resources(tres: &str) -> Option<ResourceRequest> {
+fn resources(tres: &str, spread: &mut Spread) -> Option<ResourceRequest> {
     let (mut cpus, mut memory, mut nodes) = (1, 0, 1);
     let (mut gpus, mut typed_gpus) = (None, 0_u64);
     for part in tres.split(',') {
@@ -220,7 +229,7 @@ fn resources(tres: &str) -> Option<ResourceRequest> {
     Some(ResourceRequest {
         cpu_milli: cpus * 1_000 / nodes,
         memory_bytes: (memory / nodes).max(1) * MIB,
-        gpu_milli: gpus.unwrap_or(typed_gpus).div_ceil(nodes) * 1_000,
+        gpu_milli: spread.gpus_per_node(gpus.unwrap_or(typed_gpus), nodes) * 1_000,
         nodes: u32::try_from(nodes).unwrap_or(u32::MAX),
         ..ResourceRequest::default()
     })
