@@ -6,10 +6,11 @@ use super::{checkout, ran};
 use crate::harness::{Lab, run};
 
 const SCRIPT: &str = "#!/bin/bash
-#SBATCH --mem-per-cpu=100M -c 1
+#SBATCH --mem-per-cpu=100M -c 1 -A lab
 #SBATCH -J folds --cpus-per-task=2 --array=1-5:4
 set -eu
 cd $SLURM_SUBMIT_DIR
+test $SLURM_JOB_ACCOUNT@$SLURM_CLUSTER_NAME = lab@muster
 srun --unbuffered -n 1 --cpus-per-task=$SLURM_CPUS_PER_TASK cat name.txt
 echo $SLURM_ARRAY_TASK_ID of $SLURM_ARRAY_TASK_COUNT by $SLURM_ARRAY_TASK_STEP: $SLURM_CPUS_PER_TASK $SLURM_MEM_PER_NODE $((SLURM_JOB_ID < 1 << 31)) $SLURM_JOB_NAME
 ! srun -n4 true

@@ -84,16 +84,23 @@ pub(super) fn add_to(
         (wanted.token.attempt - 1).to_string(),
         gpus.to_string(),
     );
+    // Scripts copy it to that variable.
+    let devices = variables
+        .iter()
+        .rfind(|(name, _)| name == "CUDA_VISIBLE_DEVICES");
+    let devices = devices.map(|(_, value)| value.clone()).unwrap_or_default();
     let directory = directory.to_string_lossy();
-    let all: [(&str, &str); 12] = [
+    let all: [(&str, &str); 14] = [
         ("JOB_ID JOBID", &id),
         ("JOB_NAME", job_name(spec)),
         ("SUBMIT_DIR", directory.trim_end_matches('/')),
         ("TMPDIR", &temporary.to_string_lossy()),
         ("JOB_PARTITION", &queue),
+        ("CLUSTER_NAME", "muster"),
         ("CPUS_PER_TASK CPUS_ON_NODE JOB_CPUS_PER_NODE", &cpus),
         ("MEM_PER_NODE", &memory),
         (if gpus > 0 { "GPUS GPUS_ON_NODE" } else { "" }, &count),
+        (if gpus > 0 { "JOB_GPUS" } else { "" }, &devices),
         ("JOB_NODELIST NODELIST SUBMIT_HOST", "localhost"),
         ("JOB_NUM_NODES NNODES TASKS_PER_NODE", "1"),
         ("PROCID LOCALID NODEID", "0"),

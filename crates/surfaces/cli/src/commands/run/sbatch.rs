@@ -144,6 +144,14 @@ fn add_task_variables(options: &mut Options, directives: &[(String, String)]) {
         count == "1"
     });
     add_variable(options, "MUSTER_SLURM", "1");
+    // These have no effect, but scripts build paths from them.
+    for (name, value) in directives {
+        match name.as_str() {
+            "--account" | "-A" => add_variable(options, "SLURM_JOB_ACCOUNT", value),
+            "--qos" | "-q" => add_variable(options, "SLURM_JOB_QOS", value),
+            _ => {}
+        }
+    }
     for name in ["SLURM_NTASKS", "SLURM_NPROCS", "SLURM_NTASKS_PER_NODE"]
         .into_iter()
         .filter(|_| has_one_task)
