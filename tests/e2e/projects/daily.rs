@@ -410,3 +410,20 @@ fn verify_takes_the_finished_rerun_of_a_stopped_experiment_by_its_name() {
     node.muster(&["verify", "fit", "--report", lab.path().to_str().unwrap()])
         .success();
 }
+
+#[test]
+fn clones_keep_the_originals_spelling_of_a_parameter() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("t.sh", "true")]);
+    ran(&node, &root, "--name fit sh t.sh --batch-size 4", &[]);
+    for change in [["--param", "batch_size=8"], ["--sweep", "batch_size=16,32"]] {
+        node.muster(&[&["clone", "fit", "-f"][..], &change].concat())
+            .success();
+    }
+    for size in [4, 8, 16, 32] {
+        let filter = format!("params.`batch-size` = {size}");
+        let found: ExperimentList = node.ask(&["ls", "--all", "--where", &filter]);
+        assert_eq!(found.experiments.len(), 1, "{size}");
+    }
+}

@@ -29,6 +29,19 @@ pub(super) fn is_read_from(task: Option<&Entity>, name: &str) -> bool {
     task.is_some_and(|task| task.parameters.contains_key(name) || name.starts_with("Hydra/"))
 }
 
+/// `batch_size` changes the original's `batch-size`, and takes that spelling so that filters and tables match the two.
+pub(super) fn respell(name: &mut String, original: &ExperimentSpec) {
+    let mut known = original
+        .parameters_and_arguments()
+        .into_iter()
+        .map(|(known, _)| known);
+    if let Some(known) = known.find(|known| known.replace('-', "_") == name.replace('-', "_"))
+        && !original.has_placeholder(name)
+    {
+        *name = known;
+    }
+}
+
 impl Handle {
     /// Submits an experiment that is another with changes; its source is not sent again.
     ///
@@ -192,13 +205,16 @@ impl Handle {
         original: &Experiment,
         mut changes: CloneRequest,
     ) -> Result<ExperimentSpec, ServiceError> {
-        // `batch-size` changes the original's `batch_size`.
+        let uses_placeholder = |name: &str| {
+            let mut texts = changes
+                .command
+                .iter()
+                .chain(changes.variables.iter().map(|(_, value)| value));
+            texts.any(|text| types::parameter_places(text).contains(&name))
+        };
         for (name, _) in &mut changes.parameters {
-            let mut known = original.spec.parameters.iter().map(|(known, _)| known);
-            if let Some(known) =
-                known.find(|known| known.replace('-', "_") == name.replace('-', "_"))
-            {
-                name.clone_from(known);
+            if !uses_placeholder(name) {
+                respell(name, &original.spec);
             }
         }
         let preferred = self.preferred(&changes.prefer_nodes)?;

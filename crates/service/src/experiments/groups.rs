@@ -179,14 +179,14 @@ impl Handle {
         request_id: RequestId,
         mut request: GroupRequest,
     ) -> Result<GroupReply, ServiceError> {
-        let (chosen, sweep) = combinations(&mut request)?;
+        let (mut chosen, sweep) = combinations(&mut request)?;
         let task = match &request.original {
             Some(original) => self.parameter_source(&original.experiment).await?,
             None => None,
         };
         let fail_if_impossible = request.experiment.fail_if_impossible;
         let (mut spec, learned, lost_pins) =
-            Box::pin(self.common_spec(request, &chosen.names)).await?;
+            Box::pin(self.common_spec(request, &mut chosen.names)).await?;
         for row in &chosen.rows {
             check_filled_paths(&spec, chosen.names.iter().cloned().zip(row.iter().cloned()))?;
         }
@@ -237,7 +237,7 @@ impl Handle {
     async fn common_spec(
         &self,
         request: GroupRequest,
-        varied: &[String],
+        varied: &mut [String],
     ) -> Result<(ExperimentSpec, Vec<String>, Option<String>), ServiceError> {
         let (mut spec, learned, warning) = match request.original {
             Some(GroupOriginal {
@@ -249,6 +249,9 @@ impl Handle {
                 let mut spec = self
                     .clone_spec(&self.find(&experiment).await?, changes)
                     .await?;
+                for name in varied.iter_mut() {
+                    super::again::respell(name, &spec);
+                }
                 // One that is both given and varied is rejected later.
                 spec.parameters
                     .retain(|pair| !varied.contains(&pair.0) || given.contains(pair));
