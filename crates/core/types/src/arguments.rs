@@ -58,9 +58,9 @@ fn is_number(word: &str) -> bool {
 
 /// The name in `--lr`, `-optim` or `-lr=0.1`, or in `-lr` before a number. Before any other word, one or two letters may be switches.
 fn option_of<'a>(word: &'a str, next: Option<&String>, has_script: bool) -> Option<&'a str> {
-    let has_value = |name: &str| name.len() > 2 || next.is_some_and(|next| is_number(next));
-    let is_short =
-        |name: &&str| has_script && name.starts_with(char::is_alphabetic) && has_value(name);
+    let has_value =
+        |name: &str| has_script && name.len() > 2 || next.is_some_and(|next| is_number(next));
+    let is_short = |name: &&str| name.starts_with(char::is_alphabetic) && has_value(name);
     word.strip_prefix("--")
         .or(word.strip_prefix('-').filter(is_short))
 }
@@ -264,7 +264,8 @@ mod tests {
                 "python a.py -optim adam -lr=0.1 -no-cuda in/ -amp -vv data",
                 "optim=adam lr=0.1",
             ),
-            ("head -n 5", ""),
+            ("bert -hs 32 -e 3", "hs=32 e=3"),
+            ("sh -euc train", ""),
             ("yolo train imgsz=64", "imgsz=64"),
             ("sh -c a=1;b", ""),
         ] {
