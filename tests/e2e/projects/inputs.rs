@@ -130,14 +130,14 @@ cd $OLDPWD; mkdir @tmp; echo own > @tmp/best.pth.tar";
         "@tmp/.study/best.pkl",
         "@tmp/clf.pkl.gz",
         "@tmp/tmp_results/model.pkl",
-        "not kept: .study/model.pkl, plots/roc.png, plots/zoo, ppo.zip, token.json (",
+        "not kept: .study/model.pkl, plots/roc.png, plots/zoo, ppo.zip, tmpx7k2m9qa/model.pkl, token.json (",
         "study/home.pt",
         "not kept: @tmp/best.pth.tar (of the working directory",
     ] {
         assert!(listed.contains(name), "{listed}");
     }
     assert!(
-        !listed.contains("@tmp/token") && !listed.contains("tmpx7"),
+        !listed.contains("@tmp/token") && !listed.contains("@tmp/tmpx7"),
         "{listed}"
     );
 }

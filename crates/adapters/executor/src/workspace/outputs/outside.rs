@@ -152,12 +152,6 @@ pub(crate) fn is_scratch(path: &str) -> bool {
         || path.ends_with("/cache.db")
 }
 
-/// `tempfile` appends eight random characters to `tmp`.
-fn is_of_tempfile(path: &str) -> bool {
-    let top = path.split(['/', '.']).next().unwrap_or_default();
-    top.starts_with("tmp") && top.len() == 11
-}
-
 /// The files that are wanted, and neither empty nor hidden. A model or result counts wherever it is.
 fn files_in(
     directory: &Path,
@@ -201,9 +195,7 @@ impl Selection {
             .filter(|directory| !directory.is_empty())
             .collect();
         let mut others = Vec::from_iter(scratch.into_iter().map(|(path, _)| path));
-        others.retain(|path| {
-            (may_be_own_model(path) || is_named_like_result(path)) && !is_of_tempfile(path)
-        });
+        others.retain(|path| may_be_own_model(path) || is_named_like_result(path));
         for (path, found) in files {
             let is_among_results = path
                 .split_once('/')
