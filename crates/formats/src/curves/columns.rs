@@ -10,6 +10,7 @@ use std::collections::HashSet;
 use super::names::{is_among, is_result, is_split, parts};
 use super::steps::Position;
 use super::tables::position;
+use super::unread::names_no_result;
 
 /// A header starts with one of these.
 const COUNTERS: &str = "epoch step iter iteration global_step episode";
@@ -136,6 +137,8 @@ impl Columns {
                     Err(_) if cell.contains(|letter: char| letter.is_ascii_digit()) => return None,
                     Err(_) => {} // It is a placeholder.
                 }
+            } else if cell.contains('.') && !names_no_result(name, false, "") {
+                values.extend(cell.parse().map(|value| (name.clone(), value)));
             }
         }
         let has_result = values.iter().any(|(name, _)| is_result(name));

@@ -272,7 +272,16 @@ impl LineMetrics {
         let mixed = (!names.is_empty()).then(|| {
             format!("one step has several values of {names:.400}; if they are of different splits or groups, give them different names")
         });
-        Vec::from_iter(mixed.into_iter().chain(self.text.warnings()))
+        let estimate = self
+            .steps
+            .estimate_warning()
+            .or(self.text.steps.estimate_warning());
+        Vec::from_iter(
+            mixed
+                .into_iter()
+                .chain(self.text.warnings())
+                .chain(estimate),
+        )
     }
 
     /// The results of the first overwritten line that had any.

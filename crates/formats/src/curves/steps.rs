@@ -94,6 +94,10 @@ pub(super) struct Steps {
     pub(super) epochs: Epochs,
     /// The length of an epoch in an earlier attempt.
     earlier_length: Option<i64>,
+    /// A number that the program printed as the steps of an epoch.
+    pub(super) stated_length: Option<i64>,
+    /// The first length that was estimated from steps with gaps between them.
+    estimate: Option<i64>,
     /// The epochs start over within the other counter, so the steps mean nothing.
     pub(super) is_inverted: bool,
     training: Option<evaluations::Training>,
@@ -146,6 +150,13 @@ impl Steps {
         !self.preceding.is_empty()
     }
 
+    pub(super) fn estimate_warning(&self) -> Option<String> {
+        let length = self.estimate?;
+        Some(format!(
+            "the steps of later epochs are estimates, at {length} for each epoch; a total, as in `step 10/600`, or a `global_step` gives exact ones"
+        ))
+    }
+
     pub(super) fn of(&mut self, Position { epoch, step, total }: Position) -> Option<i64> {
         if let Some(step) = step.filter(|_| epoch.is_none() && self.early.len() < MAX_CURVES) {
             let counter = self.early.entry(total);
@@ -175,17 +186,22 @@ impl Steps {
             *counter = start();
         } else if epoch > counter.epoch {
             let has_started_over = step < counter.highest || step == counter.first;
-            let per_epoch = if has_started_over {
-                // An epoch that counts from 0 ends before the next value would have come.
-                let rest = if counter.first == 0 {
-                    counter.stride
-                } else {
-                    0
-                };
-                total.unwrap_or(counter.highest.saturating_add(rest))
+            let gap = counter.stride.max(counter.first);
+            let possible = counter.highest..=counter.highest.saturating_add(gap);
+            let known = total.or(self
+                .stated_length
+                .filter(|length| possible.contains(length)));
+            // An epoch that counts from 0 ends before the next value would have come.
+            let rest = if counter.first == 0 {
+                counter.stride
             } else {
                 0
             };
+            let length = known.unwrap_or(counter.highest.saturating_add(rest));
+            let per_epoch = if has_started_over { length } else { 0 };
+            if has_started_over && known.is_none() && gap > 1 {
+                self.estimate.get_or_insert(length);
+            }
             if total.is_none() && has_started_over {
                 self.epochs.length.get_or_insert(per_epoch);
             }

@@ -455,6 +455,9 @@ impl Reader {
             };
             self.content.note_fault("ended", fault);
         }
+        if let Some(fault) = self.steps.estimate_warning() {
+            self.content.note_fault("estimate", || fault);
+        }
         let has_points = !self.content.points.is_empty();
         let stepless = self.stepless.iter().filter(|(name, _)| {
             is_curve(&self.content, name) || has_points && is_result(&name.to_ascii_lowercase())

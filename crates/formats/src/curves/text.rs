@@ -197,6 +197,9 @@ impl TextCurves {
         }
         let (counters, rest) = take_counters(&simplified(&lower));
         let has_counter = counters.own != Position::default() || counters.fraction.is_some();
+        if counters.own.epoch.is_some() && counters.own.step.is_none() {
+            self.steps.stated_length = position::epoch_length(&lower).or(self.steps.stated_length);
+        }
         let current = self.epoch;
         let scalars = self.read_results(&counters, &rest);
         // The lines after `Best so far: epoch 1, acc 0.9` are still of the current epoch.

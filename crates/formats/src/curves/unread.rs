@@ -27,7 +27,7 @@ const GROUPS: &str = "top fold trial seed class rank run split task client";
 const UNITS: &str = "s ms us ns sec secs second seconds min mins minutes m h hours it iter batch batches step steps samples \
     examples img imgs images tok tokens fps x b kb mb gb g mib gib";
 /// Beside those of settings, these words name numbers that are no results.
-const OTHER_NUMBERS: &str = "lr learning epsilon elapsed eta took duration runtime remaining speed throughput fps data mem memory \
+const OTHER_NUMBERS: &str = "lr learning epsilon elapsed eta took dur duration runtime remaining speed throughput fps data mem memory \
     norm progress pid ms sec gpu cpu util usage";
 /// Without a counter, these may be part of a message or of source code.
 const AMBIGUOUS: &str = "error err return cost map ap ar precision score";
@@ -69,6 +69,8 @@ pub(super) struct Unread {
     shapes: HashMap<String, HashMap<usize, String>>,
     reported: BTreeSet<String>,
     lists: BTreeSet<String>,
+    /// A line has given points, so the settings have been printed.
+    has_results: bool,
     has_rounded: bool,
     has_unclear_row: bool,
     pub(super) warnings: Vec<String>,
@@ -120,6 +122,7 @@ impl Unread {
         if self.reported.len() == MAX_WARNINGS || line.len() > MAX_LINE_BYTES {
             return;
         }
+        self.has_results |= !used.is_empty();
         let plain = without_other_numbers(&normalized(line).replace('│', "|"));
         let plain = JOINED.replace_all(&plain, "$1 $2");
         // In a later column, a split is the mode of a layer, as in Lightning's summary of a model.
@@ -139,13 +142,22 @@ impl Unread {
         if self.shapes.len() == MAX_SHAPES {
             self.shapes.clear();
         }
+        let is_late_field = self.has_results
+            && used.is_empty()
+            && !self.shapes.contains_key(&shape)
+            && has_named_fraction(plain.as_bytes());
         let first = self.shapes.entry(shape.clone()).or_default();
         let is_suspect = |number: &&Unused<'_>| {
             let earlier = first.entry(number.slot);
             let has_changed = earlier.or_insert_with(|| number.text.to_owned()) != number.text;
             // Settings are mostly round numbers.
-            let is_round = number.text.trim_matches(['-', '0', '.']).len() < 2;
+            let digits = number.text.trim_matches(['-', '0', '.']).len();
+            let is_round = digits < 2;
+            // Final results are printed only once.
+            let is_beside_result = !used.is_empty() && digits > 2 && number.text.contains('.');
             has_changed
+                || is_beside_result
+                || is_late_field
                 || number.is_named && (has_counter || !is_round || parts(&plain).any(is_split))
         };
         let numbers = Vec::from_iter(unused.iter().filter(is_suspect).map(|one| one.text));
@@ -250,7 +262,7 @@ fn is_percentage(before: &str, after: &str) -> bool {
 }
 
 /// Whether `word`, the last of the text `before` a number, makes that a setting or a duration.
-fn names_no_result(word: &str, is_unit: bool, before: &str) -> bool {
+pub(super) fn names_no_result(word: &str, is_unit: bool, before: &str) -> bool {
     // In `loss over 100 steps: 0.4`, the word is the unit of the number before it.
     is_setting(word) && !is_unit && !may_be_measured(word)
         || parts(word).any(|part| is_among(part, OTHER_NUMBERS) || part == "epoch")
@@ -350,11 +362,14 @@ mod tests {
             ("  accuracy: 0.93", "0.93"),
             (r#"{"test_acc": 0.85}"#, "0.85"),
             ("loss array([0.25, 0.5])", "0.25"),
-            ("epoch N loss 0.5 mcc -0.N", "-0.2"),
+            ("epoch N loss 0.5 tau -0.N", "-0.2"),
             ("Epoch N: 2.7N", "2.72"),
             ("target_acc: 0.N", "0.2"),
             ("C-index: 0.N", "0.2"),
-            ("nmi = 0.N", "0.2"),
+            ("purity = 0.N", "0.2"),
+            ("dropout: 0.25\nloss 0.5\nTest CRPS: 0.41", "0.41"),
+            ("mse:0.0678, mase:0.267, dropout:0.25", "0.267"),
+            ("Iteration N, inertia 54.2N.", "54.22"),
             ("row correct: ['9N.5', '4N.5']", "92.5, 42.5"),
             ("hits = [0.N 0.5]", "0.2"),
             ("准确率：0.N", "0.2"),

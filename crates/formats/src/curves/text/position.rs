@@ -36,6 +36,13 @@ fn number(found: Option<regex::Match<'_>>) -> Option<i64> {
     json::whole(&text.parse::<f64>().ok()?.into()) // The patterns match only numbers.
 }
 
+/// The 240 of `epoch: 1, steps: 240`.
+pub(super) fn epoch_length(line: &str) -> Option<i64> {
+    static LENGTH: LazyLock<Regex> =
+        LazyLock::new(|| compiled(r"(?-u)\b(?:steps|batches) ?[:=] *(\d+)"));
+    number(LENGTH.captures(line)?.get(1))
+}
+
 /// The counters of a line, and the line without them.
 pub(super) fn take_counters(line: &str) -> (Counters, String) {
     let mut fraction = None;

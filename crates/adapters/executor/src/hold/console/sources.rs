@@ -1,18 +1,52 @@
 //! The best source of each metric so far. Readers would hide the points of a lesser one, so they are not recorded.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use types::{MetricPoint, Source};
 
 use crate::hold::metric::files::Timed;
 
-#[derive(Debug)]
+/// Values of each metric among which a hidden one is looked for.
+const MAX_RECENT: usize = 512;
+
+#[derive(Debug, Default)]
 struct Best {
     source: Source,
     count: usize,
     last: f64,
+    recent: VecDeque<f64>,
     /// The points of lesser sources.
     hidden: usize,
+    last_hidden: f64,
+}
+
+impl Best {
+    fn add(&mut self, value: f64) {
+        (self.count, self.last) = (self.count + 1, value);
+        self.recent.truncate(MAX_RECENT - 1);
+        self.recent.push_front(value);
+    }
+
+    /// Whether a lesser source ended with a value that this one lacks, also as a percentage or in fewer digits.
+    fn hides_other_values(&self) -> bool {
+        let is_shown = |value: f64| {
+            let unit = last_digit(self.last_hidden).max(last_digit(value));
+            (value - self.last_hidden).abs() <= unit / 2.0 + value.abs() * 1e-6
+        };
+        let mut values = self
+            .recent
+            .iter()
+            .flat_map(|value| [*value, value * 100.0, value / 100.0]);
+        let is_recent = self.count <= self.hidden * MAX_RECENT / 2;
+        is_recent && self.last_hidden.is_finite() && !values.any(is_shown)
+    }
+}
+
+/// The unit of a number's last decimal digit.
+fn last_digit(value: f64) -> f64 {
+    let text = value.to_string();
+    let decimals = text.split_once('.').unwrap_or_default().1;
+    decimals.bytes().fold(1.0, |unit, _| unit / 10.0)
 }
 
 #[derive(Debug)]
@@ -37,45 +71,42 @@ impl Sources {
         } else {
             source
         };
-        let new = Best {
-            source,
-            count: 1,
-            last: f64::from_bits(value_bits),
-            hidden: 0,
-        };
-        let has_room = self.by_name.len() < MetricPoint::MAX_NAMES;
-        match self.by_name.get_mut(name) {
-            Some(best) if best.source.precedence() > source.precedence() => {
-                best.hidden += 1;
-                return false;
-            }
-            Some(best) if best.source == source => {
-                *best = Best {
-                    count: best.count + 1,
-                    hidden: best.hidden,
-                    ..new
-                }
-            }
-            Some(best) => {
-                let is_lesser = best.source.precedence() < source.precedence();
-                let hidden = best.hidden.max(if is_lesser { best.count } else { 0 });
-                *best = Best { hidden, ..new };
-            }
-            None if has_room => drop(self.by_name.insert(name.to_owned(), new)),
-            None => {}
+        let value = f64::from_bits(value_bits);
+        if !self.by_name.contains_key(name) && self.by_name.len() < MetricPoint::MAX_NAMES {
+            self.by_name.insert(
+                name.to_owned(),
+                Best {
+                    source,
+                    ..Best::default()
+                },
+            );
         }
+        let Some(best) = self.by_name.get_mut(name) else {
+            return true;
+        };
+        if best.source.precedence() > source.precedence() {
+            (best.hidden, best.last_hidden) = (best.hidden + 1, value);
+            return false;
+        }
+        if best.source.precedence() < source.precedence() {
+            (best.hidden, best.last_hidden) = (best.hidden.max(best.count), best.last);
+            best.recent.clear();
+        }
+        if best.source != source {
+            (best.source, best.count) = (source, 0);
+        }
+        best.add(value);
         true
     }
 
-    /// Names the metrics whose best source has far fewer points than a lesser one, and so may hold something else.
+    /// Names the metrics whose best source may hold something else than a lesser one.
     pub(super) fn warning(&self) -> Option<String> {
-        let short = self
-            .by_name
-            .iter()
-            .filter(|(_, best)| best.hidden > 2 * best.count);
+        let short = self.by_name.iter().filter(|(name, best)| {
+            best.hidden > 2 * best.count || *name != "epoch" && best.hides_other_values()
+        });
         let names = Vec::from_iter(short.map(|(name, _)| name.as_str())).join(", ");
         (!names.is_empty()).then(|| format!(
-            "warning: a table, dict or log file with far fewer points hides the printed values of {names:.400}; give them different names, or read the lines with --metric-pattern"
+            "warning: a table, dict or log file with other values or far fewer points hides the printed values of {names:.400}; give them different names, or read the lines with --metric-pattern"
         ))
     }
 
@@ -117,5 +148,30 @@ impl Sources {
         (!names.is_empty()).then(|| format!(
             "warning: the steps of {names:.400} are counted, since trainer_state.json lacks some of their points; the Trainer's progress bar gives the real steps"
         ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hidden_value_gets_a_warning_unless_the_curve_has_it() {
+        for (printed, is_warned) in [
+            (0.836, false),
+            (83.6, false),
+            (0.7512, false),
+            (0.841, true),
+        ] {
+            for position in 0..3 {
+                let mut points = vec![(Source::Table, 0.83612), (Source::Table, 0.7512)];
+                points.insert(position, (Source::Text, printed));
+                let mut sources = Sources::new(true);
+                for (source, value) in points {
+                    sources.admits("acc", source, f64::to_bits(value));
+                }
+                assert_eq!(sources.warning().is_some(), is_warned, "{printed}");
+            }
+        }
     }
 }

@@ -217,6 +217,11 @@ fn short_counters_count_and_future_epochs_do_not() {
             "Total T: 400 Episode Num: 2 Episode T: 200 Reward: -15.5",
             "reward@2=-15.5",
         ),
+        (
+            "epoch  loss  tau  dur\n1  0.5  0.25  1.5",
+            "loss@1=0.5 tau@1=0.25",
+        ),
+        ("NMI: 0.6\nTest ECE: 0.02", "nmi@0=0.6 test_ece@0=0.02"),
         ("Done..epoch:40, acc 0.5", "acc@40=0.5"),
         ("Epoch 2/3\nWarmup ends at epoch 5\nloss 0.5", "loss@2=0.5"),
         (
@@ -255,5 +260,19 @@ fn a_result_with_a_word_of_settings_gives_a_curve_or_a_warning() {
         curves.read(&format!("{name}: 0.25"));
         curves.read(&format!("{name}: 0.75"));
         assert_eq!(curves.unread.warnings.len(), count, "{name}");
+    }
+}
+
+#[test]
+fn the_length_of_an_epoch_is_the_stated_one_or_is_called_an_estimate() {
+    for (stated, step) in [(240, 340), (9_000, 300)] {
+        let log = format!(
+            "iters: 100, epoch: 1 | loss: 0.5\niters: 200, epoch: 1 | loss: 0.5
+Epoch: 1, Steps: {stated} | Train Loss: 0.5\niters: 100, epoch: 2 | loss: 0.5"
+        );
+        let mut curves = TextCurves::new(false);
+        let last = log.lines().flat_map(|line| curves.read(line)).last();
+        assert_eq!(last.unwrap().step, step);
+        assert_eq!(curves.steps.estimate_warning().is_some(), step == 300);
     }
 }
