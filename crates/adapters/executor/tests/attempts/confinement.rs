@@ -56,7 +56,7 @@ async fn a_job_of_a_root_node_is_nobody_and_cannot_read_the_nodes_keys() {
     assert_eq!(ended.cause.kind, CauseKind::Finished, "{out}{err}");
     let temporary = lab.attempt(1).join("tmp");
     let expected = format!(
-        "65534\nmade\nt\nhome {} user nobody\nNoNewPrivs:\t1\n",
+        "65534\nmade\nt\nhome {}/.muster-home user nobody\nNoNewPrivs:\t1\n",
         temporary.display()
     );
     let rest = out.strip_prefix(&expected).expect(&out);
