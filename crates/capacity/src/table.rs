@@ -94,6 +94,18 @@ fn decimal_mark(text: &str) -> Option<char> {
     })
 }
 
+/// Blanks any titles above the header, which keeps the line numbers.
+pub(crate) fn from_header(text: &str, is_header: impl Fn(&str) -> bool) -> String {
+    let lines = || text.split_inclusive('\n');
+    let skipped = lines()
+        .take(MAX_LINES_BEFORE_HEADER)
+        .position(is_header)
+        .unwrap_or(0);
+    std::iter::repeat_n("\n", skipped)
+        .chain(lines().skip(skipped))
+        .collect()
+}
+
 impl Table {
     /// Finds the columns, ignoring case. A name that ends with `*` is the first column that begins with it.
     ///
@@ -109,15 +121,7 @@ impl Table {
                 .first()
                 .is_none_or(|name| line.to_ascii_lowercase().contains(name))
         };
-        let lines = || text.split_inclusive('\n');
-        let skipped = lines()
-            .take(MAX_LINES_BEFORE_HEADER)
-            .position(is_header)
-            .unwrap_or(0);
-        // Blank lines keep the line numbers.
-        let text: String = std::iter::repeat_n("\n", skipped)
-            .chain(lines().skip(skipped))
-            .collect();
+        let text = from_header(text, is_header);
         let mut table = Self::of(table::Table::parse(&text)?, wanted, optional)?;
         if text
             .trim_start()

@@ -108,6 +108,7 @@ impl Workload {
         let is_sacct = sacct::is_sacct(&text)
             && (!start.contains("submit_time") && !start.contains("submitted_time"));
         let parsed = match () {
+            () if text.trim().is_empty() => Err(invalid("it is empty")),
             () if foreign::is_swf(&text) => foreign::read_swf(&text, columns),
             () if !columns.is_empty() => foreign::read_table(&text, columns),
             () if start.trim_start().starts_with('[') => foreign::read_philly(&text),

@@ -131,8 +131,12 @@ fn recommendation(view: &PlanView) -> Vec<String> {
     let chosen = &view.recommended;
     let is_rival = |option: &&PlanOption| is_one(option.growth / chosen.growth);
     let rivals = view.options.iter().filter(is_rival).count();
+    let jobs = match lost(chosen) {
+        0 => "the jobs".to_owned(),
+        lost => format!("the jobs that run ({lost} of {} do not)", chosen.jobs),
+    };
     let target = format!(
-        "the target of {} for 95% of the jobs",
+        "the target of {} for 95% of {jobs}",
         span(view.target_wait_p95_seconds)
     );
     let figures = format!(

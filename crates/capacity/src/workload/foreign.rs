@@ -1,17 +1,20 @@
 //! Traces of other systems: the Standard Workload Format, Philly's job log, and tables with columns of their own.
 
 mod ambiguous;
+mod dates;
 mod units;
 
 use formats::table::{Row, Table};
 use serde_json::Value;
 use types::{DurationMs, ResourceRequest, Timestamp};
 
+use self::dates::Dates;
 use super::spread::Spread;
 use super::{CPU_MILLI_PER_GPU, Job, Kind, Kinds, MEMORY_MIB_PER_GPU};
 use crate::error::{Error, invalid};
 use crate::numbers::{MIB, whole};
 use crate::study::text::count;
+use crate::table::from_header;
 
 /// The fields of a job, with the names that published traces give them. Resources are those of the whole job.
 const FIELDS: [(&str, &str); 11] = [
@@ -19,7 +22,10 @@ const FIELDS: [(&str, &str); 11] = [
         "arrival_s",
         "submit_time submitted_time submission_time submit submitted creation_time arrival_time arrival timestamp",
     ),
-    ("duration_s", "duration run_time runtime elapsed"),
+    (
+        "duration_s",
+        "duration run_time runtime elapsed execution_time",
+    ),
     ("start", "start_time scheduled_time started"),
     ("end", "end_time deletion_time finish_time ended"),
     ("num_gpu", "gpu_num num_gpus n_gpus gpus gpu_count"),
@@ -38,10 +44,12 @@ const END: usize = 3;
 const GPUS: usize = 4;
 const CPUS: usize = 5;
 const MEMORY: usize = 6;
+const INSTANTS: [usize; 3] = [ARRIVAL, START, END];
 /// As seconds these would be beyond the year 30000, so they are milliseconds since 1970.
 const EPOCH_MS: std::ops::Range<f64> = 1e12..1e13;
 /// Assumed where a trace gives no number of nodes.
 const GPUS_PER_NODE: u64 = 8;
+const CORES_PER_NODE: f64 = 64.0;
 /// The columns of the table that an SWF file becomes.
 const SWF_HEADER: &str = "job,submit,start,duration,processors,nodes,mem_mib,user,partition";
 
@@ -77,7 +85,10 @@ pub(super) fn read_swf(text: &str, columns: &Columns) -> Result<(Vec<Job>, Vec<S
     };
     let per_node = header("MaxProcs")
         .zip(header("MaxNodes"))
-        .map(|(processors, nodes)| (processors / nodes).ceil());
+        .map(|(processors, nodes)| (processors / nodes).ceil())
+        .filter(|per_node| *per_node > 1.0);
+    let are_gpus = columns.iter().any(|(field, _)| field == "num_gpu");
+    let per_node = per_node.or((!are_gpus).then_some(CORES_PER_NODE));
     let origin = header("UnixStartTime").unwrap_or(0.0);
     let mut table = format!("{SWF_HEADER}\n");
     for (number, line) in (1..).zip(text.lines().map(str::trim)) {
@@ -97,7 +108,6 @@ pub(super) fn read_swf(text: &str, columns: &Columns) -> Result<(Vec<Job>, Vec<S
         }
         table.push('\n');
     }
-    let are_gpus = columns.iter().any(|(field, _)| field == "num_gpu");
     let cores = (!are_gpus).then(|| ("cpus".to_owned(), "processors".to_owned()));
     let (jobs, mut warnings) = jobs_of(
         &Table::parse(&table).map_err(invalid)?,
@@ -120,7 +130,7 @@ fn swf_row(fields: &[f64], origin: f64, per_node: Option<f64>) -> String {
     let submit = known(1).map(|submit| origin + submit);
     let start = submit.zip(known(2)).map(|(submit, wait)| submit + wait);
     let nodes = processors
-        .zip(per_node.filter(|per_node| *per_node > 1.0))
+        .zip(per_node)
         .map(|(all, each)| (all / each).ceil());
     let memory = processors
         .zip(kib_per_processor)
@@ -176,25 +186,38 @@ pub(super) fn read_philly(text: &str) -> Result<(Vec<Job>, Vec<String>), Error> 
 }
 
 pub(super) fn read_table(text: &str, columns: &Columns) -> Result<(Vec<Job>, Vec<String>), Error> {
-    jobs_of(&Table::parse(text).map_err(invalid)?, columns, true)
+    let is_header =
+        |line: &str| Table::parse(line).is_ok_and(|table| places(&table, columns).is_ok());
+    let table = Table::parse(&from_header(text, is_header)).map_err(invalid)?;
+    ambiguous::reject_serial_dates(&table, &places(&table, columns)?)?;
+    jobs_of(&table, columns, true)
 }
 
 /// The column of each field.
 fn places(table: &Table, columns: &Columns) -> Result<[Option<usize>; FIELDS.len()], Error> {
+    let plain = Vec::from_iter(
+        table
+            .header
+            .iter()
+            .map(|name| name.to_ascii_lowercase().replace([' ', '-'], "_")),
+    );
     let own = |(field, names): (&str, &str)| {
         let mut names = [field]
             .into_iter()
             .filter(|field| *field != "queue")
             .chain(names.split(' '));
-        names.find_map(|name| table.column(name))
+        names.find_map(|name| plain.iter().position(|column| column == name))
     };
     let mut places = FIELDS.map(own);
     for (field, names, known) in [
-        (DURATION, FIELDS[DURATION].1, &units::TIME[..]),
+        (ARRIVAL, FIELDS[ARRIVAL].1, &units::TIME[..]),
+        (DURATION, FIELDS[DURATION].1, &units::TIME),
+        (START, "start start_time", &units::TIME),
+        (END, "end end_time", &units::TIME),
         (MEMORY, "mem memory", &units::MEMORY),
     ] {
         let has_unit = |column: &String| units::is_name_with_unit(column, names, known);
-        places[field] = places[field].or_else(|| table.header.iter().position(has_unit));
+        places[field] = places[field].or_else(|| plain.iter().position(has_unit));
     }
     let header = table.header.join(", ");
     for (field, column) in columns {
@@ -250,6 +273,8 @@ fn jobs_of(
     let scales = units.map(|unit| unit.map_or(1.0, |(_, size)| size));
     let (mut kinds, mut jobs) = (Kinds::default(), Vec::new());
     let mut spread = Spread::default();
+    let instants = INSTANTS.into_iter().filter_map(|field| places[field]);
+    let dates = Dates::of(instants.flat_map(|at| table.rows.iter().map(move |row| row.text(at))));
     for row in &table.rows {
         jobs.extend(job_of(
             &Cells {
@@ -257,6 +282,7 @@ fn jobs_of(
                 row,
                 places,
                 scales,
+                dates,
             },
             &mut kinds,
             &mut spread,
@@ -299,6 +325,7 @@ struct Cells<'a> {
     row: &'a Row,
     places: [Option<usize>; FIELDS.len()],
     scales: [f64; FIELDS.len()],
+    dates: Dates,
 }
 
 impl Cells<'_> {
@@ -314,27 +341,8 @@ impl Cells<'_> {
         else {
             return Ok(None);
         };
-        let date = || {
-            // A date without a zone is taken as UTC. Anything else is reported below.
-            let civil = || {
-                text.parse::<jiff::civil::DateTime>()
-                    .ok()?
-                    .to_zoned(jiff::tz::TimeZone::UTC)
-                    .ok()
-                    .map(|time| time.timestamp())
-            };
-            Some(
-                text.parse::<jiff::Timestamp>()
-                    .ok()
-                    .or_else(civil)?
-                    .as_millisecond() as f64
-                    / 1e3,
-            )
-        };
         let scaled = |number: f64| match number * self.scales[field] {
-            time if [ARRIVAL, START, END].contains(&field) && EPOCH_MS.contains(&time) => {
-                time / 1e3
-            }
+            time if INSTANTS.contains(&field) && EPOCH_MS.contains(&time) => time / 1e3,
             number => number,
         };
         let number = self
@@ -345,13 +353,19 @@ impl Cells<'_> {
                 if field == DURATION {
                     units::clock_seconds(text)
                 } else {
-                    date()
+                    self.dates
+                        .seconds(text)
+                        .filter(|_| INSTANTS.contains(&field))
                 }
             })
             .filter(|number| (0.0..1e10).contains(number));
         let wrong = || {
+            let problem = match self.dates.is_ambiguous(text) {
+                true => "and no row shows which number is the month; write",
+                false => "not a number, seconds or",
+            };
             invalid(format!(
-                "line {}: {} is {text:?}, not a number, seconds or a date such as 2026-03-01 10:00",
+                "line {}: {} is {text:?}, {problem} a date such as 2026-03-01 10:00",
                 self.row.line, self.table.header[at]
             ))
         };
@@ -414,95 +428,4 @@ fn job_of(cells: &Cells<'_>, kinds: &mut Kinds, spread: &mut Spread) -> Result<O
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Arrival, duration and wait in seconds; then nodes, and the GPUs and cores of each.
-    fn facts((jobs, _): (Vec<Job>, Vec<String>)) -> Vec<[u64; 6]> {
-        let facts = |job: &Job| {
-            let (needs, wait) = (&job.kind.needs, job.recorded_wait.unwrap_or_default());
-            [
-                job.arrival.0,
-                job.duration.0,
-                wait.0,
-                u64::from(needs.nodes) * 1_000,
-                needs.gpu_milli,
-                needs.cpu_milli,
-            ]
-            .map(|milli| milli / 1_000)
-        };
-        jobs.iter().map(facts).collect()
-    }
-
-    #[test]
-    fn swf_processors_are_cores_or_gpus_spread_over_nodes() {
-        let text = "; UnixStartTime: 1000\n; MaxNodes: 4\n; MaxProcs: 16\n\
-            1 10 5 60 8 -1 -1 8 100 -1 1 3 1 -1 2 -1 -1 -1\n2 20 -1 -1 -1 -1 -1 8 100 -1 5 3 1 -1 2 -1 -1 -1\n";
-        assert!(is_swf(text));
-        assert_eq!(
-            facts(read_swf(text, &[]).unwrap()),
-            [[1_010, 60, 5, 2, 0, 4]]
-        );
-        let as_gpus = [("num_gpu".to_owned(), "processors".to_owned())];
-        assert_eq!(
-            facts(read_swf(text, &as_gpus).unwrap()),
-            [[1_010, 60, 5, 2, 4, 14]]
-        );
-    }
-
-    #[test]
-    fn known_columns_are_found_and_others_are_named() {
-        let text = "job_id,gpu_num,cpu_num,submit_time,start_time,duration,queue\n\
-            a,16,64,1970-01-01 08:01:00+08:00,1970-01-01 08:01:30+08:00,7,30\n";
-        assert_eq!(
-            facts(read_table(text, &[]).unwrap()),
-            [[60, 7, 30, 2, 8, 32]]
-        );
-        let renamed = text.replace("duration", "took");
-        assert!(
-            read_table(&renamed, &[])
-                .unwrap_err()
-                .to_string()
-                .contains("--columns duration_s=COLUMN")
-        );
-        let mapped = read_table(&renamed, &[("duration_s".to_owned(), "took".to_owned())]);
-        assert_eq!(facts(mapped.unwrap())[0][1], 7);
-    }
-
-    #[test]
-    fn a_column_has_the_unit_that_its_name_or_its_cells_state() {
-        for (name, cell) in [
-            ("duration_min", "90"),
-            ("Runtime (h)", "1.5"),
-            ("wallHours", "1.5"),
-            ("took_ms", "5400000"),
-            ("min_runtime", "5400"),
-            ("wall (h:m:s)", "0-01:30:00"),
-        ] {
-            let text = format!("submit,{name},gpus,mem_gb\n1740000000000,{cell},1,64\n");
-            let columns = [("duration_s", name), ("mem_mib", "mem_gb")];
-            let read = read_table(
-                &text,
-                &columns.map(|(field, name)| (field.into(), name.into())),
-            )
-            .unwrap();
-            assert_eq!(read.0[0].kind.needs.memory_bytes, 64 << 30);
-            assert_eq!(facts(read)[0][..2], [1_740_000_000, 5_400], "{name}");
-        }
-    }
-
-    #[test]
-    fn a_usual_name_with_a_unit_needs_no_option() {
-        let text = "submit,runtime_limit_h,Runtime (min),gpus,mem_gb\n1,9,90,1,64\n";
-        let read = read_table(text, &[]).unwrap();
-        assert_eq!(read.0[0].kind.needs.memory_bytes, 64 << 30);
-        assert_eq!(facts(read)[0][1], 5_400);
-    }
-
-    #[test]
-    fn a_job_of_philly_is_its_last_attempt() {
-        let text = r#"[{"jobid": "a", "submitted_time": "1970-01-01 00:00:10", "attempts": [{"start_time": "1970-01-01 00:00:20",
-            "end_time": "1970-01-01 00:01:20", "detail": [{"gpus": ["gpu0", "gpu1"]}]}]}, {"submitted_time": "1970-01-01 00:00:10", "attempts": []}]"#;
-        assert_eq!(facts(read_philly(text).unwrap()), [[10, 60, 10, 1, 2, 7]]);
-    }
-}
+mod tests;

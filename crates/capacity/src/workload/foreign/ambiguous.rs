@@ -2,10 +2,32 @@
 
 use formats::table::Table;
 
-use super::{ARRIVAL, GPUS, MEMORY};
+use super::{GPUS, INSTANTS, MEMORY, units};
+use crate::error::{Error, invalid};
 
 /// The years 2000 to 2099, as spreadsheets count days.
 const SERIAL_DATES: std::ops::Range<f64> = 36_526.0..73_051.0;
+
+/// Read as seconds, such dates would put a month's jobs into half a minute.
+pub(super) fn reject_serial_dates(table: &Table, places: &[Option<usize>]) -> Result<(), Error> {
+    for at in INSTANTS.into_iter().filter_map(|field| places[field]) {
+        let name = &table.header[at];
+        let mut times = table
+            .rows
+            .iter()
+            .filter_map(|row| row.number(at))
+            .peekable();
+        if units::of(name, &units::TIME).is_none()
+            && times.peek().is_some()
+            && times.all(|time| SERIAL_DATES.contains(&time))
+        {
+            return Err(invalid(format!(
+                "{name} may hold seconds, or dates as spreadsheets count them: rename it to {name}_s or {name}_days"
+            )));
+        }
+    }
+    Ok(())
+}
 
 /// `places` has the column of each field.
 pub(super) fn warnings(table: &Table, places: &[Option<usize>]) -> Vec<String> {
@@ -26,15 +48,6 @@ pub(super) fn warnings(table: &Table, places: &[Option<usize>]) -> Vec<String> {
     {
         warnings.push(format!("Line {line}: {text} is read as a fraction, although other cells have a decimal comma; remove any thousands separators."));
     }
-    if let Some(at) = places[ARRIVAL] {
-        let times = || table.rows.iter().filter_map(|row| row.number(at));
-        if times().next().is_some()
-            && times().all(|time| SERIAL_DATES.contains(&time))
-            && !table.header[at].contains("days")
-        {
-            warnings.push(format!("{} looks like a spreadsheet's count of days; if it is, export it as dates such as 2026-03-01 10:00.", table.header[at]));
-        }
-    }
     if let Some(at) = places[GPUS]
         && table.rows.iter().all(|row| row.text(at).is_empty())
     {
@@ -54,7 +67,6 @@ mod tests {
     fn what_a_spreadsheet_may_have_changed_gets_a_warning() {
         for (rows, expected) in [
             ("0;90,5;2\n9;1.200;4", "Line 3: 1.200"),
-            ("46082,5;90;2\n46095;60;4", "count of days"),
             ("0;90;\n9;60;", "gpus is empty"),
             ("0;90.5;2\n46095;1.200;", "Columns"),
         ] {

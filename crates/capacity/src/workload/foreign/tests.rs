@@ -1,0 +1,136 @@
+use super::*;
+
+/// Arrival, duration and wait in seconds; then nodes, and the GPUs and cores of each.
+fn facts((jobs, _): (Vec<Job>, Vec<String>)) -> Vec<[u64; 6]> {
+    let facts = |job: &Job| {
+        let (needs, wait) = (&job.kind.needs, job.recorded_wait.unwrap_or_default());
+        [
+            job.arrival.0,
+            job.duration.0,
+            wait.0,
+            u64::from(needs.nodes) * 1_000,
+            needs.gpu_milli,
+            needs.cpu_milli,
+        ]
+        .map(|milli| milli / 1_000)
+    };
+    jobs.iter().map(facts).collect()
+}
+
+#[test]
+fn swf_processors_are_cores_or_gpus_spread_over_nodes() {
+    let text = "; UnixStartTime: 1000\n; MaxNodes: 4\n; MaxProcs: 16\n\
+            1 10 5 60 8 -1 -1 8 100 -1 1 3 1 -1 2 -1 -1 -1\n2 20 -1 -1 -1 -1 -1 8 100 -1 5 3 1 -1 2 -1 -1 -1\n";
+    assert!(is_swf(text));
+    assert_eq!(
+        facts(read_swf(text, &[]).unwrap()),
+        [[1_010, 60, 5, 2, 0, 4]]
+    );
+    let as_gpus = [("num_gpu".to_owned(), "processors".to_owned())];
+    assert_eq!(
+        facts(read_swf(text, &as_gpus).unwrap()),
+        [[1_010, 60, 5, 2, 4, 14]]
+    );
+}
+
+#[test]
+fn known_columns_are_found_and_others_are_named() {
+    let text = "job_id,gpu_num,cpu_num,submit_time,start_time,duration,queue\n\
+            a,16,64,1970-01-01 08:01:00+08:00,1970-01-01 08:01:30+08:00,7,30\n";
+    assert_eq!(
+        facts(read_table(text, &[]).unwrap()),
+        [[60, 7, 30, 2, 8, 32]]
+    );
+    let renamed = text.replace("duration", "took");
+    assert!(
+        read_table(&renamed, &[])
+            .unwrap_err()
+            .to_string()
+            .contains("--columns duration_s=COLUMN")
+    );
+    let mapped = read_table(&renamed, &[("duration_s".to_owned(), "took".to_owned())]);
+    assert_eq!(facts(mapped.unwrap())[0][1], 7);
+}
+
+#[test]
+fn a_column_has_the_unit_that_its_name_or_its_cells_state() {
+    for (name, cell) in [
+        ("duration_min", "90"),
+        ("Runtime (h)", "1.5"),
+        ("wallHours", "1.5"),
+        ("took_ms", "5400000"),
+        ("min_runtime", "5400"),
+        ("wall (h:m:s)", "0-01:30:00"),
+    ] {
+        let text = format!("submit,{name},gpus,mem_gb\n1740000000000,{cell},1,64\n");
+        let columns = [("duration_s", name), ("mem_mib", "mem_gb")];
+        let read = read_table(
+            &text,
+            &columns.map(|(field, name)| (field.into(), name.into())),
+        )
+        .unwrap();
+        assert_eq!(read.0[0].kind.needs.memory_bytes, 64 << 30);
+        assert_eq!(facts(read)[0][..2], [1_740_000_000, 5_400], "{name}");
+    }
+}
+
+#[test]
+fn a_usual_name_with_a_unit_needs_no_option() {
+    let text = "submit,runtime_limit_h,Runtime (min),gpus,mem_gb\n1,9,90,1,64\n";
+    let read = read_table(text, &[]).unwrap();
+    assert_eq!(read.0[0].kind.needs.memory_bytes, 64 << 30);
+    assert_eq!(facts(read)[0][1], 5_400);
+}
+
+#[test]
+fn a_job_of_philly_is_its_last_attempt() {
+    let text = r#"[{"jobid": "a", "submitted_time": "1970-01-01 00:00:10", "attempts": [{"start_time": "1970-01-01 00:00:20",
+            "end_time": "1970-01-01 00:01:20", "detail": [{"gpus": ["gpu0", "gpu1"]}]}]}, {"submitted_time": "1970-01-01 00:00:10", "attempts": []}]"#;
+    assert_eq!(facts(read_philly(text).unwrap()), [[10, 60, 10, 1, 2, 7]]);
+}
+
+#[test]
+fn a_table_reads_the_same_as_spreadsheets_save_it() {
+    let read = |header: &str, [one, two]: [&str; 2]| {
+        read_table(&format!("{header}\n{one};60;1\n{two};90;2\n"), &[]).map(facts)
+    };
+    let (header, iso) = (
+        "submit_time;duration;gpu_num",
+        ["2026-03-01 10:00", "2026-03-14 15:30"],
+    );
+    let expected = read(header, iso).unwrap();
+    for above in ["sep=;\n", "Submitted jobs, March;;\n;;\n", "Times;;Size\n"] {
+        assert_eq!(
+            read(&format!("{above}Submit Time;Duration;GPU-Num"), iso).unwrap(),
+            expected
+        );
+    }
+    for dates in [
+        ["2026/03/01 10:00:00", "2026/03/14 15:30:00"],
+        ["01/03/2026 10:00", "14/03/2026 15:30"],
+        ["3/1/2026 10:00 AM", "3/14/2026 3:30:00 PM"],
+        ["01.03.2026 10:00", "14.03.2026 15:30"],
+        ["1 Mar 2026 10:00", "Mar 14, 2026, 15:30"],
+    ] {
+        assert_eq!(read(header, dates).unwrap(), expected, "{dates:?}");
+    }
+    for (dates, message) in [
+        (["3/1/2026", "3/2/2026"], "which number is the month"),
+        (["14/3/2026", "3/14/2026"], "line 3"),
+        (["14/3/26", "15/3/26"], "line 2"),
+        (["46082,5", "46095"], "submit_time_days"),
+    ] {
+        let error = read(header, dates).unwrap_err().to_string();
+        assert!(error.contains(message), "{error}");
+    }
+    for (name, gap) in [("submit_time_days", 86_400), ("submit_time_s", 1)] {
+        let jobs = read(&format!("{name};duration;gpus"), ["46082", "46083"]).unwrap();
+        assert_eq!(jobs[1][0] - jobs[0][0], gap);
+    }
+}
+
+#[test]
+fn a_wide_swf_job_takes_several_nodes_also_without_their_size() {
+    let text = "1 10 5 60 256 -1 -1 -1 -1 -1 1 3 1 -1 2 -1 -1 -1";
+    assert_eq!(facts(read_swf(text, &[]).unwrap()), [[10, 60, 5, 4, 0, 64]]);
+}
