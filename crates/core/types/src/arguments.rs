@@ -35,16 +35,9 @@ fn is_switch(name: &str) -> bool {
 
 /// Whether a word such as `lr=0.1` after this option is its value, and no setting of its own.
 fn takes_as_text(option: &str, word: &str) -> bool {
-    let endings = [
-        "name",
-        "tag",
-        "comment",
-        "ckpt",
-        "checkpoint",
-        "dir",
-        "path",
-    ];
-    let is_text = endings.iter().any(|ending| option.ends_with(ending));
+    let endings = "name tag tags comment note notes desc description message label title prefix suffix prompt query filter where \
+        ckpt checkpoint dir path file";
+    let is_text = endings.split(' ').any(|ending| option.ends_with(ending));
     !is_switch(option) && (is_text || word.ends_with(".ckpt") && word.matches('=').count() > 1)
 }
 
@@ -254,7 +247,11 @@ mod tests {
                 "python a.py --sites bern oslo --skip a --skip=b --in a.csv b.csv --n 1 --n 2 --arch vit /data",
                 "n=2 arch=vit",
             ),
-            ("python a.py --lr 0.1 --label lr=0.1_bs=32", "lr=0.1"),
+            ("python a.py --lr 0.1 --exp lr=0.1_bs=32", "lr=0.1"),
+            (
+                "python a.py --note a=b --where site=3 --opts wd=1",
+                "note=a=b where=site=3 wd=1",
+            ),
             (
                 "python a.py --name lr=0.1 --from epoch=3-step=9.ckpt --no-tag wd=1",
                 "name=lr=0.1 from=epoch=3-step=9.ckpt wd=1",
