@@ -4,6 +4,8 @@
 mod buffer;
 mod counting;
 mod overwritten;
+mod unnamed;
+mod warnings;
 mod wrapped;
 
 use std::collections::BTreeMap;
@@ -14,7 +16,7 @@ use super::fields::{self, Fields};
 use super::gaps::Gaps;
 use super::kinds::{Kinds, in_split, own_label};
 use super::mixtures::Mixtures;
-use super::steps::{INVERTED, Position, Steps};
+use super::steps::{Position, Steps};
 use super::text::{TextCurves, plain_number, position_in};
 use super::trainer::Trainer;
 use super::{json, names, tables};
@@ -70,6 +72,7 @@ pub struct LineMetrics {
     /// For each stream, the previous line if it ended in a carriage return.
     redrawn: [String; 2],
     overwritten: overwritten::Overwritten,
+    unnamed: unnamed::Unnamed,
     wrapped: Option<wrapped::Message>,
     trainer: Trainer,
     found: Vec<(Scalar, Form)>,
@@ -141,6 +144,7 @@ impl LineMetrics {
             && !self.text.columns.is_open()
             && !names::may_have_result(line);
         if is_plain {
+            self.unnamed.see(line);
             self.redrawn[usize::from(is_stdout)].clear();
             self.text.is_source = false;
             if is_stdout {
@@ -171,6 +175,7 @@ impl LineMetrics {
     }
 
     fn read_whole(&mut self, line: Line<'_>) -> bool {
+        self.unnamed.see(line.text.as_bytes());
         let known = self.found.len();
         let is_valid = self.read_points(line);
         for (point, _) in &self.found[known..] {
@@ -194,14 +199,16 @@ impl LineMetrics {
         if line.is_stdout && !line.is_redrawn {
             self.trainer.add_other_line(line.at_ms);
         }
-        if !text.is_empty() && self.patterns.is_empty() {
+        // Spaces erase the line, as does the control sequence.
+        let overwrites = !text.is_empty() || line.text.contains(' ') || line.text.ends_with('K');
+        if overwrites && self.patterns.is_empty() {
             self.overwritten.see(&previous);
         }
         if line.is_redrawn {
-            self.redrawn[usize::from(line.is_stdout)] = if text.is_empty() {
-                previous
-            } else {
+            self.redrawn[usize::from(line.is_stdout)] = if overwrites {
                 text.into_owned()
+            } else {
+                previous
             };
         } else if self.patterns.is_empty() {
             let shown = if line.text.is_empty() {
@@ -249,58 +256,6 @@ impl LineMetrics {
             self.mixtures.see(point, *form);
         }
         std::mem::take(&mut self.found)
-    }
-
-    /// Whether lines for people had more curves than are kept.
-    #[must_use]
-    pub const fn is_full(&self) -> bool {
-        self.text.is_full()
-    }
-
-    /// The new warnings about numbers that look like results and are in no curve.
-    pub fn take_warnings(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.text.unread.warnings)
-    }
-
-    /// Warnings if some points are not in the order in which they were printed, or belong to different curves.
-    #[must_use]
-    pub fn disorder(&self) -> Vec<String> {
-        if self.steps.is_inverted || self.text.steps.is_inverted {
-            return vec![INVERTED.to_owned()];
-        }
-        let names = Vec::from_iter(self.mixtures.mixed.iter().map(String::as_str)).join(", ");
-        let mixed = (!names.is_empty()).then(|| {
-            format!("one step has several values of {names:.400}; if they are of different splits or groups, give them different names")
-        });
-        let estimate = self
-            .steps
-            .estimate_warning()
-            .or(self.text.steps.estimate_warning());
-        Vec::from_iter(
-            mixed
-                .into_iter()
-                .chain(self.text.warnings())
-                .chain(estimate),
-        )
-    }
-
-    /// The results of the first overwritten line that had any.
-    #[must_use]
-    pub fn overwritten(&self) -> &[String] {
-        &self.overwritten.names
-    }
-
-    /// A warning about the first match of a pattern that was no number.
-    #[must_use]
-    pub fn unparsed(&self) -> Option<&str> {
-        self.unparsed.as_deref()
-    }
-
-    /// The results that had a number in every line, until the latest ones.
-    #[must_use]
-    pub fn ended(&self) -> Vec<&str> {
-        let is_result = |name: &&str| names::is_result(&name.to_ascii_lowercase());
-        self.gaps.ended().filter(is_result).collect()
     }
 
     /// `None` if the line has no form that reports metrics.
@@ -593,6 +548,22 @@ mod tests {
         ] {
             let lines = format!("Validation\n{dict}");
             assert_eq!(read(&mut LineMetrics::default(), &lines), expected);
+        }
+    }
+
+    #[test]
+    fn an_erased_line_gives_no_point() {
+        for (eraser, points) in [("", 1), ("         ", 0), ("\u{1b}[2K", 0)] {
+            let mut metrics = LineMetrics::default();
+            for (text, is_redrawn) in [("loss: 0.5", true), (eraser, true), ("", false)] {
+                metrics.read(Line {
+                    text,
+                    is_stdout: true,
+                    is_redrawn,
+                    at_ms: 0,
+                });
+            }
+            assert_eq!(metrics.take(u64::MAX).len(), points, "{eraser:?}");
         }
     }
 

@@ -6,7 +6,8 @@ use regex::bytes::Regex;
 
 const RESULTS: &str = "loss losses acc accuracy err error mse rmse mae mape nll ppl perplexity auc auroc auprc ap ar map f iou \
     miou dice dsc precision prec recall psnr ssim fid bleu rouge wer cer reward rew return score r kl kld elbo top cost entropy \
-    mrr ndcg bpc sensitivity specificity kappa pearson spearman roc aucpr merror rmsle rse mcc nmi ari ece brier silhouette lpips smape";
+    mrr ndcg bpc sensitivity specificity kappa pearson spearman roc aucpr merror rmsle rse mcc nmi ari ece brier silhouette lpips smape \
+    rae corr crps";
 /// These are results only with a number, as in `f1`, `r2` and `top5`.
 const NUMBERED: [&str; 3] = ["f", "r", "top"];
 /// Their coefficient is a result, whereas that of a loss is its weight.
@@ -57,7 +58,8 @@ pub(super) fn is_setting(name: &str) -> bool {
 
 /// Whether a lower-case name may be that of a result although it has a word of settings, as `target_acc` and `smooth_loss` have.
 pub(super) fn ends_in_result(name: &str) -> bool {
-    parts(name).last().is_some_and(is_result)
+    let is_duration = name.ends_with("cost") && name.contains("time");
+    parts(name).last().is_some_and(is_result) && !is_duration
 }
 
 /// A quick test: false only if a line has neither the name of a result, nor an epoch, nor a step with a fraction, nor a word for a part of the data.
@@ -68,7 +70,7 @@ pub(super) fn may_have_result(line: &[u8]) -> bool {
             .map(|word| match NUMBERED.contains(&word) {
                 true => format!("{word}[ :=#]*[0-9]"),
                 // It is part of too many words.
-                false if is_among(word, "ar rse ari ece") => {
+                false if is_among(word, "ar rse ari ece rae corr") => {
                     format!("(?:^|[^a-z]){word}(?:[^a-z]|$)")
                 }
                 false if word == "roc" => r"roc\b".to_owned(),
@@ -87,7 +89,7 @@ pub(super) fn may_have_result(line: &[u8]) -> bool {
 pub(super) fn has_named_fraction(line: &[u8]) -> bool {
     static FIELD: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(
-            r"(?-u)[\w)\]\x80-\xBF] *[:=][ \t]*(?:\[[ ']*)?-?\d*\.\d+(?:e-?\d+)?(?:[\s,;|'\]]|$)",
+            r"(?-u)[\w.)\]\x80-\xBF] *[:=][ \t]*(?:\[[ ']*)?-?\d*\.\d+(?:e-?\d+)?(?:[\s,;|'\]]|$)",
         )
         .expect("the tests compile it")
     });

@@ -52,6 +52,8 @@ struct InnerCounter {
     offset: i64,
     /// It kept its only value when this epoch began.
     stood_still: bool,
+    /// It has gone on across epochs towards its total, so it starts over only with another run.
+    spans_run: bool,
 }
 
 impl InnerCounter {
@@ -63,6 +65,26 @@ impl InnerCounter {
             stride: 1,
             offset,
             stood_still: false,
+            spans_run: false,
+        }
+    }
+
+    /// The steps of the epoch that has just ended, and whether that is an estimate.
+    fn epoch_length(&self, total: Option<i64>, stated: Option<i64>) -> (i64, bool) {
+        if let Some(total) = total {
+            // From `0/9` to `9/9` there are ten.
+            return (
+                total.saturating_add((self.first == 0 && self.highest == total).into()),
+                false,
+            );
+        }
+        let gap = self.stride.max(self.first);
+        let possible = self.highest..=self.highest.saturating_add(gap);
+        // An epoch that counts from 0 ends before the next value would have come.
+        let rest = if self.first == 0 { self.stride } else { 0 };
+        match stated.filter(|length| possible.contains(length)) {
+            Some(length) => (length, false),
+            None => (self.highest.saturating_add(rest), gap > 1),
         }
     }
 
@@ -78,8 +100,10 @@ impl InnerCounter {
 pub(super) struct Epochs {
     /// The number of the first, 0 or 1.
     pub(super) base: Option<i64>,
-    /// The steps of the first, if their counter has no total and starts over in each epoch.
+    /// The steps of the first, if their counter starts over in each epoch and no total states them.
     pub(super) length: Option<i64>,
+    /// The total of a counter that goes on across epochs.
+    pub(super) run_total: Option<i64>,
 }
 
 /// Steps that go on across epochs.
@@ -98,6 +122,8 @@ pub(super) struct Steps {
     pub(super) stated_length: Option<i64>,
     /// The first length that was estimated from steps with gaps between them.
     estimate: Option<i64>,
+    /// What earlier epochs added to a counter that then did not start over.
+    excess: Option<i64>,
     /// The epochs start over within the other counter, so the steps mean nothing.
     pub(super) is_inverted: bool,
     training: Option<evaluations::Training>,
@@ -113,7 +139,7 @@ impl Steps {
         Self {
             epochs: Epochs {
                 base: Some(0),
-                length: None,
+                ..Epochs::default()
             },
             ..Self::default()
         }
@@ -121,7 +147,21 @@ impl Steps {
 
     pub(super) fn count_as(&mut self, earlier: Epochs) {
         self.epochs.base = earlier.base.or(self.epochs.base);
+        self.epochs.run_total = earlier.run_total;
         self.earlier_length = earlier.length;
+    }
+
+    /// In `step 50/1000, epoch 5/100`, both counters show the same progress, so the steps do not start over in each epoch.
+    pub(super) fn compare_progress(&mut self, at: Position, epochs: i64) {
+        if let (Some(epoch), Some(step), Some(total)) = (at.epoch, at.step, at.total)
+            && !self.counters.contains_key(&at.total)
+            && total.checked_rem(epochs) == Some(0)
+            && (1..total).contains(&step)
+        {
+            let finished = (step - 1) / (total / epochs);
+            let is_same = finished > 0 && (0..=1).contains(&(epoch - finished));
+            self.epochs.run_total = self.epochs.run_total.or(is_same.then_some(total));
+        }
     }
 
     /// Notes that the first line with an epoch comes at its end, so that the steps so far are that epoch's.
@@ -151,6 +191,11 @@ impl Steps {
     }
 
     pub(super) fn estimate_warning(&self) -> Option<String> {
+        if let Some(excess) = self.excess {
+            return Some(format!(
+                "a counter did not start over with its epoch, so its curves' steps, which add {excess} for earlier epochs, may be wrong; a `global_step` or --metric-pattern gives exact ones"
+            ));
+        }
         let length = self.estimate?;
         Some(format!(
             "the steps of later epochs are estimates, at {length} for each epoch; a total, as in `step 10/600`, or a `global_step` gives exact ones"
@@ -175,7 +220,11 @@ impl Steps {
             return Some(epoch);
         }
         let epochs_before = (epoch - self.epochs.base.unwrap_or(0)).max(0);
-        let length = total.or(self.earlier_length).unwrap_or(0);
+        let is_of_run = total.is_some() && total == self.epochs.run_total;
+        let earlier = self
+            .earlier_length
+            .filter(|length| total.is_none_or(|total| total == length - 1));
+        let length = earlier.or(total).filter(|_| !is_of_run).unwrap_or(0);
         let start = || InnerCounter::new(epoch, step, epochs_before.saturating_mul(length));
         if self.counters.len() >= MAX_CURVES {
             self.counters.clear();
@@ -186,24 +235,25 @@ impl Steps {
             *counter = start();
         } else if epoch > counter.epoch {
             let has_started_over = step < counter.highest || step == counter.first;
-            let gap = counter.stride.max(counter.first);
-            let possible = counter.highest..=counter.highest.saturating_add(gap);
-            let known = total.or(self
-                .stated_length
-                .filter(|length| possible.contains(length)));
-            // An epoch that counts from 0 ends before the next value would have come.
-            let rest = if counter.first == 0 {
-                counter.stride
+            let (length, is_estimate) = counter.epoch_length(total, self.stated_length);
+            let per_epoch = if has_started_over && !counter.spans_run {
+                length
             } else {
                 0
             };
-            let length = known.unwrap_or(counter.highest.saturating_add(rest));
-            let per_epoch = if has_started_over { length } else { 0 };
-            if has_started_over && known.is_none() && gap > 1 {
+            if has_started_over && is_estimate {
                 self.estimate.get_or_insert(length);
             }
-            if total.is_none() && has_started_over {
+            if total != Some(length) && has_started_over {
                 self.epochs.length.get_or_insert(per_epoch);
+            }
+            if total.is_some() && !has_started_over {
+                match counter.offset {
+                    0 => self.epochs.run_total = total,
+                    offset => self.excess = self.excess.or(Some(offset)),
+                }
+            } else if is_of_run && !counter.spans_run {
+                self.epochs.run_total = None;
             }
             let offset = counter
                 .offset
@@ -212,6 +262,7 @@ impl Steps {
             *counter = InnerCounter {
                 offset,
                 stood_still,
+                spans_run: total.is_some() && offset == 0,
                 ..start()
             };
         }
@@ -255,6 +306,8 @@ pub(super) struct Curves {
     pub(super) disordered: Option<String>,
     /// The names that have further curves such as `loss/2`.
     pub(super) numbered: BTreeSet<String>,
+    /// The curves of three or more points whose lines had no step.
+    pub(super) counted: BTreeSet<String>,
 }
 
 /// Whether earlier attempts had a name such as `fold1/loss`, or its predecessor. The plain name then belongs to another curve.
@@ -320,7 +373,11 @@ impl Curves {
                 },
             );
         }
+        let is_counted = step.is_none() && !self.has_fraction;
         let (curve, step) = self.curves.get_mut(&key).zip(next)?;
+        if is_counted && step == 2 {
+            self.counted.insert(curve.tag.clone());
+        }
         if step < curve.last_step {
             self.disordered.get_or_insert_with(|| curve.tag.clone());
         }

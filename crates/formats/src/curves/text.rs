@@ -68,6 +68,7 @@ static RESTORED: LazyLock<Regex> = LazyLock::new(|| {
 
 /// Reads the lines of one program.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(super) struct TextCurves {
     pub(super) steps: Steps,
     curves: Curves,
@@ -86,6 +87,8 @@ pub(super) struct TextCurves {
     pub(super) boxes: Boxes,
     /// The previous line announced the best iteration, which this one repeats.
     is_repetition: bool,
+    /// The previous line that named a result gave a point, so an indented one is no part of a list of settings.
+    follows_result: bool,
 }
 
 impl TextCurves {
@@ -121,7 +124,7 @@ impl TextCurves {
         self.curves.is_full
     }
 
-    /// Warnings about curves that are out of order, or were split.
+    /// Warnings about curves that are out of order, were split, or have no steps.
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
         let disorder = self.curves.disordered.as_ref().map(|name| {
             format!("the steps of {name} go back, so its points are shown in another order than they were printed")
@@ -131,8 +134,13 @@ impl TextCurves {
             let names = names.join(", ");
             format!("the steps of {names:.400} start over, or lines of several kinds have these names, so some points are in curves such as {last}/2; --metric-pattern can read them otherwise")
         });
+        let counted = Vec::from_iter(self.curves.counted.iter().map(String::as_str)).join(", ");
+        let counted = (!counted.is_empty()).then(|| {
+            format!("no step was found for the printed {counted:.400}, so the points are numbered from 0; print `step N` beside them, or use --metric-pattern")
+        });
         disorder
             .into_iter()
+            .chain(counted)
             .chain(restart)
             .chain(self.order.warning())
     }
@@ -200,8 +208,13 @@ impl TextCurves {
         if counters.own.epoch.is_some() && counters.own.step.is_none() {
             self.steps.stated_length = position::epoch_length(&lower).or(self.steps.stated_length);
         }
+        // After a resume, any step may come first.
+        if let Some(epochs) = counters.epochs.filter(|_| !self.is_resumed) {
+            self.steps.compare_progress(counters.own, epochs);
+        }
         let current = self.epoch;
         let scalars = self.read_results(&counters, &rest);
+        self.follows_result = !scalars.is_empty();
         // The lines after `Best so far: epoch 1, acc 0.9` are still of the current epoch.
         let mut before_counter = rest.split('|').take(1).flat_map(parts);
         if before_counter.any(|word| word == "best") && !rest.contains("new best") {
@@ -220,6 +233,7 @@ impl TextCurves {
             own,
             is_setting,
             fraction,
+            ..
         } = counters;
         let has_counter = own != Position::default();
         let Reported {
@@ -242,7 +256,7 @@ impl TextCurves {
         let heading =
             (self.headings.above(own, &values, is_in_epoch)).filter(|_| !parts(line).any(is_split));
         words.extend(heading.or_else(|| split_field(line).map(str::to_owned)));
-        let is_indented = line.starts_with([' ', '\t']);
+        let is_indented = line.starts_with([' ', '\t']) && !self.follows_result;
         if is_indented && !has_counter && self.epoch.or(self.step).is_none() {
             return Vec::new();
         }

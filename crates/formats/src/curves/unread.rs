@@ -160,8 +160,12 @@ impl Unread {
                 || is_late_field
                 || number.is_named && (has_counter || !is_round || parts(&plain).any(is_split))
         };
-        let numbers = Vec::from_iter(unused.iter().filter(is_suspect).map(|one| one.text));
+        let mut numbers = Vec::from_iter(unused.iter().filter(is_suspect).map(|one| one.text));
         if !numbers.is_empty() {
+            // This kind of line gets no second warning.
+            if has_counter && !used.is_empty() {
+                numbers = Vec::from_iter(unused.iter().map(|one| one.text));
+            }
             self.reported.insert(shape);
             self.warnings.push(format!(
                 "no curve has {:.60} from `{:.160}` and lines like it; --metric-pattern can read them",
@@ -233,6 +237,7 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
                 .as_ref()
                 .is_some_and(|name| name.words == 0 && name.first == unused.len()))
             && !is_thousands
+            && !after.starts_with("%|")
             && (name.is_some() || is_count || !is_other && (is_fraction || may_count))
         {
             let is_negative = before
@@ -363,11 +368,12 @@ mod tests {
             (r#"{"test_acc": 0.85}"#, "0.85"),
             ("loss array([0.25, 0.5])", "0.25"),
             ("epoch N loss 0.5 tau -0.N", "-0.2"),
+            ("epoch N | rec 14.71, adv 0.6N, loss 21.5", "14.71, 0.61"),
             ("Epoch N: 2.7N", "2.72"),
             ("target_acc: 0.N", "0.2"),
             ("C-index: 0.N", "0.2"),
             ("purity = 0.N", "0.2"),
-            ("dropout: 0.25\nloss 0.5\nTest CRPS: 0.41", "0.41"),
+            ("dropout: 0.25\nloss 0.5\nTest MASE: 0.41", "0.41"),
             ("mse:0.0678, mase:0.267, dropout:0.25", "0.267"),
             ("Iteration N, inertia 54.2N.", "54.22"),
             ("row correct: ['9N.5', '4N.5']", "92.5, 42.5"),
@@ -383,7 +389,10 @@ mod tests {
             ("epochs_done N loss 0.5", "2"),
             ("loss N00: 0.9", "200"),
             ("epoch loss acc\nN 0.5", "the numbers"),
-            ("{'step': N, 'loss': 0.5, 'acc': [0.25, 0.75]}", "0.25"),
+            (
+                "{'step': N, 'loss': 0.5, 'acc': [0.25, 0.75]}",
+                "0.25, 0.75",
+            ),
         ] {
             let found = warnings(form);
             let start = format!("no curve has {numbers} ");
@@ -431,6 +440,8 @@ mod tests {
             "ERROR: Python 3.11 is too old",
             "{'loss': 0.N, 'grad_norm': 1.N, 'epoch': 0.N}",
             "Downloading: 1N.5%",
+            "Epoch[N] Time cost=1N.5",
+            "Class mAP50): 100%|###|",
         ] {
             assert_eq!(warnings(form), [""; 0], "{form}");
         }

@@ -419,8 +419,12 @@ impl Console {
             self.take_batch(batch, recorder);
         }
         let of_bars = self.sources.overwritten_warning(self.lines.overwritten());
-        let of_bars = of_bars.filter(|_| self.of_clients.is_empty());
-        for line in self.sources.warning().into_iter().chain(of_bars) {
+        let of_rows = self
+            .lines
+            .unnamed_warning()
+            .filter(|_| self.points.is_empty());
+        let unread = of_bars.or(of_rows).filter(|_| self.of_clients.is_empty());
+        for line in self.sources.warning().into_iter().chain(unread) {
             say(recorder, &line);
         }
         self.warn_of_unused_rule(recorder);

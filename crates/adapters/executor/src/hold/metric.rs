@@ -121,6 +121,13 @@ impl RecordLines {
         self.metrics.overwritten()
     }
 
+    pub(super) fn unnamed_warning(&self) -> Option<String> {
+        let row = self.metrics.unnamed()?;
+        Some(format!(
+            "warning: the numbers in `{row}` and lines like it have no names, so they give no curve; --metric-pattern can read them"
+        ))
+    }
+
     /// The remaining points and warnings at the end of the job.
     pub(super) fn finish(&mut self) -> Vec<Told> {
         let mut told = self.waiting(u64::MAX);

@@ -36,6 +36,7 @@ impl Counting {
         self.epochs = Epochs {
             base: of_text.base.or(of_dicts.base),
             length: of_text.length.or(of_dicts.length),
+            run_total: of_text.run_total.or(of_dicts.run_total),
         };
         self.has_counters |= metrics.text.has_counters();
 
@@ -70,5 +71,27 @@ impl LineMetrics {
         (earlier.next_steps).retain(|name, _| !earlier.with_steps.contains(name));
         self.counts = earlier.next_steps;
         self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_resumed_attempt_reads_a_total_as_the_first_did() {
+        for (steps, expected) in [([1, 3, 6, 8], 8), ([1, 9, 1, 8], 26), ([0, 9, 0, 8], 28)] {
+            let line = |epoch, at: usize| format!("epoch {epoch} step {}/9 loss 0.5\n", steps[at]);
+            let mut earlier = Counting::default();
+            earlier.read(&[line(1, 0), line(1, 1), line(2, 2)].concat(), Vec::new());
+            let mut metrics = LineMetrics::new(Vec::new(), true).counting(earlier);
+            metrics.read(Line {
+                text: &line(3, 3),
+                is_stdout: true,
+                is_redrawn: false,
+                at_ms: 0,
+            });
+            assert_eq!(metrics.take(u64::MAX)[0].0.step, expected);
+        }
     }
 }

@@ -12,6 +12,8 @@ pub(super) struct Order {
     epochs_seen: usize,
     /// For each curve that began before any epoch, the epoch lines before its last point. One that skips an epoch is dropped.
     early: BTreeMap<String, usize>,
+    /// The points of each curve that began before any epoch. An evaluation at the start would give one more than there are epochs.
+    counts: BTreeMap<String, usize>,
 }
 
 impl Order {
@@ -22,6 +24,9 @@ impl Order {
             (self.epoch, self.epochs_seen) = (epoch, self.epochs_seen + 1);
         }
         for point in points {
+            if epoch.is_none() || self.counts.contains_key(&point.tag) {
+                *self.counts.entry(point.tag.clone()).or_default() += 1;
+            }
             if epoch.is_none() || self.early.contains_key(&point.tag) {
                 self.early.insert(point.tag.clone(), self.epochs_seen);
             }
@@ -29,13 +34,14 @@ impl Order {
     }
 
     pub(super) fn warning(&self) -> Option<String> {
-        let leading = self
-            .early
-            .iter()
-            .filter(|(_, seen)| (1..self.epochs_seen).contains(*seen));
+        let leading = self.counts.iter().filter(|(name, count)| {
+            let seen = self.early.get(*name);
+            seen.is_some_and(|seen| (1..self.epochs_seen).contains(seen))
+                || **count > 2 && **count == self.epochs_seen
+        });
         let names = Vec::from_iter(leading.map(|(name, _)| name.as_str())).join(", ");
         (!names.is_empty()).then(|| {
-            format!("the values of {names:.400} come before the line of their epoch, so each has the step of the previous epoch; print the epoch first, or in the same line")
+            format!("the values of {names:.400} come before the line of their epoch, so their steps are up to one epoch too low; print the epoch first, or in the same line")
         })
     }
 }

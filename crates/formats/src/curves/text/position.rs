@@ -10,7 +10,7 @@ use crate::curves::steps::Position;
 
 pub(super) static COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)(?:^|\.\.|[ \t|,;:(\[*>=-])(?<name>epoch|ep|global[_ ]step|step|iteration|iter|itr|batch|update|episode|round)(?:\((?<split>\w+)\))? *(?<sign>(?:# *)?[:=]?) *\[? *(?<value>\d{1,3}(?:[,_]\d{3})+\b|\d+(?:\.\d+)?(?:e\+?\d+|k|m)\b|\d+)(?<rest>\.\d+|[a-z]+)?(?: *(?:/|of) *(?<total>\d+))?",
+        r"(?-u)(?:^|\.\.|[ \t|,;:(\[\]*<>=-])(?<name>epoch|ep|global[_ ]step|step|iteration|iter|itr|batch|update|episode|round)(?:\((?<split>\w+)\))? *(?<sign>(?:# *)?[:=]?) *\[? *(?<value>\d{1,3}(?:[,_]\d{3})+\b|\d+(?:\.\d+)?(?:e\+?\d+|k|m)\b|\d+)(?<rest>\.\d+|[a-z]+)?(?: *(?:/|of) *(?<total>\d+))?",
     )
 });
 /// `100/600`, and at the start of a line `[3]`, `[3, 2000]` and `3 |`.
@@ -24,6 +24,8 @@ pub(super) struct Counters {
     pub(super) is_setting: bool,
     /// An epoch such as 1.5.
     pub(super) fraction: Option<f64>,
+    /// The 5 of `epoch 2/5`.
+    pub(super) epochs: Option<i64>,
 }
 
 /// `1,000`, `1e+06`, `1.5k` or `1.5m`.
@@ -94,6 +96,7 @@ pub(super) fn take_counters(line: &str) -> (Counters, String) {
             own: position,
             is_setting,
             fraction,
+            epochs: epoch_total.filter(|_| round.is_none()),
         },
         rest.into_owned(),
     )

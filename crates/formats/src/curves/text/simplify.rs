@@ -21,6 +21,10 @@ static LINE_NUMBER: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)\b((?:debug|info|success|warning)[ |\]\[-]+[a-z_][\w.]*):([a-z_<][\w>]*):\d+(?: +[-|]|[\]:])",
     )
 });
+/// The name of a logger or its file, which does not show that a line is about training.
+static TRAINING_LOGGER: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)[\w./\\]*\btrain(?:er|ing)?(?:\.(?:py|log)\b(?::\d+)?|[ \]\[:|-]+info\b)")
+});
 /// As in `e2-val_loss=0.35.ckpt`.
 static MODEL_FILE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)[\w./=-]*=[\d.]+[\w.=-]*\.(?:pth?|ckpt|h5|hdf5|keras|safetensors|pkl|npz)\b")
@@ -35,6 +39,16 @@ static COCO: LazyLock<Regex> = LazyLock::new(|| {
 static THRESHOLDS: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)(\.50?):(0?\.95)\b"));
 /// The samples behind a percentage, as in `90% (45/50)`, which are no progress.
 static CORRECT: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)% *\(\d+/\d+\)"));
+/// The same after any accuracy or error, if the ratio gives that value.
+static RATIO: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)((?:acc|err)[\w@]*[ :=]+(\d+\.\d+) ?%?),? *[(\[](\d+) ?/ ?(\d+)[)\]]")
+});
+/// `loss for this epoch: 0.5` and `loss for final step: 0.5`, where the number is no counter.
+static OF_PERIOD: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)\b(loss|acc|accuracy) (?:for|of|in|at|on|over) (?:the |this )?(?:(final|last) (?:epoch|step|batch)|(?:current )?(epoch|batch))( ?[:=] *-?\d*\.\d)",
+    )
+});
 /// The level of a confidence interval, which is no value of the name before it.
 static INTERVAL: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)\b9[059] ?% ?(?:ci\b|conf\w*)"));
@@ -98,7 +112,7 @@ static DURATION: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 /// The percentage of tqdm, after a description that ends in a value.
-static FINISHED_BAR: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)(\.\d+): +100%\|"));
+static FINISHED_BAR: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)(\.\d+\)?): +100%\|"));
 /// The parts before a total, as in `loss 0.5 + 0.25 = 0.75`.
 static SUM: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)([:= ])(?:\d*\.\d+ ?\+ ?)+\d*\.\d+ ?= ?"));
@@ -181,6 +195,21 @@ fn with_condition(found: &Captures<'_>) -> String {
     }
 }
 
+fn without_ratio(found: &Captures<'_>) -> String {
+    let (whole, [result, text, part, all]) = found.extract();
+    let [value, part, all] = [text, part, all].map(|text| text.parse().unwrap_or(f64::NAN));
+    let unit = text
+        .bytes()
+        .rev()
+        .take_while(u8::is_ascii_digit)
+        .fold(1.0, |unit, _| unit / 10.0);
+    let is_same = |scale: f64| (part / all * scale - value).abs() <= unit / 2.0 + value * 1e-6;
+    match is_same(1.0) || is_same(100.0) {
+        true => format!("{result} |"),
+        false => whole.to_owned(),
+    }
+}
+
 /// Removes the marks that some lines of a kind have and others lack.
 pub(in crate::curves) fn without_remarks(line: &str) -> String {
     static REMARK: LazyLock<Regex> =
@@ -191,7 +220,9 @@ pub(in crate::curves) fn without_remarks(line: &str) -> String {
 /// Removes times of day, line numbers, deviations and the names of model files, and writes numbers plainly.
 pub(in crate::curves) fn without_other_numbers(line: &str) -> String {
     let line = LINE_NUMBER.replace(line, "$1 | $2 |");
-    let line = MODEL_FILE.replace_all(&line, "|");
+    let line = MODEL_FILE
+        .replace_all(&line, "|")
+        .replace("time cost", "time");
     let line = AFTER.replace(&line, "at $2 $1:");
     let line = numbers::plain(&TIME.replace_all(&line, "|"));
     DEVIATION.replace_all(&line, "$1 |").into_owned()
@@ -201,6 +232,7 @@ pub(in crate::curves) fn without_other_numbers(line: &str) -> String {
 pub(super) fn simplified(line: &str) -> String {
     let line = without_remarks(line).replace('\u{2212}', "-");
     let line = line.replace("train_and_", "trainand"); // A name such as `train_and_eval` is no split.
+    let line = TRAINING_LOGGER.replace_all(&line, "|");
     let line = TEST_ROW.replace(&line, "$1: $2");
     let line = UNNAMED_EPOCH.replace(&line, "train epoch $1");
     let line = BARE_BATCH.replace(&line, "$1 [$2]$3");
@@ -218,6 +250,8 @@ pub(super) fn simplified(line: &str) -> String {
     let line = ON_SPLIT.replace_all(&line, "$1 ($2)$3");
     let line = THRESHOLDS.replace_all(&line, "$1-$2");
     let line = CORRECT.replace_all(&line, "% |");
+    let line = RATIO.replace_all(&line, without_ratio);
+    let line = OF_PERIOD.replace_all(&line, "$2${3}_$1$4");
     let line = without_other_numbers(&line);
     let line = INTERVAL.replace_all(&line, "| interval");
     let line = OPERATING_POINT.replace_all(&line, "$1@${2}_$3$4");

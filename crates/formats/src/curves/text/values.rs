@@ -7,7 +7,7 @@ use regex::{Captures, Regex};
 use super::{NOISE, compiled, is_noise};
 use crate::curves::names::{ends_in_result, is_among, is_result, is_split, parts};
 
-/// Without a counter, a line with more numbers lists settings.
+/// Without a counter, a line with more numbers lists settings, unless most are results.
 const MAX_VALUES_WITHOUT_COUNTER: usize = 8;
 /// After one of these, a name is part of a sentence.
 const PROSE: &str = "with the to from of at and a an in for than by on is was if";
@@ -36,7 +36,7 @@ static FIELD_OR_END: LazyLock<Regex> =
 /// or the real value after a counter, as in `loss 250 0.35`.
 static AFTER_WHOLE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)^(?: \d{3}(?:[., ]|\r?$)| (?:out of|of|in) \d|-[a-z]+(?: |$)|,?\s+(?:\[-?\d*\.\d+\]|tensor\(|nan\s*$|-?\d*\.\d+(?:e[-+]?\d+)?(?:[\s,)]*$|[\s,]+(?:[a-z][a-z_ ]*[ :=] *)?[-\d])))",
+        r"(?-u)^(?: \d{3}(?:[., ]|\r?$)| (?:out of|of|in) \d|-[a-z]+(?: |$)|,?\s+(?:\[-?\d*\.\d+\]|tensor\(|nan\s*$|-?\d*\.\d+(?:e[-+]?\d+)?(?:[\s,)]*$| \(|[\s,]+(?:[a-z][a-z_ ]*[ :=] *)?[-\d])))",
     )
 });
 /// The rest of a name that has a number in it, as in `auc 30 day: 0.9` or `accuracy 5-way 1-shot: 0.9`.
@@ -194,7 +194,8 @@ fn all_values_in(line: &str, has_counter: bool, has_curve: impl Fn(&str) -> bool
     reported.values = with_splits(&written);
     // A name without a value at the end shows that each value stands before its name.
     let is_reversed = rest.starts_with(' ') && is_among(rest.trim(), "loss acc accuracy");
-    if is_reversed || !has_counter && count > MAX_VALUES_WITHOUT_COUNTER {
+    if is_reversed || !has_counter && count > MAX_VALUES_WITHOUT_COUNTER.max(written.len() * 3 / 2)
+    {
         reported.values.clear();
     }
     reported
@@ -263,7 +264,7 @@ fn trailing_split(rest: &str) -> Option<String> {
 
 /// Whether a number is complete, and neither has a unit nor is part of a fraction, a list or a change.
 fn stands_alone(after: &str) -> bool {
-    let mut letters = after.chars();
+    let mut letters = after.strip_prefix("db").unwrap_or(after).chars();
     let goes_on = match (letters.next(), letters.next()) {
         (Some(',' | '.' | '-' | ':'), Some(next)) => next.is_ascii_digit(),
         // `***` stands for a masked secret.
@@ -307,7 +308,7 @@ fn name_of(written: &str, has_counter: bool) -> Option<String> {
             is_result(result)
                 && (last.len() <= 3
                     || is_split(last)
-                    || last == "estimate"
+                    || is_among(last, "estimate mean average total value")
                     || last.starts_with("coef"))
         }
         _ => false,

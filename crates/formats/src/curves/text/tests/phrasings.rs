@@ -296,3 +296,76 @@ fn the_rows_below_a_header_are_results() {
         assert_eq!(read(lines), expected, "{lines}");
     }
 }
+
+#[test]
+fn many_numbers_without_a_counter_count_if_most_are_results() {
+    let fields = |name: &str| String::from_iter((1..10).map(|at| format!("{name}{at}: 0.{at}, ")));
+    assert!(read(&(fields("recall@") + "dice: 0.5")).ends_with("recall@9@0=0.9 dice@0=0.5"));
+    assert_eq!(read(&(fields("width") + "dice: 0.5")), "");
+}
+
+#[test]
+fn a_total_may_be_that_of_the_run_or_the_last_index() {
+    for (lines, expected) in [
+        (
+            "step 20/200 (epoch 10/100), loss 1\nstep 40/200 (epoch 20/100), loss 2",
+            "loss@20=1 loss@40=2",
+        ),
+        ("epoch 3/5 step 100/600 loss 1", "loss@1900=1"),
+        (
+            "epoch 0 batch 0/9 loss 1\nepoch 0 batch 9/9 loss 2\nepoch 1 batch 0/9 loss 3",
+            "loss@0=1 loss@9=2 loss@10=3",
+        ),
+    ] {
+        assert_eq!(read(lines), expected);
+    }
+}
+
+#[test]
+fn alignment_brackets_and_a_word_after_the_name_hide_no_result() {
+    for (lines, expected) in [
+        (
+            "Precision: 0.5\n   Recall: 0.25",
+            "precision@0=0.5 recall@0=0.25",
+        ),
+        (
+            "Fit (Loss=0.5): 100%|###| 9/9 [00:01<00:00, 9.0it/s]",
+            "loss@0=0.5",
+        ),
+        ("Epoch: 1, Loss Mean: 0.5", "loss_mean@1=0.5"),
+    ] {
+        assert_eq!(read(lines), expected);
+    }
+}
+
+#[test]
+fn prefixes_sample_counts_and_durations_change_no_curve() {
+    for (lines, expected) in [
+        ("epoch 2\nacc: 25.0%, (50/200)", "acc@2=25"),
+        ("epoch 2\nacc: 0.333 (1 / 3)", "acc@2=0.333"),
+        ("acc: 0.9 [100/600]", "acc@100=0.9"),
+        ("Epoch[2] Time cost=14.5", ""),
+        ("acc  05 4.5 (4.5)", ""),
+        ("[main]iter:20 loss 0.5", "loss@20=0.5"),
+        ("<epoch: 2> PSNR: 18.5dB", "psnr@2=18.5"),
+        ("batch_id: 50, loss 0.5", "loss@50=0.5"),
+        ("Minibatch: 50 | loss 0.5", "loss@50=0.5"),
+        ("3rd epoch, loss 0.5", "loss@3=0.5"),
+        ("Loss for final step: 0.5.", "final_loss@0=0.5"),
+        ("epoch 2\nLoss for this epoch: 0.5", "epoch_loss@2=0.5"),
+        (
+            "acc 0.5\ntrainer - INFO - Validation\nacc 0.25",
+            "acc@0=0.5 validation/acc@0=0.25",
+        ),
+        (
+            "acc 0.5\n[train.py:12] Validation\n[train.py:19] acc 0.25",
+            "acc@0=0.5 validation/acc@0=0.25",
+        ),
+        (
+            "epoch 1\niter 1/9 loss 3\nepoch 2\niter 8/9 loss 2\nepoch 3\niter 1/9 loss 4",
+            "loss@1=3 loss@8=2 loss/2@1=4",
+        ),
+    ] {
+        assert_eq!(read(lines), expected, "{lines}");
+    }
+}

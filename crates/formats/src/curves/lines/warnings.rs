@@ -1,0 +1,101 @@
+//! What the lines had that their curves lack.
+
+use super::LineMetrics;
+use crate::curves::names;
+use crate::curves::steps::INVERTED;
+
+impl LineMetrics {
+    /// Whether lines for people had more curves than are kept.
+    #[must_use]
+    pub const fn is_full(&self) -> bool {
+        self.text.is_full()
+    }
+
+    /// The new warnings about numbers that look like results and are in no curve.
+    pub fn take_warnings(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.text.unread.warnings)
+    }
+
+    /// Warnings if some points are not in the order in which they were printed, or belong to different curves.
+    #[must_use]
+    pub fn disorder(&self) -> Vec<String> {
+        if self.steps.is_inverted || self.text.steps.is_inverted {
+            return vec![INVERTED.to_owned()];
+        }
+        let names = Vec::from_iter(self.mixtures.mixed.iter().map(String::as_str)).join(", ");
+        let mixed = (!names.is_empty()).then(|| {
+            format!("one step has several values of {names:.400}; if they are of different splits or groups, give them different names")
+        });
+        let estimate = self
+            .steps
+            .estimate_warning()
+            .or(self.text.steps.estimate_warning());
+        Vec::from_iter(
+            mixed
+                .into_iter()
+                .chain(self.text.warnings())
+                .chain(estimate),
+        )
+    }
+
+    /// The results of the first overwritten line that had any.
+    #[must_use]
+    pub fn overwritten(&self) -> &[String] {
+        &self.overwritten.names
+    }
+
+    /// A row of the first series that has only numbers.
+    #[must_use]
+    pub fn unnamed(&self) -> Option<&str> {
+        self.unnamed.example.as_deref()
+    }
+
+    /// A warning about the first match of a pattern that was no number.
+    #[must_use]
+    pub fn unparsed(&self) -> Option<&str> {
+        self.unparsed.as_deref()
+    }
+
+    /// The results that had a number in every line, until the latest ones.
+    #[must_use]
+    pub fn ended(&self) -> Vec<&str> {
+        let is_result = |name: &&str| names::is_result(&name.to_ascii_lowercase());
+        self.gaps.ended().filter(is_result).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Line, LineMetrics};
+
+    #[test]
+    fn steps_that_may_not_be_the_programs_get_a_warning() {
+        for (form, expected) in [
+            ("pass N0\nloss 0.N", "numbered from 0"),
+            (
+                "epoch N0 step N00/900 loss 0.N",
+                "add 9000 for earlier epochs",
+            ),
+            ("f1 0.N\nepoch N loss 0.N", "before the line of their epoch"),
+        ] {
+            let mut metrics = LineMetrics::default();
+            for text in ["1", "2", "3"]
+                .map(|count| form.replace('N', count))
+                .join("\n")
+                .lines()
+            {
+                metrics.read(Line {
+                    text,
+                    is_stdout: true,
+                    is_redrawn: false,
+                    at_ms: 0,
+                });
+            }
+            let warnings = metrics.disorder();
+            assert!(
+                matches!(&warnings[..], [only] if only.contains(expected)),
+                "{warnings:?}"
+            );
+        }
+    }
+}
