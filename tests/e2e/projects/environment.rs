@@ -110,13 +110,12 @@ fn the_job_gets_the_active_versions_unless_the_files_rule_them_out() {
         let job = ran(&node, &root, "python show.py", &[("PATH", &path)]);
         let all = job.said + &job.log + &node.muster(&["logs", &job.id]).err;
         assert!(all.contains(expected) && all.contains(note), "{all}");
-        for command in ["show", "why"] {
+        for (command, text) in [
+            ("show", "a fallback: "),
+            ("why", "not installed as submitted"),
+        ] {
             let page = node.muster(&[command, &job.id]).success();
-            assert_eq!(
-                page.contains("not installed as submitted"),
-                note.contains("cannot"),
-                "{page}"
-            );
+            assert_eq!(page.contains(text), note.contains("cannot"), "{page}");
         }
         let packages = node.muster(&["show", &job.id, "--packages"]).success();
         assert_eq!(

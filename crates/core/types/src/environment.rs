@@ -120,6 +120,8 @@ impl EnvironmentSpec {
 
     /// An encoded [`EnvironmentSpec`] to build instead, if this one cannot be built.
     pub const FALLBACK: &str = "muster-fallback";
+    /// Starts the evidence of an attempt that ran in a fallback.
+    pub const FALLBACK_EVIDENCE: &str = "the packages were not installed as submitted; instead: ";
 
     /// A path from the root of the source tree, which the job gets as a link to the environment.
     pub const LINK: &str = "muster-link";

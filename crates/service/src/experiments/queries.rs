@@ -21,7 +21,7 @@ use crate::replica::index::index_error;
 use crate::replica::lookup::Subject;
 use crate::rpc::call::{ReadOptions, Reply, Request, unexpected};
 use crate::rpc::caller::Caller;
-use crate::storage::environment::environment_view;
+use crate::storage::environment::installed_environment;
 use crate::views::experiment::{
     attempt_view, checkpoint_view, ledger_view, named_cause_view, node_ref, reason, state_word,
     with_names,
@@ -253,7 +253,7 @@ impl Handle {
             secrets: spec.sandbox.secrets.iter().map(secret_request).collect(),
             parameters: spec.parameters_and_arguments(),
             source: spec.source.as_ref().map(source_view),
-            environment: environment_view(&spec.environment),
+            environment: installed_environment(experiment),
             mounts: mount_texts(&spec.sandbox),
             container: spec.sandbox.container.clone(),
             resources: resources_view(&spec.resources),

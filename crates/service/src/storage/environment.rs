@@ -128,6 +128,24 @@ pub(crate) fn environment_view(environment: &Environment) -> Option<EnvironmentV
     }
 }
 
+/// The same, with the fallback that the last attempt ran in, if any.
+pub(crate) fn installed_environment(
+    experiment: &state_machine::Experiment,
+) -> Option<EnvironmentView> {
+    let mut view = environment_view(&experiment.spec.environment)?;
+    let end = experiment
+        .attempts
+        .last()
+        .and_then(|attempt| attempt.end.as_ref());
+    let mut evidence = end.into_iter().flat_map(|end| &end.cause.evidence);
+    if let Some(instead) =
+        evidence.find_map(|line| line.strip_prefix(EnvironmentSpec::FALLBACK_EVIDENCE))
+    {
+        view.summary = format!("a fallback: {instead}. Submitted: {}", view.summary);
+    }
+    Some(view)
+}
+
 pub(crate) fn parse_spec(hash: &str) -> Result<BlobHash, ServiceError> {
     hash.parse()
         .map_err(|error: IdError| invalid(&error.to_string()))

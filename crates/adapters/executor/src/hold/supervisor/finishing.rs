@@ -34,9 +34,11 @@ impl Supervisor {
         // Now: how long ago something was said counts, and a disk may take its time.
         let console = self.console.last_words();
         let mut explanations = self.explain_files(&console);
-        explanations.extend(self.fallback.take().map(|instead| {
-            format!("the packages were not installed as submitted; instead: {instead}")
-        }));
+        explanations.extend(
+            self.fallback
+                .take()
+                .map(|instead| format!("{}{instead}", types::EnvironmentSpec::FALLBACK_EVIDENCE)),
+        );
         let ran_ms = boottime_ms().saturating_sub(self.job.started_boottime_ms);
         if let Err(error) = self.recorder.finish() {
             self.fail_records(&error);
