@@ -68,7 +68,6 @@ const PLACES: &[(&str, &str)] = &[
         "exp/prior.py",
         "HERE = dirname(__file__)\nlog_prior = join(HERE, 'local.yaml')\nload(log_prior)",
     ),
-    ("beside.py", "save(model, '../scans/model.pt')"),
     (
         "up7.py",
         "R = Path(__file__).parents[1]\nf(R / 'scans', dirname(__file__))",
@@ -170,10 +169,6 @@ const WARNINGS: &[(&str, &str)] = &[
     ("python3 ./tool", "--include ../scans`"),
     ("sh cd.sh", "--include exp"),
     ("sh here.sh", "--include ../scans`"),
-    (
-        "python3 beside.py",
-        "writes into ../scans, which the job will not have",
-    ),
     ("python3 up7.py", "--include ../scans`"),
     ("python3 up8.py", "--include ../scans`"),
     ("python3 up9.py", "--include ../scans`"),
@@ -415,11 +410,11 @@ do mkdir -p $(dirname $file); echo w >$file; done; stat -Lc %a data/labels.csv";
 fn results_among_scratch_files_are_named() {
     let lab = Lab::new();
     let node = lab.one();
-    let script = "cd $TMPDIR; for f in train.log ckpt_10 .app/a.npy .app/results.json tmp_run/scores.csv .app/state .local/site-packages/a.pth
+    let script = "cd $TMPDIR; for f in train.log ckpt_10 .app/a.npy .app/results.json tmp_run/scores.csv tmp/a.txt tmp/a.py .app/state .local/site-packages/a.pth
 do mkdir -p $(dirname $f); echo 1 > $f; done; seq 99 > policy";
     let job = ran(&node, &checkout(&lab, &[("t.sh", script)]), "sh t.sh", &[]);
     let page = node.muster(&["show", &job.id]).success();
-    let names = " .app/a.npy, .app/results.json, ckpt_10, policy, tmp_run/scores.csv, train.log (";
+    let names = " .app/a.npy, .app/results.json, ckpt_10, policy, tmp/a.txt, tmp_run/scores.csv, train.log (";
     assert!(page.contains(names), "{page}");
 }
 
@@ -438,5 +433,41 @@ printf 'epoch,loss\n1,0.25\n' >~/fit/log.csv; printf 'epoch,auc\n1,0.75\n' >$TMP
     for (name, value) in [("loss", "0.25"), ("auc", "0.75")] {
         let curve = node.muster(&["metrics", &job.id, name]).success();
         assert!(curve.contains(value), "{curve}");
+    }
+}
+
+#[test]
+fn a_model_is_kept_that_the_code_saves_in_an_existing_directory_beside_the_checkout() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "open('../study/a/best.pt', 'w').write('new')";
+    let root = checkout(&lab, &[("../study/a/best.pt", "old"), ("t.py", script)]);
+    let job = ran(&node, &root, "--env-mode none python3 t.py", &[]);
+    assert!(!job.said.contains("warning"), "{}", job.said);
+    let model = node.muster(&["get", &job.id, "@tmp/study/a/best.pt", "--to", "-"]);
+    assert_eq!(model.success(), "new");
+}
+
+#[test]
+fn a_checkpoint_is_named_if_the_code_loads_it_whenever_it_exists() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (load, is_named) in [
+        ("if exists(path):\n    torch.load(path)", true),
+        ("if exists('out/last.pt'): open('out/last.pt').read()", true),
+        ("if args.again:\n  if exists(path): torch.load(path)", false),
+        ("torch.load(path)", false),
+    ] {
+        let script = format!("path = join('out', name)\n{load}\nsave(model, 'out/last.pt')");
+        let root = checkout(
+            &lab,
+            &[
+                (".gitignore", "out"),
+                ("out/last.pt", "w"),
+                ("fit.py", &script),
+            ],
+        );
+        let said = ran(&node, &root, "true fit.py", &[]).said;
+        assert_eq!(said.contains("--include out"), is_named, "{load}: {said}");
     }
 }

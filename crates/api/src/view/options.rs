@@ -35,7 +35,7 @@ macro_rules! options {
             #[serde(default)]
             pub working_directory: String,
             /// Paths that the submitter has and the code lacks, relative to its root, such as `local.yaml` or `../data`.
-            /// The log warns if the job looks for one. Below data level 9 they are dropped.
+            /// The log warns if the job looks for one. A directory beside the code is created empty if it has a final slash. Below data level 9 they are dropped.
             #[serde(default, skip_serializing_if = "is_default")]
             pub omitted_paths: Vec<String>,
             /// Refuse instead of waiting when no node of the cluster could ever run it.

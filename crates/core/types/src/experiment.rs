@@ -180,6 +180,7 @@ pub struct ExperimentSpec {
     /// What must succeed before it starts.
     pub after: Since<8, Vec<Prerequisite>>,
     /// Paths that the submitter has and the code lacks, relative to its root. The log warns if the job looks for one.
+    /// One such as `../results/`, with a final slash, is created as an empty directory.
     pub omitted_paths: Since<9, Vec<String>>,
 }
 

@@ -94,8 +94,10 @@ pub(crate) fn spec_of(request: SubmitRequest) -> Result<ExperimentSpec, ServiceE
 
 fn omitted_paths_of(paths: Vec<String>) -> Result<Since<9, Vec<String>>, ServiceError> {
     for path in &paths {
-        validate_tree_path(path.strip_prefix("../").unwrap_or(path))
-            .map_err(|error| invalid(&error.to_string()))?;
+        let beside = path
+            .strip_prefix("../")
+            .map(|rest| rest.strip_suffix('/').unwrap_or(rest));
+        validate_tree_path(beside.unwrap_or(path)).map_err(|error| invalid(&error.to_string()))?;
     }
     Ok(Since(paths))
 }

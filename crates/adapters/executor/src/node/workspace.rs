@@ -57,6 +57,10 @@ pub(super) fn materialize(
         can_mount: is_mounted && confinement.container.is_none(),
         ..data::Attacher::default()
     };
+    if attacher.can_mount {
+        create_siblings(&spec.omitted_paths, &directory.temporary())
+            .map_err(PrepareError::Directory)?;
+    }
     let tool_variables = lay_out_all(directory, start, &confinement, checkpoint, &mut attacher)
         .map_err(PrepareError::Layout)?;
     confinement.visible.extend(data::visible(start, directory));
@@ -91,6 +95,21 @@ pub(super) fn materialize(
         has_mount_point,
         restored: restored_paths(start),
     })
+}
+
+/// Creates the directories beside the checkout that the code writes into. It runs before any link is laid out there.
+fn create_siblings(omitted: &[String], temporary: &Path) -> io::Result<()> {
+    let paths = omitted
+        .iter()
+        .filter_map(|path| path.strip_prefix("../")?.strip_suffix('/'));
+    // Hidden names there are muster's own.
+    for path in
+        paths.filter(|path| !path.starts_with('.') && types::validate_tree_path(path).is_ok())
+    {
+        std::fs::create_dir_all(temporary.join(path))?;
+        std::fs::write(temporary.join(data::PARENT_MARK), "")?;
+    }
+    Ok(())
 }
 
 /// Earlier outputs come last, because nothing may be written through the links among them. Returns the tool variables.

@@ -176,8 +176,15 @@ async fn supply(
     for warning in lacking.warnings {
         session.terminal.warn(&plain(&warning));
     }
+    let (beside, inside): (Vec<_>, _) = lacking
+        .directories
+        .into_iter()
+        .partition(|path| path.starts_with("../"));
+    request
+        .omitted_paths
+        .extend(beside.into_iter().map(|path| path + "/"));
     if let Some(source) = &mut request.source
-        && let Some(tree) = code.tree_with(lacking.directories)
+        && let Some(tree) = code.tree_with(inside)
     {
         source.tree = tree.hash.to_string();
         upload(&[tree], &session.client, &session.terminal).await?;

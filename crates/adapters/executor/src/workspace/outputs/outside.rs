@@ -74,7 +74,8 @@ const TRAINED_WORDS: [&str; 8] = [
     "results",
     "runs",
 ];
-const RESULT_WORDS: &str = "result model weights checkpoint ckpt score metric train eval pred report .npy .csv .tsv .parquet .db .sqlite";
+const RESULT_WORDS: &str = "result model weights checkpoint ckpt score metric train eval pred report .npy .csv .tsv .parquet .db .sqlite \
+    .jsonl .xlsx .png .jpg .svg .pdf";
 const RESULT_DIRECTORIES: [&str; 7] = [
     "logs",
     "results",
@@ -112,6 +113,14 @@ fn is_named_like_result(path: &str) -> bool {
         .iter()
         .any(|end| name.ends_with(end));
     RESULT_WORDS.split(' ').any(|word| name.contains(word)) && !is_code && !is_download(path)
+}
+
+/// People also call their own directories `tmp`.
+fn is_left_in_tmp(path: &str) -> bool {
+    let extension = Path::new(path).extension().unwrap_or_default();
+    path.starts_with("tmp")
+        && path.contains('/')
+        && SCRATCH_EXTENSIONS.iter().all(|known| extension != *known)
 }
 
 fn may_be_result(path: &str, found: &Found) -> bool {
@@ -195,7 +204,9 @@ impl Selection {
             .filter(|directory| !directory.is_empty())
             .collect();
         let mut others = Vec::from_iter(scratch.into_iter().map(|(path, _)| path));
-        others.retain(|path| may_be_own_model(path) || is_named_like_result(path));
+        others.retain(|path| {
+            may_be_own_model(path) || is_named_like_result(path) || is_left_in_tmp(path)
+        });
         for (path, found) in files {
             let is_among_results = path
                 .split_once('/')

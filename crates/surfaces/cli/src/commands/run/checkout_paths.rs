@@ -148,8 +148,8 @@ pub(super) fn redirect(
     let of_code = inputs::warnings_of((&code.root, &start), named.paths.iter().filter(is_new));
     let of_imports = search_path_warning(&checkout, &start, &named.imported);
     let absent = named.output_directories.iter().filter(is_new);
-    let (directories, of_output) = output_directories(absent, &code.root, &start);
-    let of_scripts = of_code.into_iter().chain([of_imports, of_output]).flatten();
+    let directories = output_directories(absent, &code.root);
+    let of_scripts = of_code.into_iter().chain([of_imports]).flatten();
     let warnings = abridged(checkout.warnings).into_iter().chain(of_scripts);
     Lacking {
         warnings: Vec::from_iter(warnings.chain(named.warnings)),
@@ -157,27 +157,19 @@ pub(super) fn redirect(
     }
 }
 
-/// The directories that can be added to the code, and a warning about one beside the checkout.
-fn output_directories<'a>(
-    absent: impl Iterator<Item = &'a PathBuf>,
-    root: &Path,
-    start: &Path,
-) -> (Vec<String>, Option<String>) {
+/// Those that the job can get, inside the checkout or beside it, relative to its root.
+fn output_directories<'a>(absent: impl Iterator<Item = &'a PathBuf>, root: &Path) -> Vec<String> {
     let is_real = |path: &&PathBuf| path.canonicalize().is_ok_and(|real| real == **path);
-    let (inside, outside): (Vec<_>, Vec<_>) = absent
-        .filter(is_real)
-        .partition(|path| path.starts_with(root));
-    let is_beside = |path: &&PathBuf| {
-        !root.starts_with(path) && root.parent().is_some_and(|parent| path.starts_with(parent))
+    let is_valid = |path: &String| {
+        types::validate_tree_path(path.strip_prefix("../").unwrap_or(path)).is_ok()
+            && !path.starts_with(".git/")
     };
-    let warning = outside.into_iter().find(is_beside).map(|path| {
-        let path = relative(start, path);
-        format!("the code writes into {path}, which the job will not have: let it make that directory, or write below the checkout")
-    });
-    let inside = inside.into_iter().map(|path| relative(root, path));
-    let is_valid =
-        |path: &String| types::validate_tree_path(path).is_ok() && !path.starts_with(".git/");
-    (Vec::from_iter(inside.filter(is_valid)), warning)
+    Vec::from_iter(
+        absent
+            .filter(is_real)
+            .map(|path| relative(root, path))
+            .filter(is_valid),
+    )
 }
 
 fn abridged(warnings: BTreeSet<String>) -> Vec<String> {

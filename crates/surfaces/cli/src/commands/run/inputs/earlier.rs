@@ -48,6 +48,8 @@ const LISTINGS: [&str; 7] = [
 ];
 /// Entries of one directory tree among which a model is looked for.
 const MAX_ENTRIES: usize = 2_000;
+/// Around the test for a file, the lines that show what it is for.
+const NEARBY_LINES: usize = 3;
 
 fn only_uses_model(script: &Path) -> bool {
     let (kind, text) = source_of(script);
@@ -68,6 +70,28 @@ fn lists_results(module: &Path) -> bool {
     let mut listings = lines.filter(|line| has_listing(line));
     // A literal path is checked where it stands.
     listings.any(|line| line.split(['"', '\'']).step_by(2).any(has_output_word))
+}
+
+/// Whether a module loads a model merely because its file exists. The node misses that if the job then soon writes the file.
+fn resumes_unasked(module: &Path) -> bool {
+    let text = source_of(module).1;
+    let lines = Vec::from_iter(text.lines().filter_map(|line| line.split('#').next()));
+    lines.iter().enumerate().any(|(at, line)| {
+        let has = |text: &str, words: &[&str]| words.iter().any(|word| text.contains(word));
+        if !line.contains("if ")
+            || !has(line, &["exists(", "isfile(", "is_file("])
+            || has(line, &[" not ", " and "])
+        {
+            return false;
+        }
+        let before = lines[at.saturating_sub(NEARBY_LINES)..=at].concat();
+        let after = lines[at..lines.len().min(at + NEARBY_LINES + 1)].concat();
+        let is_optional =
+            before.matches("if ").count() > 1 || has(&before, &["resume", "pretrain", "def load"]);
+        !is_optional
+            && (line.split(['"', '\'']).any(is_model) && has(&after, &["load", "read"])
+                || has(&after, &LOADS) && !after.contains("pickle"))
+    })
 }
 
 /// Whether one of [`SWITCHES`] is on. With a path as its value, the command names the input itself.
@@ -141,7 +165,9 @@ impl Scan<'_> {
     pub(super) fn add_earlier_models(&mut self, command: &[String]) {
         let mut scripts = self.files.iter().filter(|file| source_of(file).0 == "py");
         if !asks_for_model(command)
-            && !scripts.clone().any(|module| lists_results(module))
+            && !scripts
+                .clone()
+                .any(|module| lists_results(module) || resumes_unasked(module))
             && !scripts.next().is_some_and(|script| only_uses_model(script))
         {
             return;
