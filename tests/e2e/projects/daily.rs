@@ -427,3 +427,16 @@ fn clones_keep_the_originals_spelling_of_a_parameter() {
         assert_eq!(found.experiments.len(), 1, "{size}");
     }
 }
+
+#[test]
+fn the_repetition_of_verify_stays_in_the_project() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("t.sh", "echo 1 > out.txt")]);
+    let job = ran(&node, &root, "--project study sh t.sh", &[]);
+    node.muster(&["verify", &job.id]).success();
+    let list = node
+        .muster(&["ls", "--all", "--project", "study"])
+        .success();
+    assert_eq!(list.matches("t.sh").count(), 2, "{list}");
+}

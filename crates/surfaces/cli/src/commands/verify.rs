@@ -198,6 +198,9 @@ async fn run_again(
         from_checkpoint: false,
         fail_if_impossible: true,
     };
+    let labels = super::edit::Labels::default()
+        .for_copy_of(&summary.id, session)
+        .await?;
     let path = format!("/experiments/{}/rerun", encode(&summary.id));
     let bytes = session
         .change(|| Request::json(&path, &request).making_copies())
@@ -206,6 +209,7 @@ async fn run_again(
     for warning in &reply.warnings {
         session.terminal.warn(&plain(warning));
     }
+    labels.apply(std::slice::from_ref(&reply.id), session).await;
     let (id, repeat) = (plain(&summary.id), plain(&reply.id));
     session.terminal.note(&format!(
         "{id} is run again as {repeat}; `muster verify {id} --against {repeat}` resumes this check"
