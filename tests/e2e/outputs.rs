@@ -148,7 +148,10 @@ fn what_is_too_large_or_outside_is_refused_with_what_to_do() {
     let without = submit(&a, &[], "true");
     a.wait_end(&without);
     let nothing = a.muster(&["get", &without]).failure(1);
-    assert!(nothing.contains("wrote no files"), "{nothing}");
+    assert!(
+        nothing.contains("wrote no files") && !nothing.contains("lost"),
+        "{nothing}"
+    );
     let elsewhere = lab.path().join("to");
     fs::create_dir(&elsewhere).unwrap();
     fs::write(elsewhere.join("small"), "mine").unwrap();

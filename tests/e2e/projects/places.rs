@@ -410,11 +410,11 @@ do mkdir -p $(dirname $file); echo w >$file; done; stat -Lc %a data/labels.csv";
 fn results_among_scratch_files_are_named() {
     let lab = Lab::new();
     let node = lab.one();
-    let script = "cd $TMPDIR; for f in train.log ckpt_10 .app/a.npy .app/results.json tmp_run/scores.csv tmp/a.txt tmp/a.py .app/state .local/site-packages/a.pth
+    let script = "cd $TMPDIR; for f in train.log ckpt_10 .app/a.npy .app/results.json tmp_run/scores.csv tmp/a.out tmp/a.py .app/state .local/site-packages/a.pth
 do mkdir -p $(dirname $f); echo 1 > $f; done; seq 99 > policy";
     let job = ran(&node, &checkout(&lab, &[("t.sh", script)]), "sh t.sh", &[]);
     let page = node.muster(&["show", &job.id]).success();
-    let names = " .app/a.npy, .app/results.json, ckpt_10, policy, tmp/a.txt, tmp_run/scores.csv, train.log (";
+    let names = " .app/a.npy, .app/results.json, ckpt_10, policy, tmp/a.out, tmp_run/scores.csv, train.log (";
     assert!(page.contains(names), "{page}");
 }
 

@@ -221,11 +221,7 @@ impl Handle {
         let mut uploaded = Box::pin(self.uploads(caller, &subject, uploader)).await?;
         let kept = match &subject.experiment {
             Some(experiment) => self.kept_outputs(experiment, options.attempt).await,
-            None => Err(ServiceError::new(
-                ErrorKind::NotFound,
-                "no-outputs",
-                format!("{} has no uploaded files", subject.id),
-            )),
+            None => Err(no_uploads(subject.id, subject.entity.as_ref())),
         };
         if kept
             .as_ref()
@@ -423,10 +419,13 @@ fn attempt_with_outputs(
         ));
     }
     let which = number.map_or_else(String::new, |number| format!(" of attempt {number}"));
+    let mut ends = experiment.attempts.iter().flat_map(|one| &one.end);
+    let lost = match ends.any(|end| end.cause.kind == types::CauseKind::NodeLost) {
+        true => ", or its node was lost",
+        false => "",
+    };
     Err(missing(
-        format!(
-            "no outputs{which} of {id}: it wrote no files in its working directory, or its node was lost"
-        ),
+        format!("no outputs{which} of {id}: it wrote no files in its working directory{lost}"),
         format!("muster show {id} says how its attempts ended"),
     ))
 }
@@ -465,4 +464,18 @@ fn chain(error: &dyn std::error::Error) -> String {
 
 fn internal(error: &dyn std::error::Error) -> ServiceError {
     ServiceError::new(ErrorKind::Internal, "outputs", chain(error))
+}
+
+fn no_uploads(id: impl std::fmt::Display, run: Option<&::tracking::Entity>) -> ServiceError {
+    let error = ServiceError::new(
+        ErrorKind::NotFound,
+        "no-outputs",
+        format!("{id} has no uploaded files"),
+    );
+    match run.and_then(|run| run.parent) {
+        Some(parent) => error.hint(format!(
+            "its parent may have them: muster get {parent} --list"
+        )),
+        None => error,
+    }
 }

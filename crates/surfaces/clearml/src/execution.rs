@@ -222,10 +222,16 @@ fn check_code(task: &Entity, script: &Value) -> Result<(), ServiceError> {
     if entry_point.is_empty()
         || repository.is_empty() && diff.is_empty() && !entry_point.starts_with("-m ")
     {
-        return Err(unrunnable(
+        let error = unrunnable(
             task,
-            "it has no script to run, because its client recorded neither a repository nor its source",
-        ));
+            "it has no script to run, because neither a repository nor its source was recorded",
+        );
+        return Err(match task.parent {
+            Some(parent) => error.hint(format!(
+                "if it is a trial of {parent}, clone that with this trial's parameters"
+            )),
+            None => error,
+        });
     }
     if diff.starts_with(SKIPPED_DIFF) {
         let error = unrunnable(

@@ -75,7 +75,7 @@ const TRAINED_WORDS: [&str; 8] = [
     "runs",
 ];
 const RESULT_WORDS: &str = "result model weights checkpoint ckpt score metric train eval pred report .npy .csv .tsv .parquet .db .sqlite \
-    .jsonl .xlsx .png .jpg .svg .pdf";
+    .txt .jsonl .xlsx .png .jpg .svg .pdf";
 const RESULT_DIRECTORIES: [&str; 7] = [
     "logs",
     "results",

@@ -83,7 +83,7 @@ export function Files({ detail }: { detail: Detail }): ReactNode {
     <Loaded query={useOutputs(detail)}>
       {({ entries, left_out }) => (
         <>
-          <Warnings texts={left_out} />
+          <Warnings texts={left_out.map((text) => `Not kept: ${text}`)} />
           <Card title="Outputs" actions={<Search label="Filter files" value={text} onChange={setText} />}>
             <Table
               label="Outputs"
