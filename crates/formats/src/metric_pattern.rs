@@ -45,8 +45,22 @@ impl MetricPattern {
         let Some(found) = self.0.captures(line) else {
             return Vec::new();
         };
-        let field = |name| Some((name, found.name(name)?.as_str()));
+        let field = |name| Some((name, with_exponent(line, found.name(name)?)));
         self.0.capture_names().flatten().filter_map(field).collect()
+    }
+}
+
+/// `[\d.]+` stops before the exponent with which Python prints small numbers, and the rest would be wrong by orders of magnitude.
+fn with_exponent<'a>(line: &'a str, group: regex::Match<'a>) -> &'a str {
+    let digits = match &line.as_bytes()[group.end()..] {
+        [b'e' | b'E', b'-' | b'+', rest @ ..] => {
+            rest.iter().take_while(|byte| byte.is_ascii_digit()).count()
+        }
+        _ => 0,
+    };
+    match digits {
+        0 => group.as_str(),
+        _ => &line[group.start()..group.end() + "e-".len() + digits],
     }
 }
 
@@ -61,6 +75,7 @@ mod tests {
             pattern.fields("iter 40: loss 2.31, 5ms"),
             [("step", "40"), ("loss", "2.31")]
         );
+        assert_eq!(pattern.fields("iter 4: loss 5e-08,")[1].1, "5e-08");
         for bad in [r"loss (\S+)", r"(?<step>\d+)", "(?<loss>"] {
             assert!(bad.parse::<MetricPattern>().is_err(), "{bad}");
         }

@@ -130,6 +130,10 @@ done; echo 'test auc 0.99'"#;
     let says_so =
         |child| (node.muster(&["show", child]).success()).contains("job's metrics: test_auc");
     assert!(says_so("train.sh#1") && !says_so("train.sh#0"));
+    for command in ["get", "clone"] {
+        let said = node.muster(&[command, "train.sh#1"]).err;
+        assert!(said.contains(&job.id), "{said}");
+    }
 }
 
 #[test]
@@ -522,4 +526,17 @@ fn a_table_in_a_results_directory_outside_the_tree_gives_curves() {
         r"mkdir $TMPDIR/results; printf 'epoch,acc\n1,0.5\n2,0.75\n' > $TMPDIR/results/log.csv";
     let job = ran(&node, &checkout(&lab, &[("t.sh", script)]), "sh t.sh", &[]);
     assert_eq!(points(&node, &[&job.id, "acc"]), "1=0.5 2=0.75");
+}
+
+#[test]
+fn the_metrics_point_to_the_warnings_in_the_log() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (counter, is_warned) in [("epoch", false), ("lap", true)] {
+        let script = format!("for n in 1 2 3; do echo {counter} $n, loss 0.$n; done");
+        let job = ran(&node, &checkout(&lab, &[("t.sh", &script)]), "sh t.sh", &[]);
+        let answer = node.muster(&["metrics", &job.id]);
+        let said = answer.out + &answer.err;
+        assert_eq!(said.contains("the log has warnings"), is_warned, "{said}");
+    }
 }

@@ -25,7 +25,7 @@ pub(super) enum Row {
     Other,
     /// A header, or a rule below it.
     Part,
-    /// A row whose cells cannot be matched with the header.
+    /// A row whose cells cannot be matched with the header, or that has no counter.
     Unclear,
     Complete(Position, Vec<(String, f64)>),
 }
@@ -40,18 +40,45 @@ pub(super) struct Columns {
     printed: HashSet<String>,
     /// The previous line belonged to the table.
     is_adjacent: bool,
+    /// The previous line was a header with results and no counter.
+    follows_summary_header: bool,
 }
 
 impl Columns {
     /// Whether a row may follow.
     pub(super) const fn is_open(&self) -> bool {
-        !self.names.is_empty()
+        !self.names.is_empty() || self.follows_summary_header
     }
 
     pub(super) fn read(&mut self, line: &str) -> Row {
         let row = self.row_of(line);
         self.is_adjacent = !matches!(row, Row::Other);
-        row
+        match !self.is_adjacent && self.is_row_of_summary(line) {
+            true => Row::Unclear,
+            false => row,
+        }
+    }
+
+    /// Whether it is the first row of a table of results that has no counter, as for final results by model or class.
+    fn is_row_of_summary(&mut self, line: &str) -> bool {
+        if line.len() > MAX_LINE_BYTES || !line.contains(char::is_alphanumeric) {
+            return false;
+        }
+        let follows_header = std::mem::take(&mut self.follows_summary_header);
+        if line.contains([':', '=']) || !line.contains(BORDERS) && !line.contains("  ") {
+            return false;
+        }
+        let lower = line.to_ascii_lowercase();
+        let cells = cells(&lower);
+        let has_result = cells.iter().any(|cell| is_result(cell));
+        let is_fraction = |cell: &&str| {
+            cell.contains('.') && cell.starts_with(|first: char| first.is_ascii_digit())
+        };
+        let has_value = cells.iter().any(is_fraction);
+        self.follows_summary_header = has_result
+            && !cells.iter().any(|cell| cell.parse::<f64>().is_ok())
+            && !line.contains('.');
+        follows_header && has_value && !has_result
     }
 
     fn row_of(&mut self, line: &str) -> Row {
@@ -72,7 +99,7 @@ impl Columns {
         if line.contains("f1-score") {
             self.names.clear();
         }
-        if !self.is_open() {
+        if self.names.is_empty() {
             return Row::Other;
         }
         if self.is_adjacent && !line.contains(char::is_alphanumeric) {

@@ -25,6 +25,8 @@ use crate::metric_pattern::MetricPattern;
 
 /// Starts a line that exists to report metrics.
 pub const PREFIX: &str = "metric:";
+/// In the evidence of a successful attempt, so that readers of its curves are sent to its log.
+pub const WARNED: &str = "the log has warnings about the printed metrics";
 /// Most metrics whose steps are counted: more names are a mistake.
 const MAX_COUNTED: usize = 10_000;
 

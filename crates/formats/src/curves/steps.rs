@@ -124,6 +124,8 @@ pub(super) struct Steps {
     estimate: Option<i64>,
     /// What earlier epochs added to a counter that then did not start over.
     excess: Option<i64>,
+    /// The epochs started over, which showed only after the steps of the first.
+    has_late_restart: bool,
     /// The epochs start over within the other counter, so the steps mean nothing.
     pub(super) is_inverted: bool,
     training: Option<evaluations::Training>,
@@ -191,6 +193,10 @@ impl Steps {
     }
 
     pub(super) fn estimate_warning(&self) -> Option<String> {
+        if self.has_late_restart {
+            let warning = "steps are printed before the line of their epoch, so the first epoch of each further training is at the end of the previous training's curve; print the epoch beside the step";
+            return Some(warning.to_owned());
+        }
         if let Some(excess) = self.excess {
             return Some(format!(
                 "a counter did not start over with its epoch, so its curves' steps, which add {excess} for earlier epochs, may be wrong; a `global_step` or --metric-pattern gives exact ones"
@@ -232,6 +238,7 @@ impl Steps {
         let counter = self.counters.entry(total).or_insert_with(start);
         if epoch < counter.epoch {
             self.is_inverted |= counter.stood_still && step > counter.highest;
+            self.has_late_restart |= self.preceding.contains(&total) && !counter.spans_run;
             *counter = start();
         } else if epoch > counter.epoch {
             let has_started_over = step < counter.highest || step == counter.first;

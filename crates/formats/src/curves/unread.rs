@@ -9,7 +9,8 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use super::names::{
-    ends_in_result, has_named_fraction, is_among, is_result, is_setting, is_split, parts,
+    ends_in_result, has_named_fraction, is_among, is_evaluation, is_result, is_setting, is_split,
+    parts,
 };
 use super::text::{compiled, normalized, without_other_numbers};
 
@@ -39,9 +40,10 @@ static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
 });
 /// As in `loss-0.5`, which would otherwise be one word.
 static JOINED: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)([a-z])-(\d+\.\d+(?:[ ,;|]|$))"));
-/// It repeats results that other lines report.
-static REMARK: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)\b(?:improv|decreas|increas|sav(?:ed|ing)|stopp)"));
+/// It repeats results that other lines report, or is a layer of a printed model.
+static REMARK: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)^ +\(\w+\): |\b(?:improv|decreas|increas|sav(?:ed|ing)|stopp)")
+});
 
 /// A number that no point has.
 struct Unused<'a> {
@@ -89,11 +91,11 @@ impl Unread {
         }
     }
 
-    /// Warns once of a printed row that does not fit its header.
+    /// Warns once of a printed row that does not fit its header, or has no counter.
     pub(super) fn see_unclear_row(&mut self, line: &str) {
         if !std::mem::replace(&mut self.has_unclear_row, true) {
             self.warnings.push(format!(
-                "no curve has the numbers in `{:.160}`, which do not fit their header; --metric-pattern can read them",
+                "no curve has the numbers in the table row `{:.160}`; --metric-pattern can read them",
                 line.trim()
             ));
         }
@@ -146,6 +148,8 @@ impl Unread {
             && used.is_empty()
             && !self.shapes.contains_key(&shape)
             && has_named_fraction(plain.as_bytes());
+        let is_of_evaluation =
+            has_split && parts(&plain).any(is_evaluation) && !parts(&plain).any(is_setting);
         let first = self.shapes.entry(shape.clone()).or_default();
         let is_suspect = |number: &&Unused<'_>| {
             let earlier = first.entry(number.slot);
@@ -154,7 +158,8 @@ impl Unread {
             let digits = number.text.trim_matches(['-', '0', '.']).len();
             let is_round = digits < 2;
             // Final results are printed only once.
-            let is_beside_result = !used.is_empty() && digits > 2 && number.text.contains('.');
+            let is_beside_result =
+                (!used.is_empty() || is_of_evaluation) && digits > 2 && number.text.contains('.');
             has_changed
                 || is_beside_result
                 || is_late_field
@@ -212,7 +217,7 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
             let mut between = unused.split_off(first);
             between.retain_mut(|number| {
                 number.is_named = false;
-                !number.is_in_ratio
+                !number.is_in_ratio || number.text.contains('.')
             });
             unused.append(&mut between);
             continue;
@@ -369,6 +374,13 @@ mod tests {
             ("loss array([0.25, 0.5])", "0.25"),
             ("epoch N loss 0.5 tau -0.N", "-0.2"),
             ("epoch N | rec 14.71, adv 0.6N, loss 21.5", "14.71, 0.61"),
+            ("Epoch N hits@1/3: 0.N1/0.N3 MRR 0.5", "0.21, 0.23"),
+            ("Test scores: (0.0, 16.667)", "16.667"),
+            ("test\tmae\trmse\nmean\t0.68\t0.64", "the numbers"),
+            (
+                "| model | acc | f1 |\n|---|---|---|\n| ours | 0.68 | 0.64 |",
+                "the numbers",
+            ),
             ("Epoch N: 2.7N", "2.72"),
             ("target_acc: 0.N", "0.2"),
             ("C-index: 0.N", "0.2"),
@@ -440,6 +452,7 @@ mod tests {
             "ERROR: Python 3.11 is too old",
             "{'loss': 0.N, 'grad_norm': 1.N, 'epoch': 0.N}",
             "Downloading: 1N.5%",
+            "loss 0.5\n  (drop): Dropout(p=0.N, inplace=False)",
             "Epoch[N] Time cost=1N.5",
             "Class mAP50): 100%|###|",
         ] {

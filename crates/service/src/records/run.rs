@@ -53,6 +53,8 @@ pub(crate) struct Run<'a> {
     pub(crate) discarded_attempt: Option<String>,
     /// Known only if its entity was loaded with `Entity::DROPPED`.
     pub(crate) dropped: Option<String>,
+    /// Says that the log of the selected or last attempt has warnings about its curves.
+    pub(crate) log_notice: Option<String>,
     /// The selected or last attempt.
     pub(crate) attempt: u32,
     pub(crate) rank: u32,
@@ -65,6 +67,12 @@ fn is_unreported(attempt: &Attempt) -> bool {
     let is_lost = (attempt.end.as_ref()).is_some_and(|end| end.cause.kind == CauseKind::NodeLost);
     let has_started = attempt.ranks.iter().any(|rank| rank.started_at.is_some());
     is_lost && has_started && attempt.late.is_none() && !attempt.is_gang()
+}
+
+fn log_notice(attempt: &Attempt) -> Option<String> {
+    let mut evidence = attempt.end.as_ref()?.cause.evidence.iter();
+    let line = evidence.find(|line| *line == formats::curves::lines::WARNED)?;
+    Some(format!("{line}: muster logs {}", attempt.token.experiment))
 }
 
 fn timeline_of(experiment: Option<&Experiment>, entity: Option<&Entity>) -> Timeline {
@@ -176,6 +184,7 @@ impl Handle {
                 rank,
                 gaps: Vec::new(),
                 has_lost_journal: false,
+                log_notice: attempt.and_then(log_notice),
                 is_unreported: attempt.is_some_and(is_unreported),
                 discarded_attempt: entity
                     .and_then(|one| one.tags.get(Entity::DISCARDED_ATTEMPT).cloned()),

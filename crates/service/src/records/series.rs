@@ -199,6 +199,7 @@ fn warnings(run: &Run<'_>, metric: Option<&str>) -> Vec<String> {
         .chain(run.warnings())
         .chain(dropped)
         .chain(edited)
+        .chain(run.log_notice.clone())
         .collect()
 }
 

@@ -49,6 +49,8 @@ pub(super) struct Console {
     artifacts: Keeper,
     /// The kinds of warnings that are shown once, and were.
     warned: BTreeSet<&'static str>,
+    /// The reader of printed metrics has warned of something.
+    pub(super) has_line_warnings: bool,
     /// What the metrics say of losses.
     pub(super) losses: LossWatch,
     tail: Tail,
@@ -87,6 +89,7 @@ impl Console {
             of_clients: BTreeSet::new(),
             awaits_rule_metric: order.stop_rule.is_some(),
             artifacts,
+            has_line_warnings: false,
             warned: BTreeSet::new(),
             losses: LossWatch::default(),
             tail: Tail::default(),
@@ -195,7 +198,10 @@ impl Console {
                         &format!("skipped what is not name=number in {line:?}: {hint}"),
                     );
                 }
-                Told::Warning(line) => say(recorder, &line),
+                Told::Warning(line) => {
+                    self.has_line_warnings = true;
+                    say(recorder, &line);
+                }
                 Told::Unread(_) => {}
                 Told::Artifact(printed) => {
                     if let Err(line) = self.artifacts.take(printed) {
@@ -425,6 +431,7 @@ impl Console {
             .filter(|_| self.points.is_empty());
         let unread = of_bars.or(of_rows).filter(|_| self.of_clients.is_empty());
         for line in self.sources.warning().into_iter().chain(unread) {
+            self.has_line_warnings = true;
             say(recorder, &line);
         }
         self.warn_of_unused_rule(recorder);

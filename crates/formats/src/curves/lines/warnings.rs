@@ -71,6 +71,10 @@ mod tests {
     #[test]
     fn steps_that_may_not_be_the_programs_get_a_warning() {
         for (form, expected) in [
+            (
+                "iter 0 loss 0.N\nepoch 1 acc 0.N\niter 0 loss 0.N\nepoch 2 acc 0.N",
+                "previous training's curve",
+            ),
             ("pass N0\nloss 0.N", "numbered from 0"),
             (
                 "epoch N0 step N00/900 loss 0.N",
@@ -93,7 +97,7 @@ mod tests {
             }
             let warnings = metrics.disorder();
             assert!(
-                matches!(&warnings[..], [only] if only.contains(expected)),
+                matches!(&warnings[..], [.., last] if last.contains(expected)),
                 "{warnings:?}"
             );
         }

@@ -39,6 +39,9 @@ impl Supervisor {
                 .take()
                 .map(|instead| format!("{}{instead}", types::EnvironmentSpec::FALLBACK_EVIDENCE)),
         );
+        // The evidence of a failure is kept for its cause.
+        let has_warned = self.console.has_line_warnings && !was_killed;
+        explanations.extend(has_warned.then(|| formats::curves::lines::WARNED.to_owned()));
         let ran_ms = boottime_ms().saturating_sub(self.job.started_boottime_ms);
         if let Err(error) = self.recorder.finish() {
             self.fail_records(&error);

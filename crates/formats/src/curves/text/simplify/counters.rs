@@ -24,16 +24,16 @@ static COUNT: LazyLock<Regex> = LazyLock::new(|| {
 static SHORT: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)(^|[ \t|,;(\[])(?:it|itrs)[ :=]+(\d+ */ *\d)"));
 
-/// `batch_id: 5`, `minibatch 5` and `3rd epoch`.
+/// `batch_id: 5`, `minibatch 5`, `3rd epoch` and `start 3 epoch`.
 static RENAMED: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b(?:(batch)_idx?[ :=]+(\d+)|mini(batch)[ :]+(\d+)|(\d+)(?:st|nd|rd|th) (epoch|step|iteration|batch))\b",
+        r"(?-u)\b(?:(batch)_idx?[ :=]+(\d+)|mini(batch)[ :]+(\d+)|(\d+)(?:st|nd|rd|th) (epoch|step|iteration|batch)|(start )(\d+) (epoch))\b",
     )
 });
 
 /// Writes them as `step 5`.
 pub(super) fn plain(line: &str) -> String {
-    let line = RENAMED.replace_all(line, "$1$3$6 $2$4$5");
+    let line = RENAMED.replace_all(line, "$1$3$6$7$9 $2$4$5$8");
     let line = &*SHORT.replace(&line, "${1}iter $2");
     let line = OWN.replace_all(line, |found: &Captures<'_>| {
         let mut plain = String::new();

@@ -350,6 +350,7 @@ fn prefixes_sample_counts_and_durations_change_no_curve() {
         ("<epoch: 2> PSNR: 18.5dB", "psnr@2=18.5"),
         ("batch_id: 50, loss 0.5", "loss@50=0.5"),
         ("Minibatch: 50 | loss 0.5", "loss@50=0.5"),
+        ("start 3 epoch\nloss 0.5", "loss@3=0.5"),
         ("3rd epoch, loss 0.5", "loss@3=0.5"),
         ("Loss for final step: 0.5.", "final_loss@0=0.5"),
         ("epoch 2\nLoss for this epoch: 0.5", "epoch_loss@2=0.5"),
