@@ -434,9 +434,30 @@ fn the_repetition_of_verify_stays_in_the_project() {
     let node = lab.one();
     let root = checkout(&lab, &[("t.sh", "echo 1 > out.txt")]);
     let job = ran(&node, &root, "--project study sh t.sh", &[]);
-    node.muster(&["verify", &job.id]).success();
+    let mut verify = node.client(&["verify", &job.id]);
+    super::run(verify.current_dir(lab.path()), "muster verify").success();
     let list = node
         .muster(&["ls", "--all", "--project", "study"])
         .success();
     assert_eq!(list.matches("t.sh").count(), 2, "{list}");
+}
+
+#[test]
+fn a_clone_warns_if_it_may_replace_the_positional_argument_after_a_switch() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let job = ran(
+        &node,
+        &checkout(&lab, &[("t.sh", "")]),
+        "sh t.sh --ema True --aug a.csv",
+        &[],
+    );
+    for (change, warns) in [
+        ("aug=false", true),
+        ("aug=b.csv", false),
+        ("ema=False", false),
+    ] {
+        let said = node.muster(&["clone", &job.id, "--param", change]).err;
+        assert_eq!(said.contains("is a switch"), warns, "{said}");
+    }
 }

@@ -278,6 +278,10 @@ impl Handle {
         warnings.extend(useless_parameters(is_known, clone));
         warnings.extend(clone.parameters.iter().filter_map(|(name, new)| {
             let old = original.argument(name)?;
+            let is_boolean = |text: &str| ["true", "false", "yes", "no", "on", "off"].contains(&&*text.to_lowercase());
+            if is_boolean(new) && !is_boolean(&old) && !original.has_placeholder(name) {
+                return Some(format!("{name}={new} replaces `{old}`; if --{name} is a switch before a positional argument, give the whole command"));
+            }
             let is_numbers = old.split(' ').all(|word| word.parse::<f64>().is_ok());
             (is_numbers && old.contains(' ') && !new.contains(' ')).then(|| {
                 format!("{name}={new} replaces all of `{old}`; if a number there is a positional argument, give the whole command")
