@@ -251,7 +251,4 @@ fn own_files_in_the_directory_of_an_untracked_environment_are_submitted() {
     let job = ran(&node, &root, "sh t.sh", &[]);
     assert_eq!(job.log, "work/labels.csv\n");
     assert!(!job.said.contains("tool.py"), "{}", job.said);
-
-    std::fs::remove_dir_all(root.join(".git")).unwrap();
-    assert_eq!(ran(&node, &root, "sh t.sh", &[]).log, job.log);
 }

@@ -58,8 +58,8 @@ impl Listing {
     }
 
     /// Before Python 3.13, `venv` writes no `.gitignore`. Its copy would not work, because it links to an interpreter of this machine.
-    pub(super) fn remove_untracked_environments(&mut self, root: &std::path::Path, has_git: bool) {
-        let untracked = self.paths.iter().filter(|path| path.untracked || !has_git);
+    pub(super) fn remove_untracked_environments(&mut self, root: &std::path::Path) {
+        let untracked = self.paths.iter().filter(|path| path.untracked);
         let places = untracked.filter_map(|path| path.bytes.strip_suffix(b"/pyvenv.cfg"));
         let places = places.map(|place| format!("{}/", String::from_utf8_lossy(place)));
         let is_linked = |place: &String| root.join(place).join("bin/python").is_symlink();
@@ -72,7 +72,7 @@ impl Listing {
             let mut rests = installed
                 .iter()
                 .filter_map(|entry| path.bytes.strip_prefix(entry.as_bytes()));
-            has_git && !path.untracked || !rests.any(|rest| matches!(rest, [] | [b'/', ..]))
+            !path.untracked || !rests.any(|rest| matches!(rest, [] | [b'/', ..]))
         });
     }
 }
