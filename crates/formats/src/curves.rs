@@ -10,6 +10,7 @@ mod kinds;
 pub mod lines;
 mod mixtures;
 mod names;
+mod series;
 mod steps;
 pub mod tables;
 mod text;

@@ -1,6 +1,8 @@
 //! Regular expressions that find metrics in console output.
 
+use std::borrow::Cow;
 use std::str::FromStr;
+use std::sync::LazyLock;
 
 use regex::{Regex, RegexBuilder};
 
@@ -19,7 +21,7 @@ pub enum MetricPatternError {
     Syntax(#[from] regex::Error),
     /// It would match without recording anything.
     #[error(
-        r"the metric pattern names no metric; use named groups, as in 'iter (?<step>\d+): loss (?<loss>[\d.]+)'"
+        r"the metric pattern names no metric; use named groups, as in 'iter (?<step>\d+): loss (?<loss>\S+)'"
     )]
     NoMetric,
 }
@@ -47,6 +49,15 @@ impl MetricPattern {
         };
         let field = |name| Some((name, with_exponent(line, found.name(name)?)));
         self.0.capture_names().flatten().filter_map(field).collect()
+    }
+
+    /// Whether a line would match if its numbers had no sign or exponent, and were finite.
+    pub(crate) fn matches_with_plain_numbers(&self, line: &str) -> bool {
+        static UNUSUAL: LazyLock<Regex> = LazyLock::new(|| {
+            Regex::new(r"(?i-u)(^|[\s:=(\[,])(?:-?(?:[\d.]+e[-+]?\d+|nan|inf)|-[\d.]+)\b")
+                .expect("the tests compile it")
+        });
+        matches!(UNUSUAL.replace_all(line, "${1}0.5"), Cow::Owned(plain) if self.0.is_match(&plain))
     }
 }
 

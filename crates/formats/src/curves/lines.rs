@@ -329,6 +329,14 @@ impl LineMetrics {
         let mut found = Vec::new();
         for pattern in &self.patterns {
             let groups = pattern.fields(text);
+            if groups.is_empty()
+                && self.unparsed.is_none()
+                && pattern.matches_with_plain_numbers(text)
+            {
+                self.unparsed = Some(format!(
+                    r"--metric-pattern misses `{text:.160}`, because of a sign, an exponent or a NaN; \S+ matches every number"
+                ));
+            }
             let numbers = Vec::from_iter(groups.iter().map(|(_, text)| plain_number(text)));
             let names = groups.iter().map(|(name, _)| *name);
             let fields = Fields::of(names.zip(numbers.iter().map(String::as_str)));
@@ -572,6 +580,22 @@ mod tests {
     #[test]
     fn a_comma_in_a_stated_value_is_not_guessed_at() {
         assert_eq!(read(&mut LineMetrics::default(), "metric: loss=1,234"), "");
+    }
+
+    #[test]
+    fn a_pattern_that_misses_a_line_only_for_the_form_of_a_number_gets_a_warning() {
+        for (value, warns) in [
+            ("1e-05", true),
+            ("-0.5", true),
+            ("nan", true),
+            ("0.5", false),
+            ("done", false),
+        ] {
+            let pattern = r"^(?<step>\d+) (?<loss>[\d.]+)$".parse().unwrap();
+            let mut metrics = LineMetrics::only_patterns(vec![pattern]);
+            read(&mut metrics, &format!("3 {value}"));
+            assert_eq!(metrics.unparsed().is_some(), warns, "{value}");
+        }
     }
 
     #[test]

@@ -7,6 +7,7 @@ mod gaps;
 mod groups;
 mod numbers;
 mod rows;
+mod summaries;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -23,7 +24,8 @@ use self::groups::{Repeats, grouped_values};
 use self::rows::{Format, Row};
 use super::json;
 use super::names::is_result;
-use super::steps::{INVERTED, Position, Steps, continues};
+use super::series::continues;
+use super::steps::{INVERTED, Position, Steps};
 use crate::events::Scalar;
 
 /// The Trainer writes its whole history into each checkpoint, under this name.

@@ -24,7 +24,8 @@ use super::columns::{Columns, Row};
 use super::names::{
     has_named_fraction, is_among, is_evaluation, is_split, may_have_result, parts, split_field,
 };
-use super::steps::{Curves, Phase, Position, Steps};
+use super::series::Curves;
+use super::steps::{Phase, Position, Steps};
 use super::unread::Unread;
 use crate::events::Scalar;
 
@@ -126,23 +127,7 @@ impl TextCurves {
 
     /// Warnings about curves that are out of order, were split, or have no steps.
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
-        let disorder = self.curves.disordered.as_ref().map(|name| {
-            format!("the steps of {name} go back, so its points are shown in another order than they were printed")
-        });
-        let names = Vec::from_iter(self.curves.numbered.iter().map(String::as_str));
-        let restart = names.last().map(|last| {
-            let names = names.join(", ");
-            format!("the steps of {names:.400} start over, or lines of several kinds have these names, so some points are in curves such as {last}/2; --metric-pattern can read them otherwise")
-        });
-        let counted = Vec::from_iter(self.curves.counted.iter().map(String::as_str)).join(", ");
-        let counted = (!counted.is_empty()).then(|| {
-            format!("no step was found for the printed {counted:.400}, so the points are numbered from 0; print `step N` beside them, or use --metric-pattern")
-        });
-        disorder
-            .into_iter()
-            .chain(counted)
-            .chain(restart)
-            .chain(self.order.warning())
+        self.curves.warnings().chain(self.order.warning())
     }
 
     pub(super) fn read(&mut self, line: &str) -> Vec<Scalar> {

@@ -1,6 +1,6 @@
 //! Joins epochs of different lengths, whose counters have different totals.
 
-use super::{InnerCounter, MAX_CURVES, Position, Steps};
+use super::{InnerCounter, MAX_COUNTERS, Position, Steps};
 
 impl Steps {
     /// If training starts an epoch with a total that the previous epoch did not have, it continues the counter with the nearest total.
@@ -25,7 +25,7 @@ impl Steps {
         let has_started_over = step < counter.highest || step == counter.first;
         let per_epoch = if has_started_over { length } else { 0 };
         let offset = (counter.offset).saturating_add(per_epoch.saturating_mul(epoch - previous));
-        if self.counters.len() + 1 >= MAX_CURVES {
+        if self.counters.len() + 1 >= MAX_COUNTERS {
             self.counters.retain(|_, counter| counter.epoch == previous);
         }
         self.counters

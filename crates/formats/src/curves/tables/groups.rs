@@ -5,11 +5,13 @@ use std::collections::{BTreeSet, HashMap};
 use super::Content;
 use super::rows::Row;
 use crate::curves::names::{is_among, is_evaluation, is_result, is_split};
-use crate::curves::steps::{Phase, continues};
+use crate::curves::series::continues;
+use crate::curves::steps::Phase;
 
-const GROUP_COLUMNS: &str = "split phase mode stage set subset fold seed trial run model";
+pub(super) const GROUP_COLUMNS: &str =
+    "split phase mode stage set subset fold seed trial run model";
 /// In a table with one value per row, the columns that name it.
-pub(super) const NAME_COLUMNS: &str = "metric name tag key";
+pub(super) const NAME_COLUMNS: &str = "metric name tag key variable";
 /// Bounds the memory of the search for repeated steps.
 const MAX_COMPARED: usize = 500_000;
 

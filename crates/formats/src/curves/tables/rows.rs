@@ -7,6 +7,7 @@ use serde_json::{Map, Value};
 
 use super::groups::NAME_COLUMNS;
 use super::numbers::{Numbers, wrapped_number};
+use super::summaries::Summaries;
 use super::{STEP_COLUMNS, TRAINER_STATE, stem_and_extension};
 use crate::curves::json;
 use crate::curves::names::{is_among, is_result};
@@ -227,6 +228,7 @@ pub(super) fn is_counter(name: &str) -> bool {
 fn csv_rows(text: &str, delimiter: u8, has_epoch_index: bool) -> impl Iterator<Item = Row> {
     let mut header: Vec<String> = Vec::new();
     let mut numbers = Numbers::new(delimiter);
+    let mut summaries = Summaries::default();
     table::rows(text, delimiter).filter_map(move |cells| {
         // A later stage may append its own header.
         let (line, count) = (cells.line, cells.cells().count());
@@ -270,6 +272,10 @@ fn csv_rows(text: &str, delimiter: u8, has_epoch_index: bool) -> impl Iterator<I
                 Some(number) => row.numbers.push((name.clone(), number)),
                 None => row.texts.push((name.clone(), text.to_owned())),
             }
+        }
+        let first = header.first().zip(cells.cells().next());
+        if first.is_some_and(|(column, cell)| summaries.includes(&row, (column, cell))) {
+            return Some(Row::faulty(line, "summary", format!("line {line} looks like a summary of other rows, and is skipped")));
         }
         Some(row)
     })

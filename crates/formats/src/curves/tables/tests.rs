@@ -513,3 +513,36 @@ fn total_steps_is_the_step_only_if_it_grows() {
         assert_eq!(points("log.csv", text, 0), expected);
     }
 }
+
+#[test]
+fn a_row_of_statistics_is_no_further_epoch() {
+    for text in [
+        ",epoch,loss\n0,1,4\n1,2,2\nmean,1.5,3\nstd,0.7,1.4\n",
+        ",epoch,loss\n0,1,4\n1,2,2\nTotal,3,6\n",
+        ",step,loss\n0,1,4\n1,2,2\nmax,2,4\n",
+        "epoch,loss\n1,4\n2,2\n1.5,3\n",
+    ] {
+        assert_eq!(
+            points("results.csv", text, 0),
+            "loss@1=4 loss@2=2",
+            "{text}"
+        );
+        let content = read("results.csv", text, &Earlier::default(), true).unwrap();
+        assert!(content.faults["summary"].contains("line 4"), "{text}");
+    }
+    let folds = "fold,epoch,loss\n0,1,4\nmean,1,3\n";
+    assert_eq!(points("a.csv", folds, 0), "fold0/loss@1=4 mean/loss@1=3");
+    assert_eq!(
+        points("a.csv", "pooling,epoch,loss\nmean,1,3\n", 0),
+        "loss@1=3"
+    );
+}
+
+#[test]
+fn a_melted_frame_gives_a_curve_for_each_variable() {
+    let text = ",epoch,variable,value\n0,1,loss,4\n1,2,loss,2\n2,1,acc,0.5\n";
+    assert_eq!(
+        points("metrics.csv", text, 0),
+        "loss@1=4 loss@2=2 acc@1=0.5"
+    );
+}

@@ -412,7 +412,7 @@ fn numbers_and_names_are_read_in_their_usual_notations() {
         ),
         (
             "[10]\ttraining's auc: 0.9\tvalid_1's l2: 0.8",
-            "training's_auc@10=0.9 valid_1's_l2_loss@10=0.8",
+            "training_auc@10=0.9 valid_1_l2_loss@10=0.8",
         ),
         ("epoch 2 MSE: 1.5 x 10^-3", "mse@2=0.0015"),
         (

@@ -284,7 +284,10 @@ fn is_in_name(after: &str) -> bool {
 /// The name of a result among the words before a number.
 fn name_of(written: &str, has_counter: bool) -> Option<String> {
     // `root` is otherwise the name of a logger.
-    let written = written.replace("root mean", "root_mean");
+    let written = written
+        .replace("root mean", "root_mean")
+        .replace("'s ", " ")
+        .replace("avg. ", "avg ");
     let mut words: Vec<&str> = written
         .split(' ')
         .filter(|word| !word.is_empty() && (*word == "min" || !is_among(word, NOISE)))

@@ -112,8 +112,8 @@ fn remarks_and_units_leave_a_value_as_it_is() {
             "train-rmse:0.5+0.01\ttest-rmse:0.75+0.02",
             "train-rmse@3=0.5 test-rmse@3=0.75",
         ),
-        ("valid's auc: 0.5 + 0.01", "valid's_auc@3=0.5"),
-        ("cv_agg's valid auc: 0.5 + 0.01", "cv_agg's_valid_auc@3=0.5"),
+        ("valid's auc: 0.5 + 0.01", "valid_auc@3=0.5"),
+        ("cv_agg's valid auc: 0.5 + 0.01", "cv_agg_valid_auc@3=0.5"),
         (
             "loss on train: 0.5, loss on test: 0.75",
             "train_loss@3=0.5 test_loss@3=0.75",
@@ -368,5 +368,45 @@ fn prefixes_sample_counts_and_durations_change_no_curve() {
         ),
     ] {
         assert_eq!(read(lines), expected, "{lines}");
+    }
+}
+
+#[test]
+fn punctuation_around_a_name_is_no_part_of_it() {
+    for (line, expected) in [
+        ("epoch 2, Avg. loss: 0.5", "avg_loss@2=0.5"),
+        ("iter 2 train's auc: 0.5", "train_auc@2=0.5"),
+        ("epoch 2 log-likelihood: -0.5", "log-likelihood@2=-0.5"),
+        ("After 100 iterations, the loss is 0.5", "loss@100=0.5"),
+    ] {
+        assert_eq!(read(line), expected);
+    }
+}
+
+#[test]
+fn a_plain_name_that_stands_for_one_group_or_for_several_gets_a_warning() {
+    for (lines, expected) in [
+        (
+            "Fold 0: acc 0.6\nFold 1: acc 0.8\nAcc: 0.7",
+            "acc is only that of `fold0`; others are in fold1/acc, summary/acc",
+        ),
+        (
+            "SVM: f1 = 0.9\nKNN: f1 = 0.8",
+            "f1 is only that of `svm`; others are in knn/f1",
+        ),
+        (
+            "== SVM ==\nAccuracy: 0.9\n== KNN ==\nAccuracy: 0.8",
+            "different models",
+        ),
+        (
+            "[train] step 1 loss 0.5\nepoch 1 loss 0.5\n[val] epoch 1 loss 0.5",
+            "",
+        ),
+    ] {
+        let mut curves = super::TextCurves::new(false);
+        lines.lines().for_each(|line| drop(curves.read(line)));
+        let warnings = String::from_iter(curves.warnings());
+        assert!(warnings.contains(expected), "{lines}: {warnings}");
+        assert_eq!(warnings.is_empty(), expected.is_empty(), "{warnings}");
     }
 }

@@ -1,0 +1,219 @@
+//! Keeps apart the printed curves that share a name.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::names::is_among;
+use super::steps::starts_over;
+use crate::events::Scalar;
+use crate::log_directory::is_later_sibling;
+
+/// Curves of one name, such as those of folds or trials.
+const MAX_CURVES_OF_NAME: usize = 64;
+const MAX_CURVES: usize = 1_000;
+/// Describes a bare result whose name the lines of steps or groups have too.
+const SUMMARY: &str = "summary";
+/// A plain name is expected to be that of lines with these words.
+const ORDINARY: &str = "step epoch table train training";
+
+#[derive(Debug)]
+struct Curve {
+    tag: String,
+    first_step: i64,
+    last_step: i64,
+}
+
+/// Gives each kind of line its own curve, and another whenever its steps start over.
+#[derive(Debug, Default)]
+pub(super) struct Curves {
+    /// By name and by the words that describe the kind of line.
+    curves: BTreeMap<(String, Vec<String>), Curve>,
+    /// For each name, the words of its first curve and the number of its curves.
+    names: BTreeMap<String, (Vec<String>, usize)>,
+    tags: BTreeSet<String>,
+    /// The metrics of the attempts that this one continues.
+    pub(super) earlier: BTreeSet<String>,
+    /// Where the count starts for each of those, if not at 0.
+    pub(super) first_counts: BTreeMap<String, i64>,
+    /// Lines of earlier attempts had an epoch or a step.
+    pub(super) had_counters: bool,
+    /// The line that is being added has an epoch such as 1.5.
+    pub(super) has_fraction: bool,
+    /// Some values were dropped, because there are too many curves.
+    pub(super) is_full: bool,
+    /// The first curve whose steps went back without starting over.
+    pub(super) disordered: Option<String>,
+    /// The names that have further curves such as `loss/2`.
+    numbered: BTreeSet<String>,
+    /// The curves of several points whose lines had no step.
+    counted: BTreeSet<String>,
+    /// For each plain name that belongs to one fold, model or split: that group, and the curves of the others.
+    grouped: BTreeMap<String, (String, Vec<String>)>,
+}
+
+/// Whether earlier attempts had a name such as `fold1/loss`, or its predecessor. The plain name then belongs to another curve.
+pub(super) fn continues(earlier: &BTreeSet<String>, name: &str) -> bool {
+    earlier.contains(name) || earlier.iter().any(|known| is_later_sibling(name, known))
+}
+
+impl Curves {
+    /// The name that earlier attempts gave to this kind of line, if it was not the plain one.
+    fn earlier_tag(&self, name: &str, words: &[String]) -> Option<String> {
+        let has_words = |prefix: &&str| {
+            prefix.split('_').all(|part| {
+                words
+                    .iter()
+                    .flat_map(|word| word.split('_'))
+                    .any(|word| word == part)
+            })
+        };
+        let prefixes = self
+            .earlier
+            .iter()
+            .filter_map(|tag| tag.strip_suffix(name)?.strip_suffix('/'));
+        let known = prefixes.filter(has_words).max_by_key(|prefix| prefix.len());
+        let mut tags = known
+            .into_iter()
+            .chain(words.iter().map(String::as_str))
+            .chain(words.is_empty().then_some(SUMMARY))
+            .map(|prefix| format!("{prefix}/{name}"));
+        tags.find(|tag| continues(&self.earlier, tag))
+            .filter(|tag| !self.tags.contains(tag))
+    }
+
+    /// About curves that are out of order, were split, or have no steps.
+    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
+        let disorder = self.disordered.as_ref().map(|name| {
+            format!("the steps of {name} go back, so its points are shown in another order than they were printed")
+        });
+        let names = Vec::from_iter(self.numbered.iter().map(String::as_str));
+        let restart = names.last().map(|last| {
+            let names = names.join(", ");
+            format!("the steps of {names:.400} start over, or lines of several kinds have these names, so some points are in curves such as {last}/2; --metric-pattern can read them otherwise")
+        });
+        let counted = Vec::from_iter(self.counted.iter().map(String::as_str)).join(", ");
+        let counted = (!counted.is_empty()).then(|| {
+            format!("no step was found for the printed {counted:.400}, so the points are numbered from 0, also if they are of different models or splits; print `step N` beside them, or use --metric-pattern")
+        });
+        disorder
+            .into_iter()
+            .chain(counted)
+            .chain(restart)
+            .chain(self.group_warning())
+    }
+
+    fn group_warning(&self) -> Option<String> {
+        let mut grouped = self.grouped.iter();
+        let (name, (group, others)) = grouped.next()?;
+        let more = Vec::from_iter(grouped.map(|(name, _)| name.as_str())).join(", ");
+        let likewise = if more.is_empty() {
+            ""
+        } else {
+            ". Likewise for "
+        };
+        Some(format!(
+            "the metric {name} is only that of `{group:.80}`; others are in {:.200}{likewise}{more:.200}",
+            others.join(", ")
+        ))
+    }
+
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.names.contains_key(name) || self.earlier.contains(name)
+    }
+
+    /// Without a step, the values of a curve are counted.
+    pub(super) fn add(
+        &mut self,
+        name: &str,
+        words: &[String],
+        step: Option<i64>,
+        value: f64,
+    ) -> Option<Scalar> {
+        let key = (name.to_owned(), words.to_vec());
+        let known = self.curves.get(&key);
+        let mut next = known.map(|curve| step.unwrap_or(curve.last_step.saturating_add(1)));
+        if known
+            .zip(next)
+            .is_none_or(|(curve, step)| starts_over(curve.first_step, curve.last_step, step))
+        {
+            self.curves.remove(&key);
+            let tag = self.new_tag(name, words)?;
+            let count = (self.first_counts.remove(&tag))
+                .filter(|_| !self.had_counters || self.has_fraction);
+            let step = *next.insert(step.or(count).unwrap_or(0));
+            self.curves.insert(
+                key.clone(),
+                Curve {
+                    tag,
+                    first_step: step,
+                    last_step: step,
+                },
+            );
+        }
+        let is_counted = step.is_none() && !self.has_fraction;
+        let (curve, step) = self.curves.get_mut(&key).zip(next)?;
+        if is_counted && step == 1 {
+            self.counted.insert(curve.tag.clone());
+        }
+        if step < curve.last_step {
+            self.disordered.get_or_insert_with(|| curve.tag.clone());
+        }
+        curve.last_step = step;
+        Some(Scalar::new(curve.tag.clone(), step, value))
+    }
+
+    /// The name itself, or else with the words that its first curve lacks, or else with a number.
+    fn new_tag(&mut self, name: &str, words: &[String]) -> Option<String> {
+        if self.tags.len() >= MAX_CURVES
+            || self
+                .names
+                .get(name)
+                .is_some_and(|(_, count)| *count >= MAX_CURVES_OF_NAME)
+        {
+            self.is_full = true;
+            return None;
+        }
+        if let Some(tag) = self.earlier_tag(name, words) {
+            self.tags.insert(tag.clone());
+            return Some(tag);
+        }
+        let (first, count) = self
+            .names
+            .entry(name.to_owned())
+            .or_insert_with(|| (words.to_vec(), 0));
+        *count += 1;
+        let own: Vec<_> = words
+            .iter()
+            .filter(|word| !first.contains(word))
+            .take(3)
+            .map(String::as_str)
+            .collect();
+        let is_of_group = |word: &&String| !words.contains(word) && !is_among(word, ORDINARY);
+        let group = Vec::from_iter(first.iter().filter(is_of_group).cloned()).join(" ");
+        let base = match own.is_empty() {
+            true if words.is_empty()
+                && first
+                    .iter()
+                    .any(|word| word == "step" || word.starts_with("fold")) =>
+            {
+                format!("{SUMMARY}/{name}")
+            }
+            true => name.to_owned(),
+            false => format!("{}/{name}", own.join("_")),
+        };
+        let numbered = (2..).map(|number| format!("{base}/{number}"));
+        let tag = [base.clone()]
+            .into_iter()
+            .chain(numbered)
+            .find(|tag| !self.tags.contains(tag))?;
+        if !group.is_empty() {
+            let (_, others) = self
+                .grouped
+                .entry(name.to_owned())
+                .or_insert((group, Vec::new()));
+            others.push(tag.clone());
+        }
+        self.numbered.extend((tag != base).then_some(base));
+        self.tags.insert(tag.clone());
+        Some(tag)
+    }
+}
