@@ -461,3 +461,24 @@ fn a_clone_warns_if_it_may_replace_the_positional_argument_after_a_switch() {
         assert_eq!(said.contains("is a switch"), warns, "{said}");
     }
 }
+
+#[test]
+fn an_estimate_never_exceeds_the_node_on_which_the_job_ran() {
+    let lab = Lab::new();
+    let mut node = lab.machine("a");
+    for (name, value) in [("CPUS", "1"), ("MEMORY", "200MiB")] {
+        node.variables
+            .push((format!("MUSTER_RESOURCES__{name}"), value.to_owned()));
+    }
+    node.up(&["--new"]);
+    let root = checkout(
+        &lab,
+        &[(
+            "t.sh",
+            "timeout 3 sh -c 'while :; do :; done'; echo $OMP_NUM_THREADS",
+        )],
+    );
+    ran(&node, &root, "--memory 100MiB sh t.sh", &[]);
+    let second = ran(&node, &root, "--fail-if-impossible sh t.sh", &[]);
+    assert_eq!(second.log.trim(), "1");
+}

@@ -12,6 +12,8 @@ const MEMORY_STEP: u64 = 256 << 20;
 const WHOLE_GPU_MILLI: u64 = 1_000;
 /// Cores are asked for in steps of this many thousandths.
 const CPU_STEP: u64 = 500;
+/// Thousandths of a core that background threads and sampling add to a measurement.
+const CPU_NOISE: u64 = 100;
 
 /// What a submission leaves open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,12 +39,13 @@ impl Unstated {
     }
 
     /// Fills in what earlier runs teach; what was learned, for people. `largest_share` tells how much memory a share of a GPU
-    /// brings at most, and how much that GPU has.
+    /// brings at most, and how much that GPU has. `fits` tells whether any machine could run a request.
     pub(crate) fn learn(
         self,
         state: &ClusterState,
         spec: &mut ExperimentSpec,
         largest_share: impl FnOnce(&ResourceRequest) -> Option<(u64, u64)>,
+        fits: impl Fn(&ResourceRequest) -> bool,
     ) -> Vec<String> {
         let Some(lesson) = state.lesson(&spec.fingerprint()) else {
             return Vec::new();
@@ -53,7 +56,7 @@ impl Unstated {
             true => largest_share(&spec.resources),
             false => None,
         };
-        spec.learned = self.take(lesson, share, &mut spec.resources, &mut spec.policy);
+        spec.learned = self.take(lesson, share, &mut spec.resources, &mut spec.policy, &fits);
         let threads = spec.resources.cpu_milli.div_ceil(1_000);
         let is_given = spec
             .variables
@@ -71,10 +74,17 @@ impl Unstated {
         share: Option<(u64, u64)>,
         resources: &mut ResourceRequest,
         policy: &mut Policy,
+        fits: &dyn Fn(&ResourceRequest) -> bool,
     ) -> Vec<String> {
         let mut learned = Vec::new();
         if self.memory && lesson.peak_memory_bytes > 0 {
             let memory = stepped(with_margin(lesson.peak_memory_bytes), MEMORY_STEP);
+            let memory = reduced_to_fit(memory, 1 << 20, |memory_bytes| {
+                fits(&ResourceRequest {
+                    memory_bytes,
+                    ..resources.clone()
+                })
+            });
             resources.memory_bytes = memory;
             learned.push(format!("asks for {} MiB memory", memory >> 20));
         }
@@ -86,7 +96,12 @@ impl Unstated {
             learned.push(format!("asks for {} MiB vram", vram >> 20));
         }
         if self.cpu && lesson.cpu_milli > 0 {
-            let cpu = stepped(with_margin(lesson.cpu_milli), CPU_STEP);
+            let cpu = reduced_to_fit(cores_for(lesson.cpu_milli), CPU_STEP, |cpu_milli| {
+                fits(&ResourceRequest {
+                    cpu_milli,
+                    ..resources.clone()
+                })
+            });
             resources.cpu_milli = cpu;
             learned.push(format!(
                 "asks for {}.{} cpus",
@@ -108,6 +123,28 @@ impl Unstated {
             .map(|what| format!("{what}, {from}"))
             .collect()
     }
+}
+
+/// The margin adds no whole core: that would add a thread, which changes results and raises the next estimate again.
+fn cores_for(used_milli: u64) -> u64 {
+    let whole = stepped(used_milli.saturating_sub(CPU_NOISE).max(1), 1_000);
+    stepped(with_margin(used_milli), CPU_STEP).min(whole)
+}
+
+/// The largest multiple of `unit` up to `estimate` that fits. If none does, the estimate is not the obstacle, and stays.
+fn reduced_to_fit(estimate: u64, unit: u64, fits: impl Fn(u64) -> bool) -> u64 {
+    if fits(estimate) || !fits(unit) {
+        return estimate;
+    }
+    let (mut low, mut high) = (1, estimate / unit);
+    while low + 1 < high {
+        let middle = u64::midpoint(low, high);
+        match fits(middle * unit) {
+            true => low = middle,
+            false => high = middle,
+        }
+    }
+    low * unit
 }
 
 fn with_margin(amount: u64) -> u64 {
@@ -160,7 +197,7 @@ mod tests {
             };
             let lesson = lesson(peak_gib);
             let mut policy = Policy::default();
-            let learned = unstated().take(&lesson, share, &mut resources, &mut policy);
+            let learned = unstated().take(&lesson, share, &mut resources, &mut policy, &|_| true);
             assert_eq!(resources.vram_bytes, asked_gib << 30, "{peak_gib} GiB");
             let vram = format!(
                 "asks for {} MiB vram, from 2 runs, the last {}",
@@ -169,6 +206,14 @@ mod tests {
             );
             assert_eq!(learned.contains(&vram), asked_gib > 0, "{learned:?}");
         }
+    }
+
+    #[test]
+    fn the_margin_adds_no_thread() {
+        assert_eq!(
+            [50, 450, 910, 1_020, 1_150, 3_900].map(cores_for),
+            [500, 1_000, 1_000, 1_000, 1_500, 4_000]
+        );
     }
 
     #[test]

@@ -25,10 +25,14 @@ impl Handle {
         spec.prefer_nodes = preferred;
         spec.data = data;
         let state = self.inner.consensus.state();
-        let learned = unstated.learn(&state, &mut spec, |request| {
+        let largest_share = |request: &ResourceRequest| {
             let offers = scheduler::offers(&state, &self.view(), view_now());
             scheduler::largest_share(&offers, request)
-        });
+        };
+        let fits = |request: &ResourceRequest| {
+            is_rentable(&state, request) || self.possible_here(&state, request).is_ok()
+        };
+        let learned = unstated.learn(&state, &mut spec, largest_share, fits);
         Ok((spec, learned))
     }
 
