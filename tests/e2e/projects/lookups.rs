@@ -251,4 +251,56 @@ fn own_files_in_the_directory_of_an_untracked_environment_are_submitted() {
     let job = ran(&node, &root, "sh t.sh", &[]);
     assert_eq!(job.log, "work/labels.csv\n");
     assert!(!job.said.contains("tool.py"), "{}", job.said);
+
+    std::fs::remove_dir_all(root.join(".git")).unwrap();
+    assert_eq!(ran(&node, &root, "sh t.sh", &[]).log, job.log);
+}
+
+#[test]
+fn ignored_files_that_a_walk_selects_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "import os\nfor top, _, names in os.walk(os.getcwd()):\n  for name in names:\n    if name.endswith(('.tsv', '.csv')): print(name)";
+    let files = [
+        (".gitignore", "extra.*"),
+        ("t.py", script),
+        ("in/a.csv", "1"),
+        ("in/extra.csv", "2"),
+        ("in/extra.md", "3"),
+    ];
+    let said = ran(&node, &checkout(&lab, &files), "python3 t.py", &[]).said;
+    assert!(said.contains("`--include in/extra.csv`"), "{said}");
+}
+
+#[test]
+fn exported_settings_of_imported_libraries_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("t.py", "def fit():\n  import sklearn, torch")]);
+    let names = [
+        "SKLEARN_ASSUME_FINITE",
+        "PYTORCH_JIT",
+        "JAX_PLATFORMS",
+        "PYTORCH_VERSION",
+        "TORCH_EXTENSIONS_DIR",
+    ];
+    let said = ran(&node, &root, "python3 t.py", &names.map(|name| (name, "1"))).said;
+    assert!(
+        said.contains("`--env PYTORCH_JIT --env SKLEARN_ASSUME_FINITE`"),
+        "{said}"
+    );
+}
+
+#[test]
+fn small_files_beside_the_checkout_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script =
+        "cd $TMPDIR; for name in theta tree.py run.log a.pid tmpab12; do echo 1 >$name; done";
+    let job = ran(&node, &checkout(&lab, &[("t.sh", script)]), "sh t.sh", &[]);
+    let page = node.muster(&["show", &job.id]).success();
+    assert!(
+        page.contains(" run.log, theta, tree.py (") && !page.contains("a.pid"),
+        "{page}"
+    );
 }

@@ -166,8 +166,10 @@ fn list(
         Some(checkout) => checkout.list(rules)?,
         None => walk::list(root, rules, is_data)?,
     };
+    if !is_data {
+        listing.remove_untracked_environments(root, checkout.is_some());
+    }
     if let Some(checkout) = checkout {
-        listing.remove_untracked_environments(root);
         checkout.add_ignored_scripts(directory, &options.command, &mut listing)?;
     }
     // git does not list an ignored file of a submodule.

@@ -1,7 +1,10 @@
 //! Paths that may belong to the tree, before they are looked at.
 
 /// What `venv` and pip put into a virtual environment.
-const ENVIRONMENT_ENTRIES: [&str; 7] = [
+const ENVIRONMENT_ENTRIES: [&str; 10] = [
+    ".gitignore",
+    ".lock",
+    "CACHEDIR.TAG",
     "pyvenv.cfg",
     "bin",
     "lib",
@@ -58,8 +61,8 @@ impl Listing {
     }
 
     /// Before Python 3.13, `venv` writes no `.gitignore`. Its copy would not work, because it links to an interpreter of this machine.
-    pub(super) fn remove_untracked_environments(&mut self, root: &std::path::Path) {
-        let untracked = self.paths.iter().filter(|path| path.untracked);
+    pub(super) fn remove_untracked_environments(&mut self, root: &std::path::Path, has_git: bool) {
+        let untracked = self.paths.iter().filter(|path| path.untracked || !has_git);
         let places = untracked.filter_map(|path| path.bytes.strip_suffix(b"/pyvenv.cfg"));
         let places = places.map(|place| format!("{}/", String::from_utf8_lossy(place)));
         let is_linked = |place: &String| root.join(place).join("bin/python").is_symlink();
@@ -72,7 +75,7 @@ impl Listing {
             let mut rests = installed
                 .iter()
                 .filter_map(|entry| path.bytes.strip_prefix(entry.as_bytes()));
-            !path.untracked || !rests.any(|rest| matches!(rest, [] | [b'/', ..]))
+            has_git && !path.untracked || !rests.any(|rest| matches!(rest, [] | [b'/', ..]))
         });
     }
 }

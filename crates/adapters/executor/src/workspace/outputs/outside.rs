@@ -44,11 +44,8 @@ const MODEL_ENDINGS: [&str; 17] = [
     ".pdparams",
     ".weights",
 ];
-/// Directly in `/tmp`, a file with one of these extensions or none is scratch data, unless it is large or named like a model.
+/// In a directory from `tempfile`, a file with one of these extensions or none is scratch data.
 const SCRATCH_EXTENSIONS: [&str; 9] = ["", "lock", "pid", "tmp", "log", "sh", "py", "so", "o"];
-const LARGE_BYTES: u64 = 1 << 20;
-/// A larger file without an extension may be a pickle.
-const MAX_MARKER_BYTES: u64 = 128;
 /// The names that `tempfile`, compilers and libraries give to their scratch directories start like this.
 const SCRATCH: [&str; 12] = [
     ".",
@@ -121,14 +118,6 @@ fn is_left_in_tmp(path: &str) -> bool {
     path.starts_with("tmp")
         && path.contains('/')
         && SCRATCH_EXTENSIONS.iter().all(|known| extension != *known)
-}
-
-fn may_be_result(path: &str, found: &Found) -> bool {
-    let extension = path.rsplit_once('.').map_or("", |(_, extension)| extension);
-    !SCRATCH_EXTENSIONS.contains(&extension)
-        || path.contains('/')
-        || is_named_like_result(path)
-        || matches!(found.kind, LeftKind::File { bytes, .. } if bytes >= LARGE_BYTES || extension.is_empty() && bytes > MAX_MARKER_BYTES)
 }
 
 /// Libraries keep downloaded and temporary models in hidden and scratch directories, but not under such names.
@@ -213,7 +202,7 @@ impl Selection {
                 .is_some_and(|(top, _)| RESULT_DIRECTORIES.contains(&top));
             if is_surely_model(&path) || is_among_results || beside.contains(directory_of(&path)) {
                 self.add_outside(&format!("{prefix}{path}"), found);
-            } else if may_be_result(&path, &found) {
+            } else if ![".lock", ".pid"].iter().any(|end| path.ends_with(end)) {
                 others.push(path);
             }
         }

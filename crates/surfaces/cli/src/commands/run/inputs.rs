@@ -24,7 +24,7 @@ use self::directories::OutputDirectories;
 pub(super) use self::lines::is_output_in;
 use self::lines::{context_of, has_output_word, identifier, is_loaded};
 use self::source::{extension, is_script, source_of};
-use self::variables::{OF_RUNTIME, READERS, names_in_python, variable_warnings};
+use self::variables::{READERS, names_in_python, names_of_runtime, variable_warnings};
 use super::included::{normalized, relative};
 use crate::capture::Capture;
 
@@ -146,7 +146,7 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture, sweep: &str) -> 
         .iter()
         .any(|file| ["py", "ipynb"].contains(&extension(file)))
     {
-        scan.variables.extend(OF_RUNTIME.map(str::to_owned));
+        scan.variables.extend(names_of_runtime(&scan.imported));
     }
     let leads_to_code = |path: PathBuf| {
         !path.as_os_str().is_empty() && normalized(&start.join(path)).starts_with(&code.root)
@@ -345,6 +345,7 @@ impl<'a> Scan<'a> {
         }
         if kind == "py" {
             self.add_read_constants(&text);
+            self.add_filtered_listings(directory, &text);
         }
     }
 

@@ -73,7 +73,11 @@ fn is_command(literal: &str, line: &str) -> bool {
     literal.contains(' ') && starts_program
 }
 
-const LISTINGS_OF_START: [&str; 3] = ["listdir()", "listdir('.')", "listdir(\".\")"];
+/// Calls that list a directory, and the start of the pattern for what they find.
+const LISTINGS: [(&str, &str); 3] = [("listdir(", "*"), ("scandir(", "*"), ("os.walk(", "**/*")];
+const START_DIRECTORY: [&str; 6] = [")", "'.'", "'./'", "os.getcwd()", "os.curdir", "Path.cwd()"];
+/// From a listing on, the lines that may filter its names.
+const FILTER_LINES: usize = 5;
 
 impl Scan<'_> {
     /// An ignored module, such as `local_settings.py`, is an input too.
@@ -196,6 +200,33 @@ impl Scan<'_> {
         }
     }
 
+    /// Notes the files that a module selects by their extension from a listing of the start directory.
+    pub(super) fn add_filtered_listings(&mut self, directory: &Path, text: &str) {
+        let text = text.replace('"', "'");
+        for (call, pattern) in LISTINGS {
+            let calls = text.split(call).skip(1);
+            for rest in
+                calls.filter(|rest| START_DIRECTORY.iter().any(|start| rest.starts_with(start)))
+            {
+                let filters = rest
+                    .lines()
+                    .take(FILTER_LINES)
+                    .filter(|line| line.contains("if ") || line.contains("filter("));
+                let literals = filters.flat_map(|line| line.split('\'').skip(1).step_by(2));
+                for end in literals.filter(|text| {
+                    Path::new(&format!("a{text}"))
+                        .extension()
+                        .is_some_and(|end| !end.is_empty())
+                }) {
+                    self.glob(
+                        directory,
+                        &format!("{pattern}{}", end.trim_start_matches('*')),
+                    );
+                }
+            }
+        }
+    }
+
     fn note_dotenv_call(&mut self, directory: &Path, line: &str) {
         if DOTENV_READERS.iter().any(|call| line.contains(call)) {
             // They search from the script upwards.
@@ -277,10 +308,6 @@ impl Scan<'_> {
                 (false, _) => literal.trim_start_matches("**/").to_owned(),
             };
             self.glob(directory, &pattern);
-        }
-        if before.ends_with("endswith(") && LISTINGS_OF_START.iter().any(|call| line.contains(call))
-        {
-            self.glob(directory, &format!("*{literal}"));
         }
         // SQLite creates a missing database, so the node cannot notice it.
         if let Some((_, end)) = literal

@@ -14,7 +14,7 @@ pub(super) const READERS: [&str; 6] = [
     "oc.env:",
 ];
 /// Python or its libraries read these, and they change results.
-pub(super) const OF_RUNTIME: [&str; 9] = [
+const OF_RUNTIME: [&str; 9] = [
     "PYTHONHASHSEED",
     "PYTHONOPTIMIZE",
     "CUBLAS_WORKSPACE_CONFIG",
@@ -25,6 +25,26 @@ pub(super) const OF_RUNTIME: [&str; 9] = [
     "KERAS_BACKEND",
     "JAX_ENABLE_X64",
 ];
+/// Packages, and the first words of the variables that configure them.
+const OF_LIBRARIES: [(&str, &str); 15] = [
+    ("accelerate", "ACCELERATE"),
+    ("cv2", "OPENCV"),
+    ("jax", "JAX XLA"),
+    ("keras", "KERAS TF"),
+    ("lightning", "PL"),
+    ("mlflow", "MLFLOW"),
+    ("numba", "NUMBA"),
+    ("numpy", "NPY"),
+    ("pandas", "PANDAS"),
+    ("polars", "POLARS"),
+    ("pytorch_lightning", "PL"),
+    ("sklearn", "SKLEARN"),
+    ("tensorflow", "TF XLA"),
+    ("torch", "TORCH PYTORCH TORCHDYNAMO ATEN"),
+    ("wandb", "WANDB"),
+];
+/// With one of these words, such a variable describes the installation or the diagnostics, and changes no result.
+const INCIDENTAL: &str = "HOME DIR PATH CACHE VERSION BUILD ARCH LOG LOGS TELEMETRY VAR";
 /// Jobs get these from their node, or they describe the user's terminal.
 const PROVIDED: &str = "PATH HOME USER LOGNAME LANG PWD OLDPWD SHELL SHLVL TERM TMPDIR TMP TEMP HOSTNAME DISPLAY COLUMNS LINES EDITOR \
     NO_COLOR VIRTUAL_ENV PYTHONUNBUFFERED OMP_NUM_THREADS CUDA_VISIBLE_DEVICES CUDA_HOME LD_LIBRARY_PATH HF_HOME TORCH_HOME \
@@ -64,6 +84,30 @@ const READER_WORDS: [&str; 9] = [
     "env_prefix",
     "BaseSettings",
 ];
+
+/// The variables that Python and the imported libraries may read.
+pub(super) fn names_of_runtime(imported: &BTreeSet<String>) -> Vec<String> {
+    let libraries = OF_LIBRARIES
+        .iter()
+        .filter(|(name, _)| imported.contains(*name));
+    let starts = Vec::from_iter(libraries.flat_map(|(_, starts)| starts.split(' ')));
+    let is_setting = |name: &String| {
+        name.split_once('_')
+            .is_some_and(|(start, _)| starts.contains(&start))
+            && !name
+                .split('_')
+                .any(|word| INCIDENTAL.split(' ').any(|known| known == word))
+    };
+    Vec::from_iter(
+        exported()
+            .filter(is_setting)
+            .chain(OF_RUNTIME.map(str::to_owned)),
+    )
+}
+
+fn exported() -> impl Iterator<Item = String> {
+    std::env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned())
+}
 
 fn is_upper_case(word: &str) -> bool {
     word.len() > 1 && !word.contains(|letter: char| letter.is_ascii_lowercase())
@@ -115,8 +159,11 @@ pub(super) fn names_in_python(text: &str) -> Vec<String> {
             || name.contains("DYNACONF") && text.contains("dynaconf")
             || fields.iter().any(|known| known.eq_ignore_ascii_case(field))
     };
-    let exported = std::env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned());
-    Vec::from_iter(named.map(str::to_owned).chain(exported.filter(is_selected)))
+    Vec::from_iter(
+        named
+            .map(str::to_owned)
+            .chain(exported().filter(is_selected)),
+    )
 }
 
 /// The fields of pydantic's settings classes without a prefix. Each is read from the variable of its name.
