@@ -17,7 +17,7 @@ use super::gaps::Gaps;
 use super::kinds::{Kinds, in_split, own_label};
 use super::mixtures::Mixtures;
 use super::steps::{Position, Steps};
-use super::text::{TextCurves, plain_number, position_in};
+use super::text::{Filter, TextCurves, plain_number, position_in};
 use super::trainer::Trainer;
 use super::{json, names, tables};
 use crate::events::Scalar;
@@ -141,6 +141,7 @@ impl LineMetrics {
                 .any(|byte| matches!(byte, b':' | b'=' | b'|' | b'"' | 0x80..));
         let is_plain = self.patterns.is_empty()
             && !has_marks
+            && self.text.filter == Filter::Any
             && self.wrapped.is_none()
             && !self.text.boxes.is_open()
             && !self.text.columns.is_open()
@@ -148,7 +149,6 @@ impl LineMetrics {
         if is_plain {
             self.unnamed.see(line);
             self.redrawn[usize::from(is_stdout)].clear();
-            self.text.is_source = false;
             if is_stdout {
                 self.trainer.add_other_line(at_ms);
             }
@@ -218,9 +218,12 @@ impl LineMetrics {
             } else {
                 &*text
             };
-            let scalars = self
-                .text
-                .read(shown.rsplit('\u{8}').next().unwrap_or_default());
+            let scalars = self.text.read(
+                shown
+                    .rsplit('\u{8}')
+                    .find(|text| !text.is_empty())
+                    .unwrap_or_default(),
+            );
             self.found
                 .extend(scalars.into_iter().map(|scalar| (scalar, Form::Text)));
         }

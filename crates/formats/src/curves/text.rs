@@ -3,6 +3,7 @@
 //! Only a number that directly follows the name of a result counts. The other words of a line tell its kind, so that the
 //! losses of a batch, an epoch and a test do not end up in one curve.
 
+mod filter;
 mod headings;
 mod order;
 mod position;
@@ -10,10 +11,11 @@ mod simplify;
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::LazyLock;
 
 use regex::Regex;
 
+use self::filter::Part;
+pub(super) use self::filter::{Filter, MAX_COUNTED_LINE_BYTES};
 use self::headings::Headings;
 use self::position::{COUNTER, Counters, take_counters};
 use self::simplify::simplified;
@@ -29,8 +31,6 @@ use super::steps::{Phase, Position, Steps};
 use super::unread::Unread;
 use crate::events::Scalar;
 
-/// Longer lines are data or settings.
-const MAX_LINE_BYTES: usize = 1_000;
 /// Kinds of finished progress bars in one epoch.
 const MAX_SUMMARIES: usize = 64;
 /// Words of log prefixes and units, which are no part of a name.
@@ -60,16 +60,8 @@ pub(super) fn normalized(line: &str) -> String {
     String::from_iter(line.replace('，', ", ").chars().map(narrow)).to_ascii_lowercase()
 }
 
-/// It repeats the results of an earlier run or epoch.
-static RESTORED: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(
-        r"(?-u)\b(?:loaded|loading|resum\w+|restor\w+)(?: \w+){0,3}? (?:checkpoint|ckpt|model|weights|from)\b",
-    )
-});
-
 /// Reads the lines of one program.
 #[derive(Debug, Default)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(super) struct TextCurves {
     pub(super) steps: Steps,
     curves: Curves,
@@ -79,15 +71,12 @@ pub(super) struct TextCurves {
     step: Option<i64>,
     order: order::Order,
     is_resumed: bool,
-    /// The previous line named a place in a traceback, so this one is source code.
-    pub(super) is_source: bool,
+    pub(super) filter: Filter,
     /// The epoch of the last finished progress bar with results, and the first total of each kind in that epoch.
     summaries: (Option<i64>, BTreeMap<Vec<String>, Option<i64>>),
     pub(super) headings: Headings,
     pub(super) columns: Columns,
     pub(super) boxes: Boxes,
-    /// The previous line announced the best iteration, which this one repeats.
-    is_repetition: bool,
     /// The previous line that named a result gave a point, so an indented one is no part of a list of settings.
     follows_result: bool,
 }
@@ -156,32 +145,21 @@ impl TextCurves {
         }
     }
 
-    /// Whether the line is source code, settings, or a repetition.
-    fn is_ignored(&mut self, line: &str) -> bool {
-        let is_source = std::mem::replace(
-            &mut self.is_source,
-            line.trim_start().starts_with("File \"") || line.contains("Warning: "),
-        );
-        let announces_best = ["est iteration is:", "est iteration:"]
-            .iter()
-            .any(|end| line.trim_end().ends_with(end));
-        let is_repetition = std::mem::replace(&mut self.is_repetition, announces_best);
-        // The state of an unfinished progress bar depends on timing.
-        let is_unfinished = line.contains("%|") && !line.contains("100%|");
-        is_source && line.starts_with(' ')
-            || is_repetition && line.starts_with('[')
-            || is_unfinished
-            || line.len() > MAX_LINE_BYTES
-            || line.contains("Namespace(")
+    fn read_line(&mut self, line: &str) -> Vec<Scalar> {
+        match self.filter.part_of(line) {
+            Part::Readable(text) => return self.read_part(&text),
+            Part::Doubtful(text) if may_have_result(text.as_bytes()) => {
+                self.unread.see(text, &[], false)
+            }
+            Part::Doubtful(_) | Part::Nothing => {}
+        }
+        Vec::new()
     }
 
-    fn read_line(&mut self, line: &str) -> Vec<Scalar> {
-        if self.is_ignored(line) {
-            return Vec::new();
-        }
+    fn read_part(&mut self, line: &str) -> Vec<Scalar> {
         let lower = normalized(line);
         let may_have_result = may_have_result(lower.as_bytes());
-        if !may_have_result && !has_named_fraction(lower.as_bytes()) || RESTORED.is_match(&lower) {
+        if !may_have_result && !has_named_fraction(lower.as_bytes()) {
             return Vec::new();
         }
         if !may_have_result {

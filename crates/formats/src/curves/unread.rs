@@ -12,14 +12,12 @@ use super::names::{
     ends_in_result, has_named_fraction, is_among, is_evaluation, is_result, is_setting, is_split,
     parts,
 };
-use super::text::{compiled, normalized, without_other_numbers};
+use super::text::{MAX_COUNTED_LINE_BYTES, compiled, normalized, without_other_numbers};
 
 /// Kinds of lines that get a warning.
 const MAX_WARNINGS: usize = 5;
 /// Kinds of lines whose numbers are remembered.
 const MAX_SHAPES: usize = 1_000;
-/// Longer lines are data.
-const MAX_LINE_BYTES: usize = 4_000;
 /// Between the name of a result and its number.
 const MAX_WORDS_AFTER_NAME: usize = 4;
 const COUNTERS: &str = "epoch ep iter iteration itr batch episode round fold trial seed";
@@ -121,7 +119,7 @@ impl Unread {
 
     /// Warns of an unused number that follows the name of a result, or that changes between lines of one kind.
     pub(super) fn see(&mut self, line: &str, used: &[f64], has_counter: bool) {
-        if self.reported.len() == MAX_WARNINGS || line.len() > MAX_LINE_BYTES {
+        if self.reported.len() == MAX_WARNINGS || line.len() > MAX_COUNTED_LINE_BYTES {
             return;
         }
         self.has_results |= !used.is_empty();

@@ -64,7 +64,7 @@ static CONDITION: LazyLock<Regex> = LazyLock::new(|| {
 });
 /// `Accuracy of the network on the 10000 test images:`.
 static PHRASE: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(r"(?-u)\b(accuracy|loss|error|cost) (?:of|on) ((?:\w+ ){0,8}\w+) ?:")
+    compiled(r"(?-u)\b(accuracy|loss|error|cost) (?:of|on) ((?:\w+ ){0,8}?\w+)(?: ?:| is\b:?)")
 });
 static INDEX: LazyLock<Regex> = LazyLock::new(|| {
     compiled(

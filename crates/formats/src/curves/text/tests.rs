@@ -1,3 +1,4 @@
+mod ignored;
 mod phrasings;
 mod rounds;
 

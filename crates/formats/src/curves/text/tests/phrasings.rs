@@ -374,6 +374,8 @@ fn prefixes_sample_counts_and_durations_change_no_curve() {
 #[test]
 fn punctuation_around_a_name_is_no_part_of_it() {
     for (line, expected) in [
+        ("epoch 2: the loss on train data is 0.5", "train_loss@2=0.5"),
+        ("epoch: 0, train_batch_id: 5, loss: 0.5", "loss@5=0.5"),
         ("epoch 2, Avg. loss: 0.5", "avg_loss@2=0.5"),
         ("iter 2 train's auc: 0.5", "train_auc@2=0.5"),
         ("epoch 2 log-likelihood: -0.5", "log-likelihood@2=-0.5"),

@@ -1,0 +1,127 @@
+//! Finds the part of a line that may report new results, unlike source code, data, a progress bar or a repetition.
+
+use std::borrow::Cow;
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+use super::{COUNTER, compiled};
+use crate::curves::names::{is_evaluation, is_result, parts};
+
+/// Longer lines are data or settings, unless they start with a counter.
+const MAX_LINE_BYTES: usize = 1_000;
+pub(in crate::curves) const MAX_COUNTED_LINE_BYTES: usize = 8_000;
+/// Of a logger's prefix with a counter, or of a name on a line of its own.
+const MAX_START_BYTES: usize = 100;
+
+static BAR: LazyLock<Regex> = LazyLock::new(|| compiled(r"([0-9]+)%\|[^|A-Za-z.]*(?:\||$)"));
+/// tqdm writes no line break, so a message on the same stream follows its statistics.
+static MESSAGE_AFTER_BAR: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?:[0-9]|it) \[[0-9:]{5,}(?:<[0-9:?]+)?, [^\[\]]*/(?:[^\[\]]|\[[^\[\]]*\])*\]( *)([^ ,].*)",
+    )
+});
+/// It names a place in the code, which the next line quotes.
+static PLACE: LazyLock<Regex> = LazyLock::new(|| compiled(r#"(?-u)^\s*File "|:\d+: \w*Warning: "#));
+/// What follows repeats the results of an earlier run or epoch.
+static RESTORED: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?i-u)\b(?:loaded|loading|resum\w+|restor\w+)(?: \w+){0,3}? (?:checkpoint|ckpt|model|weights|from)\b",
+    )
+});
+
+pub(super) enum Part<'a> {
+    Readable(Cow<'a, str>),
+    /// It gives no points, but a warning if it has a result.
+    Doubtful(&'a str),
+    Nothing,
+}
+
+/// What the previous line says of the next.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(in crate::curves) enum Filter {
+    #[default]
+    Any,
+    Source,
+    /// The best iteration is printed once more.
+    Repetition,
+    /// The value of this name.
+    ValueOf(String),
+}
+
+fn start_of(line: &str, bytes: usize) -> &str {
+    let end = (0..=bytes).rfind(|end| line.is_char_boundary(*end));
+    &line[..end.unwrap_or(0)]
+}
+
+impl Filter {
+    fn after(line: &str) -> Self {
+        let line = line.trim_end();
+        let is_name = || {
+            let lower = line.to_ascii_lowercase();
+            !line.contains('.') && parts(&lower).last().is_some_and(is_result)
+        };
+        if PLACE.is_match(line) {
+            Self::Source
+        } else if line.ends_with("est iteration is:") || line.ends_with("est iteration:") {
+            Self::Repetition
+        } else if line.ends_with(':') && line.len() <= MAX_START_BYTES && is_name() {
+            Self::ValueOf(line.to_owned())
+        } else {
+            Self::Any
+        }
+    }
+
+    pub(super) fn part_of<'a>(&mut self, line: &'a str) -> Part<'a> {
+        match std::mem::replace(self, Self::after(line)) {
+            Self::Source if line.starts_with(' ') => Part::Nothing,
+            Self::Repetition if line.starts_with('[') => Part::Nothing,
+            Self::ValueOf(name) if line.trim().parse::<f64>().is_ok() => {
+                Part::Readable(format!("{name} {line}").into())
+            }
+            _ if line.contains("Namespace(") => Part::Nothing,
+            _ => without_bar(line).map_or(Part::Nothing, own_results),
+        }
+    }
+}
+
+/// The state of an unfinished progress bar depends on timing.
+fn without_bar(line: &str) -> Option<&str> {
+    let percentage = BAR.captures(line).map(|found| found.extract::<1>().1[0]);
+    let is_unfinished = percentage.is_some_and(|percentage| percentage != "100");
+    match MESSAGE_AFTER_BAR
+        .captures(line)
+        .map(|found| found.extract().1)
+    {
+        Some([gap, message]) if is_unfinished || gap.is_empty() => {
+            Some(message).filter(|_| !BAR.is_match(message))
+        }
+        _ => Some(line).filter(|_| !is_unfinished),
+    }
+}
+
+fn own_results(line: &str) -> Part<'_> {
+    let is_counted = |text: &str| {
+        let lower = text.to_ascii_lowercase();
+        COUNTER
+            .captures(&lower)
+            .is_some_and(|found| &found["sign"] != "=")
+    };
+    if line.len() > MAX_COUNTED_LINE_BYTES
+        || line.len() > MAX_LINE_BYTES && !is_counted(start_of(line, MAX_START_BYTES))
+    {
+        return Part::Doubtful(start_of(line, MAX_LINE_BYTES));
+    }
+    let Some(found) = RESTORED.find(line) else {
+        return Part::Readable(line.into());
+    };
+    let lower = line.to_ascii_lowercase();
+    let before = &lower[..found.start()];
+    if COUNTER.is_match(before) && parts(before).any(is_result) && !before.contains("best") {
+        Part::Readable(line[..found.start()].into())
+    } else if parts(before).any(is_result) || lower.split(' ').any(is_evaluation) {
+        Part::Doubtful(line)
+    } else {
+        Part::Nothing
+    }
+}
