@@ -130,6 +130,29 @@ impl Found {
         self
     }
 
+    /// The active environment, if it is the fallback of a conda file.
+    pub(crate) fn without_conda(&self) -> Option<Self> {
+        let spec = self
+            .spec
+            .as_ref()
+            .filter(|spec| spec.kind == EnvironmentKind::Conda)?;
+        let file = spec
+            .files
+            .iter()
+            .find(|file| file.path == EnvironmentSpec::FALLBACK)?;
+        let EnvironmentSpec::V1(own) =
+            codec::decode(&file.content, codec::MAX_MESSAGE_BYTES).ok()?; // `or_else` encoded it.
+        let name = self.summary.split([',', ';']).next()?;
+        Some(Self {
+            summary: format!(
+                "those of your environment, Python {}, because no node has conda for {name}",
+                own.python
+            ),
+            spec: Some(own),
+            warnings: self.warnings.clone(),
+        })
+    }
+
     /// Gives the job the environment at this path from the root of the code too.
     pub(crate) fn link_at(&mut self, path: &str) {
         if let Some(spec) = &mut self.spec {

@@ -151,3 +151,37 @@ fn a_python_without_importlib_metadata_lists_its_packages() {
     );
     assert!(job.log.contains("got 1.0 1.0"), "{}{}", job.said, job.log);
 }
+
+#[test]
+fn the_active_environment_replaces_a_conda_file_that_no_node_can_build() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let mut node = index.told(lab.machine("a"));
+    let Ok(uv) = std::env::var("E2E_UV") else {
+        return say_skipped("E2E_UV is not set");
+    };
+    let place = lab.path().join("venv");
+    let path = environment(&index, &place);
+    let programs = lab.path().join("programs");
+    std::fs::create_dir(&programs).unwrap();
+    let python = place.join("bin/python").canonicalize().unwrap();
+    std::os::unix::fs::symlink(python, programs.join("python3")).unwrap();
+    node.variables.push((
+        "PATH".to_owned(),
+        format!("{uv}:{}:/usr/bin:/bin", programs.display()),
+    ));
+    node.up(&[]);
+
+    let files = [
+        ("environment.yml", "dependencies: [zlib, tiny]\n"),
+        ("show.py", SHOW),
+    ];
+    let job = ran(
+        &node,
+        &checkout(&lab, &files),
+        "--fail-if-impossible python show.py",
+        &[("PATH", &path)],
+    );
+    assert!(job.said.contains("no node has conda"), "{}", job.said);
+    assert!(job.log.contains("got 1.0 1.0"), "{}", job.log);
+}

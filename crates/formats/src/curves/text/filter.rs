@@ -50,8 +50,7 @@ pub(in crate::curves) enum Filter {
 }
 
 fn start_of(line: &str, bytes: usize) -> &str {
-    let end = (0..=bytes).rfind(|end| line.is_char_boundary(*end));
-    &line[..end.unwrap_or(0)]
+    &line[..line.floor_char_boundary(bytes)]
 }
 
 impl Filter {

@@ -186,6 +186,7 @@ pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
     if spec.kind == EnvironmentKind::Conda {
         declared.summary +=
             "; --env-mode live uses the Python packages of your environment instead";
+        declared.warnings.extend(own.warnings.clone());
         return declared.or_else(own);
     }
     choose(declared, own, (active, &live), (root, &needs))
