@@ -1,5 +1,7 @@
 //! Slurm's accounting records, as `sacct` prints them: with `--parsable2`, in columns, or saved as CSV.
 
+use std::collections::BTreeSet;
+
 use types::{DurationMs, ResourceRequest, Timestamp};
 
 use super::spread::Spread;
@@ -66,7 +68,7 @@ pub(super) fn read(text: &str) -> Result<(Vec<Job>, Vec<String>), TableError> {
     let no_gpus = (!has_any(&[2, 10, 15, 16])).then(|| no_gpus.to_owned());
     let (required, optional) = COLUMNS.split_at(REQUIRED);
     let (mut kinds, mut unstarted) = (Kinds::default(), Vec::new());
-    let mut spread = Spread::default();
+    let (mut spread, mut ignored) = (Spread::default(), BTreeSet::new());
     let jobs = Table::of(table, required, optional)?.rows(|row| {
         // A step runs inside its job's allocation. Outputs that were concatenated repeat the header.
         if row.text(5).contains('.') || row.text(0) == COLUMNS[0] {
@@ -76,6 +78,7 @@ pub(super) fn read(text: &str) -> Result<(Vec<Job>, Vec<String>), TableError> {
         if job.is_none() {
             unstarted.push(row.line().to_string());
         }
+        ignored.extend(other_resources(&row));
         Ok(job)
     })?;
     let mut jobs: Vec<_> = jobs.into_iter().flatten().collect();
@@ -86,14 +89,37 @@ pub(super) fn read(text: &str) -> Result<(Vec<Job>, Vec<String>), TableError> {
         let count = crate::study::text::count(unstarted.len() as u64, "job");
         format!("Left out {count} that never started, so that the run time is unknown: line {lines}{more}.")
     });
+    let ignored = (!ignored.is_empty()).then(|| {
+        format!("Ignored these resources, which may limit the real jobs: {}. Only gres/gpu counts as GPU demand.", api::abridged(&Vec::from_iter(ignored)))
+    });
     Ok((
         jobs,
         warning
             .into_iter()
             .chain(no_gpus)
+            .chain(ignored)
             .chain(spread.warning())
             .collect(),
     ))
+}
+
+/// Licences, and generic resources other than GPUs, such as `shard` and `mps`.
+fn other_resources(row: &Row<'_>) -> Vec<String> {
+    let entries = |columns: [usize; 2]| {
+        columns
+            .into_iter()
+            .flat_map(|column| row.text(column).split(','))
+    };
+    let tracked = entries([2, 10]).filter_map(|entry| {
+        entry
+            .strip_prefix("gres/")
+            .or(entry.starts_with("license/").then_some(entry))
+    });
+    let names = tracked
+        .chain(entries([15, 16]))
+        .filter_map(|entry| entry.split([':', '=']).next());
+    let others = names.filter(|name| !["", "gpu", "gpumem", "gpuutil"].contains(name));
+    Vec::from_iter(others.map(str::to_owned))
 }
 
 /// Turns padded columns into `|`-separated ones. The second line has dashes under each column.
@@ -248,6 +274,20 @@ fn mebibytes(amount: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn resources_that_are_not_simulated_are_named() {
+        let records = |tres| format!("Submit|Start|Elapsed|AllocTRES\n1|2|01:00|{tres}\n");
+        let warnings = |tres| read(&records(tres)).unwrap().1.concat();
+        assert_eq!(warnings("billing=2,gres/gpu:a100=1,gres/gpumem=80G"), "");
+        for (tres, name) in [
+            ("gres/shard=3", "shard"),
+            ("gres/mps:a100=50", "mps"),
+            ("license/x=1", "license/x"),
+        ] {
+            assert!(warnings(tres).contains(name), "{tres}");
+        }
+    }
 
     const PARSABLE: &str = "JobID|User|Partition|Submit|Start|Elapsed|Timelimit|AllocTRES
 7|ada|gpu|2026-01-05T08:00:00|2026-01-05T08:01:00|1-00:00:10|UNLIMITED|billing=9,cpu=16,gres/gpu:a100=4,gres/gpu=4,mem=62.50G,node=2
