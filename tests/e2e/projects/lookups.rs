@@ -304,3 +304,14 @@ fn small_files_beside_the_checkout_are_named() {
         "{page}"
     );
 }
+
+#[test]
+fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "for file in $TMPDIR/.app/1/answers.json .cache/clip.mp4 .cache/matplotlib/fonts.json; do mkdir -p ${file%/*}; echo 1 >$file; done";
+    let job = ran(&node, &checkout(&lab, &[("t.sh", script)]), "sh t.sh", &[]);
+    let page = node.muster(&["show", &job.id]).success();
+    let named = ["answers.json", "clip.mp4", "fonts.json"].map(|name| page.contains(name));
+    assert_eq!(named, [true, true, false], "{page}");
+}

@@ -73,6 +73,10 @@ const TRAINED_WORDS: [&str; 8] = [
 ];
 const RESULT_WORDS: &str = "result model weights checkpoint ckpt score metric train eval pred report .npy .csv .tsv .parquet .db .sqlite \
     .txt .jsonl .xlsx .png .jpg .svg .pdf";
+/// Files of these formats may be results too, unless a path has one of [`TOOLS`].
+const DATA_EXTENSIONS: &str = "json yaml yml xml html md npz pkl pickle mat h5 feather dat out gif jpeg tif tiff mp4 wav nii gz zip";
+const TOOLS: &str = "matplotlib triton torchinductor torchelastic torch_extensions jupyter ipython huggingface wandb clearml conda mamba \
+    poetry virtualenv .config/ /uv/ /pip/ pip- uv- joblib_ .git/";
 const RESULT_DIRECTORIES: [&str; 7] = [
     "logs",
     "results",
@@ -109,7 +113,14 @@ fn is_named_like_result(path: &str) -> bool {
     let is_code = [".py", ".pyc", ".sh", ".so", ".lock", ".pid"]
         .iter()
         .any(|end| name.ends_with(end));
-    RESULT_WORDS.split(' ').any(|word| name.contains(word)) && !is_code && !is_download(path)
+    let extension = name.rsplit_once('.').map(|(_, extension)| extension);
+    let is_data = DATA_EXTENSIONS
+        .split(' ')
+        .any(|known| Some(known) == extension)
+        && !TOOLS.split(' ').any(|tool| path.contains(tool));
+    (is_data || RESULT_WORDS.split(' ').any(|word| name.contains(word)))
+        && !is_code
+        && !is_download(path)
 }
 
 /// People also call their own directories `tmp`.
