@@ -50,6 +50,23 @@ fn a_pattern_takes_no_point_from_the_cut_line_of_a_stored_log() {
 }
 
 #[test]
+fn a_pattern_warns_of_the_redraws_of_a_bar_in_a_stored_log() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = r"printf '\rv %s 50%%|# | 1/2' 9 8 7; echo";
+    let job = ran(&node, &checkout(&lab, &[("t.sh", script)]), "sh t.sh", &[]);
+    for (pattern, warning) in [
+        (r"v (?<v>\d)", "how often"),
+        (r"v (?<v>\d).*(?<step>\d)/", "several values"),
+    ] {
+        let said = node
+            .muster(&["metrics", &job.id, "--metric-pattern", pattern])
+            .err;
+        assert!(said.contains(warning), "{said}");
+    }
+}
+
+#[test]
 fn a_stop_rule_sees_the_last_row_of_a_table() {
     let lab = Lab::new();
     let node = lab.one();

@@ -4,6 +4,7 @@
 mod buffer;
 mod counting;
 mod overwritten;
+mod patterns;
 mod unnamed;
 mod warnings;
 mod wrapped;
@@ -17,7 +18,7 @@ use super::gaps::Gaps;
 use super::kinds::{Kinds, in_split, own_label};
 use super::mixtures::Mixtures;
 use super::steps::{Position, Steps};
-use super::text::{Filter, TextCurves, plain_number, position_in};
+use super::text::{Filter, TextCurves, position_in};
 use super::trainer::Trainer;
 use super::{json, names, tables};
 use crate::events::Scalar;
@@ -69,8 +70,9 @@ pub struct LineMetrics {
     gaps: Gaps,
     kinds: Kinds,
     mixtures: Mixtures,
-    /// The first group of a pattern that matched something other than a number.
+    /// About the first number that a pattern missed, or match that was no number.
     unparsed: Option<String>,
+    has_counted_redraws: bool,
     /// For each stream, the previous line if it ended in a carriage return.
     redrawn: [String; 2],
     overwritten: overwritten::Overwritten,
@@ -182,6 +184,7 @@ impl LineMetrics {
         let is_valid = self.read_points(line);
         for (point, _) in &self.found[known..] {
             self.text.unread.see_rounding(line.text, point.value);
+            self.text.unread.remarks.see_point(point.value);
         }
         is_valid
     }
@@ -297,7 +300,7 @@ impl LineMetrics {
                 return Some(true);
             }
         }
-        let mut found = self.matches(text);
+        let mut found = self.matches(text, line.is_redrawn);
         if found.is_empty() && self.has_only_patterns {
             return None;
         }
@@ -325,35 +328,6 @@ impl LineMetrics {
             self.add(values, step, Form::Stated);
         }
         Some(!is_odd || !text.starts_with(PREFIX))
-    }
-
-    /// The fields of each pattern that gives a value.
-    fn matches(&mut self, text: &str) -> Vec<Fields> {
-        let mut found = Vec::new();
-        for pattern in &self.patterns {
-            let groups = pattern.fields(text);
-            if groups.is_empty()
-                && self.unparsed.is_none()
-                && pattern.matches_with_plain_numbers(text)
-            {
-                self.unparsed = Some(format!(
-                    r"--metric-pattern misses `{text:.160}`, because of a sign, an exponent or a NaN; \S+ matches every number"
-                ));
-            }
-            let numbers = Vec::from_iter(groups.iter().map(|(_, text)| plain_number(text)));
-            let names = groups.iter().map(|(name, _)| *name);
-            let fields = Fields::of(names.zip(numbers.iter().map(String::as_str)));
-            let is_unparsed = |(name, text): &&(&str, &str)| {
-                !text.is_empty() && fields.blanks.iter().any(|blank| blank == name)
-            };
-            if let Some((name, text)) = groups.iter().find(is_unparsed) {
-                self.unparsed.get_or_insert_with(|| {
-                    format!("--metric-pattern found `{text:.40}` as {name}, which is no number and gives no point")
-                });
-            }
-            found.extend(Some(fields).filter(|fields| !fields.values.is_empty()));
-        }
-        found
     }
 
     fn read_dict(&mut self, text: &str, at_ms: u64) -> Option<bool> {

@@ -205,7 +205,7 @@ impl Curves {
             .into_iter()
             .chain(numbered)
             .find(|tag| !self.tags.contains(tag))?;
-        if !group.is_empty() {
+        if !group.is_empty() && tag != format!("{name}/2") {
             let (_, others) = self
                 .grouped
                 .entry(name.to_owned())

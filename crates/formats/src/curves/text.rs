@@ -116,7 +116,10 @@ impl TextCurves {
 
     /// Warnings about curves that are out of order, were split, or have no steps.
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
-        self.curves.warnings().chain(self.order.warning())
+        self.curves
+            .warnings()
+            .chain(self.order.warning())
+            .chain(self.unread.remarks.warning())
     }
 
     pub(super) fn read(&mut self, line: &str) -> Vec<Scalar> {

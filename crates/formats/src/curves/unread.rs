@@ -3,6 +3,8 @@
 //! It compares each line with the values that were taken from it, and shares no grammar with the readers. So it also notices a
 //! phrasing that they misread, since the real value is then left over.
 
+mod remarks;
+
 use std::collections::{BTreeSet, HashMap};
 use std::sync::LazyLock;
 
@@ -73,6 +75,7 @@ pub(super) struct Unread {
     has_results: bool,
     has_rounded: bool,
     has_unclear_row: bool,
+    pub(super) remarks: remarks::Remarks,
     pub(super) warnings: Vec<String>,
 }
 
@@ -129,12 +132,22 @@ impl Unread {
         let has_split = plain.split('|').take(3).flat_map(parts).any(is_split);
         let is_of_results =
             has_counter || !used.is_empty() || has_split || parts(&plain).any(is_result);
-        if !is_of_results && !has_named_fraction(plain.as_bytes())
-            || used.is_empty() && REMARK.is_match(&plain)
-        {
+        if !is_of_results && !has_named_fraction(plain.as_bytes()) {
             return;
         }
         let (shape, unused) = scan(&plain, used, has_counter);
+        if used.is_empty() && REMARK.is_match(&plain) {
+            let is_of_result = plain.split([' ', ':', '\'']).any(is_result)
+                && !plain.trim_start().starts_with('(');
+            let fractions = unused
+                .iter()
+                .filter(|one| is_of_result && one.text.contains('.'));
+            return self.remarks.see(
+                shape,
+                line,
+                Vec::from_iter(fractions.flat_map(|one| one.text.parse())),
+            );
+        }
         if unused.is_empty() || self.reported.contains(&shape) {
             return;
         }

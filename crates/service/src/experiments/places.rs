@@ -71,7 +71,7 @@ pub(crate) fn useless_parameters(
             );
         }
         format!(
-            "the parameter {name} does not appear in the command: it is passed only as the variable {variable}"
+            "the parameter {name} does not appear in the command: it is passed only as the variable {variable}. To pass an option, give the command with `--{name} {{{name}}}`"
         )
     };
     useless.take(MAX_WARNINGS).map(warning).collect()

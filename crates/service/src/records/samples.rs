@@ -286,7 +286,7 @@ pub(crate) fn find_attempt(
     };
     let Some(last) = experiment.attempts.last() else {
         return Err(missing(
-            format!("experiment {id} was not placed yet, so it used nothing"),
+            format!("experiment {id} was not placed yet, so it has no records"),
             format!("muster why {id} says what it waits for"),
         ));
     };

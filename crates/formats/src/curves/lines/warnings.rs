@@ -1,6 +1,7 @@
 //! What the lines had that their curves lack.
 
 use super::LineMetrics;
+use super::patterns::COUNTED_REDRAWS;
 use crate::curves::names;
 use crate::curves::steps::INVERTED;
 
@@ -34,7 +35,8 @@ impl LineMetrics {
             mixed
                 .into_iter()
                 .chain(self.text.warnings())
-                .chain(estimate),
+                .chain(estimate)
+                .chain(self.has_counted_redraws.then(|| COUNTED_REDRAWS.to_owned())),
         )
     }
 

@@ -11,7 +11,8 @@ use crate::curves::names::{ends_in_result, is_among, is_result, is_split, parts}
 const MAX_VALUES_WITHOUT_COUNTER: usize = 8;
 /// After one of these, a name is part of a sentence.
 const PROSE: &str = "with the to from of at and a an in for than by on is was if";
-const RATES: [&str; 2] = ["lr", "learning_rate"];
+/// These count only beside a result and a counter.
+const OF_OPTIMIZER: [&str; 4] = ["lr", "learning_rate", "grad_norm", "gnorm"];
 
 static VALUE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
@@ -65,7 +66,7 @@ struct Written<'a> {
 /// Where other results come first, as in `loss 1, val loss 2, acc 3`, a split in one name describes only names that are repeated.
 fn with_splits(written: &[Written<'_>]) -> Vec<(String, f64)> {
     let name = |at: usize, one: &Written<'_>| {
-        let has_split = RATES.contains(&one.name.as_str()) || parts(&one.name).any(is_split);
+        let has_split = OF_OPTIMIZER.contains(&one.name.as_str()) || parts(&one.name).any(is_split);
         let (split, is_label) = one.split.filter(|_| !has_split)?;
         let name = format!("{split}_{}", one.name);
         // In `train loss 1, loss 2, recall 3`, the plain `loss` starts other results.
@@ -120,10 +121,9 @@ pub(super) fn values_in(
     });
     let mut reported = all_values_in(line, has_counter, has_curve);
     (reported.values).retain(|(_, value)| value.to_bits() != ABSENT.to_bits());
-    // A learning rate counts only beside a result and a counter.
-    let is_rate = |(name, _): &(String, f64)| RATES.contains(&name.as_str());
-    if !has_counter || reported.values.iter().all(is_rate) {
-        reported.values.retain(|value| !is_rate(value));
+    let is_of_optimizer = |(name, _): &(String, f64)| OF_OPTIMIZER.contains(&name.as_str());
+    if !has_counter || reported.values.iter().all(is_of_optimizer) {
+        reported.values.retain(|value| !is_of_optimizer(value));
     }
     reported
 }
@@ -318,6 +318,6 @@ fn name_of(written: &str, has_counter: bool) -> Option<String> {
     };
     let is_whole = name.matches('(').count() == name.matches(')').count();
     (has_result && is_whole && words.len() <= 4 && is_result(&name)
-        || RATES.contains(&name.as_str()))
+        || OF_OPTIMIZER.contains(&name.as_str()))
     .then_some(name)
 }

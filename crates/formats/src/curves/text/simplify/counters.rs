@@ -31,9 +31,13 @@ static RENAMED: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
+/// The Chinese for "the 5th epoch".
+static CHINESE: LazyLock<Regex> = LazyLock::new(|| compiled("第 ?([0-9]+) ?(?:轮|个? ?epoch)"));
+
 /// Writes them as `step 5`.
 pub(super) fn plain(line: &str) -> String {
-    let line = RENAMED.replace_all(line, "$1$3$6$7$9 $2$4$5$8");
+    let line = CHINESE.replace(line, "|epoch $1|");
+    let line = RENAMED.replace_all(&line, "$1$3$6$7$9 $2$4$5$8");
     let line = &*SHORT.replace(&line, "${1}iter $2");
     let line = OWN.replace_all(line, |found: &Captures<'_>| {
         let mut plain = String::new();

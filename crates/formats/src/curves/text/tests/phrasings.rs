@@ -376,6 +376,14 @@ fn punctuation_around_a_name_is_no_part_of_it() {
     for (line, expected) in [
         ("epoch 2: the loss on train data is 0.5", "train_loss@2=0.5"),
         ("epoch: 0, train_batch_id: 5, loss: 0.5", "loss@5=0.5"),
+        (
+            "第10轮，loss：0.5\n第20轮，loss：0.25",
+            "loss@10=0.5 loss@20=0.25",
+        ),
+        (
+            "step 2 loss 0.5 grad norm 1.5",
+            "loss@2=0.5 grad_norm@2=1.5",
+        ),
         ("epoch 2, Avg. loss: 0.5", "avg_loss@2=0.5"),
         ("iter 2 train's auc: 0.5", "train_auc@2=0.5"),
         ("epoch 2 log-likelihood: -0.5", "log-likelihood@2=-0.5"),

@@ -158,7 +158,12 @@ async fn curves_of(
         let warning = "the last line has no line break and may be cut off, so it gives no metrics";
         session.terminal.warn(warning);
     }
-    if let Some(warning) = metrics.unparsed() {
+    for warning in metrics
+        .disorder()
+        .iter()
+        .map(String::as_str)
+        .chain(metrics.unparsed())
+    {
         session.terminal.warn(warning);
     }
     Ok(curves)
