@@ -1,9 +1,10 @@
 //! Slurm's accounting records, as `sacct` prints them: with `--parsable2`, in columns, or saved as CSV.
 
-use std::collections::BTreeSet;
+mod unmodelled;
 
 use types::{DurationMs, ResourceRequest, Timestamp};
 
+use self::unmodelled::Unmodelled;
 use super::spread::Spread;
 use super::{Job, Kind, Kinds};
 use crate::numbers::{MIB, whole};
@@ -68,7 +69,7 @@ pub(super) fn read(text: &str) -> Result<(Vec<Job>, Vec<String>), TableError> {
     let no_gpus = (!has_any(&[2, 10, 15, 16])).then(|| no_gpus.to_owned());
     let (required, optional) = COLUMNS.split_at(REQUIRED);
     let (mut kinds, mut unstarted) = (Kinds::default(), Vec::new());
-    let (mut spread, mut ignored) = (Spread::default(), BTreeSet::new());
+    let (mut spread, mut unmodelled) = (Spread::default(), Unmodelled::default());
     let jobs = Table::of(table, required, optional)?.rows(|row| {
         // A step runs inside its job's allocation. Outputs that were concatenated repeat the header.
         if row.text(5).contains('.') || row.text(0) == COLUMNS[0] {
@@ -78,7 +79,9 @@ pub(super) fn read(text: &str) -> Result<(Vec<Job>, Vec<String>), TableError> {
         if job.is_none() {
             unstarted.push(row.line().to_string());
         }
-        ignored.extend(other_resources(&row));
+        for column in [2, 10, 15, 16] {
+            unmodelled.see(row.text(column));
+        }
         Ok(job)
     })?;
     let mut jobs: Vec<_> = jobs.into_iter().flatten().collect();
@@ -89,37 +92,15 @@ pub(super) fn read(text: &str) -> Result<(Vec<Job>, Vec<String>), TableError> {
         let count = crate::study::text::count(unstarted.len() as u64, "job");
         format!("Left out {count} that never started, so that the run time is unknown: line {lines}{more}.")
     });
-    let ignored = (!ignored.is_empty()).then(|| {
-        format!("Ignored these resources, which may limit the real jobs: {}. Only gres/gpu counts as GPU demand.", api::abridged(&Vec::from_iter(ignored)))
-    });
     Ok((
         jobs,
         warning
             .into_iter()
             .chain(no_gpus)
-            .chain(ignored)
+            .chain(unmodelled.warnings())
             .chain(spread.warning())
             .collect(),
     ))
-}
-
-/// Licences, and generic resources other than GPUs, such as `shard` and `mps`.
-fn other_resources(row: &Row<'_>) -> Vec<String> {
-    let entries = |columns: [usize; 2]| {
-        columns
-            .into_iter()
-            .flat_map(|column| row.text(column).split(','))
-    };
-    let tracked = entries([2, 10]).filter_map(|entry| {
-        entry
-            .strip_prefix("gres/")
-            .or(entry.starts_with("license/").then_some(entry))
-    });
-    let names = tracked
-        .chain(entries([15, 16]))
-        .filter_map(|entry| entry.split([':', '=']).next());
-    let others = names.filter(|name| !["", "gpu", "gpumem", "gpuutil"].contains(name));
-    Vec::from_iter(others.map(str::to_owned))
 }
 
 /// Turns padded columns into `|`-separated ones. The second line has dashes under each column.
@@ -282,6 +263,7 @@ mod tests {
         assert_eq!(warnings("billing=2,gres/gpu:a100=1,gres/gpumem=80G"), "");
         for (tres, name) in [
             ("gres/shard=3", "shard"),
+            ("gres/gpu:a100_1g.10gb=4", "MIG"),
             ("gres/mps:a100=50", "mps"),
             ("license/x=1", "license/x"),
         ] {
