@@ -482,3 +482,14 @@ fn an_estimate_never_exceeds_the_node_on_which_the_job_ran() {
     let second = ran(&node, &root, "--fail-if-impossible sh t.sh", &[]);
     assert_eq!(second.log.trim(), "1");
 }
+
+#[test]
+fn each_change_of_a_parameter_that_the_command_lacks_gets_a_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    node.submit(&["--name", "fit", "--", "true"]);
+    for change in ["lr=1", "lr=2"] {
+        let said = node.muster(&["clone", "fit", "--param", change]).err;
+        assert!(said.contains("`--lr {lr}`"), "{said}");
+    }
+}

@@ -299,3 +299,19 @@ test("an open page outlives the leader, and says when the quorum is lost", async
   await node.kill();
   await expect(page.getByText("This node does not answer")).toBeVisible();
 });
+
+test("a copy keeps its project and the typed command, and shows its warnings", async ({ page, node }) => {
+  const { id } = node.ask("run", "--project", "seg", "--param", "n=2", "--param", "sep= ", "--", "echo", "--n={n}");
+  await node.ended(id);
+  await open(page, `/experiments/${id}`);
+  await confirm(page, "Clone", { Name: "copy", Command: "SEED=1 echo --n=5 {typo}" });
+  await expect(page.getByText("{typo} names no parameter")).toBeVisible();
+  await expect(state(page)).toHaveText("finished");
+  expect(node.run("logs", "copy")).toContain("--n=5");
+  const { options, summary } = node.ask("show", "copy");
+  expect(Object.fromEntries([...options.parameters, ...options.variables])).toEqual({ n: "5", sep: " ", SEED: "1" });
+
+  await page.getByRole("button", { name: "Rerun" }).click();
+  await expect(page).not.toHaveURL(new RegExp(summary.id));
+  expect(node.ask("ls", "--all", "--project", "seg").experiments).toHaveLength(3);
+});

@@ -25,6 +25,8 @@ export function CloseButton({ label }: { label: string }): ReactNode {
 
 export interface Form {
   text: (name: string) => string;
+  /** With any spaces around it. */
+  exact: (name: string) => string;
   /** The same for every try of one dialog, so that a repeated request runs once. */
   headers: { "Idempotency-Key": string };
 }
@@ -42,8 +44,10 @@ export function Action(props: {
   const [isOpen, setOpen] = useState(false);
   const key = useRef("");
   const change = useMutation({
-    mutationFn: (data: FormData) =>
-      props.run({ text: (name) => String(data.get(name) ?? "").trim(), headers: { "Idempotency-Key": key.current } }),
+    mutationFn: (data: FormData) => {
+      const exact = (name: string) => String(data.get(name) ?? "");
+      return props.run({ exact, text: (name) => exact(name).trim(), headers: { "Idempotency-Key": key.current } });
+    },
     onSuccess: () => {
       setOpen(false);
       void queryClient.invalidateQueries();

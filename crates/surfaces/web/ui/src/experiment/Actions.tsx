@@ -1,10 +1,10 @@
 import { useQuery } from "@tanstack/react-query";
 import type { ReactNode } from "react";
-import { navigate } from "wouter/use-browser-location";
 import { api, body, byId, isLive, type Detail } from "../api/client";
 import { useDenial } from "../api/queries";
 import { Action, type Form } from "../components/Action";
-import { StopAction, SubmitAction, TagAction } from "../experiments/actions";
+import { StopAction, TagAction } from "../experiments/actions";
+import { openSubmitted, SubmitAction } from "../experiments/submit";
 
 export function Actions({ detail }: { detail: Detail }): ReactNode {
   const { id, state, user } = detail.summary;
@@ -15,7 +15,7 @@ export function Actions({ detail }: { detail: Detail }): ReactNode {
     const again = await body(
       api.POST("/api/v1/experiments/{id}/rerun", { ...byId(id), body: {}, headers: form.headers }),
     );
-    navigate(`/experiments/${again.id}/${tab}`);
+    await openSubmitted(again, detail.summary.project, tab);
   };
   const migrate = ({ text }: Form) =>
     api.POST("/api/v1/experiments/{id}/migrate", {

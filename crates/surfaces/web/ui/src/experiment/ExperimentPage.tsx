@@ -5,7 +5,8 @@ import { api, body, byId, isLive, type Detail } from "../api/client";
 import { LIVE, SLOW } from "../api/queries";
 import { AuditTable } from "../catalog/AuditPage";
 import { Ago, Badge, ExperimentLink, Facts, PageHeader, Tags } from "../components/layout";
-import { Loaded } from "../components/states";
+import { Loaded, Warnings } from "../components/states";
+import { useSubmissionWarnings } from "../experiments/submit";
 import { dollars, runTime } from "../format";
 import { Actions } from "./Actions";
 import { Code } from "./Code";
@@ -34,6 +35,7 @@ export function ExperimentPage({ id, tab = "" }: { id: string; tab?: string }): 
     queryFn: () => body(api.GET("/api/v1/experiments/{id}", byId(id))),
     refetchInterval: ({ state }) => (state.data && isLive(state.data.summary.state) ? LIVE : SLOW),
   });
+  const warnings = useSubmissionWarnings();
   const Tab = TABS.find(([name]) => name === tab)?.[2] ?? Curves;
   return (
     <Loaded query={query}>
@@ -51,6 +53,7 @@ export function ExperimentPage({ id, tab = "" }: { id: string; tab?: string }): 
             <Actions detail={detail} />
           </PageHeader>
           <Overview detail={detail} />
+          <Warnings texts={warnings} />
           <Diagnosis detail={detail} />
           <nav className="tabs" aria-label="Experiment">
             {TABS.filter(([name]) => name !== "verification" || detail.origin?.how === "rerun").map(([name, title]) => (
