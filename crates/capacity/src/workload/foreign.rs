@@ -44,9 +44,11 @@ const END: usize = 3;
 const GPUS: usize = 4;
 const CPUS: usize = 5;
 const MEMORY: usize = 6;
+const NODES: usize = 7;
 const INSTANTS: [usize; 3] = [ARRIVAL, START, END];
 /// As seconds these would be beyond the year 30000, so they are milliseconds since 1970.
 const EPOCH_MS: std::ops::Range<f64> = 1e12..1e13;
+const MAX_NUMBER: f64 = 1e10;
 /// Assumed where a trace gives no number of nodes.
 const GPUS_PER_NODE: u64 = 8;
 const CORES_PER_NODE: f64 = 64.0;
@@ -309,7 +311,12 @@ fn jobs_of(
     if names_columns {
         warnings.extend(ambiguous::warnings(table, &places));
     }
-    warnings.extend(spread.warning());
+    warnings.extend(
+        spread
+            .warning()
+            .into_iter()
+            .chain(ambiguous::repetition(&jobs)),
+    );
     let skipped = (table.rows.len() - jobs.len()) as u64;
     warnings.extend((skipped > 0).then(|| {
         format!(
@@ -331,6 +338,31 @@ struct Cells<'a> {
 impl Cells<'_> {
     fn text(&self, field: usize) -> &str {
         self.places[field].map_or("", |at| self.row.text(at))
+    }
+
+    /// The number for the whole job, also from a column such as `gpus_per_node` or `mem_per_cpu`.
+    fn total(&self, field: usize) -> Result<Option<f64>, Error> {
+        let name = self.places[field].filter(|_| (GPUS..=MEMORY).contains(&field));
+        let name = name
+            .map_or("", |at| &self.table.header[at])
+            .to_ascii_lowercase();
+        let name = name.replace(['_', '-', ' '], "").replace('/', "per");
+        let mut factors = [
+            ("pernode", NODES),
+            ("pergpu", GPUS),
+            ("percpu", CPUS),
+            ("percore", CPUS),
+        ]
+        .into_iter();
+        let factor = match factors
+            .find(|(word, other)| name.contains(word) && (*other < field || *other == NODES))
+        {
+            Some((_, other)) => self.total(other)?,
+            None => None,
+        };
+        Ok(self
+            .number(field)?
+            .map(|number| (number * factor.unwrap_or(1.0)).min(MAX_NUMBER)))
     }
 
     /// A number, or a date as seconds since 1970. `None` for an empty cell.
@@ -358,7 +390,7 @@ impl Cells<'_> {
                         .filter(|_| INSTANTS.contains(&field))
                 }
             })
-            .filter(|number| (0.0..1e10).contains(number));
+            .filter(|number| (0.0..MAX_NUMBER).contains(number));
         let wrong = || {
             let problem = match self.dates.is_ambiguous(text) {
                 true => "and no row shows which number is the month; write",
@@ -375,7 +407,7 @@ impl Cells<'_> {
 
 fn job_of(cells: &Cells<'_>, kinds: &mut Kinds, spread: &mut Spread) -> Result<Option<Job>, Error> {
     let [arrival, duration, start, end, gpus, cpus, memory, nodes] =
-        [0, 1, 2, 3, 4, 5, 6, 7].map(|field| cells.number(field));
+        [0, 1, 2, 3, 4, 5, 6, 7].map(|field| cells.total(field));
     let (start, end) = (start?, end?);
     let duration = duration?
         .or(start.zip(end).map(|(start, end)| end - start))

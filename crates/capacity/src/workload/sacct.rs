@@ -2,6 +2,8 @@
 
 mod unmodelled;
 
+use std::collections::BTreeMap;
+
 use types::{DurationMs, ResourceRequest, Timestamp};
 
 use self::unmodelled::Unmodelled;
@@ -85,6 +87,7 @@ pub(super) fn read(text: &str) -> Result<(Vec<Job>, Vec<String>), TableError> {
         Ok(job)
     })?;
     let mut jobs: Vec<_> = jobs.into_iter().flatten().collect();
+    let repeated = remove_repeated(&mut jobs);
     jobs.sort_by_key(|job| job.arrival);
     let warning = (!unstarted.is_empty()).then(|| {
         let more = if unstarted.len() > MOST_NAMED { ", …" } else { "" };
@@ -96,11 +99,32 @@ pub(super) fn read(text: &str) -> Result<(Vec<Job>, Vec<String>), TableError> {
         jobs,
         warning
             .into_iter()
+            .chain(repeated)
             .chain(no_gpus)
             .chain(unmodelled.warnings())
             .chain(spread.warning())
             .collect(),
     ))
+}
+
+/// A job that spans the periods of two outputs is in both. Its longest record counts, since it may have been running at first.
+fn remove_repeated(jobs: &mut Vec<Job>) -> Option<String> {
+    let key = |job: &Job| (job.name.clone(), job.arrival, job.recorded_wait);
+    let mut longest = BTreeMap::new();
+    for job in jobs.iter() {
+        let duration = longest.entry(key(job)).or_insert(job.duration);
+        *duration = job.duration.max(*duration);
+    }
+    let repeated = (jobs.len() - longest.len()) as u64;
+    jobs.retain(|job| {
+        longest.get(&key(job)) == Some(&job.duration) && longest.remove(&key(job)).is_some()
+    });
+    (repeated > 0).then(|| {
+        format!(
+            "Left out {} with the id and times of another.",
+            crate::study::text::count(repeated, "record")
+        )
+    })
 }
 
 /// Turns padded columns into `|`-separated ones. The second line has dashes under each column.
@@ -149,6 +173,8 @@ fn job(row: &Row<'_>, kinds: &mut Kinds, spread: &mut Spread) -> Result<Option<J
     Ok(Some(Job {
         name: match row.text(5) {
             "" => format!("line {}", row.line()).into(),
+            // It is truncated, so other jobs may have it too.
+            id if id.ends_with('+') => format!("{id} in line {}", row.line()).into(),
             id => id.into(),
         },
         arrival: submitted,
@@ -255,6 +281,18 @@ fn mebibytes(amount: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_job_in_overlapping_outputs_counts_once() {
+        let rows = "7|1|2|01:00|cpu=1\n8|1|2|01:00|cpu=1\n7|1|2|02:00|cpu=1\n7|1|500|03:00|cpu=1\n";
+        let (jobs, warnings) =
+            read(&format!("JobID|Submit|Start|Elapsed|AllocTRES\n{rows}")).unwrap();
+        assert_eq!(
+            Vec::from_iter(jobs.iter().map(|job| job.duration.0 / 60_000)),
+            [1, 2, 3]
+        );
+        assert!(warnings[0].contains("1 record"), "{warnings:?}");
+    }
 
     #[test]
     fn resources_that_are_not_simulated_are_named() {

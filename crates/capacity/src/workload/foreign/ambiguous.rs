@@ -59,6 +59,19 @@ pub(super) fn warnings(table: &Table, places: &[Option<usize>]) -> Vec<String> {
     warnings
 }
 
+/// Rows with one id may be the tasks of a job, or come from exports that overlap.
+pub(super) fn repetition(jobs: &[super::Job]) -> Option<String> {
+    let distinct =
+        std::collections::BTreeSet::from_iter(jobs.iter().map(|job| (&job.name, job.arrival)));
+    let repeated = (jobs.len() - distinct.len()) as u64;
+    (repeated > 0).then(|| {
+        format!(
+            "Also counted {} with the id and arrival of another; remove any duplicates.",
+            super::count(repeated, "row")
+        )
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::super::read_table;

@@ -134,3 +134,13 @@ fn a_wide_swf_job_takes_several_nodes_also_without_their_size() {
     let text = "1 10 5 60 256 -1 -1 -1 -1 -1 1 3 1 -1 2 -1 -1 -1";
     assert_eq!(facts(read_swf(text, &[]).unwrap()), [[10, 60, 5, 4, 0, 64]]);
 }
+
+#[test]
+fn amounts_per_node_or_gpu_are_multiplied_and_repeated_rows_are_reported() {
+    let text = "job,submit,duration,gpus_per_node,CPUs/GPU,nodes\na,0,60,8,4,2\na,0,60,8,4,2\n";
+    let columns = [("num_gpu", "gpus_per_node"), ("cpus", "CPUs/GPU")]
+        .map(|(field, name)| (field.to_owned(), name.to_owned()));
+    let read = read_table(text, &columns).unwrap();
+    assert!(read.1.concat().contains("Also counted 1 row"));
+    assert_eq!(facts(read), [[0, 60, 0, 2, 8, 32]; 2]);
+}
