@@ -73,6 +73,7 @@ pub struct LineMetrics {
     /// About the first number that a pattern missed, or match that was no number.
     unparsed: Option<String>,
     has_counted_redraws: bool,
+    replaced: patterns::Replaced,
     /// For each stream, the previous line if it ended in a carriage return.
     redrawn: [String; 2],
     overwritten: overwritten::Overwritten,
@@ -229,6 +230,8 @@ impl LineMetrics {
             );
             self.found
                 .extend(scalars.into_iter().map(|scalar| (scalar, Form::Text)));
+        } else if !self.has_only_patterns {
+            self.replaced.see(&text);
         }
         true
     }
@@ -576,10 +579,20 @@ mod tests {
     }
 
     #[test]
+    fn the_curves_that_a_pattern_replaces_are_named() {
+        for (line, count) in [("epoch 1 loss 0.5", 1), ("done", 0)] {
+            let mut metrics = LineMetrics::new(vec![r"acc (?<a>\S+)".parse().unwrap()], false);
+            assert_eq!(read(&mut metrics, &format!("acc 0.5\n{line}")), "a@0=0.5");
+            assert_eq!(metrics.disorder().len(), count);
+        }
+    }
+
+    #[test]
     fn a_match_of_a_pattern_gives_a_point_or_a_warning() {
         for (line, expected, warns) in [
             ("it 1,000: L 1,234.5", "loss@1000=1234.5", false),
             ("it 1: L ", "", false),
+            ("it 1: L 0.3.", "loss@1=0.3", false),
             ("it 1: L 0,5", "", true),
             ("it x: L 0.5", "", true),
         ] {

@@ -293,6 +293,9 @@ pub(super) fn names_no_result(word: &str, is_unit: bool, before: &str) -> bool {
 /// Whether a name with a word of settings may be that of a result, as `sharpe_ratio` is.
 fn may_be_measured(name: &str) -> bool {
     ends_in_result(name)
+        || ["n-", "k-", "loss_"]
+            .iter()
+            .any(|start| name.starts_with(start))
         || parts(name).any(|part| part.starts_with("coef") || is_among(part, "ratio margin"))
 }
 
@@ -394,6 +397,9 @@ mod tests {
             ),
             ("Epoch N: 2.7N", "2.72"),
             ("target_acc: 0.N", "0.2"),
+            ("Error (n-MPJPE): 25N.7 mm", "252.7"),
+            ("epoch N loss 0.5 loss_size 0.N", "0.2"),
+            ("k-nn: 0.N", "0.2"),
             ("C-index: 0.N", "0.2"),
             ("purity = 0.N", "0.2"),
             ("dropout: 0.25\nloss 0.5\nTest MASE: 0.41", "0.41"),

@@ -1,10 +1,31 @@
 //! The matches of the user's own patterns.
 
+use std::collections::BTreeSet;
+
 use super::LineMetrics;
 use crate::curves::fields::Fields;
-use crate::curves::text::plain_number;
+use crate::curves::text::{TextCurves, plain_number};
 
 pub(super) const COUNTED_REDRAWS: &str = "--metric-pattern has no `step` and matches a progress bar, so its steps count how often the bar was drawn";
+
+/// The curves that the lines without a match would give if there were no patterns.
+#[derive(Debug, Default)]
+pub(super) struct Replaced {
+    reader: Box<TextCurves>,
+    names: BTreeSet<String>,
+}
+
+impl Replaced {
+    pub(super) fn see(&mut self, line: &str) {
+        self.names
+            .extend(self.reader.read(line).into_iter().map(|point| point.tag));
+    }
+
+    pub(super) fn warning(&self) -> Option<String> {
+        let names = Vec::from_iter(self.names.iter().map(String::as_str)).join(", ");
+        (!names.is_empty()).then(|| format!("--metric-pattern replaces the reading of ordinary lines, so other lines with {names:.200} give no points; add patterns for those"))
+    }
+}
 
 impl LineMetrics {
     /// The fields of each pattern that gives a value.
@@ -20,7 +41,11 @@ impl LineMetrics {
                     r"--metric-pattern misses `{text:.160}`, because of a sign, an exponent or a NaN; \S+ matches every number"
                 ));
             }
-            let numbers = Vec::from_iter(groups.iter().map(|(_, text)| plain_number(text)));
+            let numbers = Vec::from_iter(
+                groups
+                    .iter()
+                    .map(|(_, text)| plain_number(text.trim_end_matches(['.', ',', ';']))),
+            );
             let names = groups.iter().map(|(name, _)| *name);
             let fields = Fields::of(names.zip(numbers.iter().map(String::as_str)));
             let is_unparsed = |(name, text): &&(&str, &str)| {

@@ -36,6 +36,7 @@ impl LineMetrics {
                 .into_iter()
                 .chain(self.text.warnings())
                 .chain(estimate)
+                .chain(self.replaced.warning())
                 .chain(self.has_counted_redraws.then(|| COUNTED_REDRAWS.to_owned())),
         )
     }

@@ -283,6 +283,10 @@ fn is_in_name(after: &str) -> bool {
 
 /// The name of a result among the words before a number.
 fn name_of(written: &str, has_counter: bool) -> Option<String> {
+    // In `acc steps 4`, the number is a count.
+    if is_among(written.rsplit(' ').next()?, "it samples batches steps eta") {
+        return None;
+    }
     // `root` is otherwise the name of a logger.
     let written = written
         .replace("root mean", "root_mean")
@@ -292,7 +296,10 @@ fn name_of(written: &str, has_counter: bool) -> Option<String> {
         .split(' ')
         .filter(|word| !word.is_empty() && (*word == "min" || !is_among(word, NOISE)))
         .collect();
-    words.pop_if(|word| ["is", "of", "was"].contains(word));
+    let link = words.pop_if(|word| ["is", "of", "was"].contains(word));
+    if link == Some("is") && words.first() == Some(&"the") {
+        words.remove(0);
+    }
     if let Some(at) = words.iter().rposition(|word| is_among(word, PROSE)) {
         // `change in loss` and `std of the reward` are other quantities than their last word.
         let link = at - usize::from(at > 0 && is_among(words[at], "the a an"));

@@ -384,6 +384,12 @@ fn punctuation_around_a_name_is_no_part_of_it() {
             "step 2 loss 0.5 grad norm 1.5",
             "loss@2=0.5 grad_norm@2=1.5",
         ),
+        ("The test accuracy is: 0.42.", "test_accuracy@0=0.42"),
+        (
+            "Correlation Coefficient: 0.92",
+            "correlation_coefficient@0=0.92",
+        ),
+        ("epoch 2 | acc steps 4 | acc 0.5", "acc@2=0.5"),
         ("epoch 2, Avg. loss: 0.5", "avg_loss@2=0.5"),
         ("iter 2 train's auc: 0.5", "train_auc@2=0.5"),
         ("epoch 2 log-likelihood: -0.5", "log-likelihood@2=-0.5"),
