@@ -160,7 +160,11 @@ impl Handle {
                 .filter_map(|line| line.strip_prefix("- "))
                 .map(unquoted)
                 .collect();
-            let (mut curves, remark) = printed.take(&overrides.join(" "), directory);
+            let (mut curves, mut remark) = printed.take(&overrides.join(" "), directory);
+            if status_of(end) == Status::Failed {
+                remark +=
+                    " Its status is that of the whole multirun: this trial may have succeeded.";
+            }
             let Some(id) = self
                 .open_trial(&job, (directory, &remark), &overrides)
                 .await?
