@@ -315,3 +315,70 @@ fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
     let named = ["answers.json", "clip.mp4", "fonts.json"].map(|name| page.contains(name));
     assert_eq!(named, [true, true, false], "{page}");
 }
+
+#[test]
+fn piped_input_gets_a_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for text in ["", "1\n"] {
+        let (reader, mut writer) = std::io::pipe().unwrap();
+        std::io::Write::write_all(&mut writer, text.as_bytes()).unwrap();
+        let mut command = node.client(&["run", "--no-source", "true"]);
+        let said = super::run(command.stdin(reader), "muster run").err;
+        assert_eq!(said.contains("standard input"), !text.is_empty(), "{said}");
+    }
+}
+
+#[test]
+fn a_tracked_directory_that_became_a_link_is_not_submitted_in_part() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(
+        &lab,
+        &[("data/a.txt", "sample"), ("../full/a.txt", "outside")],
+    );
+    super::run(
+        super::Command::new("git")
+            .args(["add", "."])
+            .current_dir(&root),
+        "git",
+    )
+    .success();
+    std::fs::remove_dir_all(root.join("data")).unwrap();
+    std::os::unix::fs::symlink("../full", root.join("data")).unwrap();
+    for (line, has_it) in [
+        ("cat data/a.txt", false),
+        ("--include data cat data/a.txt", true),
+    ] {
+        let job = ran(&node, &root, line, &[]);
+        assert_eq!(
+            job.log.contains("outside"),
+            has_it,
+            "{}{}",
+            job.said,
+            job.log
+        );
+    }
+}
+
+#[test]
+fn a_scripts_own_option_names_no_module() {
+    let lab = Lab::new();
+    let root = checkout(&lab, &[("t.py", "import sys")]);
+    let said = ran(&lab.one(), &root, "python3 t.py -m resnet", &[]).said;
+    assert!(!said.contains("resnet"), "{said}");
+}
+
+#[test]
+fn ignored_samples_in_a_submitted_list_are_named() {
+    let lab = Lab::new();
+    let files = [
+        (".gitignore", "*.jpg"),
+        ("t.py", "open('train.txt')"),
+        ("train.txt", "cats/a.png 0\ncats/b.jpg 1\n"),
+        ("cats/a.png", "1"),
+        ("cats/b.jpg", "2"),
+    ];
+    let said = ran(&lab.one(), &checkout(&lab, &files), "python3 t.py", &[]).said;
+    assert!(said.contains("--include cats"), "{said}");
+}

@@ -471,3 +471,16 @@ fn a_checkpoint_is_named_if_the_code_loads_it_whenever_it_exists() {
         assert_eq!(said.contains("--include out"), is_named, "{load}: {said}");
     }
 }
+
+#[test]
+fn the_job_has_the_directory_of_a_new_file_that_an_argument_names_beside_the_checkout() {
+    let lab = Lab::new();
+    let root = checkout(
+        &lab,
+        &[("../res/old.txt", ""), ("t.sh", "echo 1 >$2 && cat $2")],
+    );
+    assert_eq!(
+        ran(&lab.one(), &root, "sh t.sh --to ../res/p.csv", &[]).log,
+        "1\n"
+    );
+}

@@ -49,10 +49,11 @@ fn is_number(word: &str) -> bool {
     word.parse::<f64>().is_ok()
 }
 
-/// The name in `--lr`, `-optim` or `-lr=0.1`, or in `-lr` before a number. Before any other word, one or two letters may be switches.
+/// The name in `--lr`, `-optim` or `-lr=0.1`. Without a script, one dash counts only before a number.
 fn option_of<'a>(word: &'a str, next: Option<&String>, has_script: bool) -> Option<&'a str> {
-    let has_value =
-        |name: &str| has_script && name.len() > 2 || next.is_some_and(|next| is_number(next));
+    let has_value = |name: &str| {
+        has_script && !["v", "vv", "q"].contains(&name) || next.is_some_and(|next| is_number(next))
+    };
     let is_short = |name: &&str| name.starts_with(char::is_alphabetic) && has_value(name);
     word.strip_prefix("--")
         .or(word.strip_prefix('-').filter(is_short))
@@ -261,6 +262,7 @@ mod tests {
                 "python a.py -optim adam -lr=0.1 -no-cuda in/ -amp -vv data",
                 "optim=adam lr=0.1",
             ),
+            ("python a.py -k gt -c a.json -e 4", "k=gt c=a.json e=4"),
             ("bert -hs 32 -e 3", "hs=32 e=3"),
             ("sh -euc train", ""),
             ("yolo train imgsz=64", "imgsz=64"),

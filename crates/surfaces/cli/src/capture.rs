@@ -170,6 +170,7 @@ fn list(
         listing.remove_untracked_environments(root, checkout.is_some());
     }
     if let Some(checkout) = checkout {
+        listing.remove_paths_through_links(root);
         checkout.add_ignored_scripts(directory, &options.command, &mut listing)?;
     }
     // git does not list an ignored file of a submodule.

@@ -1,6 +1,11 @@
 //! Paths that may belong to the tree, before they are looked at.
 
-/// What `venv` and pip put into a virtual environment.
+use std::collections::HashSet;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+
+/// What `venv`, uv and pip put into a virtual environment.
 const ENVIRONMENT_ENTRIES: [&str; 10] = [
     ".gitignore",
     ".lock",
@@ -45,6 +50,12 @@ pub(super) struct ListedPath {
     pub(super) untracked: bool,
 }
 
+impl ListedPath {
+    fn as_path(&self) -> &Path {
+        Path::new(OsStr::from_bytes(&self.bytes))
+    }
+}
+
 /// A path below `prefix`, which is empty for the root.
 pub(super) fn join(prefix: &[u8], name: &[u8]) -> Vec<u8> {
     match prefix {
@@ -60,8 +71,24 @@ impl Listing {
             .any(|listed| listed.bytes == path.as_bytes())
     }
 
+    /// git still lists the files of a tracked directory that a symlink has replaced, and counts them as deleted.
+    pub(super) fn remove_paths_through_links(&mut self, root: &Path) {
+        let above = self
+            .paths
+            .iter()
+            .flat_map(|path| path.as_path().ancestors().skip(1));
+        let directories: HashSet<_> = above.filter(|path| !path.as_os_str().is_empty()).collect();
+        let links = directories
+            .into_iter()
+            .filter(|path| root.join(path).is_symlink());
+        for link in Vec::from_iter(links.map(Path::to_owned)) {
+            self.paths
+                .retain(|path| path.as_path() == link || !path.as_path().starts_with(&link));
+        }
+    }
+
     /// Before Python 3.13, `venv` writes no `.gitignore`. Its copy would not work, because it links to an interpreter of this machine.
-    pub(super) fn remove_untracked_environments(&mut self, root: &std::path::Path, has_git: bool) {
+    pub(super) fn remove_untracked_environments(&mut self, root: &Path, has_git: bool) {
         let untracked = self.paths.iter().filter(|path| path.untracked || !has_git);
         let places = untracked.filter_map(|path| path.bytes.strip_suffix(b"/pyvenv.cfg"));
         let places = places.map(|place| format!("{}/", String::from_utf8_lossy(place)));

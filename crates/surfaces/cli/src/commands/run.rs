@@ -14,6 +14,7 @@ pub(super) mod sweep;
 
 use std::io::Seek as _;
 use std::os::fd::AsFd as _;
+use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -195,10 +196,10 @@ async fn supply(
 fn standard_input_warning() -> Option<String> {
     let input = std::io::stdin().as_fd().try_clone_to_owned();
     let mut input = std::fs::File::from(input.ok()?); // It is closed.
-    let is_unread = input
-        .metadata()
-        .is_ok_and(|file| file.is_file() && file.len() > 0)
-        && input.stream_position().is_ok_and(|position| position == 0);
+    let kind = input.metadata().ok()?.file_type(); // The same.
+    let is_at_start = kind.is_file() && input.stream_position().is_ok_and(|position| position == 0);
+    let is_unread = (is_at_start || kind.is_fifo())
+        && rustix::io::ioctl_fionread(&input).is_ok_and(|bytes| bytes > 0);
     is_unread.then(|| "the job does not get your standard input; redirect it in the command, as in `sh -c 'python train.py < FILE'`".to_owned())
 }
 

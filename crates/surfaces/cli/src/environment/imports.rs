@@ -118,7 +118,12 @@ impl Code {
         for word in &self.command {
             needs.take(word, true);
         }
-        let mut words = self.command.iter().skip_while(|word| *word != "-m");
+        // After a script, `-m` is its own option.
+        let words = self
+            .command
+            .iter()
+            .take_while(|word| !Self::is_script(Path::new(word)));
+        let mut words = words.skip_while(|word| *word != "-m");
         let module = words.nth(1).and_then(|module| first_name(module));
         needs.all.extend(module);
         let program = self

@@ -8,6 +8,7 @@ mod earlier;
 mod file_times;
 mod home;
 mod lines;
+mod manifests;
 mod python;
 mod settings;
 mod shell;
@@ -400,6 +401,7 @@ impl<'a> Scan<'a> {
             self.written.insert(path);
         } else if self.is_submitted(&path) {
             self.follow(&path);
+            self.add_samples_of(&path);
             self.add_ignored_entries(&path);
             // The caller checks whether its target is submitted.
             self.read.extend(path.is_symlink().then_some(path));

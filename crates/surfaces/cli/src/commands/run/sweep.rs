@@ -65,7 +65,11 @@ fn announce(
         plain(&reply.name),
         reply.experiments.len(),
     );
-    terminal.note(&format!("{count} experiments: {}", plain(&reply.sweep)));
+    terminal.note(&format!(
+        "{}: {}",
+        api::counted(count, "experiment"),
+        plain(&reply.sweep)
+    ));
     if follows {
         terminal.note(&format!("submitted {name} as {id}"));
         return Ok(());

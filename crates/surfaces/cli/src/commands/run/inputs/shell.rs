@@ -193,6 +193,16 @@ impl Scan<'_> {
     pub(super) fn argument(&mut self, before: &str, word: &str) {
         let start = self.start.clone();
         self.path(&start, word, before);
+        // A new file beside the checkout is an output, whatever its option is called.
+        let mut file = normalized(&start.join(word));
+        if word.starts_with("../")
+            && !word.contains(['*', '{', '$', '%'])
+            && file.extension().is_some()
+            && !file.exists()
+            && file.pop()
+        {
+            self.output_directories.see_redirection(file);
+        }
         if word.contains('*') && !has_output_word(before) && !["rm", "-f", "-rf"].contains(&before)
         {
             self.glob(&start, word);
