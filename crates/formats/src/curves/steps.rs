@@ -79,7 +79,10 @@ impl InnerCounter {
         let rest = if self.first == 0 { self.stride } else { 0 };
         match stated.filter(|length| possible.contains(length)) {
             Some(length) => (length, false),
-            None => (self.highest.saturating_add(rest), gap > 1),
+            None => (
+                self.highest.saturating_add(rest),
+                gap > 1 || self.highest == 0,
+            ),
         }
     }
 

@@ -78,6 +78,7 @@ mod tests {
                 "iter 0 loss 0.N\nepoch 1 acc 0.N\niter 0 loss 0.N\nepoch 2 acc 0.N",
                 "previous training's curve",
             ),
+            ("[N, 0] loss: 0.N", "are estimates"),
             ("pass N0\nloss 0.N", "numbered from 0"),
             (
                 "epoch N0 step N00/900 loss 0.N",

@@ -25,6 +25,9 @@ static LINE_NUMBER: LazyLock<Regex> = LazyLock::new(|| {
 static TRAINING_LOGGER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)[\w./\\]*\btrain(?:er|ing)?(?:\.(?:py|log)\b(?::\d+)?|[ \]\[:|-]+info\b)")
 });
+/// Its full stop is no part of a name.
+static ABBREVIATION: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)\b(avg|val|valid|eval|dev|train)\. "));
 /// As in `e2-val_loss=0.35.ckpt`.
 static MODEL_FILE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)[\w./=-]*=[\d.]+[\w.=-]*\.(?:pth?|ckpt|h5|hdf5|keras|safetensors|pkl|npz)\b")
@@ -233,6 +236,7 @@ pub(super) fn simplified(line: &str) -> String {
     let line = without_remarks(line).replace('\u{2212}', "-");
     let line = line.replace("train_and_", "trainand"); // A name such as `train_and_eval` is no split.
     let line = TRAINING_LOGGER.replace_all(&line, "|");
+    let line = ABBREVIATION.replace_all(&line, "$1 ");
     let line = TEST_ROW.replace(&line, "$1: $2");
     let line = UNNAMED_EPOCH.replace(&line, "train epoch $1");
     let line = BARE_BATCH.replace(&line, "$1 [$2]$3");

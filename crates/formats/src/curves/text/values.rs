@@ -68,6 +68,11 @@ fn with_splits(written: &[Written<'_>]) -> Vec<(String, f64)> {
     let name = |at: usize, one: &Written<'_>| {
         let has_split = OF_OPTIMIZER.contains(&one.name.as_str()) || parts(&one.name).any(is_split);
         let (split, is_label) = one.split.filter(|_| !has_split)?;
+        if split == "best"
+            && parts(&one.name).any(|part| is_among(part, "best cur current last final"))
+        {
+            return None;
+        }
         let name = format!("{split}_{}", one.name);
         // In `train loss 1, loss 2, recall 3`, the plain `loss` starts other results.
         let has_ended = (1..at).any(|plain| {
@@ -151,7 +156,9 @@ fn all_values_in(line: &str, has_counter: bool, has_curve: impl Fn(&str) -> bool
         }
         let words = found.name("name").map_or("", |name| name.as_str());
         let words = own_words(words, &line[result_end..whole.start()]);
-        let own_split = words.split(' ').find(|word| is_split(word));
+        // At the start of a summary, `best` describes the results after it as a split does.
+        let best = (!has_counter && count == 1 && words.starts_with("best ")).then_some("best");
+        let own_split = words.split(' ').find(|word| is_split(word)).or(best);
         // In `train time 9s, eval time 1s, loss 1.4`, neither split describes the line.
         let is_label = written.is_empty()
             && (name_of(words, has_counter).is_some()
@@ -290,8 +297,7 @@ fn name_of(written: &str, has_counter: bool) -> Option<String> {
     // `root` is otherwise the name of a logger.
     let written = written
         .replace("root mean", "root_mean")
-        .replace("'s ", " ")
-        .replace("avg. ", "avg ");
+        .replace("'s ", " ");
     let mut words: Vec<&str> = written
         .split(' ')
         .filter(|word| !word.is_empty() && (*word == "min" || !is_among(word, NOISE)))

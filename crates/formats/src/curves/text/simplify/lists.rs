@@ -113,7 +113,18 @@ fn by_splits(names: &str, values: &[&str]) -> Option<String> {
 fn by_names(items: &[&str], values: &[&str]) -> Option<String> {
     let (before, names) = items.split_at(items.len().checked_sub(values.len())?);
     let pairs = names.iter().zip(values);
-    let pairs = pairs.map(|(name, value)| format!(" | {name}: {value}"));
+    // In `best rmse/mae`, the first word describes both.
+    let modifier = names
+        .first()?
+        .split(' ')
+        .find(|word| is_among(word, "best final last"));
+    let pairs = pairs.map(|(name, value)| {
+        let is_bare = parts(name).count() == 1 && !names[0].ends_with(name);
+        match modifier.filter(|_| is_bare) {
+            Some(modifier) => format!(" | {modifier} {name}: {value}"),
+            None => format!(" | {name}: {value}"),
+        }
+    });
     (names.iter().all(|name| is_name(name)) && !before.iter().any(|item| is_result(item)))
         .then(|| before.join(", ") + &String::from_iter(pairs))
 }

@@ -426,3 +426,36 @@ fn a_plain_name_that_stands_for_one_group_or_for_several_gets_a_warning() {
         assert_eq!(warnings.is_empty(), expected.is_empty(), "{warnings}");
     }
 }
+
+#[test]
+fn a_word_that_describes_several_results_is_in_each_name() {
+    for (line, expected) in [
+        (
+            "Valid. time: 0.6s, loss: 0.5, acc: 83%",
+            "valid_loss@0=0.5 valid_acc@0=83",
+        ),
+        ("Val. Loss: 0.5 | PPL: 1.5", "val_loss@0=0.5 val_ppl@0=1.5"),
+        (
+            "Best Acc: 0.5, Class Acc: 0.2",
+            "best_acc@0=0.5 best_class_acc@0=0.2",
+        ),
+        (
+            "Best acc: 0.5, acc: 0.2, f1: 0.1",
+            "best_acc@0=0.5 acc@0=0.2 f1@0=0.1",
+        ),
+        (
+            "Best acc: 0.5, current f1: 0.2",
+            "best_acc@0=0.5 current_f1@0=0.2",
+        ),
+        (
+            "epoch 2, best acc 0.5, loss 0.2",
+            "best_acc@2=0.5 loss@2=0.2",
+        ),
+        (
+            "epoch 2, The best rmse/mae: 1.5 / 0.5",
+            "best_rmse@2=1.5 best_mae@2=0.5",
+        ),
+    ] {
+        assert_eq!(read(line), expected);
+    }
+}
