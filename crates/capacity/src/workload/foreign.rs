@@ -101,6 +101,8 @@ pub(super) fn read_swf(text: &str, columns: &Columns) -> Result<(Vec<Job>, Vec<S
             .collect();
         match fields.as_deref() {
             Ok([]) => {}
+            // These statuses mark the parts of a job that was swapped out. Another line sums them up.
+            Ok(fields) if fields.len() == 18 && (2.0..=4.0).contains(&fields[10]) => {}
             Ok(fields) if fields.len() == 18 => table += &swf_row(fields, origin, per_node),
             _ => {
                 return Err(invalid(format!(

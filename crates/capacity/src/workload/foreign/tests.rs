@@ -144,3 +144,10 @@ fn amounts_per_node_or_gpu_are_multiplied_and_repeated_rows_are_reported() {
     assert!(read.1.concat().contains("Also counted 1 row"));
     assert_eq!(facts(read), [[0, 60, 0, 2, 8, 32]; 2]);
 }
+
+#[test]
+fn the_parts_of_a_swapped_swf_job_are_no_further_jobs() {
+    let line = |(run, status)| format!("1 0 0 {run} 1 -1 -1 1 -1 -1 {status} 1 1 1 1 1 -1 -1\n");
+    let text = [(60, 1), (20, 2), (40, 3)].map(line).concat();
+    assert_eq!(facts(read_swf(&text, &[]).unwrap()), [[0, 60, 0, 1, 0, 1]]);
+}
