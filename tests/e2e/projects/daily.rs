@@ -493,3 +493,15 @@ fn each_change_of_a_parameter_that_the_command_lacks_gets_a_warning() {
         assert!(said.contains("`--lr {lr}`"), "{said}");
     }
 }
+
+#[test]
+fn stages_that_share_their_output_directory_pass_on_their_files() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "mkdir -p out; for n in $(seq 120); do echo $1 >out/$1$n.png; done";
+    let start = checkout(&lab, &[("src/t.sh", script)]).join("src");
+    let first = ran(&node, &start, "sh t.sh a", &[]).id;
+    let second = ran(&node, &start, &format!("--after {first}:. sh t.sh b"), &[]);
+    let line = format!("--after {}:. cat out/b120.png", second.id);
+    assert_eq!(ran(&node, &start, &line, &[]).log, "b\n");
+}

@@ -249,7 +249,7 @@ impl Selection {
                 && !is_surely_model(path)
         };
         let is_wanted = |path: &str| !is_cache(path) && is_added(path);
-        let mut files = files_in(added, "", |path| {
+        let files = files_in(added, "", |path| {
             !path.starts_with(Data::PREREQUISITES) && is_wanted(path)
         });
         // The outputs of prerequisites are in a hidden directory.
@@ -257,11 +257,10 @@ impl Selection {
         let of_prerequisites = files_in(added, Data::PREREQUISITES, |path| {
             is_wanted(&in_place(path))
         });
-        files.extend(
-            of_prerequisites
-                .into_iter()
-                .map(|(path, found)| (in_place(&path), found)),
-        );
+        // The stages of a pipeline often share their output directory, so all of these are results.
+        for (path, found) in of_prerequisites {
+            self.add_outside(&format!("{ADDED}{}", in_place(&path)), found);
+        }
         let are_few = files.len() <= MAX_ADDED_FILES;
         let mut others = Vec::new();
         for (path, found) in files {
