@@ -484,3 +484,49 @@ fn the_job_has_the_directory_of_a_new_file_that_an_argument_names_beside_the_che
         "1\n"
     );
 }
+
+#[test]
+fn named_outputs_are_kept_from_included_directories_and_those_of_a_prerequisite() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script =
+        "mkdir -p log; echo 1 >log/$1.pt; echo 2 >log/other.csv; test -L log && echo link; true";
+    let root = checkout(
+        &lab,
+        &[(".gitignore", "log"), ("log/old.pt", "0"), ("t.sh", script)],
+    );
+    let first = ran(&node, &root, "--output log/old.pt sh t.sh old", &[]).id;
+    for source in ["--include log".to_owned(), format!("--after {first}:.")] {
+        for output in ["log", "log/new.pt", "**/*.pt"] {
+            let job = ran(
+                &node,
+                &root,
+                &format!("{source} --output {output} sh t.sh new"),
+                &[],
+            );
+            if job.log.contains("link") {
+                return crate::harness::skip::say_skipped("the node cannot mount directories");
+            }
+            let list = node.muster(&["get", &job.id, "--list"]).success();
+            let found =
+                ["new.pt", "other.csv", "old.pt", "not kept"].map(|text| list.contains(text));
+            assert_eq!(found, [true, output == "log", false, false], "{list}");
+            let next = format!(
+                "{} --after {}:. cat log/new.pt",
+                if source.contains("include") {
+                    &source
+                } else {
+                    "--name next"
+                },
+                job.id
+            );
+            assert_eq!(
+                ran(&node, &root, &next, &[]).log,
+                "1\n",
+                "{source} {output}"
+            );
+        }
+    }
+    let said = ran(&node, &root, "--include log --checkpoint log/ck true", &[]).said;
+    assert!(said.contains("no checkpoint is saved"), "{said}");
+}

@@ -2,6 +2,7 @@
 
 pub(crate) mod checkout;
 mod home;
+mod mounted;
 mod outside;
 mod priority;
 pub(crate) mod walk;
@@ -138,6 +139,9 @@ pub(crate) fn find_with(
         if let Err(error) = added {
             selection.leave_out_file(&format!("{path} ({})", why(&error)));
         }
+    }
+    if let Some(elsewhere) = &elsewhere {
+        selection.add_named_among_data((elsewhere.added, below), outputs, plan);
     }
     if let Some(elsewhere) =
         elsewhere.filter(|_| outputs.paths.iter().any(|path| path == Outputs::CHANGED))

@@ -4,16 +4,16 @@
 //! them. Other files are only named, because jobs put secrets and scratch data there. A real home stays on the node.
 
 use std::collections::BTreeSet;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::SystemTime;
 
 use super::is_model;
+use super::mounted::is_added;
 use super::walk::{Found, Seen, Walk};
 use super::{LeftKind, Selection};
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::os::beneath::open_start;
-use crate::workspace::data::{Data, is_unchanged_copy};
+use crate::workspace::data::Data;
 
 /// Prefix of outputs from the job's temporary directory.
 pub(crate) const TEMPORARY: &str = "@tmp/";
@@ -227,17 +227,6 @@ impl Selection {
     /// Keeps the models and a few small files that the job has added to its data sets or overwritten since `start`, and names the rest,
     /// except caches.
     pub(super) fn add_among_data(&mut self, added: &Path, start: Option<SystemTime>) {
-        let is_added = |path: &str| {
-            // Those of a data set are read-only copies, or links to the node's own. Root can overwrite such a copy.
-            let is_own = |file: std::fs::Metadata| {
-                let is_newer =
-                    start.is_some_and(|start| file.modified().is_ok_and(|time| time > start));
-                file.nlink() == 1
-                    && !is_unchanged_copy(&file)
-                    && (is_newer || !file.permissions().readonly())
-            };
-            !path.ends_with(".lock") && added.join(path).symlink_metadata().is_ok_and(is_own)
-        };
         let is_cache = |path: &str| {
             let name = path.split_once('/').map_or(path, |(_data_set, name)| name);
             let mut words = name.split(|letter: char| !letter.is_alphabetic());
@@ -248,7 +237,11 @@ impl Selection {
                 && !is_table
                 && !is_surely_model(path)
         };
-        let is_wanted = |path: &str| !is_cache(path) && is_added(path);
+        let is_wanted = |path: &str| {
+            !is_cache(path)
+                && is_added(added, path, start)
+                && !self.candidates.contains_key(&format!("{ADDED}{path}"))
+        };
         let files = files_in(added, "", |path| {
             !path.starts_with(Data::PREREQUISITES) && is_wanted(path)
         });
