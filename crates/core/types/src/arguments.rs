@@ -51,8 +51,11 @@ fn is_number(word: &str) -> bool {
 
 /// The name in `--lr`, `-optim` or `-lr=0.1`. Without a script, one dash counts only before a number.
 fn option_of<'a>(word: &'a str, next: Option<&String>, has_script: bool) -> Option<&'a str> {
+    // Hydra's `-m` is a switch before settings.
+    let is_plain = next.is_some_and(|next| !next.contains('='));
     let has_value = |name: &str| {
-        has_script && !["v", "vv", "q"].contains(&name) || next.is_some_and(|next| is_number(next))
+        has_script && (name.len() > 2 || is_plain && !["v", "vv", "q"].contains(&name))
+            || next.is_some_and(|next| is_number(next))
     };
     let is_short = |name: &&str| name.starts_with(char::is_alphabetic) && has_value(name);
     word.strip_prefix("--")
