@@ -267,6 +267,23 @@ test("a chart names its last value also if that is NaN or nearly whole", async (
 });
 
 // Last, because it destroys the cluster.
+test("a copy keeps its project and the typed command, and shows its warnings", async ({ page, node }) => {
+  const { id } = node.ask("run", "--project", "seg", "--param", "n=2", "--param", "sep= ", "--", "echo", "--n={n}");
+  await node.ended(id);
+  await open(page, `/experiments/${id}`);
+  await confirm(page, "Clone", { Name: "copy", Command: "SEED=1 echo --n=5 {typo}" });
+  await expect(page.getByText("{typo} names no parameter")).toBeVisible();
+  await expect(state(page)).toHaveText("finished");
+  expect(node.run("logs", "copy")).toContain("--n=5");
+  const { options, summary } = node.ask("show", "copy");
+  expect(Object.fromEntries([...options.parameters, ...options.variables])).toEqual({ n: "5", sep: " ", SEED: "1" });
+
+  await page.getByRole("button", { name: "Rerun" }).click();
+  await expect(page).not.toHaveURL(new RegExp(summary.id));
+  expect(node.ask("ls", "--all", "--project", "seg").experiments).toHaveLength(3);
+});
+
+// This one stays last, because it ends the cluster that the tests share.
 test("an open page outlives the leader, and says when the quorum is lost", async ({ page, node, cluster }) => {
   const [leader] = cluster.withRole("leader");
   const { id } = node.ask(
@@ -298,20 +315,4 @@ test("an open page outlives the leader, and says when the quorum is lost", async
   await check(page, "no-quorum");
   await node.kill();
   await expect(page.getByText("This node does not answer")).toBeVisible();
-});
-
-test("a copy keeps its project and the typed command, and shows its warnings", async ({ page, node }) => {
-  const { id } = node.ask("run", "--project", "seg", "--param", "n=2", "--param", "sep= ", "--", "echo", "--n={n}");
-  await node.ended(id);
-  await open(page, `/experiments/${id}`);
-  await confirm(page, "Clone", { Name: "copy", Command: "SEED=1 echo --n=5 {typo}" });
-  await expect(page.getByText("{typo} names no parameter")).toBeVisible();
-  await expect(state(page)).toHaveText("finished");
-  expect(node.run("logs", "copy")).toContain("--n=5");
-  const { options, summary } = node.ask("show", "copy");
-  expect(Object.fromEntries([...options.parameters, ...options.variables])).toEqual({ n: "5", sep: " ", SEED: "1" });
-
-  await page.getByRole("button", { name: "Rerun" }).click();
-  await expect(page).not.toHaveURL(new RegExp(summary.id));
-  expect(node.ask("ls", "--all", "--project", "seg").experiments).toHaveLength(3);
 });
