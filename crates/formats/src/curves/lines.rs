@@ -210,7 +210,7 @@ impl LineMetrics {
         if overwrites && self.patterns.is_empty() {
             self.overwritten.see(&previous);
         }
-        if line.is_redrawn {
+        if line.is_redrawn && !overwritten::is_report(&text) {
             self.redrawn[usize::from(line.is_stdout)] = if overwrites {
                 text.into_owned()
             } else {

@@ -20,6 +20,8 @@ struct Curve {
     tag: String,
     first_step: i64,
     last_step: i64,
+    /// [`Curves::restarts`] at its last point.
+    restarts: usize,
 }
 
 /// Gives each kind of line its own curve, and another whenever its steps start over.
@@ -30,6 +32,8 @@ pub(super) struct Curves {
     /// For each name, the words of its first curve and the number of its curves.
     names: BTreeMap<String, (Vec<String>, usize)>,
     tags: BTreeSet<String>,
+    /// How often a curve by epochs has started over.
+    restarts: usize,
     /// The metrics of the attempts that this one continues.
     pub(super) earlier: BTreeSet<String>,
     /// Where the count starts for each of those, if not at 0.
@@ -131,10 +135,19 @@ impl Curves {
         let key = (name.to_owned(), words.to_vec());
         let known = self.curves.get(&key);
         let mut next = known.map(|curve| step.unwrap_or(curve.last_step.saturating_add(1)));
-        if known
+        let has = |word: &str| words.iter().any(|own| own == word);
+        let goes_back = known
             .zip(next)
-            .is_none_or(|(curve, step)| starts_over(curve.first_step, curve.last_step, step))
-        {
+            .is_some_and(|(curve, step)| starts_over(curve.first_step, curve.last_step, step));
+        // Such a line borrows its epoch, which may by now be that of another training.
+        let is_of_next_training = !has("epoch")
+            && !has("step")
+            && known.zip(step).is_some_and(|(curve, step)| {
+                curve.restarts < self.restarts && step > curve.last_step
+            });
+        self.restarts +=
+            usize::from(goes_back && has("epoch") && !name.contains("best") && !has("best"));
+        if known.is_none() || goes_back || is_of_next_training {
             self.curves.remove(&key);
             let tag = self.new_tag(name, words)?;
             let count = (self.first_counts.remove(&tag))
@@ -146,6 +159,7 @@ impl Curves {
                     tag,
                     first_step: step,
                     last_step: step,
+                    restarts: 0,
                 },
             );
         }
@@ -157,7 +171,7 @@ impl Curves {
         if step < curve.last_step {
             self.disordered.get_or_insert_with(|| curve.tag.clone());
         }
-        curve.last_step = step;
+        (curve.last_step, curve.restarts) = (step, self.restarts);
         Some(Scalar::new(curve.tag.clone(), step, value))
     }
 
@@ -175,6 +189,13 @@ impl Curves {
         if let Some(tag) = self.earlier_tag(name, words) {
             self.tags.insert(tag.clone());
             return Some(tag);
+        }
+        // The plain name would be taken for the current value.
+        if words.first().is_some_and(|word| word == "best")
+            && !name.contains("best")
+            && !self.has(name)
+        {
+            return self.new_tag(&format!("best/{name}"), words);
         }
         let (first, count) = self
             .names

@@ -115,7 +115,8 @@ static DURATION: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 /// The percentage of tqdm, after a description that ends in a value.
-static FINISHED_BAR: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)(\.\d+\)?): +100%\|"));
+static FINISHED_BAR: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"([\w)%]) *: +100%\|([^ A-Za-z])"));
 /// The parts before a total, as in `loss 0.5 + 0.25 = 0.75`.
 static SUM: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)([:= ])(?:\d*\.\d+ ?\+ ?)+\d*\.\d+ ?= ?"));
@@ -243,7 +244,7 @@ pub(super) fn simplified(line: &str) -> String {
     let line = COCO.replace(&line, "$1@$2/$3/$4");
     let line = counters::plain(&HYPHENATED.replace_all(&line, "$1$2 $3$4"));
     let line = COUNTER_IN_LIST.replace(&line, "$1 $3 $2: $4");
-    let line = FINISHED_BAR.replace(&line, "$1 |");
+    let line = FINISHED_BAR.replace(&line, "$1 |$2");
     let line = PER_COUNTER.replace_all(&line, |found: &Captures<'_>| match is_result(&found[1]) {
         true => found[1].to_owned(),
         false => format!("{} per_{}", &found[1], &found[2]),

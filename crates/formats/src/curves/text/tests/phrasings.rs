@@ -434,6 +434,7 @@ fn a_word_that_describes_several_results_is_in_each_name() {
             "Valid. time: 0.6s, loss: 0.5, acc: 83%",
             "valid_loss@0=0.5 valid_acc@0=83",
         ),
+        ("best epoch: 2, psnr: 30.5", "best/psnr@2=30.5"),
         ("Val. Loss: 0.5 | PPL: 1.5", "val_loss@0=0.5 val_ppl@0=1.5"),
         (
             "Best Acc: 0.5, Class Acc: 0.2",
@@ -457,5 +458,22 @@ fn a_word_that_describes_several_results_is_in_each_name() {
         ),
     ] {
         assert_eq!(read(line), expected);
+    }
+}
+
+#[test]
+fn the_percentage_of_a_bar_is_never_a_value() {
+    for (start, expected) in [
+        ("loss 5.3 :", "loss@1=5.3"),
+        ("loss 5e-3:", "loss@1=0.005"),
+        ("loss 5:", "loss@1=5"),
+        ("accuracy:", ""),
+    ] {
+        assert_eq!(
+            read(&format!(
+                "Epoch 1, {start} 100%|██| 4/4 [00:00<00:00, 39.70it/s]"
+            )),
+            expected
+        );
     }
 }

@@ -276,3 +276,13 @@ Epoch: 1, Steps: {stated} | Train Loss: 0.5\niters: 100, epoch: 2 | loss: 0.5"
         assert_eq!(curves.steps.estimate_warning().is_some(), step == 300);
     }
 }
+
+#[test]
+fn the_evaluation_of_a_second_training_is_another_curve() {
+    let lines = "epoch 1 loss 0.5\nepoch 2 loss 0.4\ntest auc: 0.9\nepoch 1 loss 0.3\nepoch 3 loss 0.2\ntest auc: 0.3";
+    assert!(
+        read(lines).ends_with(" test_auc/2@3=0.3"),
+        "{}",
+        read(lines)
+    );
+}
