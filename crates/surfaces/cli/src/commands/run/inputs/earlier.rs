@@ -78,16 +78,17 @@ fn resumes_unasked(module: &Path) -> bool {
     let lines = Vec::from_iter(text.lines().filter_map(|line| line.split('#').next()));
     lines.iter().enumerate().any(|(at, line)| {
         let has = |text: &str, words: &[&str]| words.iter().any(|word| text.contains(word));
-        if !line.contains("if ")
-            || !has(line, &["exists(", "isfile(", "is_file("])
-            || has(line, &[" not ", " and "])
-        {
+        let is_try = line.trim() == "try:";
+        let is_test = line.contains("if ")
+            && has(line, &["exists(", "isfile(", "is_file("])
+            && !has(line, &[" not ", " and "]);
+        if !is_try && !is_test {
             return false;
         }
         let before = lines[at.saturating_sub(NEARBY_LINES)..=at].concat();
         let after = lines[at..lines.len().min(at + NEARBY_LINES + 1)].concat();
-        let is_optional =
-            before.matches("if ").count() > 1 || has(&before, &["resume", "pretrain", "def load"]);
+        let is_optional = before.matches("if ").count() > usize::from(is_test)
+            || has(&before, &["resume", "pretrain", "def load"]);
         !is_optional
             && (line.split(['"', '\'']).any(is_model) && has(&after, &["load", "read"])
                 || has(&after, &LOADS) && !after.contains("pickle"))

@@ -105,11 +105,18 @@ pub(in super::super) fn is_output_in(directory: &Path, entry: &Path) -> bool {
     }
 }
 
-/// Whether the line `context` reads the file or directory at `path`, which it names as `text`.
+/// Whether the line `context` reads or continues the file or directory at `path`, which it names as `text`.
 pub(super) fn is_loaded(path: &Path, text: &str, context: &str) -> bool {
     let has = |words: [&str; 2]| words.iter().any(|word| context.contains(word));
+    let is_appended = context
+        .split(['"', '\''])
+        .any(|part| ["a", "a+", "at"].contains(&part));
+    let is_table = [".csv", ".tsv", ".jsonl"]
+        .iter()
+        .any(|ending| text.ends_with(ending));
     // Programs create the directory of their data in case they must download it.
     has(["load", "read"])
+        || is_appended && is_table
         || has(["listdir(", "iterdir("])
         || context.contains(").glob(")
         || text.contains("pretrain") && path.is_file() && !has(["save", "dump"])
