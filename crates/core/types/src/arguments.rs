@@ -93,7 +93,9 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
                 let numbers = rest.iter().take_while(|word| is_number(word)).count();
                 let is_value = |word: &String| {
                     let is_positional = option.is_some_and(is_switch) && is_path(word);
-                    let is_named = word.split_once('=').is_some_and(|(name, _)| is_name(name));
+                    let is_named = word
+                        .split_once('=')
+                        .is_some_and(|(name, _)| is_name(name.trim_start_matches('+')));
                     !(word.starts_with('-') || is_positional || is_named)
                 };
                 let is_text = |word: &String| {
@@ -203,6 +205,22 @@ impl ExperimentSpec {
         let Some(Argument { words, start, .. }) = found else {
             return false;
         };
+        // argparse takes `-1e-3` for an option, unless `=` joins it to its name.
+        let looks_like_option = value.is_some_and(|value| {
+            value.starts_with('-') && value.contains(char::is_alphabetic) && is_number(value)
+        });
+        let option = &self.command[words.start - 1];
+        if looks_like_option
+            && start == 0
+            && option.starts_with("--")
+            && self.command[..words.start]
+                .iter()
+                .any(|word| word.contains("python") || word.contains(".py"))
+        {
+            let joined = format!("{option}={{{name}}}");
+            self.command.splice(words.start - 1..words.end, [joined]);
+            return true;
+        }
         let numbers = Vec::from_iter(
             value
                 .unwrap_or_default()
@@ -266,6 +284,7 @@ mod tests {
                 "optim=adam lr=0.1",
             ),
             ("python a.py -k gt -c a.json -e 4", "k=gt c=a.json e=4"),
+            ("python a.py --multirun +lr=1,2", "lr=1,2"),
             ("bert -hs 32 -e 3", "hs=32 e=3"),
             ("sh -euc train", ""),
             ("yolo train imgsz=64", "imgsz=64"),
@@ -281,19 +300,20 @@ mod tests {
 
     #[test]
     fn a_parameter_takes_the_place_of_its_argument() {
-        let mut spec = spec("python a.py --lr 0.1 --batch-size=8 --sizes 4 8 wd=0");
+        let mut spec = spec("python a.py --lr 0.1 --batch-size=8 --sizes 4 8 wd=0 --shift -1");
         for (name, value) in [
             ("lr", "0.5"),
             ("batch_size", "16"),
             ("sizes", "1 2 3"),
             ("wd", "1"),
+            ("shift", "-1e-3"),
         ] {
             assert!(spec.bind_argument(name, Some(value)));
             spec.parameters.push((name.to_owned(), value.to_owned()));
         }
         assert_eq!(
             spec.filled_command().join(" "),
-            "python a.py --lr 0.5 --batch-size=16 --sizes 1 2 3 wd=1"
+            "python a.py --lr 0.5 --batch-size=16 --sizes 1 2 3 wd=1 --shift=-1e-3"
         );
         assert_eq!(spec.arguments(), []);
         assert!(!spec.bind_argument("other", None));
