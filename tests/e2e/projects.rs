@@ -7,6 +7,7 @@ mod inputs;
 mod lookups;
 mod places;
 mod slurm;
+mod written_inputs;
 
 use std::fs;
 use std::path::{Path, PathBuf};

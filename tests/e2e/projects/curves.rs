@@ -370,6 +370,8 @@ echo 1,0.125 >> runs/history.csv; true >> runs/old/log.csv; true";
     assert_eq!(points(&node, &[&job.id, "loss"]), "1=0.125");
     let notes = node.muster(&["logs", &job.id]).err;
     assert!(!notes.contains("log.csv"), "{notes}");
+    let kept = node.muster(&["get", &job.id, "--list"]).success();
+    assert!(!kept.contains("log.csv"), "{kept}");
 }
 
 #[test]
@@ -520,7 +522,8 @@ fn results_that_are_only_in_overwritten_lines_get_a_warning() {
             r"\rEpoch $e:  ${e}0%%|## | $e/10 [00:01<00:02,  4.9it/s, loss=0.$e]",
             true,
         ),
-        (r"\rstep $e loss 0.$e", true),
+        (r"\rloss 0.$e", true),
+        (r"\rstep $e loss 0.$e", false),
         (r"step $e loss 0.$e\r\n", false),
         (r"loss 0.9\repoch $e loss 0.$e\n", false),
     ] {

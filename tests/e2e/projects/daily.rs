@@ -326,7 +326,7 @@ fn the_results_of_a_prerequisite_replace_the_files_of_an_included_directory() {
 }
 
 #[test]
-fn a_model_of_a_prerequisite_is_either_read_only_or_kept_when_it_is_overwritten() {
+fn a_model_of_a_prerequisite_is_kept_when_it_is_overwritten() {
     let lab = Lab::new();
     let node = lab.one();
     let script = "echo $1 > model.pt && echo written";
@@ -339,8 +339,7 @@ fn a_model_of_a_prerequisite_is_either_read_only_or_kept_when_it_is_overwritten(
         &[],
     );
     let content = |id: &str, path: &str| node.muster(&["get", id, path, "--to", "-"]).out;
-    let kept = content(&second.id, &format!("@data/.after/{first}/model.pt"));
-    assert_eq!(kept == "tuned\n", second.log.contains("written"), "{kept}");
+    assert_eq!(content(&second.id, "model.pt"), "tuned\n");
     assert_eq!(content(&first, "model.pt"), "base\n");
 }
 

@@ -304,41 +304,6 @@ fn a_directory_that_is_partly_ignored_is_named_and_can_be_included() {
 }
 
 #[test]
-fn what_a_job_saves_beside_its_included_inputs_is_kept_or_named() {
-    let lab = Lab::new();
-    let node = lab.one();
-    let script = "cat models/base.pt > models/tuned.pt; echo c > models/labels.cache; echo 1 > models/results.json; \
-        truncate -s 17M models/frames.raw; echo new > models/last.pt && echo overwritten";
-    let root = checkout(
-        &lab,
-        &[
-            (".gitignore", "models"),
-            ("models/base.pt", "w"),
-            ("models/last.pt", "old"),
-            ("train.sh", script),
-        ],
-    );
-    let job = ran(&node, &root, "--include models sh train.sh", &[]);
-    let listed = node.muster(&["get", &job.id, "--list"]).success();
-    let kept = listed
-        .split_whitespace()
-        .find(|word| word.starts_with("@data/") && word.ends_with("/tuned.pt"))
-        .expect(&listed);
-    assert!(
-        listed.contains("/results.json") && !listed.contains("labels"),
-        "{listed}"
-    );
-    assert!(listed.contains("/last.pt") && job.log.contains("overwritten"));
-    assert!(!listed.contains("/base.pt"), "{listed}");
-    let shown = node.muster(&["show", &job.id]).success();
-    assert!(shown.contains("frames.raw (added to a data set"), "{shown}");
-    assert_eq!(
-        node.muster(&["get", &job.id, kept, "--to", "-"]).success(),
-        "w"
-    );
-}
-
-#[test]
 fn the_job_has_the_empty_directories_of_the_checkout() {
     let lab = Lab::new();
     let node = lab.one();

@@ -122,6 +122,8 @@ const PLACES: &[(&str, &str)] = &[
     ("corpus/w2v.bin", "1"),
     ("vectors.py", "VECTORS = 'corpus/w2v.bin'"),
     ("logs/pretrained.pth", "1"),
+    ("logs/all.csv", "1"),
+    ("append.py", "open('logs/all.csv', 'a').write(row)"),
     ("weights.py", "START = 'logs/pretrained.pth'"),
     ("conf/paths.yaml", "raw: ${paths.root}/../scans"),
     ("predict.py", "MODELS = 'logs'"),
@@ -154,6 +156,7 @@ const WARNINGS: &[(&str, &str)] = &[
     ("python3 exp/deep/train.py", "--include exp/.env`"),
     ("python3 far.py", "../../far, which is more than one level"),
     ("python3 vectors.py", "--include corpus/w2v.bin`"),
+    ("python3 append.py", "--include logs/all.csv`"),
     ("python3 weights.py", "--include logs/pretrained.pth`"),
     ("true conf/paths.yaml", "--include ../scans`"),
     ("python3 predict.py", "--include logs`"),
@@ -457,6 +460,11 @@ fn a_checkpoint_is_named_if_the_code_loads_it_whenever_it_exists() {
         ("if exists('out/last.pt'): open('out/last.pt').read()", true),
         ("if args.again:\n  if exists(path): torch.load(path)", false),
         ("torch.load(path)", false),
+        (
+            "try:\n  torch.load(path)\nexcept OSError:\n  start = 0",
+            true,
+        ),
+        ("if args.again:\n  try:\n    torch.load(path)", false),
     ] {
         let script = format!("path = join('out', name)\n{load}\nsave(model, 'out/last.pt')");
         let root = checkout(
@@ -483,50 +491,4 @@ fn the_job_has_the_directory_of_a_new_file_that_an_argument_names_beside_the_che
         ran(&lab.one(), &root, "sh t.sh --to ../res/p.csv", &[]).log,
         "1\n"
     );
-}
-
-#[test]
-fn named_outputs_are_kept_from_included_directories_and_those_of_a_prerequisite() {
-    let lab = Lab::new();
-    let node = lab.one();
-    let script =
-        "mkdir -p log; echo 1 >log/$1.pt; echo 2 >log/other.csv; test -L log && echo link; true";
-    let root = checkout(
-        &lab,
-        &[(".gitignore", "log"), ("log/old.pt", "0"), ("t.sh", script)],
-    );
-    let first = ran(&node, &root, "--output log/old.pt sh t.sh old", &[]).id;
-    for source in ["--include log".to_owned(), format!("--after {first}:.")] {
-        for output in ["log", "log/new.pt", "**/*.pt"] {
-            let job = ran(
-                &node,
-                &root,
-                &format!("{source} --output {output} sh t.sh new"),
-                &[],
-            );
-            if job.log.contains("link") {
-                return crate::harness::skip::say_skipped("the node cannot mount directories");
-            }
-            let list = node.muster(&["get", &job.id, "--list"]).success();
-            let found =
-                ["new.pt", "other.csv", "old.pt", "not kept"].map(|text| list.contains(text));
-            assert_eq!(found, [true, output == "log", false, false], "{list}");
-            let next = format!(
-                "{} --after {}:. cat log/new.pt",
-                if source.contains("include") {
-                    &source
-                } else {
-                    "--name next"
-                },
-                job.id
-            );
-            assert_eq!(
-                ran(&node, &root, &next, &[]).log,
-                "1\n",
-                "{source} {output}"
-            );
-        }
-    }
-    let said = ran(&node, &root, "--include log --checkpoint log/ck true", &[]).said;
-    assert!(said.contains("no checkpoint is saved"), "{said}");
 }

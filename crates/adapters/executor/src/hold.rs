@@ -13,6 +13,7 @@ mod keeper;
 mod launch;
 mod metric;
 mod missing_inputs;
+mod overlay;
 mod points;
 mod printed;
 mod probe;

@@ -17,11 +17,6 @@ pub(crate) fn surprises(spec: &ExperimentSpec) -> Vec<String> {
         let other = spec.argument(name).filter(is_fixed);
         warnings.extend(other.map(|other| format!("the parameter {name} is {value}, but the command passes {other}: write {{{name}}} there")));
     }
-    let checkpoint = &spec.policy.checkpoint_directory;
-    let mut places = spec.data.iter().map(|data| &data.path);
-    let around =
-        places.find(|path| !path.is_empty() && std::path::Path::new(checkpoint).starts_with(path));
-    warnings.extend(around.map(|path| format!("no checkpoint is saved from {checkpoint}, because {path} is a data set: choose a directory outside it")));
     warnings.extend(spec.names_other_gpus(gpus).then(|| {
         "CUDA_VISIBLE_DEVICES names a GPU that is not reserved for this job: it may belong to another job, and `show` does not \
         record it. Leave the variable out, and choose with --gpus and --gpu-model".to_owned()

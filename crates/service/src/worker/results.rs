@@ -6,8 +6,8 @@ use executor::{Data, Restored};
 use formats::curves::lines::Counting;
 use state_machine::{Attempt, Experiment};
 use types::{
-    AttemptToken, BlobHash, Cause, ConsoleStream, DataUse, ExperimentId, KeptOutputs, Prerequisite,
-    RecordBody, Role, SourceTree, TreeEntry, WantedAttempt,
+    AttemptToken, BlobHash, Cause, ConsoleStream, DataUse, ExperimentId, KeptOutputs, RecordBody,
+    Role, SourceTree, TreeEntry, WantedAttempt,
 };
 
 use crate::error::{ErrorKind, ServiceError};
@@ -23,33 +23,6 @@ use crate::views::outputs::last_kept;
 /// The part of a log, and the number of attempts, in which the first epoch is looked for.
 const CONSOLE_START_BYTES: usize = 1 << 20;
 const MAX_SEARCHED_ATTEMPTS: u32 = 3;
-
-/// Moves the files that a job added among the outputs of its `own` prerequisites to the paths at which it wrote them.
-///
-/// Those of a prerequisite that the `next` job has too stay, since the node merges them with that one's.
-fn restore_paths(tree: &mut SourceTree, own: &[Prerequisite], next: &[Prerequisite]) {
-    let SourceTree::V1 { entries, .. } = tree;
-    for Prerequisite { experiments, path } in own {
-        let [id] = experiments[..] else { continue };
-        if path.is_empty()
-            || path.starts_with("..")
-            || next.iter().any(|one| one.experiments.contains(&id))
-        {
-            continue;
-        }
-        let prefix = format!("@data/{}/{id}/", Data::PREREQUISITES);
-        for entry in entries.iter_mut() {
-            if let Some(rest) = entry.path.strip_prefix(&prefix) {
-                let restored = format!("{path}/{rest}");
-                restored
-                    .trim_start_matches("./")
-                    .clone_into(&mut entry.path);
-            }
-        }
-        entries.sort_by(|one, other| one.path.cmp(&other.path));
-        entries.dedup_by(|one, other| one.path == other.path);
-    }
-}
 
 impl Handle {
     /// The outputs of earlier attempts, for an attempt that resumes. One without checkpoints starts in a clean tree.
@@ -119,8 +92,7 @@ impl Handle {
                     Some((_, hash)) => hash,
                     None => self.list_left(Vec::new(), Vec::new()).await?.tree,
                 };
-                let (mut tree, files) = self.bring_tree(hash).await?;
-                restore_paths(&mut tree, &experiment.spec.after, &wanted.spec.after);
+                let (tree, files) = self.bring_tree(hash).await?;
                 let path = match prerequisite.experiments.len() > 1 && !prerequisite.path.is_empty()
                 {
                     true => format!("{}/{id}", prerequisite.path),

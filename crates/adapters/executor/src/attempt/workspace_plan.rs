@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
@@ -22,7 +22,7 @@ const ADDITIONS: &str = "workspace-additions";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DataMount {
     pub(crate) source: PathBuf,
-    /// Relative to the parent of [`WORKSPACE_PATH`], without links.
+    /// Relative to the root of the working tree, without links. `../` leads to the temporary directory.
     pub(crate) place: String,
 }
 
@@ -101,6 +101,14 @@ impl WorkspacePlan {
             fallback,
             ..codec::decode(&bytes, MAX_STORED_BYTES).unwrap_or_default()
         }))
+    }
+
+    /// The mounted input that covers `path`, and the path within it. `path` is written as [`DataMount::place`] is.
+    pub(crate) fn input_at<'a>(&self, path: &'a str) -> Option<(&Path, &'a str)> {
+        self.data_mounts.iter().find_map(|mount| {
+            let inside = path.strip_prefix(&mount.place)?.strip_prefix('/')?;
+            Some((mount.source.as_path(), inside))
+        })
     }
 
     /// The root of the working tree as the job sees it.

@@ -10,7 +10,7 @@
 use std::fs::{DirEntry, File};
 use std::io;
 use std::os::fd::{AsFd as _, AsRawFd as _};
-use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use rustix::thread::{
@@ -21,8 +21,8 @@ use sys_mount::{Mount, MountFlags, PropagationType};
 
 use types::WORKSPACE_PATH;
 
+use super::overlay;
 use crate::attempt::workspace_plan::DataMount;
-use crate::os::beneath;
 use crate::sandbox::gpu_devices::{self, DEVICES};
 use crate::sandbox::protection::Confinement;
 use crate::workspace::data::PARENT_MARK;
@@ -35,6 +35,9 @@ const SHARED_MEMORY: &str = "/dev/shm";
 const ORIGINAL_DEVICES: &str = ".host";
 /// Directories for everybody's temporary files.
 const SHARED_TEMPORARY: [&str; 2] = ["/tmp", "/var/tmp"];
+/// Overlayfs acts with the capabilities of the process that mounted it, and its work directory has mode 000. The command gets neither.
+const MOUNT_CAPABILITIES: CapabilitySet =
+    CapabilitySet::SYS_ADMIN.union(CapabilitySet::DAC_OVERRIDE);
 
 /// What of the node's directory is the job's own.
 #[derive(Clone, Copy, Debug)]
@@ -69,9 +72,11 @@ pub(super) fn with_own_processes<T>(make: impl FnOnce() -> io::Result<T>) -> io:
 pub(super) fn enter_as_user() -> io::Result<()> {
     enter_namespaces(UnshareFlags::NEWNS | UnshareFlags::NEWPID)?;
     let mut own = capabilities(None)?;
-    own.inheritable = CapabilitySet::SYS_ADMIN;
+    own.inheritable = MOUNT_CAPABILITIES;
     set_capabilities(None, own)?;
-    configure_capability_in_ambient_set(CapabilitySet::SYS_ADMIN, true)?;
+    for capability in MOUNT_CAPABILITIES {
+        configure_capability_in_ambient_set(capability, true)?;
+    }
     Ok(())
 }
 
@@ -81,16 +86,14 @@ pub(super) fn cover(confinement: &Confinement, own: &Own<'_>) -> io::Result<()> 
     if confinement.hidden.is_none() && own.workspace.is_none() {
         return Ok(());
     }
-    if rustix::process::geteuid().is_root() {
-        unshare(UnshareFlags::NEWNS)?;
-        // What is mounted here stays here; what the machine mounts later is seen.
-        let slave = MountFlags::from_bits_retain(PropagationType::SLAVE.bits());
-        mount(MountFlags::REC | slave, "none", Path::new("/"))?;
-    } else if !confinement.is_apart {
-        enter_namespaces(UnshareFlags::NEWNS)?;
+    if rustix::process::geteuid().is_root() || !confinement.is_apart {
+        enter_mount_namespace()?;
     }
     if let (Some(allowed), Some(staging)) = (own.gpu_devices, own.temporary) {
         hide_other_gpus(allowed, staging)?;
+    }
+    if let (Some(work), Some(temporary)) = (own.workspace, own.temporary) {
+        overlay::mount_inputs(own.data_mounts, work, temporary)?;
     }
     let workspace = own.workspace.map(File::open).transpose()?;
     if let Some(hidden) = &confinement.hidden {
@@ -102,17 +105,17 @@ pub(super) fn cover(confinement: &Confinement, own: &Own<'_>) -> io::Result<()> 
     if let Some((temporary, place)) = parent.zip(Path::new(WORKSPACE_PATH).parent()) {
         bind(&File::open(temporary)?, place)?;
     }
-    workspace.map_or(Ok(()), |tree| show(&tree, Path::new(WORKSPACE_PATH)))?;
-    own.data_mounts.iter().try_for_each(mount_data)
+    workspace.map_or(Ok(()), |tree| show(&tree, Path::new(WORKSPACE_PATH)))
 }
 
-/// The project's build has run in the working tree, so the way to the mount point must not follow a link.
-fn mount_data(DataMount { source, place }: &DataMount) -> io::Result<()> {
-    let base = Path::new(WORKSPACE_PATH).parent().unwrap_or(Path::new("/"));
-    let (parent, name) = beneath::parent_of(&File::open(base)?.into(), place)?;
-    let place = beneath::open_directory(parent, name)?;
-    let place = format!("/proc/self/fd/{}", place.as_raw_fd());
-    bind(&File::open(source)?, Path::new(&place))
+pub(super) fn enter_mount_namespace() -> io::Result<()> {
+    if !rustix::process::geteuid().is_root() {
+        return enter_namespaces(UnshareFlags::NEWNS);
+    }
+    unshare(UnshareFlags::NEWNS)?;
+    // What is mounted here stays here; what the machine mounts later is seen.
+    let slave = MountFlags::from_bits_retain(PropagationType::SLAVE.bits());
+    mount(MountFlags::REC | slave, "none", Path::new("/"))
 }
 
 fn hide(hidden: &Path, confinement: &Confinement, own: &Own<'_>) -> io::Result<()> {
@@ -124,7 +127,7 @@ fn hide(hidden: &Path, confinement: &Confinement, own: &Own<'_>) -> io::Result<(
     let visible_files: Vec<File> = visible.iter().map(open).collect::<io::Result<_>>()?;
     let data = own.data.filter(|data| visible.contains(data));
     // Without overlayfs the data sets are read-only as a whole.
-    let layers = data.and_then(|data| overlay_layers(data).ok());
+    let layers = data.and_then(|data| overlay::layers(data).ok());
     if let Some(temporary) = own.temporary.filter(|_| confinement.is_apart) {
         own_temporary(temporary, &confinement.shown, hidden)?;
     }
@@ -135,7 +138,7 @@ fn hide(hidden: &Path, confinement: &Confinement, own: &Own<'_>) -> io::Result<(
     for (file, path) in visible_files.iter().zip(&visible) {
         if layers
             .as_ref()
-            .is_some_and(|layers| data == Some(path) && overlay(file, layers, path).is_ok())
+            .is_some_and(|layers| data == Some(path) && overlay::mount(file, layers, path).is_ok())
         {
             continue;
         }
@@ -153,35 +156,6 @@ fn hide(hidden: &Path, confinement: &Confinement, own: &Own<'_>) -> io::Result<(
         proc.mount("proc", "/proc")?;
     }
     Ok(())
-}
-
-/// The upper and the work directory of an overlay, beside `lower`.
-fn overlay_layers(lower: &Path) -> io::Result<[File; 2]> {
-    let open = |name: &str| {
-        let path = lower.with_extension(name);
-        std::fs::create_dir_all(&path)?;
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755))?;
-        File::open(path)
-    };
-    Ok([open("added")?, open("work")?])
-}
-
-/// Shows `lower` so that what the job writes goes elsewhere: its files are links to the node's own.
-fn overlay(lower: &File, [upper, work]: &[File; 2], path: &Path) -> io::Result<()> {
-    std::fs::create_dir_all(path)?;
-    let [lower, upper, work] =
-        [lower, upper, work].map(|file| format!("/proc/self/fd/{}", file.as_raw_fd()));
-    let in_namespace = if rustix::process::geteuid().is_root() {
-        ""
-    } else {
-        ",userxattr"
-    };
-    let options = format!("lowerdir={lower},upperdir={upper},workdir={work}{in_namespace}");
-    let mount = Mount::builder()
-        .fstype("overlay")
-        .data(&options)
-        .flags(MountFlags::NOSUID | MountFlags::NODEV);
-    mount.mount("overlay", path).map(drop)
 }
 
 /// Replaces `/dev` by a copy without the other GPUs. The copy is assembled in a file system mounted over `staging`.

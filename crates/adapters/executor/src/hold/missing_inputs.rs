@@ -82,7 +82,11 @@ impl MissingInputs {
         let open = |path: PathBuf| beneath::open_directory(CWD, path).map(Rc::new);
         // The job sees its temporary directory above its working tree.
         let (work, above) = (open(directory.work())?, open(directory.temporary())?);
-        let all = plan.omitted_paths.iter().map(|path| {
+        let is_absent = |path: &&String| {
+            plan.input_at(path)
+                .is_none_or(|(input, inside)| !input.join(inside).exists())
+        };
+        let all = plan.omitted_paths.iter().filter(is_absent).map(|path| {
             let beside = path.strip_prefix("../");
             Watched {
                 base: Rc::clone(if beside.is_some() { &above } else { &work }),

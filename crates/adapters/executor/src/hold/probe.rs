@@ -5,8 +5,8 @@ use std::path::Path;
 use std::process::{Command, ExitCode};
 
 use super::isolation::{self, Own};
-use super::{chain, log, writes};
-use crate::sandbox::probe::{ROLE_HIDDEN, ROLE_VARIABLE, ROLE_WRITES};
+use super::{chain, log, overlay, writes};
+use crate::sandbox::probe::{ROLE_HIDDEN, ROLE_OVERLAY, ROLE_VARIABLE, ROLE_WRITES};
 use crate::sandbox::protection::Confinement;
 
 /// Of the first process in a process namespace.
@@ -16,6 +16,7 @@ pub(super) fn run(role: &str, directory: &Path) -> ExitCode {
     let tried = match role {
         ROLE_HIDDEN => hidden(directory, false),
         ROLE_INSIDE => hidden(directory, true),
+        ROLE_OVERLAY => isolation::enter_mount_namespace().and_then(|()| overlay::probe(directory)),
         ROLE_WRITES => writes::limit(&[]),
         _ => apart(),
     };

@@ -24,6 +24,7 @@ use crate::os::accounts::{Account, open_path};
 use crate::os::clock::{boottime_ms, wall_clock};
 use crate::records::segment::{SegmentFile, SegmentLimits, SegmentWriter};
 use crate::sandbox::protection::Confinement;
+use crate::workspace::data::{Attacher, Attachment};
 use crate::workspace::start::StartAttempt;
 
 /// Names the environment for programs in it, and for the node that finds the attempt again.
@@ -222,9 +223,11 @@ fn link_environment(
     types::validate_tree_path(&path).map_err(std::io::Error::other)?;
     match work.join(&*path).symlink_metadata() {
         Ok(_) => Ok(()), // It was submitted with the code.
-        Err(_absent) => {
-            crate::workspace::data::Attacher::default().attach(environment, work, &path)
-        }
+        Err(_absent) => Attacher::default().attach(&Attachment {
+            source: environment.to_owned(),
+            root: work.to_owned(),
+            path: (*path).into(),
+        }),
     }
 }
 

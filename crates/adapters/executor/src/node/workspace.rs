@@ -16,13 +16,14 @@ use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::environments::project::ProjectPaths;
 use crate::os::accounts::{Account, give, make_passable};
 use crate::os::{beneath, login_shell, python};
+use crate::sandbox::probe;
 use crate::sandbox::protection::Confinement;
 use crate::workspace::layout::{LayoutError, lay_out};
 use crate::workspace::outputs::OUTSIDE;
 use crate::workspace::outputs::walk::{Seen, Walk};
 use crate::workspace::start::{StartAttempt, is_metric_file, may_hold_metrics};
 use crate::workspace::submitted_log::{content_key, path_key};
-use crate::workspace::{carry_over, checkpoints, data, mount_point, tool_state};
+use crate::workspace::{checkpoints, data, mount_point, tool_state};
 
 /// A working tree that is ready, except for the installation of the project.
 #[derive(Debug)]
@@ -53,20 +54,23 @@ pub(super) fn materialize(
     let checkpoint = checkpoints::own_directory(start).unwrap_or_default();
     let has_mount_point = shared.protection.can_mount && mount_point::prepare().is_ok();
     let is_mounted = has_mount_point || confinement.has_helper();
+    let has_parent = is_mounted && confinement.container.is_none();
     let mut attacher = data::Attacher {
-        can_mount: is_mounted && confinement.container.is_none(),
+        can_mount: has_parent
+            && data::visible(start, directory).is_some()
+            && can_overlay(shared, directory),
         ..data::Attacher::default()
     };
-    if attacher.can_mount {
+    if has_parent {
         create_siblings(&spec.omitted_paths, &directory.temporary())
             .map_err(PrepareError::Directory)?;
     }
-    let tool_variables = lay_out_all(directory, start, &confinement, checkpoint, &mut attacher)
-        .map_err(PrepareError::Layout)?;
+    let tool_variables =
+        lay_out_all(directory, start, &confinement, &mut attacher).map_err(PrepareError::Layout)?;
     confinement.visible.extend(data::visible(start, directory));
     let cache =
         hand_over(shared, directory, start, &confinement).map_err(PrepareError::Directory)?;
-    if !attacher.can_mount && directory.temporary().join(data::PARENT_MARK).exists() {
+    if !has_parent && directory.temporary().join(data::PARENT_MARK).exists() {
         let source = io::Error::other(
             "a data set beside the checkout needs a node that mounts the working tree, and no container",
         );
@@ -97,6 +101,17 @@ pub(super) fn materialize(
     })
 }
 
+fn can_overlay(shared: &Shared, directory: &AttemptDirectory) -> bool {
+    probe::can_overlay(&super::holder_program(&shared.config), &directory.root)
+        .inspect_err(|why| {
+            tracing::warn!(
+                why,
+                "cannot mount overlays, so data sets appear as symlinks"
+            )
+        })
+        .is_ok()
+}
+
 /// Creates the directories beside the checkout that the code writes into. It runs before any link is laid out there.
 fn create_siblings(omitted: &[String], temporary: &Path) -> io::Result<()> {
     let paths = omitted
@@ -112,12 +127,11 @@ fn create_siblings(omitted: &[String], temporary: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Earlier outputs come last, because nothing may be written through the links among them. Returns the tool variables.
+/// Returns the tool variables.
 fn lay_out_all(
     directory: &AttemptDirectory,
     start: &StartAttempt,
     confinement: &Confinement,
-    checkpoint: &str,
     attacher: &mut data::Attacher,
 ) -> Result<Vec<(String, String)>, LayoutError> {
     let work = directory.work();
@@ -127,19 +141,7 @@ fn lay_out_all(
         // Before restored outputs can replace a file with a link.
         tool_variables = tool_state::variables(tree, &work, &directory.temporary());
     }
-    checkpoints::prepare(start, directory)?;
-    let may_link = data::may_link(confinement, &start.data)
-        && data::may_link(confinement, &start.prerequisites);
-    data::prepare(
-        start,
-        directory,
-        (may_link, confinement.account.as_ref()),
-        attacher,
-    )?;
-    if let Some(outputs) = &start.earlier_outputs {
-        let below = &start.wanted.spec.working_directory;
-        carry_over::restore(outputs, (&work, below), checkpoint)?;
-    }
+    data::prepare(start, directory, confinement, attacher)?;
     Ok(tool_variables)
 }
 

@@ -26,6 +26,13 @@ pub(crate) const ROLE_APART: &str = "probe-apart";
 
 pub(crate) const ROLE_WRITES: &str = "probe-writes";
 
+pub(crate) const ROLE_OVERLAY: &str = "probe-overlay";
+
+/// Whether the launcher can mount overlays in the directory of an attempt.
+pub(crate) fn can_overlay(holder: &Program, directory: &Path) -> Result<(), String> {
+    ask(holder, directory, ROLE_OVERLAY)
+}
+
 /// Whether a directory can be hidden from jobs on this machine, and jobs kept apart.
 pub(crate) fn can_hide(holder: &Program, directory: &Path, depth: Depth) -> Result<(), String> {
     match depth {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use types::{BlobHash, SourceTree, TreeEntry, TreeEntryKind};
 
+use crate::os::beneath;
 use crate::os::remove_tree::remove_tree;
 use crate::workspace::checkpoints::Restored;
 use crate::workspace::layout::{LayoutError, lay_out};
@@ -35,16 +36,26 @@ pub(crate) fn restore(
             }),
         }
     }
-    replace(inside, &outputs.files, &work.join(below))?;
-    replace(outside, &outputs.files, work)
+    replace(inside, &outputs.files, work, below)?;
+    replace(outside, &outputs.files, work, "")
 }
 
-/// Materializes `entries` below `root`, in place of whatever is there.
+/// Materializes `entries` in the directory `below`, in place of whatever is there.
 pub(super) fn replace(
     entries: Vec<TreeEntry>,
     files: &BTreeMap<BlobHash, PathBuf>,
-    root: &Path,
+    work: &Path,
+    below: &str,
 ) -> Result<(), LayoutError> {
+    if entries.is_empty() {
+        return Ok(());
+    }
+    // An earlier call may have replaced that directory with a link.
+    beneath::open_start(work, below).map_err(|source| LayoutError::Make {
+        path: below.to_owned(),
+        source,
+    })?;
+    let root = &work.join(below);
     for entry in &entries {
         types::validate_tree_path(&entry.path).map_err(LayoutError::Path)?;
         clear(root, entry).map_err(|source| LayoutError::Make {

@@ -105,10 +105,10 @@ pub(crate) fn stamped(
     let mut stamps: Vec<_> = files
         .filter_map(|path| stamp((work, below), path).ok()) // gone since: another look will tell
         .collect();
-    let inodes: BTreeSet<_> = stamps.iter().map(|stamp| stamp.inode).collect();
+    let inodes: BTreeSet<_> = stamps.iter().map(|stamp| stamp.inode.1).collect();
     let open = holder.map_or_else(BTreeMap::new, |holder| open_for_writing(holder, &inodes));
     let open = stamps.iter().filter_map(|stamp| {
-        let appends = open.get(&stamp.inode)?;
+        let appends = open.get(&stamp.inode.1)?;
         Some((stamp.path.clone(), *appends))
     });
     let open = open.collect();
@@ -132,8 +132,8 @@ fn stamp(at: (&Path, &str), path: &str) -> io::Result<FileStamp> {
 }
 
 /// Which of these files processes below `holder` have open for writing, and whether all of them can only append. Files are
-/// known by their numbers: a process in a mount namespace of its own has other names for them.
-fn open_for_writing(holder: u32, inodes: &BTreeSet<(u64, u64)>) -> BTreeMap<(u64, u64), bool> {
+/// known by their numbers: a process in a mount namespace of its own has other names for them, and another device in an overlay.
+fn open_for_writing(holder: u32, inodes: &BTreeSet<u64>) -> BTreeMap<u64, bool> {
     let mut open = BTreeMap::new();
     let tree = process_tree::descendants(holder).unwrap_or_default(); // not readable: nobody is known to write
     for process in tree {
@@ -143,8 +143,8 @@ fn open_for_writing(holder: u32, inodes: &BTreeSet<(u64, u64)>) -> BTreeMap<(u64
             let Ok(facts) = fs::metadata(entry.path()) else {
                 continue;
             };
-            let inode = (facts.dev(), facts.ino());
-            if !inodes.contains(&inode) {
+            let inode = facts.ino();
+            if !facts.is_file() || !inodes.contains(&inode) {
                 continue;
             }
             let flags = flags_of(process.pid, &entry.file_name().to_string_lossy());

@@ -11,9 +11,9 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use rustix::process::geteuid;
-use types::{BlobHash, DataUse, SourceTree, TreeEntryKind, WORKSPACE_PATH};
+use types::{BlobHash, DataUse, SourceTree, TreeEntryKind};
 
-pub(crate) use self::attach::Attacher;
+pub(crate) use self::attach::{Attacher, Attachment};
 pub(crate) use self::writable::is_unchanged_copy;
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::workspace_plan::DataMount;
@@ -21,6 +21,7 @@ use crate::os::accounts::Account;
 use crate::sandbox::protection::Confinement;
 use crate::workspace::layout::{LayoutError, copy_file, lay_out_by};
 use crate::workspace::start::StartAttempt;
+use crate::workspace::{carry_over, checkpoints};
 
 /// A data set that an attempt reads, brought to this node.
 #[derive(Clone, Debug)]
@@ -36,6 +37,11 @@ pub struct Data {
 impl Data {
     /// The outputs of a prerequisite are named by this directory and its id. No data set can have this name.
     pub const PREREQUISITES: &str = ".after";
+
+    /// Whether it comes from `--after ID:.`.
+    fn is_in_place(&self) -> bool {
+        self.used.name.starts_with(Self::PREREQUISITES) && self.used.path == "."
+    }
 }
 
 /// In the temporary directory of a job that must see it as the parent of its working tree.
@@ -62,7 +68,7 @@ pub(crate) fn added(directory: &AttemptDirectory) -> PathBuf {
 
 /// Whether a job may have the blobs themselves: it is another user than their owner, who alone could change them, or it has
 /// them by a mount that is only read, and the directory where they are besides is hidden from it.
-pub(crate) fn may_link(confinement: &Confinement, data: &[Data]) -> bool {
+fn may_link(confinement: &Confinement, data: &[Data]) -> bool {
     let account = confinement.account.as_ref();
     let is_other = account.is_some_and(|account| account.uid != geteuid().as_raw());
     let mut files = data.iter().flat_map(|data| data.files.values());
@@ -75,14 +81,15 @@ pub(crate) fn mounts(
     attacher: Attacher,
     directory: &AttemptDirectory,
 ) -> io::Result<Vec<DataMount>> {
-    let name = Path::new(Path::new(WORKSPACE_PATH).file_name().unwrap_or_default());
     let visible = |(place, source): (PathBuf, PathBuf)| {
         let in_work = place.strip_prefix(directory.work().canonicalize()?);
         let place = match in_work {
-            Ok(path) => name.join(path),
-            Err(_beside_it) => (place.strip_prefix(directory.temporary().canonicalize()?))
-                .map_err(io::Error::other)?
-                .to_owned(),
+            Ok(path) => path.to_owned(),
+            Err(_beside_it) => Path::new("..").join(
+                place
+                    .strip_prefix(directory.temporary().canonicalize()?)
+                    .map_err(io::Error::other)?,
+            ),
         };
         let place = place.to_string_lossy().into_owned(); // The paths of trees are text.
         Ok(DataMount { source, place })
@@ -90,75 +97,115 @@ pub(crate) fn mounts(
     attacher.mounts.into_iter().map(visible).collect()
 }
 
-/// Lays the data sets out: by links to the blobs, or as copies.
+/// Adds the inputs to the code. From weakest to strongest, a file comes from the code, a data set, `--after ID:.`, or an earlier attempt.
 pub(crate) fn prepare(
     start: &StartAttempt,
     directory: &AttemptDirectory,
-    (may_link, account): (bool, Option<&Account>),
+    confinement: &Confinement,
     attacher: &mut Attacher,
 ) -> Result<(), LayoutError> {
-    in_place::copy_above_start(&start.prerequisites, &directory.work())?;
-    for data in start.data.iter().chain(&start.prerequisites) {
-        let below = &start.wanted.spec.working_directory;
-        let data = in_place::with_additions(data, &start.prerequisites, below);
-        let place = root(directory).join(&data.used.name);
-        let failed = |source| LayoutError::Make {
-            path: data.used.name.clone(),
-            source,
+    let (work, below) = (directory.work(), &start.wanted.spec.working_directory);
+    let failed = |used: &DataUse| {
+        let path = if used.path.is_empty() {
+            used.name.clone()
+        } else {
+            used.written_path()
         };
-        std::fs::create_dir_all(&place).map_err(failed)?;
-        let how = if may_link { link_file } else { copy_read_only };
-        lay_out_by(&data.tree, &data.files, &place, how)?;
-        let is_data_set = !data.used.name.starts_with(Data::PREREQUISITES);
-        if is_data_set {
-            attacher
-                .log_keys
-                .extend(writable::copy(&data, &place, account).map_err(failed)?);
+        |source| LayoutError::Make { path, source }
+    };
+    let may_link =
+        may_link(confinement, &start.data) && may_link(confinement, &start.prerequisites);
+    let how = if may_link { link_file } else { copy_read_only };
+    let account = confinement.account.as_ref();
+
+    let mut inputs = Vec::new();
+    for data in start.data.iter().chain(&start.prerequisites) {
+        let used = &data.used;
+        let whole = attachment_of(used, below, directory).map_err(failed(used))?;
+        let beside = (whole.root != work).then_some(whole.path.as_path());
+        let mut data = in_place::with_additions(data, &start.prerequisites, beside);
+        in_place::remove_replaced_checkpoint(&mut data, start);
+
+        std::fs::create_dir_all(&whole.source).map_err(failed(used))?;
+        lay_out_by(&data.tree, &data.files, &whole.source, how)?;
+        if !used.name.starts_with(Data::PREREQUISITES) {
+            let keys = writable::copy(&data, &whole.source, account).map_err(failed(used))?;
+            attacher.log_keys.extend(keys);
         }
-        set_directory_modes(&data.tree, &place, account).map_err(failed)?;
-        if !is_data_set && data.used.path == "." {
-            // The data sets have these outputs already.
-            let merged = start.data.iter().map(|set| place.join(&set.used.path));
-            attacher.skipped.extend(merged);
+        set_directory_modes(&data.tree, &whole.source, account).map_err(failed(used))?;
+        let parts = parts_of(whole, &data).map_err(failed(used))?;
+        parts
+            .iter()
+            .try_for_each(|part| attacher.reserve(part))
+            .map_err(failed(used))?;
+        inputs.push((data, parts));
+    }
+
+    // This follows links, so it comes before those that jobs wrote.
+    checkpoints::prepare(start, directory)?;
+    for (data, _) in &inputs {
+        match data.is_in_place() {
+            true => in_place::copy_outputs(data, start, &work)?,
+            false => in_place::copy_checkpoint(data, start, &work)?,
         }
-        if !data.used.path.is_empty() {
-            place_of(&data.used.path, below, directory)
-                .and_then(|(base, path)| attacher.attach(&place, &base, &path))
-                .map_err(|source| LayoutError::Make {
-                    path: data.used.written_path(),
-                    source,
-                })?;
-        }
+    }
+    if let Some(outputs) = &start.earlier_outputs {
+        let checkpoint = checkpoints::own_directory(start).unwrap_or_default();
+        carry_over::restore(outputs, (&work, below), checkpoint)?;
+    }
+
+    for (data, parts) in &inputs {
+        parts
+            .iter()
+            .try_for_each(|part| attacher.attach(part))
+            .map_err(failed(&data.used))?;
     }
     Ok(())
 }
 
-/// The directory below which a data set is linked, and its path from there. The parent of the mounted working tree is the job's
-/// temporary directory.
-fn place_of(
-    path: &str,
+/// The start directory is never replaced, so an input at `.` is attached entry by entry.
+fn parts_of(whole: Attachment, data: &Data) -> io::Result<Vec<Attachment>> {
+    if data.used.path.is_empty() || data.is_in_place() {
+        return Ok(Vec::new());
+    }
+    if data.used.path != "." {
+        return Ok(vec![whole]);
+    }
+    let part = |entry: std::fs::DirEntry| Attachment {
+        source: entry.path(),
+        root: whole.root.clone(),
+        path: whole.path.join(entry.file_name()),
+    };
+    whole
+        .source
+        .read_dir()?
+        .map(|entry| entry.map(part))
+        .collect()
+}
+
+/// The parent of the mounted working tree is the job's temporary directory.
+fn attachment_of(
+    used: &DataUse,
     below: &str,
     directory: &AttemptDirectory,
-) -> io::Result<(PathBuf, String)> {
-    let (mut above, mut path) = (Path::new(below).ancestors().skip(1), path);
-    let mut base = Some(directory.work().join(below));
-    let mut is_outside = false;
+) -> io::Result<Attachment> {
+    let (mut base, mut path) = (Some(Path::new(below)), used.path.as_str());
+    let too_far =
+        "it is more than one level above the checkout; --source submits a directory that has both";
     while let Some(rest) = path.strip_prefix(DataUse::PARENT) {
-        path = rest;
-        base = match above.next() {
-            Some(parent) => Some(directory.work().join(parent)),
-            None => (!std::mem::replace(&mut is_outside, true)).then(|| directory.temporary()),
-        };
+        (base, path) = (
+            base.ok_or_else(|| io::Error::other(too_far))?.parent(),
+            rest,
+        );
     }
-    if is_outside {
+    if base.is_none() {
         std::fs::write(directory.temporary().join(PARENT_MARK), "")?;
     }
-    let too_far = || {
-        io::Error::other(
-            "it is more than one level above the checkout; --source submits a directory that has both",
-        )
-    };
-    Ok((base.ok_or_else(too_far)?, path.to_owned()))
+    Ok(Attachment {
+        source: root(directory).join(&used.name),
+        root: base.map_or_else(|| directory.temporary(), |_| directory.work()),
+        path: base.unwrap_or(Path::new("")).join(path),
+    })
 }
 
 /// The blob itself under another name; a program cannot be one, since blobs are not executable.
@@ -306,18 +353,18 @@ mod tests {
         }
         let work = at.path().join("work");
         std::fs::create_dir(&work).unwrap();
-        Attacher::default()
-            .attach(&at.path().join("linked"), &work, "data/cells")
-            .unwrap();
+        let attach = |source| {
+            Attacher::default().attach(&Attachment {
+                source,
+                root: work.clone(),
+                path: "data/cells".into(),
+            })
+        };
+        attach(at.path().join("linked")).unwrap();
         assert_eq!(
             std::fs::read(work.join("data/cells/deep/a.bin")).unwrap(),
             b"cells"
         );
-        assert!(
-            Attacher::default()
-                .attach(&blob, &work, "data/cells")
-                .is_err(),
-            "it is taken"
-        );
+        assert!(attach(blob).is_err(), "it is taken");
     }
 }

@@ -2,7 +2,6 @@
 
 pub(crate) mod checkout;
 mod home;
-mod mounted;
 mod outside;
 mod priority;
 pub(crate) mod walk;
@@ -140,16 +139,15 @@ pub(crate) fn find_with(
             selection.leave_out_file(&format!("{path} ({})", why(&error)));
         }
     }
-    if let Some(elsewhere) = &elsewhere {
-        selection.add_named_among_data((elsewhere.added, below), outputs, plan);
+    let takes_all = outputs.paths.iter().any(|path| path == Outputs::CHANGED);
+    if let Some(elsewhere) = elsewhere.as_ref().filter(|_| !outputs.paths.is_empty()) {
+        selection.add_among_data(elsewhere.added, plan.written, takes_all);
     }
-    if let Some(elsewhere) =
-        elsewhere.filter(|_| outputs.paths.iter().any(|path| path == Outputs::CHANGED))
-    {
+    if let Some(elsewhere) = elsewhere.filter(|_| takes_all) {
+        selection.add_beside_checkout(elsewhere.temporary, plan);
         for (prefix, below) in TEMPORARY_PLACES {
-            selection.add_temporary(elsewhere.temporary, below, prefix);
+            selection.add_temporary(elsewhere.temporary, below, prefix, plan);
         }
-        selection.add_among_data(elsewhere.added, plan.written);
         let of_home = elsewhere.home.map(|(home, ..)| home.join(".cache"));
         let of_home = plan.cache.as_ref().map(PathBuf::from).or(of_home);
         let of_tree = open_start(work, below)
@@ -197,6 +195,7 @@ impl Selection {
                     let is_code =
                         plan.baseline.contains(&fingerprint) || checkout.contains(&fingerprint);
                     path != below
+                        && !found.is_unchanged_input(path, plan)
                         && (!is_code || started.is_some_and(|time| found.is_changed_since(time)))
                 }
                 Seen::Special => false,

@@ -262,7 +262,11 @@ impl Follower {
                 .is_some_and(|(_, read)| *read == Some(fingerprint))
                 || !is_event_file(path) && self.tables.has_read(path, fingerprint);
             let is_log = matches!(found.kind, LeftKind::File { .. }) && may_hold_metrics(path);
-            if is_log && !is_read && !self.plan.baseline.contains(&fingerprint) {
+            if is_log
+                && !is_read
+                && !found.is_unchanged_input(&roots::from_root(path), &self.plan)
+                && !self.plan.baseline.contains(&fingerprint)
+            {
                 changed.push((found.modified_ns, path.clone(), fingerprint));
             }
         };

@@ -8,39 +8,22 @@ use std::path::{Path, PathBuf};
 /// Further directories become links.
 const MAX_MOUNTS: usize = 1_000;
 
-/// `os.walk`, `find` and `tar` do not enter a link to a directory, and `..` leads elsewhere from it. Directories are therefore
-/// mounted where that is possible.
-#[derive(Debug, Default)]
-pub(crate) struct Attacher {
-    pub(crate) can_mount: bool,
-    /// For each empty directory, by its canonical path, what the launcher mounts on it.
-    pub(crate) mounts: BTreeMap<PathBuf, PathBuf>,
-    /// Directories below a source that are not attached.
-    pub(crate) skipped: Vec<PathBuf>,
-    /// For the baseline: the attached logs that the job can append to.
-    pub(crate) log_keys: Vec<u64>,
+/// Where an input appears.
+#[derive(Debug)]
+pub(crate) struct Attachment {
+    pub(crate) source: PathBuf,
+    /// The working tree or the temporary directory.
+    pub(crate) root: PathBuf,
+    /// Relative to `root`.
+    pub(crate) path: PathBuf,
 }
 
-impl Attacher {
-    /// Shows `source` at `path` below `work`.
-    pub(crate) fn attach(&mut self, source: &Path, work: &Path, path: &str) -> io::Result<()> {
-        if path == "." {
-            for entry in std::fs::read_dir(source)? {
-                let entry = entry?;
-                self.attach(&entry.path(), work, &entry.file_name().to_string_lossy())?;
-            }
-            return Ok(());
-        }
-        let place = work.join(path);
-        let mut existing = place
-            .ancestors()
-            .skip(1)
-            .filter_map(|path| path.canonicalize().ok()); // The rest is created.
-        let work = work.canonicalize()?;
-        if !existing
-            .next()
-            .is_some_and(|parent| parent.starts_with(&work))
-        {
+impl Attachment {
+    /// Creates its parent and returns its canonical path.
+    fn place(&self) -> io::Result<PathBuf> {
+        let (place, root) = (self.root.join(&self.path), self.root.canonicalize()?);
+        let existing = (place.ancestors().skip(1)).find_map(|path| path.canonicalize().ok()); // The rest is created.
+        if !existing.is_some_and(|parent| parent.starts_with(&root)) {
             return Err(io::Error::other(
                 "a link leads out of the working directory",
             ));
@@ -50,56 +33,99 @@ impl Attacher {
             return Err(io::ErrorKind::InvalidInput.into());
         };
         std::fs::create_dir_all(parent)?;
-        self.merge(source, &parent.canonicalize()?.join(name))
+        Ok(parent.canonicalize()?.join(name))
+    }
+}
+
+/// `os.walk`, `find` and `tar` do not enter a link to a directory, and `..` leads elsewhere from it. Directories are therefore
+/// mounted as overlays where that is possible.
+#[derive(Debug, Default)]
+pub(crate) struct Attacher {
+    pub(crate) can_mount: bool,
+    /// For each directory, by its canonical path, what the launcher mounts under its files.
+    pub(crate) mounts: BTreeMap<PathBuf, PathBuf>,
+    /// The canonical paths of the attachments, with their number at each.
+    pub(crate) places: BTreeMap<PathBuf, usize>,
+    /// For the baseline: the attached logs that the job can append to.
+    pub(crate) log_keys: Vec<u64>,
+}
+
+impl Attacher {
+    /// Removes the code that an input replaces. Call it for all of them before attaching any.
+    pub(super) fn reserve(&mut self, attachment: &Attachment) -> io::Result<()> {
+        let place = attachment.place()?;
+        remove_code(&attachment.source, &place)?;
+        *self.places.entry(place).or_default() += 1;
+        Ok(())
     }
 
-    /// Replaces a placeholder, or a file of the code that the source has too. A directory that holds real files gets each entry of the source instead.
-    fn merge(&mut self, source: &Path, place: &Path) -> io::Result<()> {
-        if self.skipped.iter().any(|skipped| skipped == source) && source.is_dir() {
-            return Ok(());
-        }
+    /// Files that are already at its place take precedence.
+    pub(crate) fn attach(&mut self, attachment: &Attachment) -> io::Result<()> {
+        self.merge(&attachment.source, &attachment.place()?, true)
+    }
+
+    fn merge(&mut self, source: &Path, place: &Path, is_top: bool) -> io::Result<()> {
+        // Only the links to inputs are absolute.
         if place
             .ancestors()
             .any(|above| self.mounts.contains_key(above))
+            || place.read_link().is_ok_and(|target| target.is_absolute())
         {
             let message = "another data set is there";
             return Err(io::Error::new(io::ErrorKind::AlreadyExists, message));
         }
-        let Ok(found) = place.symlink_metadata() else {
-            return self.create(source, place);
-        };
-        let next_mount = self.mounts.range(place.to_owned()..).next();
-        let has_mount = next_mount.is_some_and(|(mount, _)| mount.starts_with(place));
-        let is_same_kind =
-            found.is_file() && source.is_file() || found.is_symlink() && source.is_symlink();
-        if is_same_kind || !has_mount && is_placeholder(place)? {
-            match found.is_dir() {
-                true => std::fs::remove_dir_all(place)?,
-                false => std::fs::remove_file(place)?,
+        let is_directory = source.symlink_metadata()?.is_dir();
+        // Overlays must not overlap.
+        let within = self
+            .places
+            .range(place.to_owned()..)
+            .take_while(|(other, _)| other.starts_with(place));
+        let is_shared = within.map(|(_, count)| count).sum::<usize>() > usize::from(is_top);
+        let is_mounted = self.can_mount && self.mounts.len() < MAX_MOUNTS && !is_shared;
+        match place.symlink_metadata() {
+            Ok(found) if found.is_dir() && is_directory => {}
+            Ok(_newer) => return Ok(()),
+            Err(_absent) if is_directory && (is_mounted || is_shared) => {
+                std::fs::create_dir(place)?
             }
-            return self.create(source, place);
+            Err(_absent) => return symlink(source, place),
         }
-        if !found.is_dir() || !source.symlink_metadata()?.is_dir() {
-            let name = place.file_name().unwrap_or_default().display();
-            let message = format!("both the code and the data set have {name}");
-            return Err(io::Error::new(io::ErrorKind::AlreadyExists, message));
+
+        if is_mounted {
+            self.mounts.insert(place.to_owned(), source.to_owned());
+            return Ok(());
         }
         for entry in std::fs::read_dir(source)? {
             let entry = entry?;
-            self.merge(&entry.path(), &place.join(entry.file_name()))?;
+            self.merge(&entry.path(), &place.join(entry.file_name()), false)?;
         }
         Ok(())
     }
+}
 
-    fn create(&mut self, source: &Path, place: &Path) -> io::Result<()> {
-        let can_mount = self.can_mount && self.mounts.len() < MAX_MOUNTS;
-        if !can_mount || !source.symlink_metadata()?.is_dir() {
-            return symlink(source, place);
-        }
-        std::fs::create_dir(place)?;
-        self.mounts.insert(place.to_owned(), source.to_owned());
-        Ok(())
+/// Removes placeholders, and the files that `source` has too.
+fn remove_code(source: &Path, place: &Path) -> io::Result<()> {
+    let (Ok(input), Ok(code)) = (source.symlink_metadata(), place.symlink_metadata()) else {
+        return Ok(());
+    };
+    let is_same_kind =
+        code.is_file() && source.is_file() || code.is_symlink() && input.is_symlink();
+    if is_same_kind || is_placeholder(place)? {
+        return match code.is_dir() {
+            true => std::fs::remove_dir_all(place),
+            false => std::fs::remove_file(place),
+        };
     }
+    if !code.is_dir() || !input.is_dir() {
+        let name = place.file_name().unwrap_or_default().display();
+        let message = format!("both the code and the data set have {name}");
+        return Err(io::Error::new(io::ErrorKind::AlreadyExists, message));
+    }
+    for entry in std::fs::read_dir(place)? {
+        let entry = entry?;
+        remove_code(&source.join(entry.file_name()), &entry.path())?;
+    }
+    Ok(())
 }
 
 /// A file that only keeps a directory in git, or a directory of such files.

@@ -1,21 +1,23 @@
-//! With `--after ID:.`, the files that a prerequisite wrote outside its start directory, or among inputs, return to where it wrote them.
+//! The inputs that a job continues: the outputs of `--after ID:.`, and the part of a data set that is its checkpoint.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use types::{DataUse, SourceTree, TreeEntry, TreeEntryKind, link_stays_inside};
+use types::{SourceTree, TreeEntry, TreeEntryKind, link_stays_inside};
 
 use super::Data;
-use crate::workspace::carry_over;
 use crate::workspace::layout::LayoutError;
-use crate::workspace::outputs::{ADDED, OUTSIDE, TEMPORARY};
+use crate::workspace::outputs::{ADDED, OUTSIDE, TEMPORARY, is_within};
+use crate::workspace::start::StartAttempt;
+use crate::workspace::{carry_over, checkpoints};
 
-/// The outputs below `prefix`, without it. Links that lead out of it are left out.
-fn entries_below(prerequisite: &Data, prefix: &str) -> Vec<TreeEntry> {
-    let SourceTree::V1 { entries, .. } = &prerequisite.tree;
-    let entries = entries.iter().filter(|_| prerequisite.used.path == ".");
-    let below = entries.filter_map(|entry| Some((entry.path.strip_prefix(prefix)?, &entry.kind)));
+/// The entries below `prefix`, without it. Links that lead out of it are left out.
+fn entries_below(data: &Data, prefix: &str) -> Vec<TreeEntry> {
+    let SourceTree::V1 { entries, .. } = &data.tree;
+    let below = entries
+        .iter()
+        .filter_map(|entry| Some((entry.path.strip_prefix(prefix)?, &entry.kind)));
     let is_link = |(_, kind): &(_, &TreeEntryKind)| matches!(kind, TreeEntryKind::Symlink { .. });
     let links = BTreeSet::from_iter(below.clone().filter(is_link).map(|(path, _)| path));
     let kept = below.filter(|(path, kind)| match kind {
@@ -28,39 +30,88 @@ fn entries_below(prerequisite: &Data, prefix: &str) -> Vec<TreeEntry> {
     }))
 }
 
-/// They are copies, because jobs of one project write to the same `../logs`.
-pub(super) fn copy_above_start(prerequisites: &[Data], work: &Path) -> Result<(), LayoutError> {
-    (prerequisites.iter())
-        .try_for_each(|one| carry_over::replace(entries_below(one, OUTSIDE), &one.files, work))
+/// The job gets copies, because the stages of a project often overwrite each other's files.
+pub(super) fn copy_outputs(
+    prerequisite: &Data,
+    start: &StartAttempt,
+    work: &Path,
+) -> Result<(), LayoutError> {
+    let restored = start
+        .restored
+        .as_ref()
+        .and(checkpoints::own_directory(start))
+        .unwrap_or_default();
+    let mut entries = entries_below(prerequisite, "");
+    entries.retain(|entry| !is_within(&entry.path, restored));
+    carry_over::replace(
+        entries,
+        &prerequisite.files,
+        work,
+        &start.wanted.spec.working_directory,
+    )?;
+    carry_over::replace(
+        entries_below(prerequisite, OUTSIDE),
+        &prerequisite.files,
+        work,
+        "",
+    )
 }
 
-/// The names that the place of a data set may have among outputs. The command starts in `below`.
-fn names_among_outputs(data: &DataUse, below: &str) -> Vec<String> {
-    let mut names = vec![format!("{ADDED}{}/", data.name)];
-    let (mut above, mut path) = (Some(Path::new(below)), data.path.as_str());
-    if ["", "."].contains(&path) || data.name.starts_with(Data::PREREQUISITES) {
-        return names;
+/// The path of the checkpoint within an input. It is empty if they are the same directory.
+fn checkpoint_in<'a>(data: &Data, start: &'a StartAttempt) -> Option<&'a Path> {
+    let checkpoint = Path::new(checkpoints::own_directory(start)?);
+    match data.used.path.as_str() {
+        "" => None,
+        "." => (!data.is_in_place()).then_some(checkpoint),
+        path => checkpoint.strip_prefix(path).ok(), // It is elsewhere.
     }
-    while let Some(rest) = path.strip_prefix(DataUse::PARENT) {
-        (above, path) = (above.and_then(Path::parent), rest);
-    }
-    names.push(match above {
-        Some(above) => format!("{OUTSIDE}{}/", above.join(path).display()),
-        None => format!("{TEMPORARY}{path}/"),
+}
+
+/// A checkpoint is saved from the working tree, so it must be there in full.
+pub(super) fn copy_checkpoint(
+    data: &Data,
+    start: &StartAttempt,
+    work: &Path,
+) -> Result<(), LayoutError> {
+    let Some(inside) = checkpoint_in(data, start) else {
+        return Ok(());
+    };
+    let SourceTree::V1 { entries, .. } = &data.tree;
+    let entries = entries
+        .iter()
+        .filter(|entry| Path::new(&entry.path).starts_with(inside));
+    let entries = entries.map(|entry| TreeEntry {
+        path: format!("{}/{}", data.used.path, entry.path)
+            .trim_start_matches("./")
+            .to_owned(),
+        kind: entry.kind.clone(),
     });
-    names.extend((path == data.path).then(|| format!("{path}/")));
-    names
+    carry_over::replace(
+        entries.collect(),
+        &data.files,
+        work,
+        &start.wanted.spec.working_directory,
+    )
 }
 
-/// A data set with the files that prerequisites wrote into its place.
+/// Files that an earlier attempt deleted from its checkpoint must not return.
+pub(super) fn remove_replaced_checkpoint(data: &mut Cow<'_, Data>, start: &StartAttempt) {
+    if let Some(inside) = start.restored.as_ref().and(checkpoint_in(data, start)) {
+        let SourceTree::V1 { entries, .. } = &mut data.to_mut().tree;
+        entries.retain(|entry| !Path::new(&entry.path).starts_with(inside));
+    }
+}
+
+/// A data set with the files that prerequisites wrote into it outside their working trees. `beside` is its path from the parent of the tree, if it is there.
 pub(super) fn with_additions<'a>(
     data: &'a Data,
     prerequisites: &[Data],
-    below: &str,
+    beside: Option<&Path>,
 ) -> Cow<'a, Data> {
-    let names = names_among_outputs(&data.used, below);
+    let mut names = vec![format!("{ADDED}{}/", data.used.name)];
+    names.extend(beside.map(|path| format!("{TEMPORARY}{}/", path.display())));
     let mut all = Cow::Borrowed(data);
-    for prerequisite in prerequisites {
+    for prerequisite in prerequisites.iter().filter(|one| one.is_in_place()) {
         let added = Vec::from_iter(
             names
                 .iter()

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::fs::{File, Metadata};
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -25,8 +26,7 @@ const MAX_SIMILAR: usize = 100;
 const COPIED_AT: Duration = Duration::from_hours(262_968);
 
 pub(crate) fn is_unchanged_copy(file: &Metadata) -> bool {
-    file.modified()
-        .is_ok_and(|time| time == UNIX_EPOCH + COPIED_AT)
+    file.mtime() == COPIED_AT.as_secs().cast_signed()
 }
 
 /// `--include` ends the name of its data set with a hash of the directory.
@@ -66,7 +66,7 @@ pub(super) fn copy(data: &Data, place: &Path, account: Option<&Account>) -> io::
     files.sort_unstable();
 
     let (mut total_bytes, mut log_keys) = (0, Vec::new());
-    for (bytes, path, hash, executable) in files.into_iter().take(MAX_FILES) {
+    for (index, (bytes, path, hash, executable)) in (0..).zip(files).take(MAX_FILES) {
         total_bytes += bytes;
         if total_bytes > MAX_BYTES {
             break;
@@ -75,7 +75,8 @@ pub(super) fn copy(data: &Data, place: &Path, account: Option<&Account>) -> io::
         let path = place.join(path);
         std::fs::remove_file(&path)?;
         copy_file(&data.files[&hash], &path, executable)?;
-        File::open(&path)?.set_modified(UNIX_EPOCH + COPIED_AT)?;
+        // The times differ, so that moving one copy over another is a change.
+        File::open(&path)?.set_modified(UNIX_EPOCH + COPIED_AT + Duration::from_nanos(index))?;
         if let Some(account) = account {
             std::os::unix::fs::lchown(&path, Some(account.uid), Some(account.gid))?;
         }

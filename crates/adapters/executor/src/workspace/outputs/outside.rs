@@ -4,16 +4,17 @@
 //! them. Other files are only named, because jobs put secrets and scratch data there. A real home stays on the node.
 
 use std::collections::BTreeSet;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::SystemTime;
 
 use super::is_model;
-use super::mounted::is_added;
 use super::walk::{Found, Seen, Walk};
 use super::{LeftKind, Selection};
 use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath::open_start;
-use crate::workspace::data::Data;
+use crate::workspace::data::is_unchanged_copy;
 
 /// Prefix of outputs from the job's temporary directory.
 pub(crate) const TEMPORARY: &str = "@tmp/";
@@ -22,7 +23,7 @@ pub(crate) const HOME: &str = "@home/";
 /// Those prefixes with their directories, relative to the temporary one. The job may have replaced its home with a link.
 pub(crate) const TEMPORARY_PLACES: [(&str, &str); 2] =
     [(TEMPORARY, ""), (HOME, AttemptDirectory::HOME)];
-/// Prefix of outputs that the job added to its data sets.
+/// Prefix of outputs that the job added to its data sets through a variable or a symlink.
 pub(crate) const ADDED: &str = "@data/";
 /// Beside those that [`is_model`] knows.
 const MODEL_ENDINGS: [&str; 17] = [
@@ -86,9 +87,6 @@ const RESULT_DIRECTORIES: [&str; 7] = [
     "checkpoints",
     "runs",
 ];
-/// More files than this that a job adds to its data sets, or larger ones, are data that it has unpacked or converted.
-const MAX_ADDED_FILES: usize = 100;
-const MAX_ADDED_BYTES: u64 = 16 << 20;
 /// For the paths in one line about what is not kept, so that its remedy is not cut off.
 const MAX_NAME_BYTES: usize = 200;
 /// Package managers and data set libraries nest their files more deeply.
@@ -195,9 +193,40 @@ impl Selection {
         self.add(path, Seen::Entry(found));
     }
 
-    pub(super) fn add_temporary(&mut self, temporary: &Path, below: &str, prefix: &str) {
-        let (scratch, files): (Vec<_>, Vec<_>) = (files_in(temporary, below, |_| true).into_iter())
-            .partition(|(path, _)| is_scratch(path) && !is_trained_model(path));
+    /// Keeps all that the job wrote into the inputs that are mounted beside its working tree.
+    pub(super) fn add_beside_checkout(&mut self, temporary: &Path, plan: &WorkspacePlan) {
+        for place in (plan.data_mounts.iter()).filter_map(|mount| mount.place.strip_prefix("../")) {
+            let visit = |path: &str, seen| match seen {
+                Seen::Entry(found)
+                    if found.kind == LeftKind::Directory
+                        || found.is_unchanged_input(&format!("../{place}/{path}"), plan) => {}
+                Seen::Entry(found) => {
+                    self.add_outside(&format!("{TEMPORARY}{place}/{path}"), found)
+                }
+                Seen::Special | Seen::Unreadable(_) => {
+                    self.add(&format!("{TEMPORARY}{place}/{path}"), seen)
+                }
+            };
+            if let Err(error) = open_start(temporary, place)
+                .and_then(|root| Walk::without_caches(visit).tree(&root))
+            {
+                self.leave_out_file(&format!("../{place} ({error})"));
+            }
+        }
+    }
+
+    pub(super) fn add_temporary(
+        &mut self,
+        temporary: &Path,
+        below: &str,
+        prefix: &str,
+        plan: &WorkspacePlan,
+    ) {
+        let is_wanted =
+            |path: &str| prefix == HOME || plan.input_at(&format!("../{path}")).is_none();
+        let (scratch, files): (Vec<_>, Vec<_>) = (files_in(temporary, below, is_wanted)
+            .into_iter())
+        .partition(|(path, _)| is_scratch(path) && !is_trained_model(path));
         let models = files.iter().filter(|(path, _)| is_surely_model(path));
         let beside: BTreeSet<_> = models
             .map(|(path, _)| directory_of(path).to_owned())
@@ -224,57 +253,34 @@ impl Selection {
         self.name_outside(&others, place, BELOW_START);
     }
 
-    /// Keeps the models and a few small files that the job has added to its data sets or overwritten since `start`, and names the rest,
-    /// except caches.
-    pub(super) fn add_among_data(&mut self, added: &Path, start: Option<SystemTime>) {
-        let is_cache = |path: &str| {
-            let name = path.split_once('/').map_or(path, |(_data_set, name)| name);
-            let mut words = name.split(|letter: char| !letter.is_alphabetic());
-            let is_table = [".csv", ".tsv", ".txt", ".png", ".pdf"]
-                .iter()
-                .any(|ending| name.ends_with(ending));
-            words.any(|word| matches!(word, "cache" | "cached"))
-                && !is_table
-                && !is_surely_model(path)
+    /// Keeps, or else names, the files below `added` that the job has written since `start`.
+    pub(super) fn add_among_data(&mut self, added: &Path, start: Option<SystemTime>, keeps: bool) {
+        // Those of a data set are read-only copies, or links to the node's own. Root can overwrite such a copy.
+        let is_own = |file: std::fs::Metadata| {
+            let is_newer =
+                start.is_some_and(|start| file.modified().is_ok_and(|time| time > start));
+            file.is_file()
+                && file.nlink() == 1
+                && !is_unchanged_copy(&file)
+                && (is_newer || !file.permissions().readonly())
         };
-        let is_wanted = |path: &str| {
-            !is_cache(path)
-                && is_added(added, path, start)
-                && !self.candidates.contains_key(&format!("{ADDED}{path}"))
-        };
-        let files = files_in(added, "", |path| {
-            !path.starts_with(Data::PREREQUISITES) && is_wanted(path)
-        });
-        // The outputs of prerequisites are in a hidden directory.
-        let in_place = |path: &str| format!("{}/{path}", Data::PREREQUISITES);
-        let of_prerequisites = files_in(added, Data::PREREQUISITES, |path| {
-            is_wanted(&in_place(path))
-        });
-        // The stages of a pipeline often share their output directory, so all of these are results.
-        for (path, found) in of_prerequisites {
-            self.add_outside(&format!("{ADDED}{}", in_place(&path)), found);
-        }
-        let are_few = files.len() <= MAX_ADDED_FILES;
         let mut others = Vec::new();
-        for (path, found) in files {
-            let is_small = matches!(
-                found.kind,
-                LeftKind::File {
-                    bytes: ..=MAX_ADDED_BYTES,
-                    ..
+        let visit = |path: &str, seen| {
+            if let Seen::Entry(found) = seen
+                && added.join(path).symlink_metadata().is_ok_and(is_own)
+            {
+                match keeps {
+                    true => self.add_outside(&format!("{ADDED}{path}"), found),
+                    false => others.push(format!("{ADDED}{path}")),
                 }
-            );
-            let path = format!("{ADDED}{path}");
-            if is_surely_model(&path) || are_few && is_small {
-                self.add_outside(&path, found);
-            } else {
-                others.push(path);
             }
-        }
+        };
+        // Most jobs have no such directory.
+        drop(open_start(added, "").and_then(|root| Walk::without_caches(visit).tree(&root)));
         self.name_outside(
             &others,
-            "added to a data set, which does not keep them",
-            "save results outside data sets and `--include`d directories",
+            "added to a data set outside the working tree",
+            "leave out --output to keep them",
         );
     }
 

@@ -51,7 +51,9 @@ pub(super) fn sorted(candidates: BTreeMap<String, Found>) -> Vec<(String, Found)
     });
     // What is outside the working tree may be a download.
     sorted.sort_by_key(|(path, _)| {
-        path.starts_with(super::TEMPORARY) || path.starts_with(super::HOME)
+        [super::TEMPORARY, super::HOME, super::ADDED]
+            .iter()
+            .any(|prefix| path.starts_with(prefix))
     });
     sorted
 }

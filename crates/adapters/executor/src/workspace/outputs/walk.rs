@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::MetadataExt as _;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use rustix::fs::{AtFlags, Dir, FileType, readlinkat, statat};
 
 use super::LeftKind;
+use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath::open_directory;
 
 const MAX_DEPTH: usize = 64;
@@ -43,6 +45,20 @@ impl Found {
         let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
         matches!(self.kind, LeftKind::File { .. })
             && self.changed_ns > since.as_nanos().cast_signed()
+    }
+
+    /// Whether overlayfs only copied it up, because the job opened an input for writing. `path` is from the root of the tree.
+    pub(crate) fn is_unchanged_input(&self, path: &str, plan: &WorkspacePlan) -> bool {
+        let (Some((input, inside)), LeftKind::File { bytes, .. }) =
+            (plan.input_at(path), &self.kind)
+        else {
+            return false;
+        };
+        input.join(inside).symlink_metadata().is_ok_and(|original| {
+            let modified_ns =
+                i128::from(original.mtime()) * 1_000_000_000 + i128::from(original.mtime_nsec());
+            (original.len(), modified_ns) == (*bytes, self.modified_ns)
+        })
     }
 
     /// Changes when the entry is written, replaced or moved.
@@ -128,6 +144,8 @@ impl<F: FnMut(&str, Seen)> Walk<F> {
                     target: target.into_string().map_err(io::Error::other)?,
                 }
             }
+            // Overlayfs marks a deleted input like this.
+            FileType::CharacterDevice if stat.st_rdev == 0 => return Ok(()),
             _ => {
                 (self.visit)(path, Seen::Special);
                 return Ok(());

@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::os::beneath;
-use crate::workspace::outputs::{ADDED, TEMPORARY_PLACES, is_scratch};
+use crate::workspace::outputs::{ADDED, TEMPORARY, TEMPORARY_PLACES, is_scratch};
 use crate::workspace::{data, submitted_log};
 
 /// Resolves the path of a log, which is relative to the working tree, or has a prefix such as [`ADDED`] as among the outputs.
@@ -18,6 +18,11 @@ pub(in crate::hold) struct Roots {
     pub(super) data: PathBuf,
     pub(super) temporary: PathBuf,
     pub(super) upper_layer: PathBuf,
+}
+
+/// The path of a log as the job sees it from the root of its working tree.
+pub(super) fn from_root(path: &str) -> String {
+    (path.strip_prefix(TEMPORARY)).map_or_else(|| path.to_owned(), |path| format!("../{path}"))
 }
 
 impl Roots {
@@ -113,27 +118,38 @@ impl Roots {
         if file.modified().is_ok_and(|time| Some(time) < plan.written) {
             return None;
         }
+        let from_root = from_root(path);
+        let of_input = plan
+            .input_at(&from_root)
+            .map(|(input, inside)| self.original_start(path, input, inside));
         if let Some(inside) = self.among_data(path) {
             if self.has_overlay() {
-                return Some(self.original_start(inside).unwrap_or_default());
+                return Some(
+                    self.original_start(path, &self.data, inside)
+                        .unwrap_or_default(),
+                );
             }
             // Root can write to a read-only file, whose original is then gone.
             let start = submitted_log::find(&self.data, inside, &plan.baseline);
             return (!file.permissions().readonly()).then(|| start.unwrap_or_default());
         }
         let submitted = submitted_log::find(&self.work, path, &plan.baseline).unwrap_or_default();
+        if let Some(Ok(start)) = of_input {
+            // A prerequisite may have continued the input.
+            return Some(std::cmp::max_by_key(start, submitted, Vec::len));
+        }
         let is_copy = file.len() == submitted.len() as u64
             && !plan.baseline.contains(&submitted_log::path_key(path));
         (!is_copy).then_some(submitted)
     }
 
-    /// The data set's own version of a file, if the job's version begins with it.
-    fn original_start(&self, path: &str) -> io::Result<Vec<u8>> {
+    /// The file `inside` an `input`, if the job's version at `path` begins with it.
+    fn original_start(&self, path: &str, input: &Path, inside: &str) -> io::Result<Vec<u8>> {
         let (mut original, mut start) = (Vec::new(), Vec::new());
-        let file = beneath::open((&self.data, ""), path)?;
+        let file = beneath::open((input, ""), inside)?;
         file.take(submitted_log::MAX_BYTES)
             .read_to_end(&mut original)?;
-        let file = beneath::open((&self.upper_layer, ""), path)?;
+        let file = self.open(path)?;
         file.take(original.len() as u64).read_to_end(&mut start)?;
         Ok(if start == original { start } else { Vec::new() })
     }
