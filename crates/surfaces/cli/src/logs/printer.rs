@@ -17,6 +17,8 @@ pub(crate) struct LogPrinter {
     states: bool,
     /// The reason that was said last: a new state often has the same.
     last_reason: String,
+    /// The last text, of either stream, did not end its line.
+    in_line: bool,
     out: Column,
     err: Column,
 }
@@ -69,6 +71,7 @@ impl LogPrinter {
             },
             states,
             last_reason: String::new(),
+            in_line: false,
             out: Column::default(),
             err: Column::default(),
         }
@@ -104,6 +107,17 @@ impl LogPrinter {
         }
     }
 
+    /// A line by muster.
+    fn own_line(&mut self, text: &str) -> String {
+        let start = if self.in_line || self.err.in_line {
+            "\n"
+        } else {
+            ""
+        };
+        (self.in_line, self.err.in_line) = (false, false);
+        format!("{start}muster: {text}\n")
+    }
+
     fn render(&mut self, read: &ReadItem) -> Option<Piece> {
         if self.json {
             return Some(Piece::Out(format!("{}\n", read.json)));
@@ -117,8 +131,13 @@ impl LogPrinter {
                 ..
             } => {
                 let head = self.head.text(*at, *rank);
+                let follows_text = std::mem::replace(&mut self.in_line, !text.ends_with('\n'));
                 Some(match stream.as_str() {
                     "stdout" => Piece::Out(self.out.show(text, *rank, &head)),
+                    "muster" if follows_text || self.err.in_line => {
+                        self.err.in_line = false;
+                        Piece::Err(format!("\n{}", self.err.show(text, *rank, &head)))
+                    }
                     _ => Piece::Err(self.err.show(text, *rank, &head)),
                 })
             }
@@ -126,7 +145,7 @@ impl LogPrinter {
             LogItem::Scalar { .. } => None,
             LogItem::Gap { bytes: lost, .. } => {
                 let text = format!("{} of output were dropped here", bytes(*lost));
-                Some(Piece::Err(self.err.own_line(&text)))
+                Some(Piece::Err(self.own_line(&text)))
             }
             LogItem::State { state, reason } if self.states => {
                 let is_news = !reason.is_empty() && *reason != self.last_reason;
@@ -135,7 +154,7 @@ impl LogPrinter {
                     true => format!("{}: {}", plain(state), plain(reason)),
                     false => plain(state),
                 };
-                Some(Piece::Err(self.err.own_line(&text)))
+                Some(Piece::Err(self.own_line(&text)))
             }
             LogItem::End { cause } if self.states => {
                 // The log does not say why a node refused the job.
@@ -147,7 +166,7 @@ impl LogPrinter {
                     || cause.text.clone(),
                     |reason| format!("{}: {reason}", cause.text),
                 );
-                Some(Piece::Err(self.err.own_line(&plain(&text))))
+                Some(Piece::Err(self.own_line(&plain(&text))))
             }
             LogItem::State { .. } | LogItem::End { .. } => None,
         }
@@ -172,13 +191,6 @@ impl Column {
         }
         shown
     }
-
-    /// A line by muster.
-    fn own_line(&mut self, text: &str) -> String {
-        let start = if self.in_line { "\n" } else { "" };
-        self.in_line = false;
-        format!("{start}muster: {text}\n")
-    }
 }
 
 #[cfg(test)]
@@ -195,6 +207,7 @@ mod tests {
             },
             states,
             last_reason: String::new(),
+            in_line: false,
             out: Column::default(),
             err: Column::default(),
         }
@@ -276,6 +289,11 @@ mod tests {
     #[test]
     fn news_of_muster_start_on_a_line_of_their_own() {
         let mut printer = printer(false, false, true);
+        printer.render(&console("stdout", "half a line"));
+        assert_eq!(
+            printer.render(&console("muster", "warning\n")),
+            Some(Piece::Err("\nwarning\n".into()))
+        );
         printer.render(&console("stderr", "half a line"));
         let state = read(LogItem::State {
             state: "running".into(),
