@@ -21,15 +21,10 @@ fn project(lab: &Lab, node: &Node, script: &str, is_shared: bool) -> (PathBuf, V
     ];
     let root = checkout(lab, &files);
     let first = ran(node, &root, "sh make.sh", &[]).id;
-    let mut sources = vec![format!("--after {first}:.")];
-    match ran(node, &root, "--include log find log -type l", &[])
-        .log
-        .contains("log\n")
-    {
-        true => crate::harness::skip::say_skipped("the node cannot mount directories"),
-        false => sources.push("--include log".to_owned()),
-    }
-    (root, sources)
+    (
+        root,
+        vec![format!("--after {first}:."), "--include log".to_owned()],
+    )
 }
 
 fn fetched(lab: &Lab, node: &Node, id: &str) -> String {
@@ -170,4 +165,39 @@ fn a_data_set_inside_another_and_files_written_through_a_variable_arrive() {
     let job = ran(&node, &root, &format!("--output own {line}"), &[]);
     let shown = node.muster(&["show", &job.id]).success();
     assert!(shown.contains("@data/scans/index (added to"), "{shown}");
+}
+
+#[test]
+fn a_small_directory_can_be_overwritten_with_or_without_overlayfs() {
+    if !crate::secrets::is_root() {
+        return crate::harness::skip::say_skipped("mounting a file system needs root");
+    }
+    // An overlay cannot be the upper layer of another.
+    let nested = "cd $0; mkdir ../upper ../scratch; mount -t overlay -o lowerdir=.,upperdir=../upper,workdir=../scratch none $0; cd /;";
+    for mount in ["", nested] {
+        let lab = Lab::new();
+        let mut node = node_of_nobody(&lab);
+        let script = format!("{mount} chown --reference $0/muster.toml $0; exec \"$@\"");
+        let data = node.data();
+        let outer = [
+            "unshare",
+            "--mount",
+            "sh",
+            "-ec",
+            &script,
+            data.to_str().unwrap(),
+        ];
+        node.wrapper.splice(..0, outer.map(str::to_owned));
+        node.up(&["--new"]);
+
+        let names = Vec::from_iter((0..200).map(|number| format!("log/{number}.png")));
+        let mut files = Vec::from_iter(names.iter().map(|name| (name.as_str(), "old")));
+        files.extend([
+            (".gitignore", "log"),
+            ("t.sh", "find log -type f | wc -l; echo new >log/7.png"),
+        ]);
+        let job = ran(&node, &checkout(&lab, &files), "--include log sh t.sh", &[]);
+        assert_eq!(job.log, "200\n");
+        assert_eq!(fetched(&lab, &node, &job.id), "log/7.png");
+    }
 }

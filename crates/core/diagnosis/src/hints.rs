@@ -13,7 +13,7 @@ const NO_GPU: [&str; 4] = [
 ];
 
 /// Words of a message, and what helps.
-const KNOWN: [(&[&str], &str); 12] = [
+const KNOWN: [(&[&str], &str); 13] = [
     (
         &["bdb.BdbQuit"],
         "it reached a breakpoint without a terminal: submit it with `muster run -t`",
@@ -61,6 +61,10 @@ const KNOWN: [(&[&str], &str); 12] = [
     (
         &["Address already in use", "EADDRINUSE"],
         "another program on that node uses the port: let the system choose one (port 0, or torchrun's --standalone)",
+    ),
+    (
+        &["Invalid cross-device link", "[Errno 16]"],
+        "/tmp, data sets and `--include`d directories are mounts: use shutil.move in place of os.rename, and remove only their contents",
     ),
     (
         &["Read-only file system"],

@@ -226,6 +226,7 @@ fn link_environment(
         Err(_absent) => Attacher::default().attach(&Attachment {
             source: environment.to_owned(),
             root: work.to_owned(),
+            may_copy: false,
             path: (*path).into(),
         }),
     }

@@ -169,11 +169,13 @@ fn parts_of(whole: Attachment, data: &Data) -> io::Result<Vec<Attachment>> {
         return Ok(Vec::new());
     }
     if data.used.path != "." {
-        return Ok(vec![whole]);
+        let may_copy = whole.may_copy && writable::is_small(data);
+        return Ok(vec![Attachment { may_copy, ..whole }]);
     }
     let part = |entry: std::fs::DirEntry| Attachment {
         source: entry.path(),
         root: whole.root.clone(),
+        may_copy: false,
         path: whole.path.join(entry.file_name()),
     };
     whole
@@ -205,6 +207,8 @@ fn attachment_of(
         source: root(directory).join(&used.name),
         root: base.map_or_else(|| directory.temporary(), |_| directory.work()),
         path: base.unwrap_or(Path::new("")).join(path),
+        // Beside the working tree, copies would be taken for results.
+        may_copy: base.is_some(),
     })
 }
 
@@ -357,6 +361,7 @@ mod tests {
             Attacher::default().attach(&Attachment {
                 source,
                 root: work.clone(),
+                may_copy: false,
                 path: "data/cells".into(),
             })
         };

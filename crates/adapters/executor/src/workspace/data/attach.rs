@@ -16,6 +16,8 @@ pub(crate) struct Attachment {
     pub(crate) root: PathBuf,
     /// Relative to `root`.
     pub(crate) path: PathBuf,
+    /// What cannot be mounted is copied instead of linked.
+    pub(crate) may_copy: bool,
 }
 
 impl Attachment {
@@ -61,10 +63,10 @@ impl Attacher {
 
     /// Files that are already at its place take precedence.
     pub(crate) fn attach(&mut self, attachment: &Attachment) -> io::Result<()> {
-        self.merge(&attachment.source, &attachment.place()?, true)
+        self.merge(&attachment.source, &attachment.place()?, attachment)
     }
 
-    fn merge(&mut self, source: &Path, place: &Path, is_top: bool) -> io::Result<()> {
+    fn merge(&mut self, source: &Path, place: &Path, whole: &Attachment) -> io::Result<()> {
         // Only the links to inputs are absolute.
         if place
             .ancestors()
@@ -80,15 +82,18 @@ impl Attacher {
             .places
             .range(place.to_owned()..)
             .take_while(|(other, _)| other.starts_with(place));
-        let is_shared = within.map(|(_, count)| count).sum::<usize>() > usize::from(is_top);
+        let is_shared =
+            within.map(|(_, count)| count).sum::<usize>() > usize::from(source == whole.source);
         let is_mounted = self.can_mount && self.mounts.len() < MAX_MOUNTS && !is_shared;
         match place.symlink_metadata() {
             Ok(found) if found.is_dir() && is_directory => {}
             Ok(_newer) => return Ok(()),
-            Err(_absent) if is_directory && (is_mounted || is_shared) => {
+            Err(_absent) if is_directory && (is_mounted || is_shared || whole.may_copy) => {
                 std::fs::create_dir(place)?
             }
-            Err(_absent) => return symlink(source, place),
+            Err(_absent) if !whole.may_copy => return symlink(source, place),
+            Err(_absent) if source.is_symlink() => return symlink(source.read_link()?, place),
+            Err(_absent) => return std::fs::copy(source, place).map(drop),
         }
 
         if is_mounted {
@@ -97,7 +102,7 @@ impl Attacher {
         }
         for entry in std::fs::read_dir(source)? {
             let entry = entry?;
-            self.merge(&entry.path(), &place.join(entry.file_name()), false)?;
+            self.merge(&entry.path(), &place.join(entry.file_name()), whole)?;
         }
         Ok(())
     }

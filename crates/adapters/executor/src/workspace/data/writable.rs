@@ -19,8 +19,8 @@ use crate::workspace::submitted_log::content_key;
 
 /// Copied for each attempt.
 const MAX_BYTES: u64 = 512 << 20;
-const MAX_FILES: usize = 1_000;
-/// More files with one extension are samples.
+const MAX_FILES: usize = 5_000;
+/// In a larger directory, more files with one extension are samples.
 const MAX_SIMILAR: usize = 100;
 /// The modification time of a copy, until the job writes to it: 2000-01-01, since ZIP files cannot hold 1970.
 const COPIED_AT: Duration = Duration::from_hours(262_968);
@@ -35,12 +35,27 @@ fn is_included(name: &str) -> bool {
     hash.len() == 8 && hash.bytes().all(|digit| digit.is_ascii_hexdigit())
 }
 
+/// Whether it is an included directory that is small enough to be copied in full.
+pub(super) fn is_small(data: &Data) -> bool {
+    let SourceTree::V1 { entries, .. } = &data.tree;
+    let sizes = entries.iter().map(|entry| match entry.kind {
+        TreeEntryKind::File { bytes, .. } => bytes,
+        TreeEntryKind::Symlink { .. } | TreeEntryKind::Directory => 0,
+    });
+    is_included(&data.used.name) && entries.len() <= MAX_FILES && sizes.sum::<u64>() <= MAX_BYTES
+}
+
 /// Replaces the caches of a data set, or the files of an included directory, smallest first. The data set is laid out at `place`.
 ///
 /// Returns the baseline's keys for the logs among them, which tell their old rows from those that the job appends.
 pub(super) fn copy(data: &Data, place: &Path, account: Option<&Account>) -> io::Result<Vec<u64>> {
     let SourceTree::V1 { entries, .. } = &data.tree;
     let takes_all = is_included(&data.used.name);
+    let max_similar = if is_small(data) {
+        MAX_FILES
+    } else {
+        MAX_SIMILAR
+    };
     let mut by_type = BTreeMap::<_, Vec<_>>::new();
     for entry in entries
         .iter()
@@ -54,14 +69,14 @@ pub(super) fn copy(data: &Data, place: &Path, account: Option<&Account>) -> io::
             bytes,
             executable,
         } = entry.kind
-            && similar.len() <= MAX_SIMILAR
+            && similar.len() <= max_similar
         {
             similar.push((bytes, &entry.path, hash, executable));
         }
     }
     let few = by_type
         .into_values()
-        .filter(|files| files.len() <= MAX_SIMILAR);
+        .filter(|files| files.len() <= max_similar);
     let mut files = Vec::from_iter(few.flatten());
     files.sort_unstable();
 

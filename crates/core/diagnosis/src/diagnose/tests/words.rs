@@ -63,6 +63,10 @@ fn messages_that_many_meet_come_with_what_helps() {
         ("RuntimeError: No CUDA GPUs are available", "`--gpus 1`"),
         ("MemoryError", "`--memory`"),
         (
+            "OSError: [Errno 18] Invalid cross-device link",
+            "shutil.move",
+        ),
+        (
             "numpy._core._exceptions._ArrayMemoryError: Unable to allocate 80.0 GiB",
             "`--memory`",
         ),
