@@ -69,6 +69,8 @@ pub(super) struct TextCurves {
     /// The last epoch and step that were printed. They apply to lines that have none.
     epoch: Option<i64>,
     step: Option<i64>,
+    /// Whether lines without a counter take the step although there is an epoch. It is decided once, so that no curve has both.
+    evaluates_by_steps: Option<bool>,
     order: order::Order,
     is_resumed: bool,
     pub(super) filter: Filter,
@@ -370,6 +372,22 @@ impl TextCurves {
             && self.step.is_none()
         {
             return None;
+        }
+        if own == Position::default()
+            && self.epoch.is_some()
+            && *self.evaluates_by_steps.get_or_insert(false)
+        {
+            return self.step;
+        }
+        if phase == Phase::Evaluation
+            && own.step.is_some()
+            && own
+                == (Position {
+                    step: self.step,
+                    ..Position::default()
+                })
+        {
+            self.evaluates_by_steps.get_or_insert(true);
         }
         let step = self.steps.of_phase(position, phase);
         self.step = step.filter(|_| own.step.is_some()).or(self.step);

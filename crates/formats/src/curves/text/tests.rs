@@ -22,6 +22,7 @@ fn results_get_the_counter_of_their_line() {
             "2026-03-01 10:00:01,123 INFO epoch 3 train_loss=2e-1 val/acc=91% lr=0.1",
             "train_loss@3=0.2 val/acc@3=91 lr@3=0.1",
         ),
+        ("epoch 2; acc: 53/66=0.803", "acc@2=0.803"),
         ("20 | loss 5.5 | 12.1ms", "loss@20=5.5"),
         (
             "epoch 1 iter 5 loss 0.5\nepoch 1 iter 10 loss 0.5\nVal epoch 1 iter 40 acc 0.5\nepoch 2 iter 5 loss 0.5",

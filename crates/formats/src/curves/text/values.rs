@@ -16,7 +16,7 @@ const OF_OPTIMIZER: [&str; 4] = ["lr", "learning_rate", "grad_norm", "gnorm"];
 
 static VALUE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b(?<name>[a-z][\w@/.()'-]*(?: +[a-z][\w@/.()'-]*)*?)(?:[ \t]*[:=][ \t]*|[ \t]+)(?:(?:tf\.|meta)?tensor\(|array\(|np\.float\d+\(|\[ *)?(?:\d+/\d+ (?:\(|= ))?(?<value>[-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan\b|inf(?:inity)?\b))",
+        r"(?-u)\b(?<name>[a-z][\w@/.()'-]*(?: +[a-z][\w@/.()'-]*)*?)(?:[ \t]*[:=][ \t]*|[ \t]+)(?:(?:tf\.|meta)?tensor\(|array\(|np\.float\d+\(|\[ *)?(?:\d+/\d+(?: \(| ?= ?))?(?<value>[-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan\b|inf(?:inity)?\b))",
     )
 });
 

@@ -286,3 +286,11 @@ fn the_evaluation_of_a_second_training_is_another_curve() {
         read(lines)
     );
 }
+
+#[test]
+fn a_final_test_has_the_last_step_if_the_program_evaluates_by_steps() {
+    let (training, test) = ("epoch 1 step 50 loss 2\n", "test loss 1.5\n");
+    let evaluation = "eval at step 50 | valid loss 1.4\n";
+    assert!(read(&[training, evaluation, test].concat()).ends_with("test_loss@50=1.5"));
+    assert!(read(&[training, test, evaluation, test].concat()).ends_with("test_loss@1=1.5"));
+}
