@@ -2,8 +2,10 @@
 
 use std::path::PathBuf;
 
+use service::view::ExperimentDetail;
+
 use super::{checkout, points, ran};
-use crate::harness::{Lab, Node};
+use crate::harness::{Lab, Node, PATIENCE, wait_until};
 use crate::secrets::node_of_nobody;
 
 /// A checkout with `t.sh`, and the options that give a job its ignored directory `log`, which has a tracked file too if `is_shared`.
@@ -200,4 +202,30 @@ fn a_small_directory_can_be_overwritten_with_or_without_overlayfs() {
         assert_eq!(job.log, "200\n");
         assert_eq!(fetched(&lab, &node, &job.id), "log/7.png");
     }
+}
+
+#[test]
+fn a_checkpoint_among_inputs_is_not_stored_while_it_is_open() {
+    let lab = Lab::new();
+    let node = lab.one();
+    // The file does not change during several polls.
+    let script = "exec 3>log/state.pt; echo half >&3; sleep 4; echo rest >&3; exec 3>&-; sleep 600";
+    let root = checkout(&lab, &[("t.sh", script), ("log/old.pt", "")]);
+    let mut command = node.client(&[
+        "run",
+        "--include",
+        "log",
+        "--checkpoint",
+        "log/state.pt",
+        "sh",
+        "t.sh",
+    ]);
+    let id = crate::harness::run(command.current_dir(root), "muster run").success();
+    let first = wait_until(PATIENCE, "a checkpoint is stored", || {
+        let detail: ExperimentDetail = node.ask(&["show", id.trim()]);
+        detail.checkpoints.iter().map(|one| one.bytes).min()
+    });
+    assert_eq!(first, 10);
+    node.muster(&["stop", id.trim()]).success();
+    node.wait_end(id.trim());
 }
