@@ -104,6 +104,10 @@ static PLACE_OF_BEST: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)(\b(?:epoch|step|iter\w*)[ :=\[]+\d(?u:.)*?\b(?:best|last|prev|peak|lowest|highest|saved)[\w :=.%/@-]{0,40}?)(?: at | from | in | ?@ ?| ?\((?:at )?)(?:step|iter|iteration|epoch|batch)[ :=]+\d+\b",
     )
 });
+/// The same as a field after a result, as in `best loss 0.3, best epoch 5`.
+static BEST_EPOCH: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)(\bbest[a-z _]+[ :=]+\d*\.\d+%?)[\s,;|]+best[ _]epoch[ :=]+\d+")
+});
 /// `time per step 12` and `loss per epoch: 0.5`.
 static PER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)([\w/@]*) ?\bper (step|iter|iteration|batch|update|epoch|episode|round)\b")
@@ -250,6 +254,7 @@ pub(super) fn simplified(line: &str) -> String {
         false => format!("{} per_{}", &found[1], &found[2]),
     });
     let line = PLACE_OF_BEST.replace(&line, "$1 |");
+    let line = BEST_EPOCH.replace(&line, "$1 |");
     let line = DURATION.replace_all(&line, "|$1");
     let line = OTHER_COUNTER.replace_all(&line, "|$1");
     let line = ON_SPLIT.replace_all(&line, "$1 ($2)$3");

@@ -434,6 +434,10 @@ fn a_word_that_describes_several_results_is_in_each_name() {
             "Valid. time: 0.6s, loss: 0.5, acc: 83%",
             "valid_loss@0=0.5 valid_acc@0=83",
         ),
+        (
+            "epoch 7 loss 0.5\n*** Best Val Loss: 0.3 \t Best epoch 5",
+            "loss@7=0.5 best_val_loss@7=0.3",
+        ),
         ("best epoch: 2, psnr: 30.5", "best/psnr@2=30.5"),
         ("Val. Loss: 0.5 | PPL: 1.5", "val_loss@0=0.5 val_ppl@0=1.5"),
         (
