@@ -151,16 +151,23 @@ impl Handle {
             )
             .await?;
         let mut printed = self.printed_by_trials(&job, token.attempt).await?;
-        for directory in trials {
-            let text = self
-                .text_of(files[&format!("{directory}{OVERRIDES}")])
-                .await?;
+        let settings = Vec::from_iter(
+            trials
+                .iter()
+                .map(|trial| files[&format!("{trial}{OVERRIDES}")]),
+        );
+        for (index, directory) in trials.into_iter().enumerate() {
+            let text = self.text_of(settings[index]).await?;
             let overrides: Vec<_> = text
                 .lines()
                 .filter_map(|line| line.strip_prefix("- "))
                 .map(unquoted)
                 .collect();
-            let (mut curves, mut remark) = printed.take(&overrides.join(" "), directory);
+            let later = settings[index + 1..]
+                .iter()
+                .filter(|other| **other == settings[index]);
+            let (mut curves, mut remark) =
+                printed.take(&overrides.join(" "), directory, later.count());
             if status_of(end) == Status::Failed {
                 remark +=
                     " Its status is that of the whole multirun: this trial may have succeeded.";

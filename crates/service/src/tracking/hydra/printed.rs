@@ -104,12 +104,22 @@ impl Printed {
     /// The curves of the next trial with these overrides, if it is known which lines are its own, and a remark for its notes.
     ///
     /// Directories come in the order of their names. That is the order of the multiruns only with Hydra's default, which is their time.
-    pub(super) fn take(&mut self, overrides: &str, directory: &str) -> (Curves, String) {
+    /// `later` directories have the same overrides.
+    pub(super) fn take(
+        &mut self,
+        overrides: &str,
+        directory: &str,
+        later: usize,
+    ) -> (Curves, String) {
         let mut same = Vec::from_iter(
             self.trials
                 .iter_mut()
                 .filter(|trial| trial.overrides == overrides),
         );
+        // A resumed attempt also has the directories of earlier ones, whose lines are not in its log.
+        if later >= same.len() {
+            return (Curves::default(), String::new());
+        }
         let is_ordered = same.len() < 2 || directory.starts_with("multirun/20");
         let next =
             (same.iter_mut()).find_map(|trial| Some((trial.curves.take()?, trial.remark.clone())));

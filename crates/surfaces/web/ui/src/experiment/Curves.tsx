@@ -48,7 +48,9 @@ export function Curves({ detail }: { detail: Detail }): ReactNode {
   const isScheduled = detail.attempts.length > 0;
   const view = useChartView(isScheduled && (live || timeline.whole[1] * 1000 > MIN_TIMED_MS) ? "time" : "step");
   const [limit, setLimit] = useState(PAGE);
-  const hasStarted = Boolean(detail.summary.started_at) || detail.attempts.some((one) => one.started_at);
+  // A trial of a Hydra multirun has no start time.
+  const isTrial = detail.attempts.length === 0 && ["finished", "failed"].includes(detail.summary.state);
+  const hasStarted = isTrial || Boolean(detail.summary.started_at) || detail.attempts.some((one) => one.started_at);
   const metrics = useQuery({
     queryKey: ["metrics", id, attempt, live],
     queryFn: () => body(api.GET("/api/v1/experiments/{id}/metrics", { params: { path: { id }, query: { attempt } } })),
