@@ -6,6 +6,7 @@ mod environment;
 mod inputs;
 mod lookups;
 mod places;
+mod resuming;
 mod slurm;
 mod written_inputs;
 

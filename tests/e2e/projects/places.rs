@@ -156,6 +156,10 @@ const WARNINGS: &[(&str, &str)] = &[
     ("python3 exp/deep/train.py", "--include exp/.env`"),
     ("python3 far.py", "../../far, which is more than one level"),
     ("python3 vectors.py", "--include corpus/w2v.bin`"),
+    (
+        "--output logs python3 weights.py",
+        "--include logs/pretrained.pth`",
+    ),
     ("python3 append.py", "--include logs/all.csv`"),
     ("python3 weights.py", "--include logs/pretrained.pth`"),
     ("true conf/paths.yaml", "--include ../scans`"),

@@ -142,6 +142,7 @@ fn hold_attempt(directory: &AttemptDirectory) -> Result<(), HoldError> {
         .unwrap_or_default();
     let lines = metric::RecordLines::new(&plan);
     let is_path_unstable = !plan.is_mounted && !plan.checkpoint.is_empty();
+    let note = crate::workspace::checkpoints::note_on_resuming(&order.0, &plan.checkpoint);
     let start = order.0.working_directory.clone();
     let inputs = missing_inputs::MissingInputs::watch(directory, &order.0, &plan)
         .map_err(HoldError::Spawn)?;
@@ -169,6 +170,9 @@ fn hold_attempt(directory: &AttemptDirectory) -> Result<(), HoldError> {
         supervisor::Supervisor::new(directory.clone(), order, job, node, inputs, fallback)?;
     if is_path_unstable {
         supervisor.say("warning: this node cannot mount the working directory at a fixed path, so absolute paths in checkpoints will not match after a move; see `muster doctor`");
+    }
+    if let Some(note) = note {
+        supervisor.say(&note);
     }
     supervisor.run()?;
     drop(lock);

@@ -4,6 +4,7 @@ pub(crate) mod artifacts;
 pub(crate) mod carry_over;
 pub(crate) mod checkpoints;
 pub(crate) mod data;
+pub(crate) mod file_order;
 pub(crate) mod ignored;
 pub(crate) mod layout;
 pub(crate) mod mount_point;

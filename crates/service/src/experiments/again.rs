@@ -280,6 +280,7 @@ impl Handle {
                 || is_read_from(task.as_ref(), name)
         };
         let mut warnings = surprises(clone);
+        warnings.extend(self.omitted_stages(&clone.after).await);
         warnings.extend(useless_parameters(is_known, clone));
         warnings.extend(clone.parameters.iter().filter_map(|(name, new)| {
             let old = original.argument(name)?;

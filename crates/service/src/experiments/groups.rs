@@ -199,6 +199,7 @@ impl Handle {
         spec.parameters
             .extend(varied.map(|name| (name, String::new())));
         warnings.extend(surprises(&spec).into_iter().chain(lost_pins));
+        warnings.extend(self.omitted_stages(&spec.after).await);
         warnings.extend(useless_parameters(
             |name| {
                 chosen.names.iter().all(|varied| varied != name)

@@ -17,6 +17,19 @@ pub(crate) fn surprises(spec: &ExperimentSpec) -> Vec<String> {
         let other = spec.argument(name).filter(is_fixed);
         warnings.extend(other.map(|other| format!("the parameter {name} is {value}, but the command passes {other}: write {{{name}}} there")));
     }
+    let is_multirun = spec.command.iter().any(|word| word == "--multirun")
+        || spec
+            .command
+            .windows(2)
+            .any(|pair| pair[0] == "-m" && pair[1].contains('='));
+    let keeps_trials = spec
+        .outputs
+        .selection()
+        .iter()
+        .any(|path| path == types::Outputs::CHANGED || path == "multirun");
+    warnings.extend((is_multirun && !keeps_trials).then(|| {
+        "Hydra's trials become child runs only if their directory is among the outputs, as with `--output multirun`".to_owned()
+    }));
     warnings.extend(spec.names_other_gpus(gpus).then(|| {
         "CUDA_VISIBLE_DEVICES names a GPU that is not reserved for this job: it may belong to another job, and `show` does not \
         record it. Leave the variable out, and choose with --gpus and --gpu-model".to_owned()
@@ -80,6 +93,17 @@ pub(crate) fn useless_parameters(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_multirun_is_warned_of_if_its_trials_are_not_kept() {
+        for (output, count) in [(None, 0), (Some("multirun"), 0), (Some("model.pt"), 1)] {
+            let mut spec = ExperimentSpec::default();
+            spec.command
+                .extend(["t.py", "-m", "lr=1,2"].map(str::to_owned));
+            spec.outputs.paths.extend(output.map(str::to_owned));
+            assert_eq!(surprises(&spec).len(), count);
+        }
+    }
 
     #[test]
     fn an_argument_that_keeps_its_value_is_named_although_the_parameter_is_used_elsewhere() {

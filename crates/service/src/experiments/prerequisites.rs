@@ -34,6 +34,30 @@ impl Handle {
         Ok(resolved)
     }
 
+    /// Names the earlier stages whose files a prerequisite had in place, and that this job will lack.
+    pub(crate) async fn omitted_stages(&self, after: &[Prerequisite]) -> Vec<String> {
+        let in_place = |after: &[Prerequisite]| {
+            let stages = after
+                .iter()
+                .filter(|one| one.path == "." && one.experiments.len() == 1);
+            Vec::from_iter(stages.map(|one| one.experiments[0]))
+        };
+        let mut warnings = Vec::new();
+        for id in in_place(after) {
+            // An unknown prerequisite fails the submission itself.
+            let Ok(stage) = self.find(&id.to_string()).await else {
+                continue;
+            };
+            let omitted = in_place(&stage.spec.after)
+                .into_iter()
+                .filter(|earlier| !after.iter().any(|one| one.experiments.contains(earlier)));
+            warnings.extend(omitted.map(|earlier| {
+                format!("the job gets only the files that {id} wrote, not those that it had from {earlier}; if it needs them, add `--after {earlier}:.` first")
+            }));
+        }
+        warnings
+    }
+
     async fn experiments_named(
         &self,
         name: &str,

@@ -111,6 +111,7 @@ impl Handle {
         let prospects = self.prospects(request_id, &spec.resources, fail_if_impossible);
         let mut warnings = prospects.await?;
         warnings.extend(surprises(&spec));
+        warnings.extend(self.omitted_stages(&spec.after).await);
         let command = Command::SubmitExperiment(Box::new(SubmitExperiment { spec }));
         let (index, outcome) = self.propose(author, Some(request_id), command).await?;
         let Outcome::Submitted(id) = outcome else {

@@ -63,12 +63,8 @@ impl Handle {
                 return Ok(CheckpointLook::default());
             };
             let left = selected_outputs(&attempt.directory, &order, false).unwrap_or_default();
-            let work = attempt.directory.work();
-            Ok(checkpoints::stamped(
-                (&work, &order.working_directory),
-                left,
-                None,
-            ))
+            let open = |path: &str| open_file(&attempt.directory, &order.working_directory, path);
+            Ok(checkpoints::stamped(open, left, None))
         });
         found.await.map_err(Error::Task)?
     }
@@ -118,6 +114,13 @@ pub(super) fn open_output(
     if let Some(artifact) = artifacts::open(directory, path) {
         return Ok(artifact);
     }
+    open_file(directory, &below, path).map_err(|source| Error::Read {
+        path: work.join(&below).join(path),
+        source,
+    })
+}
+
+fn open_file(directory: &AttemptDirectory, below: &str, path: &str) -> std::io::Result<File> {
     for (prefix, place, inside) in [
         (outputs::TEMPORARY, directory.temporary(), ""),
         (outputs::HOME, directory.temporary(), AttemptDirectory::HOME),
@@ -130,10 +133,7 @@ pub(super) fn open_output(
             return Ok(file);
         }
     }
-    outputs::open((&work, &below), path).map_err(|source| Error::Read {
-        path: work.join(&below).join(path),
-        source,
-    })
+    outputs::open((&directory.work(), below), path)
 }
 
 /// `None` if there is nothing to keep or report. Missing paths are reported only at the end.
@@ -163,7 +163,8 @@ pub(super) fn selected_outputs(
         .filter(|_| plan.cache.is_none() && !plan.baseline.is_empty())
         .map(|home| (home, start, node_directory));
     let added = data::added(directory);
-    let elsewhere = has_ended.then_some(outputs::Elsewhere {
+    let elsewhere = Some(outputs::Elsewhere {
+        has_ended,
         temporary: &temporary,
         added: &added,
         home,

@@ -7,7 +7,6 @@ use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _, lchown, symlink
 use std::path::{Path, PathBuf};
 
 use formats::events::is_event_file;
-use types::SourceTree;
 
 use super::prepare::{PrepareError, confinement};
 use super::{Shared, mounts};
@@ -18,12 +17,13 @@ use crate::os::accounts::{Account, give, make_passable};
 use crate::os::{beneath, login_shell, python};
 use crate::sandbox::probe;
 use crate::sandbox::protection::Confinement;
+use crate::workspace::carry_over::Places;
 use crate::workspace::layout::{LayoutError, lay_out};
-use crate::workspace::outputs::OUTSIDE;
+use crate::workspace::outputs::TEMPORARY_PLACES;
 use crate::workspace::outputs::walk::{Seen, Walk};
 use crate::workspace::start::{StartAttempt, is_metric_file, may_hold_metrics};
 use crate::workspace::submitted_log::{content_key, path_key};
-use crate::workspace::{checkpoints, data, mount_point, tool_state};
+use crate::workspace::{checkpoints, data, file_order, mount_point, tool_state};
 
 /// A working tree that is ready, except for the installation of the project.
 #[derive(Debug)]
@@ -36,8 +36,10 @@ pub(super) struct Workspace {
     pub(super) uv_directory: Option<String>,
     /// A process without a private `/var/tmp` can mount the tree too.
     has_mount_point: bool,
-    /// Paths from the root of the tree that an earlier attempt wrote.
+    /// What an earlier attempt wrote, as [`Places::paths_of`] names it.
     restored: BTreeSet<String>,
+    /// The same for `--after ID:.`.
+    inherited: BTreeSet<String>,
 }
 
 pub(super) fn materialize(
@@ -65,8 +67,13 @@ pub(super) fn materialize(
         create_siblings(&spec.omitted_paths, &directory.temporary())
             .map_err(PrepareError::Directory)?;
     }
+    let places = Places {
+        directory,
+        below: &spec.working_directory,
+        has_temporary_home: !has_home(shared, &confinement),
+    };
     let tool_variables =
-        lay_out_all(directory, start, &confinement, &mut attacher).map_err(PrepareError::Layout)?;
+        lay_out_all(&places, start, &confinement, &mut attacher).map_err(PrepareError::Layout)?;
     confinement.visible.extend(data::visible(start, directory));
     let cache =
         hand_over(shared, directory, start, &confinement).map_err(PrepareError::Directory)?;
@@ -79,6 +86,8 @@ pub(super) fn materialize(
             source,
         }));
     }
+    let earlier = start.earlier_outputs.iter().chain(&start.restored);
+    let stages = start.prerequisites.iter().filter(|one| one.is_in_place());
     Ok(Workspace {
         plan: WorkspacePlan {
             is_mounted,
@@ -97,7 +106,8 @@ pub(super) fn materialize(
         tool_variables,
         uv_directory: None,
         has_mount_point,
-        restored: restored_paths(start),
+        restored: earlier.flat_map(|one| places.paths_of(&one.tree)).collect(),
+        inherited: stages.flat_map(|one| places.paths_of(&one.tree)).collect(),
     })
 }
 
@@ -129,11 +139,12 @@ fn create_siblings(omitted: &[String], temporary: &Path) -> io::Result<()> {
 
 /// Returns the tool variables.
 fn lay_out_all(
-    directory: &AttemptDirectory,
+    places: &Places<'_>,
     start: &StartAttempt,
     confinement: &Confinement,
     attacher: &mut data::Attacher,
 ) -> Result<Vec<(String, String)>, LayoutError> {
+    let directory = places.directory;
     let work = directory.work();
     let mut tool_variables = Vec::new();
     if let Some(tree) = &start.tree {
@@ -141,22 +152,8 @@ fn lay_out_all(
         // Before restored outputs can replace a file with a link.
         tool_variables = tool_state::variables(tree, &work, &directory.temporary());
     }
-    data::prepare(start, directory, confinement, attacher)?;
+    data::prepare(start, places, confinement, attacher)?;
     Ok(tool_variables)
-}
-
-fn restored_paths(start: &StartAttempt) -> BTreeSet<String> {
-    let below = Path::new(&start.wanted.spec.working_directory);
-    let trees = start.earlier_outputs.iter().chain(&start.restored);
-    let entries = trees.flat_map(|restored| {
-        let SourceTree::V1 { entries, .. } = &restored.tree;
-        entries
-    });
-    let from_root = |path: &str| match path.strip_prefix(OUTSIDE) {
-        Some(path) => path.to_owned(),
-        None => below.join(path).to_string_lossy().into_owned(),
-    };
-    entries.map(|entry| from_root(&entry.path)).collect()
 }
 
 /// Fills the temporary directory and gives the job's directories to its account. Returns its persistent cache.
@@ -263,26 +260,44 @@ impl Workspace {
 
     /// Takes the baseline and stores the plan. From here on, every change in the tree is a result.
     pub(super) fn seal(&mut self, directory: &AttemptDirectory) -> io::Result<()> {
+        let temporary =
+            TEMPORARY_PLACES.map(|(prefix, below)| (prefix, directory.temporary().join(below)));
+        for (prefix, root) in [("", directory.work())].into_iter().chain(temporary) {
+            let paths = self
+                .restored
+                .union(&self.inherited)
+                .filter_map(|path| path.strip_prefix(prefix));
+            if prefix.is_empty() || paths.clone().next().is_some() {
+                file_order::apply(&root, paths)?;
+                self.add_to_baseline(prefix, &root)?;
+            }
+        }
+        self.plan.write(directory)
+    }
+
+    fn add_to_baseline(&mut self, prefix: &str, root: &Path) -> io::Result<()> {
         /// Code with more tables holds data, which would take long to hash.
         const MAX_TABLES: usize = 64;
         let Self { plan, restored, .. } = self;
         let mut tables_left = MAX_TABLES;
-        let visit = |path: &str, seen| match seen {
-            Seen::Entry(found) if !restored.contains(path) => {
-                plan.baseline.insert(found.fingerprint(path));
-                let is_table = may_hold_metrics(path) && tables_left > 0;
-                if (is_table || is_metric_file(path)) && !is_event_file(path) {
-                    tables_left = tables_left.saturating_sub(1);
-                    plan.baseline
-                        .extend([content_key(&directory.work(), path), path_key(path)]);
+        let visit = |inside: &str, seen| {
+            let path = &format!("{prefix}{inside}");
+            match seen {
+                Seen::Entry(found) if !restored.contains(path) => {
+                    plan.baseline.insert(found.fingerprint(path));
+                    let is_table = may_hold_metrics(path) && tables_left > 0;
+                    if (is_table || is_metric_file(path)) && !is_event_file(path) {
+                        tables_left = tables_left.saturating_sub(1);
+                        plan.baseline
+                            .extend([content_key(root, inside), path_key(path)]);
+                    }
                 }
+                Seen::Entry(_) if may_hold_metrics(path) => {
+                    plan.restored_logs.insert(path.to_owned());
+                }
+                Seen::Entry(_) | Seen::Special | Seen::Unreadable(_) => {}
             }
-            Seen::Entry(_) if may_hold_metrics(path) => {
-                plan.restored_logs.insert(path.to_owned());
-            }
-            Seen::Entry(_) | Seen::Special | Seen::Unreadable(_) => {}
         };
-        Walk::without_caches(visit).tree(&beneath::open_start(&directory.work(), "")?)?;
-        plan.write(directory)
+        Walk::without_caches(visit).tree(&beneath::open_start(root, "")?)
     }
 }

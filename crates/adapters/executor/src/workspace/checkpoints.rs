@@ -10,6 +10,7 @@ use rustix::fs::OFlags;
 use types::{BlobHash, Outputs, SourceTree};
 
 use crate::attempt::attempt_directory::AttemptDirectory;
+use crate::attempt::stored::OrderV1;
 use crate::os::process_tree;
 use crate::os::remove_tree::remove_tree;
 use crate::workspace::layout::{LayoutError, lay_out};
@@ -20,6 +21,7 @@ use crate::workspace::start::StartAttempt;
 const MAX_BYTES: u64 = 160 << 30;
 /// Access mode in the flags of `/proc/<pid>/fdinfo`: anything but reading (`O_ACCMODE`).
 const ACCESS_MODE: u32 = 0o3;
+const RESTORED_FROM: &str = "MUSTER_RESTORED_FROM";
 
 /// Extensions of single-file checkpoints, besides those of models.
 const FILE_EXTENSIONS: [&str; 12] = [
@@ -89,12 +91,16 @@ pub(crate) fn look(at: (&Path, &str), directory: &str, holder: Option<u32>) -> C
         max_bytes: MAX_BYTES,
         ..Outputs::default()
     };
-    stamped(at, outputs::find(at, &wanted), holder)
+    stamped(
+        |path| outputs::open(at, path),
+        outputs::find(at, &wanted),
+        holder,
+    )
 }
 
 /// Adds the stamps of what was found, and which files are open for writing.
 pub(crate) fn stamped(
-    (work, below): (&Path, &str),
+    open_file: impl Fn(&str) -> io::Result<fs::File>,
     left: Left,
     holder: Option<u32>,
 ) -> CheckpointLook {
@@ -103,7 +109,7 @@ pub(crate) fn stamped(
         LeftKind::Symlink { .. } | LeftKind::Directory => None,
     });
     let mut stamps: Vec<_> = files
-        .filter_map(|path| stamp((work, below), path).ok()) // gone since: another look will tell
+        .filter_map(|path| open_file(path).and_then(|file| stamp(&file, path)).ok()) // gone since: another look will tell
         .collect();
     let inodes: BTreeSet<_> = stamps.iter().map(|stamp| stamp.inode.1).collect();
     let open = holder.map_or_else(BTreeMap::new, |holder| open_for_writing(holder, &inodes));
@@ -120,8 +126,8 @@ pub(crate) fn stamped(
     CheckpointLook { open, left, stamps }
 }
 
-fn stamp(at: (&Path, &str), path: &str) -> io::Result<FileStamp> {
-    let facts = outputs::open(at, path)?.metadata()?;
+fn stamp(file: &fs::File, path: &str) -> io::Result<FileStamp> {
+    let facts = file.metadata()?;
     Ok(FileStamp {
         path: path.to_owned(),
         bytes: facts.len(),
@@ -247,8 +253,33 @@ pub(crate) fn variables(
         own("MUSTER_CHECKPOINT_REQUEST", text(request_file(directory))),
     ];
     let restored = start.restored.as_ref();
-    variables.extend(restored.map(|from| own("MUSTER_RESTORED_FROM", from.attempt.to_string())));
+    variables.extend(restored.map(|from| own(RESTORED_FROM, from.attempt.to_string())));
     variables
+}
+
+/// For the log: what an attempt lacks of the work before it.
+pub(crate) fn note_on_resuming(order: &OrderV1, checkpoint: &str) -> Option<String> {
+    let from = order
+        .variables
+        .iter()
+        .rfind(|(name, _)| name == RESTORED_FROM);
+    let keeps_all = order
+        .outputs
+        .selection()
+        .iter()
+        .any(|path| path == Outputs::CHANGED);
+    let attempt = order.token.attempt;
+    Some(match from.map(|(_, number)| number.as_str()) {
+        _ if checkpoint.is_empty() => return None,
+        None if attempt > 1 => format!(
+            "warning: no checkpoint was saved in {checkpoint}, or none is available, so attempt {attempt} starts without one"
+        ),
+        Some("0") => format!("only {checkpoint} was restored, without the original's other files"),
+        Some(_) if !keeps_all => format!(
+            "attempt {attempt} has only {checkpoint} and what --output names, without other files of earlier attempts"
+        ),
+        None | Some(_) => return None,
+    })
 }
 
 #[cfg(test)]

@@ -39,7 +39,7 @@ impl Data {
     pub const PREREQUISITES: &str = ".after";
 
     /// Whether it comes from `--after ID:.`.
-    fn is_in_place(&self) -> bool {
+    pub(crate) fn is_in_place(&self) -> bool {
         self.used.name.starts_with(Self::PREREQUISITES) && self.used.path == "."
     }
 }
@@ -100,11 +100,11 @@ pub(crate) fn mounts(
 /// Adds the inputs to the code. From weakest to strongest, a file comes from the code, a data set, `--after ID:.`, or an earlier attempt.
 pub(crate) fn prepare(
     start: &StartAttempt,
-    directory: &AttemptDirectory,
+    places: &carry_over::Places<'_>,
     confinement: &Confinement,
     attacher: &mut Attacher,
 ) -> Result<(), LayoutError> {
-    let (work, below) = (directory.work(), &start.wanted.spec.working_directory);
+    let (directory, below) = (places.directory, places.below);
     let failed = |used: &DataUse| {
         let path = if used.path.is_empty() {
             used.name.clone()
@@ -122,8 +122,7 @@ pub(crate) fn prepare(
     for data in start.data.iter().chain(&start.prerequisites) {
         let used = &data.used;
         let whole = attachment_of(used, below, directory).map_err(failed(used))?;
-        let beside = (whole.root != work).then_some(whole.path.as_path());
-        let mut data = in_place::with_additions(data, &start.prerequisites, beside);
+        let mut data = in_place::with_additions(data, &start.prerequisites);
         in_place::remove_replaced_checkpoint(&mut data, start);
 
         std::fs::create_dir_all(&whole.source).map_err(failed(used))?;
@@ -145,13 +144,13 @@ pub(crate) fn prepare(
     checkpoints::prepare(start, directory)?;
     for (data, _) in &inputs {
         match data.is_in_place() {
-            true => in_place::copy_outputs(data, start, &work)?,
-            false => in_place::copy_checkpoint(data, start, &work)?,
+            true => in_place::copy_outputs(data, start, places)?,
+            false => in_place::copy_checkpoint(data, start, &directory.work())?,
         }
     }
     if let Some(outputs) = &start.earlier_outputs {
         let checkpoint = checkpoints::own_directory(start).unwrap_or_default();
-        carry_over::restore(outputs, (&work, below), checkpoint)?;
+        places.restore(&outputs.tree, &outputs.files, checkpoint)?;
     }
 
     for (data, parts) in &inputs {

@@ -104,8 +104,10 @@ pub(crate) fn find(at: (&Path, &str), outputs: &Outputs) -> Left {
     find_with(at, outputs, &WorkspacePlan::default(), None)
 }
 
-/// Where else a job that has ended may have left results.
+/// Where else a job may have left results.
 pub(crate) struct Elsewhere<'a> {
+    /// Until then only its temporary directory is searched, and nothing there is reported as lost.
+    pub(crate) has_ended: bool,
     pub(crate) temporary: &'a Path,
     /// What it added to its data sets.
     pub(crate) added: &'a Path,
@@ -140,13 +142,21 @@ pub(crate) fn find_with(
         }
     }
     let takes_all = outputs.paths.iter().any(|path| path == Outputs::CHANGED);
-    if let Some(elsewhere) = elsewhere.as_ref().filter(|_| !outputs.paths.is_empty()) {
+    if let Some(elsewhere) = elsewhere
+        .as_ref()
+        .filter(|one| one.has_ended && !outputs.paths.is_empty())
+    {
         selection.add_among_data(elsewhere.added, plan.written, takes_all);
     }
     if let Some(elsewhere) = elsewhere.filter(|_| takes_all) {
+        let known_notes = selection.left_out.len();
         selection.add_beside_checkout(elsewhere.temporary, plan);
         for (prefix, below) in TEMPORARY_PLACES {
             selection.add_temporary(elsewhere.temporary, below, prefix, plan);
+        }
+        if !elsewhere.has_ended {
+            selection.left_out.truncate(known_notes);
+            return selection.finish(outputs.limit_bytes());
         }
         let of_home = elsewhere.home.map(|(home, ..)| home.join(".cache"));
         let of_home = plan.cache.as_ref().map(PathBuf::from).or(of_home);
@@ -212,9 +222,14 @@ impl Selection {
     /// A path that exists is taken literally, even if it looks like a glob.
     fn add_named(&mut self, (work, below): (&Path, &str), path: &str) -> io::Result<()> {
         validate_tree_path(path).map_err(io::Error::other)?;
-        let start = open_start(work, below)?;
+        let from_root = path.strip_prefix(OUTSIDE).filter(|_| !below.is_empty());
+        let (start, path) = (
+            open_start(work, from_root.map_or(below, |_| ""))?,
+            from_root.unwrap_or(path),
+        );
+        let renamed = |path: &str| output_path(from_root.map_or("", |_| below), path);
         let literal = parent_of(&start, path).and_then(|(parent, name)| {
-            Walk::new(|path, seen| self.add(path, seen)).entry(&parent, name, path)
+            Walk::new(|path, seen| self.add(&renamed(path), seen)).entry(&parent, name, path)
         });
         let Some(pattern) = PathPattern::parse(path).filter(|_| literal.is_err()) else {
             return literal;
@@ -224,7 +239,7 @@ impl Selection {
             let parents = path.match_indices('/').map(|(end, _)| &path[..end]);
             if parents.chain([path]).any(|path| pattern.matches(path)) {
                 matched = true;
-                self.add(path, seen);
+                self.add(&renamed(path), seen);
             }
         };
         Walk::without_caches(visit).tree(&start)?;

@@ -1,59 +1,43 @@
 //! The inputs that a job continues: the outputs of `--after ID:.`, and the part of a data set that is its checkpoint.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 
-use types::{SourceTree, TreeEntry, TreeEntryKind, link_stays_inside};
+use types::{SourceTree, TreeEntry};
 
 use super::Data;
+use crate::workspace::carry_over::{Places, entries_below};
 use crate::workspace::layout::LayoutError;
-use crate::workspace::outputs::{ADDED, OUTSIDE, TEMPORARY, is_within};
+use crate::workspace::outputs::{ADDED, OUTSIDE};
 use crate::workspace::start::StartAttempt;
 use crate::workspace::{carry_over, checkpoints};
-
-/// The entries below `prefix`, without it. Links that lead out of it are left out.
-fn entries_below(data: &Data, prefix: &str) -> Vec<TreeEntry> {
-    let SourceTree::V1 { entries, .. } = &data.tree;
-    let below = entries
-        .iter()
-        .filter_map(|entry| Some((entry.path.strip_prefix(prefix)?, &entry.kind)));
-    let is_link = |(_, kind): &(_, &TreeEntryKind)| matches!(kind, TreeEntryKind::Symlink { .. });
-    let links = BTreeSet::from_iter(below.clone().filter(is_link).map(|(path, _)| path));
-    let kept = below.filter(|(path, kind)| match kind {
-        TreeEntryKind::Symlink { target } => link_stays_inside(path, target, &links),
-        TreeEntryKind::File { .. } | TreeEntryKind::Directory => true,
-    });
-    Vec::from_iter(kept.map(|(path, kind)| TreeEntry {
-        path: path.to_owned(),
-        kind: kind.clone(),
-    }))
-}
 
 /// The job gets copies, because the stages of a project often overwrite each other's files.
 pub(super) fn copy_outputs(
     prerequisite: &Data,
     start: &StartAttempt,
-    work: &Path,
+    places: &Places<'_>,
 ) -> Result<(), LayoutError> {
     let restored = start
         .restored
         .as_ref()
         .and(checkpoints::own_directory(start))
         .unwrap_or_default();
-    let mut entries = entries_below(prerequisite, "");
-    entries.retain(|entry| !is_within(&entry.path, restored));
+    let Data { tree, files, .. } = prerequisite;
+    places.restore(tree, files, restored)?;
+
+    // Files from above its start directory are both in their places and, as in release 0.2, under their names as outputs.
+    let SourceTree::V1 { entries, .. } = tree;
+    let above = entries
+        .iter()
+        .filter(|entry| entry.path.starts_with(OUTSIDE));
+    let prefix = if places.below.is_empty() { OUTSIDE } else { "" };
     carry_over::replace(
-        entries,
-        &prerequisite.files,
-        work,
-        &start.wanted.spec.working_directory,
-    )?;
-    carry_over::replace(
-        entries_below(prerequisite, OUTSIDE),
-        &prerequisite.files,
-        work,
-        "",
+        entries_below(above, prefix),
+        files,
+        &places.directory.work(),
+        places.below,
     )
 }
 
@@ -102,21 +86,13 @@ pub(super) fn remove_replaced_checkpoint(data: &mut Cow<'_, Data>, start: &Start
     }
 }
 
-/// A data set with the files that prerequisites wrote into it outside their working trees. `beside` is its path from the parent of the tree, if it is there.
-pub(super) fn with_additions<'a>(
-    data: &'a Data,
-    prerequisites: &[Data],
-    beside: Option<&Path>,
-) -> Cow<'a, Data> {
-    let mut names = vec![format!("{ADDED}{}/", data.used.name)];
-    names.extend(beside.map(|path| format!("{TEMPORARY}{}/", path.display())));
+/// A data set with the files that prerequisites wrote into it through a variable or a symlink.
+pub(super) fn with_additions<'a>(data: &'a Data, prerequisites: &[Data]) -> Cow<'a, Data> {
+    let prefix = format!("{ADDED}{}/", data.used.name);
     let mut all = Cow::Borrowed(data);
     for prerequisite in prerequisites.iter().filter(|one| one.is_in_place()) {
-        let added = Vec::from_iter(
-            names
-                .iter()
-                .flat_map(|name| entries_below(prerequisite, name)),
-        );
+        let SourceTree::V1 { entries, .. } = &prerequisite.tree;
+        let added = entries_below(entries.iter(), &prefix);
         if added.is_empty() {
             continue;
         }

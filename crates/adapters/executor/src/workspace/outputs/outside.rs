@@ -199,6 +199,9 @@ impl Selection {
             let visit = |path: &str, seen| match seen {
                 Seen::Entry(found)
                     if found.kind == LeftKind::Directory
+                        || plan.baseline.contains(
+                            &found.fingerprint(&format!("{TEMPORARY}{place}/{path}")),
+                        )
                         || found.is_unchanged_input(&format!("../{place}/{path}"), plan) => {}
                 Seen::Entry(found) => {
                     self.add_outside(&format!("{TEMPORARY}{place}/{path}"), found)
@@ -226,6 +229,11 @@ impl Selection {
             |path: &str| prefix == HOME || plan.input_at(&format!("../{path}")).is_none();
         let (scratch, files): (Vec<_>, Vec<_>) = (files_in(temporary, below, is_wanted)
             .into_iter())
+        .filter(|(path, found)| {
+            !plan
+                .baseline
+                .contains(&found.fingerprint(&format!("{prefix}{path}")))
+        })
         .partition(|(path, _)| is_scratch(path) && !is_trained_model(path));
         let models = files.iter().filter(|(path, _)| is_surely_model(path));
         let beside: BTreeSet<_> = models

@@ -133,6 +133,16 @@ pub(super) fn redirect(
     {
         checkout.check_relative(values, &start);
     }
+    // What the code reads is an input, even if `--output` names it too.
+    for output in &request.outputs {
+        if let Some(at) = checkout
+            .provided
+            .iter()
+            .position(|path| *path == start.join(output))
+        {
+            checkout.provided.remove(at);
+        }
+    }
     for path in &named.paths {
         if !checkout.warned.iter().any(|known| path.starts_with(known)) {
             checkout.check_directory(path, &start);
@@ -151,6 +161,13 @@ pub(super) fn redirect(
     let directories = output_directories(absent, &code.root);
     let of_scripts = of_code.into_iter().chain([of_imports]).flatten();
     let warnings = abridged(checkout.warnings).into_iter().chain(of_scripts);
+    let has_stage = request.after.iter().any(|one| one.ends_with(":."));
+    let condition = if has_stage {
+        " (unless --after provides it)"
+    } else {
+        ""
+    };
+    let warnings = warnings.map(|warning| warning + condition);
     Lacking {
         warnings: Vec::from_iter(warnings.chain(named.warnings)),
         directories,

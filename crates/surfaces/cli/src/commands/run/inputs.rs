@@ -160,6 +160,8 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture, sweep: &str) -> 
     );
     let mut warnings = variable_warnings(&(&scan.variables - &scan.assigned));
     warnings.extend(scan.file_time_warning(request));
+    warnings.extend(scan.local_checkpoint_warning(request));
+    warnings.extend(scan.unused_prerequisite_warning(request));
     warnings.extend(scan.home_warning());
     warnings.extend(scan.alias_warning());
     Named {

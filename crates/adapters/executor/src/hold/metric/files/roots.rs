@@ -133,7 +133,10 @@ impl Roots {
             let start = submitted_log::find(&self.data, inside, &plan.baseline);
             return (!file.permissions().readonly()).then(|| start.unwrap_or_default());
         }
-        let submitted = submitted_log::find(&self.work, path, &plan.baseline).unwrap_or_default();
+        let (root, below, inside) = self.resolve(path);
+        let inside = Path::new(below).join(inside);
+        let submitted = submitted_log::find(root, &inside.to_string_lossy(), &plan.baseline)
+            .unwrap_or_default();
         if let Some(Ok(start)) = of_input {
             // A prerequisite may have continued the input.
             return Some(std::cmp::max_by_key(start, submitted, Vec::len));

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use api::SubmitRequest;
 use formats::weights::is_model;
 
 use super::Scan;
@@ -185,6 +186,42 @@ impl Scan<'_> {
             self.written.remove(&path);
             self.read.insert(path);
         }
+    }
+
+    /// A direct run would resume from it.
+    pub(super) fn local_checkpoint_warning(&self, request: &SubmitRequest) -> Option<String> {
+        let name = &request.checkpoint_directory;
+        if name.is_empty()
+            || name.starts_with('/')
+            || request.after.iter().any(|one| one.ends_with(":."))
+        {
+            return None;
+        }
+        let path = super::normalized(&self.start.join(name));
+        // A file has no entries.
+        let entries = path
+            .read_dir()
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path());
+        let mut files = entries.chain(path.is_file().then_some(path));
+        files.any(|file| !self.is_available(&file)).then(|| {
+            format!("the job starts without your checkpoint in {name}, which is ignored; to continue from it, add `--include {name}`")
+        })
+    }
+
+    pub(super) fn unused_prerequisite_warning(&self, request: &SubmitRequest) -> Option<String> {
+        const VARIABLE: &str = "MUSTER_AFTER_DIR";
+        let name = request.after.iter().find(|one| !one.contains(':'))?;
+        let mut texts = self
+            .files
+            .iter()
+            .map(|file| source_of(file).1)
+            .chain(request.command.clone());
+        (!texts.any(|text| text.contains(VARIABLE))).then(|| {
+            format!("the files of {name} will be only at ${VARIABLE}, which the code does not name; if the job reads them, use `--after {name}:.`")
+        })
     }
 
     fn holds_absent_model(&self, path: &Path) -> bool {

@@ -27,7 +27,7 @@ impl Scan<'_> {
                 .read
                 .iter()
                 .any(|path| path.is_dir() && self.is_submitted(path));
-        if !has_candidates {
+        if !has_candidates && request.checkpoint_directory.is_empty() && request.after.is_empty() {
             return None;
         }
         let mut files = self.files.iter();
@@ -38,7 +38,7 @@ impl Scan<'_> {
         let in_command = orders_by_time(&request.command.join(" "));
         let place = place.or(in_command.then(|| "the command".to_owned()))?;
         Some(format!(
-            "{place} orders files by time, but submitted files do not keep their times; if it chooses an input that way, give it the file's name"
+            "{place} orders files by time, but submitted files do not keep their times, and restored ones get times in the order of their names; if it chooses an input that way, give it the file's name"
         ))
     }
 }

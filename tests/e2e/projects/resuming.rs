@@ -1,0 +1,129 @@
+//! A later attempt or stage finds the files where the earlier one wrote them, or is told what it lacks.
+
+use super::{checkout, points, ran};
+use crate::harness::Lab;
+
+/// Adds a row for each run, and fails the first.
+const FOLD: &str = "mkdir -p $1; [ -e $1/log.csv ] || echo epoch,loss >$1/log.csv; n=$(wc -l <$1/log.csv); \
+    echo $n,0.$n >>$1/log.csv; touch $1/seen; echo $n >$1/$n.pt; mkdir -p ck; echo $n >ck/n; [ $n != 1 ]";
+
+#[test]
+fn results_outside_the_checkout_are_continued() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(
+        &lab,
+        &[("fold.sh", FOLD), ("t.sh", "sh fold.sh $TMPDIR/results")],
+    );
+    let first = ran(&node, &root, "--checkpoint ck --retries 1 sh t.sh", &[]).id;
+    let table = |id: &str| {
+        node.muster(&["get", id, "@tmp/results/log.csv", "--to", "-"])
+            .success()
+    };
+    assert_eq!(table(&first), "epoch,loss\n1,0.1\n2,0.2\n");
+    assert_eq!(points(&node, &[&first, "loss"]), "1=0.1 2=0.2");
+
+    let second = ran(&node, &root, &format!("--after {first}:. sh t.sh"), &[]).id;
+    assert_eq!(table(&second), table(&first) + "3,0.3\n");
+    for (id, has_first_model) in [(&first, true), (&second, false)] {
+        let list = node.muster(&["get", id, "--list"]).success();
+        assert_eq!(list.contains("/1.pt"), has_first_model, "{list}");
+    }
+
+    let said = |line: String| ran(&node, &root, &line, &[]).said;
+    let advice = format!("`--after {first}:.`");
+    assert!(said(format!("--after {second}:. true")).contains(&advice));
+    assert!(said(format!("--after {first} true")).contains(&advice));
+    assert!(!said(format!("--after {first}:. --after {second}:. true")).contains("warning"));
+}
+
+#[test]
+fn the_newest_restored_file_is_that_with_the_highest_number() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "[ -e ck/e8.pt ] && echo $(ls -t ck/*.pt; ls -tc ck/*.pt; ls -td ck/s*) && exit; \
+        for n in 8 9 10; do mkdir ck/s$n; echo $n | tee ck/s$n/state >ck/e$n.pt; done; exit 1";
+    let root = checkout(&lab, &[("t.sh", script)]);
+    let first = ran(&node, &root, "--checkpoint ck --retries 1 sh t.sh", &[]);
+    let second = ran(
+        &node,
+        &root,
+        &format!("--after {}:. sh t.sh", first.id),
+        &[],
+    );
+    for job in [first, second] {
+        assert_eq!(
+            job.log,
+            "ck/e10.pt ck/e9.pt ck/e8.pt ".repeat(2) + "ck/s10 ck/s9 ck/s8\n"
+        );
+        assert!(job.said.contains("orders files by time"), "{}", job.said);
+    }
+}
+
+#[test]
+fn a_job_is_told_what_it_does_not_resume() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("t.sh", FOLD), (".gitignore", "ck"), ("ck/n", "7")]);
+    let job = ran(
+        &node,
+        &root,
+        "--checkpoint ck --retries 1 --output out/1.pt sh t.sh out",
+        &[],
+    );
+    assert!(job.said.contains("`--include ck`"), "{}", job.said);
+    let notes = |id: &str| node.muster(&["logs", id]).err;
+    assert!(notes(&job.id).contains("what --output names"));
+
+    let copy = node
+        .muster(&["clone", &job.id, "--from-checkpoint"])
+        .success();
+    node.wait_end(copy.trim());
+    assert!(notes(copy.trim()).contains("the original's other files"));
+
+    let job = ran(
+        &node,
+        &root,
+        "--checkpoint typo --retries 1 sh t.sh out",
+        &[],
+    );
+    assert!(notes(&job.id).contains("no checkpoint was saved in typo"));
+}
+
+#[test]
+fn an_output_may_be_above_the_start_directory() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let start = checkout(&lab, &[("src/t.sh", FOLD)]).join("src");
+    for output in ["../log/1.pt", "../log/*.pt", "@root/log/1.pt"] {
+        let id = ran(
+            &node,
+            &start,
+            &format!("--output {output} sh t.sh ../log"),
+            &[],
+        )
+        .id;
+        let list = node.muster(&["get", &id, "--list"]).success();
+        assert!(
+            list.contains(" @root/log/1.pt") && !list.contains("csv"),
+            "{list}"
+        );
+    }
+}
+
+#[test]
+fn the_trials_of_a_resumed_multirun_get_their_own_lines() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = r"touch ck/$(ls ck | wc -l); n=$(ls ck | wc -l); mkdir -p multirun/202$n/$n/.hydra
+touch multirun/202$n/multirun.yaml; echo '- lr=1' >multirun/202$n/$n/.hydra/overrides.yaml
+printf '[HYDRA] Launching 1 jobs locally\n[HYDRA] \t#0 : lr=1\n'; echo epoch 1 loss 0.$n; [ $n = 2 ]";
+    let root = checkout(&lab, &[("t.sh", script)]);
+    ran(
+        &node,
+        &root,
+        "--name study --checkpoint ck --retries 1 sh t.sh",
+        &[],
+    );
+    assert_eq!(points(&node, &["study#2", "loss"]), "1=0.2");
+}
