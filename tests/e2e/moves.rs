@@ -89,6 +89,8 @@ fn a_lost_machine_costs_only_what_was_done_since_the_last_checkpoint() {
     );
     second.muster(&["stop", &id]).success();
     second.wait_end(&id);
+    let list = second.muster(&["get", &id, "--list"]).success();
+    assert!(list.contains("attempt 1: its latest changes"), "{list}");
 }
 
 #[test]

@@ -127,3 +127,36 @@ printf '[HYDRA] Launching 1 jobs locally\n[HYDRA] \t#0 : lr=1\n'; echo epoch 1 l
     );
     assert_eq!(points(&node, &["study#2", "loss"]), "1=0.2");
 }
+
+#[test]
+fn get_names_the_target_of_a_link_and_what_an_earlier_attempt_lost() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "[ -e ck/1 ] && exit; echo 1 | tee ck/1 e3.pt $TMPDIR/scores.csv; ln -s e3.pt best.pt; false";
+    let root = checkout(&lab, &[("t.sh", script)]);
+    for (option, expected) in [
+        ("--retries 1", "attempt 1: scores.csv"),
+        ("--output best.pt", "e3.pt (the target of"),
+    ] {
+        let id = ran(
+            &node,
+            &root,
+            &format!("--checkpoint ck {option} sh t.sh"),
+            &[],
+        )
+        .id;
+        let list = node.muster(&["get", &id, "--list"]).success();
+        assert!(list.contains(expected), "{list}");
+    }
+}
+
+#[test]
+fn registering_by_name_says_if_that_is_a_rerun() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("t.sh", "echo $$ >m.pt")]);
+    let first = ran(&node, &root, "--name fit sh t.sh", &[]).id;
+    node.muster(&["rerun", "-f", "fit"]).success();
+    let said = node.muster(&["model", "register", "m", "fit", "m.pt"]).err;
+    assert!(said.contains(&format!("a rerun of {first}")), "{said}");
+}

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use api::OutputsView;
 use state_machine::Experiment;
-use types::{SourceTree, TreeEntry, TreeEntryKind};
+use types::{CauseKind, SourceTree, TreeEntry, TreeEntryKind};
 
 use crate::handle::Handle;
 use crate::views::outputs::{last_kept, output_view};
@@ -43,7 +43,10 @@ impl Handle {
         view: &mut OutputsView,
     ) {
         let last = experiment.attempts.last().map(|last| last.token.attempt);
-        if resumes(experiment) || experiment.attempts.len() < 2 {
+        if resumes(experiment) {
+            return add_earlier_losses(experiment, view);
+        }
+        if experiment.attempts.len() < 2 {
             return;
         }
         for entry in &mut view.entries {
@@ -78,6 +81,30 @@ impl Handle {
         }
         view.entries
             .sort_by(|one, other| (one.rank, &one.path).cmp(&(other.rank, &other.path)));
+    }
+}
+
+/// An attempt that resumes lacks whatever was not kept of those before it.
+fn add_earlier_losses(experiment: &Experiment, view: &mut OutputsView) {
+    for attempt in &experiment.attempts {
+        let number = attempt.token.attempt;
+        if number >= view.attempt {
+            break;
+        }
+        if attempt
+            .end
+            .as_ref()
+            .is_some_and(|end| end.cause.kind == CauseKind::NodeLost)
+        {
+            view.left_out.push(format!("attempt {number}: its latest changes to files outside the checkpoint, such as a growing log (its node was lost)"));
+        }
+        for line in last_kept(attempt).flat_map(|(_, kept)| &kept.left_out) {
+            if !line.ends_with("(it is not there)")
+                && !view.left_out.iter().any(|known| known.ends_with(line))
+            {
+                view.left_out.push(format!("attempt {number}: {line}"));
+            }
+        }
     }
 }
 

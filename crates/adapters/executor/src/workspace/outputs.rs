@@ -2,17 +2,18 @@
 
 pub(crate) mod checkout;
 mod home;
+mod links;
 mod outside;
 mod priority;
 pub(crate) mod walk;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use formats::path_pattern::PathPattern;
 use rustix::io::Errno;
-use types::{Bytes as Size, Outputs, WORKSPACE_PATH, link_stays_inside, validate_tree_path};
+use types::{Bytes as Size, Outputs, WORKSPACE_PATH, validate_tree_path};
 
 use self::walk::{Found, Seen, Walk};
 use crate::attempt::workspace_plan::WorkspacePlan;
@@ -148,6 +149,9 @@ pub(crate) fn find_with(
     {
         selection.add_among_data(elsewhere.added, plan.written, takes_all);
     }
+    if !takes_all && elsewhere.is_some() {
+        selection.name_unselected_targets();
+    }
     if let Some(elsewhere) = elsewhere.filter(|_| takes_all) {
         let known_notes = selection.left_out.len();
         selection.add_beside_checkout(elsewhere.temporary, plan);
@@ -253,7 +257,7 @@ impl Selection {
         match seen {
             Seen::Entry(mut found) => {
                 if let LeftKind::Symlink { target } = &mut found.kind
-                    && let Some(relative) = from_its_place(path, target, &self.starts)
+                    && let Some(relative) = links::from_its_place(path, target, &self.starts)
                 {
                     *target = relative;
                 }
@@ -320,48 +324,6 @@ impl Selection {
             lacks_files: self.lacks_files,
         }
     }
-
-    /// A link that leads anywhere else may lead anywhere on the machine that fetches it.
-    fn drop_links_out(&mut self) {
-        let link_of = |entry: &LeftEntry| match &entry.kind {
-            LeftKind::Symlink { target } => Some(target.clone()),
-            LeftKind::File { .. } | LeftKind::Directory => None,
-        };
-        let all = std::mem::take(&mut self.entries);
-        let links = all.iter().filter(|entry| link_of(entry).is_some());
-        let links: BTreeSet<&str> = links.map(|entry| entry.path.as_str()).collect();
-        for entry in &all {
-            match link_of(entry) {
-                // W&B links its own debug logs from its cache.
-                Some(target) if target.contains("/wandb/logs/") => {}
-                Some(target) if !link_stays_inside(&entry.path, &target, &links) => {
-                    let path = &entry.path;
-                    self.left_out
-                        .push(format!("{path} (a link that leads out, to {target})"));
-                }
-                Some(_) | None => self.entries.push(entry.clone()),
-            }
-        }
-    }
-}
-
-/// The text of a link that names its target by its whole path, as seen from the link: that leads there wherever all of it is
-/// laid out. None: it leads elsewhere, or is seen from there already.
-fn from_its_place(path: &str, target: &str, starts: &[PathBuf]) -> Option<String> {
-    let inside = |start: &PathBuf| Path::new(target).strip_prefix(start).ok();
-    let inside = starts.iter().find_map(inside)?.to_str()?;
-    let (mut from, mut to) = (path, inside);
-    while let (Some((here, below)), Some((there, rest))) =
-        (from.split_once('/'), to.split_once('/'))
-        && here == there
-    {
-        (from, to) = (below, rest);
-    }
-    let relative = format!("{}{to}", "../".repeat(from.matches('/').count()));
-    Some(match relative.is_empty() {
-        true => ".".to_owned(),
-        false => relative,
-    })
 }
 
 fn why(error: &io::Error) -> String {

@@ -68,10 +68,20 @@ pub(super) async fn run(command: &Command, session: &Session) -> Result<(), Erro
             let shown = session
                 .read(&format!("/experiments/{}", encode(experiment)))
                 .await?;
-            if parse::<ExperimentDetail>(&shown, "an experiment")?
-                .cause
-                .is_none()
-            {
+            let ExperimentDetail {
+                cause,
+                origin,
+                summary,
+                ..
+            } = parse(&shown, "an experiment")?;
+            if let Some(origin) = origin.filter(|_| summary.name == *experiment) {
+                let note = format!(
+                    "these are the files of {}, a {} of {}",
+                    summary.id, origin.how, origin.experiment
+                );
+                session.terminal.note(&plain(&note));
+            }
+            if cause.is_none() {
                 let warning = "the experiment has not ended: the version keeps the files as they are now, while its outputs may still change";
                 session.terminal.warn(warning);
             }
