@@ -27,7 +27,7 @@ fn of_program(kind: &CauseKind) -> &'static [&'static str] {
             "check the spelling, and that the program is installed on that node; your own programs need `./` before their name",
         ],
         CauseKind::PermissionDenied { .. } => &[
-            "the job's account may not use that path: write below the working directory, or request a directory of the node with `--mount`",
+            "the job's account may not use that path: write below the working directory, or request a directory of the node with `--mount`; data sets and `--after ID:PATH` are read-only, unlike `--after ID:.`",
         ],
         CauseKind::ImportFailed { what } if what.contains(".so") => &[
             "a system library is missing or does not fit: install it on that node, or use `--container` with an image that has it",

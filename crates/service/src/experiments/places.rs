@@ -17,6 +17,19 @@ pub(crate) fn surprises(spec: &ExperimentSpec) -> Vec<String> {
         let other = spec.argument(name).filter(is_fixed);
         warnings.extend(other.map(|other| format!("the parameter {name} is {value}, but the command passes {other}: write {{{name}}} there")));
     }
+    let paths = spec
+        .outputs
+        .paths
+        .iter()
+        .chain([&spec.policy.checkpoint_directory]);
+    for name in paths
+        .flat_map(|path| parameter_places(path))
+        .filter(|_| spec.parameters.is_empty())
+    {
+        warnings.extend(spec.argument(name).map(|value| {
+            format!("an argument does not fill {{{name}}} in a path: add `--param {name}={value}`")
+        }));
+    }
     let is_multirun = spec.command.iter().any(|word| word == "--multirun")
         || spec
             .command
@@ -93,6 +106,15 @@ pub(crate) fn useless_parameters(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_placeholder_in_an_output_needs_a_declared_parameter() {
+        let mut spec = ExperimentSpec::default();
+        spec.command
+            .extend(["t.py", "--id", "7"].map(str::to_owned));
+        spec.outputs.paths.push("runs/{id}".to_owned());
+        assert!(surprises(&spec)[0].contains("`--param id=7`"));
+    }
 
     #[test]
     fn a_multirun_is_warned_of_if_its_trials_are_not_kept() {

@@ -96,7 +96,7 @@ fn add_earlier_losses(experiment: &Experiment, view: &mut OutputsView) {
             .as_ref()
             .is_some_and(|end| end.cause.kind == CauseKind::NodeLost)
         {
-            view.left_out.push(format!("attempt {number}: its latest changes to files outside the checkpoint, such as a growing log (its node was lost)"));
+            view.left_out.push(format!("attempt {number}: its latest changes to files outside the checkpoint, such as a log or best model (its node was lost)"));
         }
         for line in last_kept(attempt).flat_map(|(_, kept)| &kept.left_out) {
             if !line.ends_with("(it is not there)")

@@ -292,9 +292,16 @@ impl Selection {
         );
     }
 
-    /// Names the models that appeared in the directories of a real home since `start`, in seconds since 1970.
+    /// Names the models and tables that appeared in the directories of a real home since `start`, in seconds since 1970.
     pub(super) fn name_models_at_home(&mut self, home: &Path, start: i64, node_directory: &Path) {
-        let models = super::home::files_since(home, start, node_directory, is_surely_model);
+        // Other programs of the account write there too, so only the formats that are typical of results count.
+        let is_result = |path: &str| {
+            is_surely_model(path)
+                || [".csv", ".tsv", ".npy", ".parquet"]
+                    .iter()
+                    .any(|ending| path.ends_with(ending))
+        };
+        let models = super::home::files_since(home, start, node_directory, is_result);
         self.name_outside(
             &models,
             "written to the home directory while it ran, and still on its node",
@@ -349,5 +356,23 @@ impl Selection {
             count => format!(" and {count} more"),
         };
         self.leave_out(&format!("{first}{more} ({place}): {remedy}"));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn new_models_and_tables_in_a_real_home_are_named() {
+        let home = tempfile::tempdir().unwrap();
+        let names = ["m.pt", "scores.csv", "notes.txt"];
+        for name in names {
+            std::fs::write(home.path().join(name), "1").unwrap();
+        }
+        let mut selection = super::Selection::default();
+        selection.name_models_at_home(home.path(), 0, "".as_ref());
+        assert_eq!(
+            names.map(|name| selection.left_out[0].contains(name)),
+            [true, true, false]
+        );
     }
 }
