@@ -114,7 +114,7 @@ impl Workload {
             () if start.trim_start().starts_with('[') => foreign::read_philly(&text),
             () if is_sacct => sacct::read(&text).map_err(Error::from),
             () if start.contains("arrival_s") => read_trace(&text)
-                .map(|jobs| (jobs, Vec::new()))
+                .map(|jobs| (jobs, Vec::from_iter(trace::unused_columns(&text))))
                 .map_err(Error::from),
             () => foreign::read_table(&text, columns),
         };

@@ -58,6 +58,12 @@ pub(super) fn conclude(
     mut view: PlanView,
 ) -> PlanView {
     view.warnings.clone_from(&study.workload.warnings);
+    if study.searches && study.buy.is_empty() && view.unit != "GPUs" {
+        view.warnings.push(
+            "The search tried no purchase, because no job has a GPU: name a type with --buy."
+                .to_owned(),
+        );
+    }
     let overflowed = results.iter().filter(|(_, overflowed)| *overflowed);
     let overflowed: Vec<_> = overflowed.map(|(option, _)| option.name.clone()).collect();
     let mut options: Vec<_> = results.into_iter().map(|(option, _)| option).collect();

@@ -56,7 +56,7 @@ pub(super) fn of_run(
         let groups = fleet.machines.iter();
         groups
             .map(|group| f64::from(group.count) * dollars(of(group)))
-            .sum()
+            .fold(0.0, |sum, cost| sum + cost) // An empty `sum` is -0.
     };
     let autoscaled = dollars(run.autoscaled_microdollars);
     let cost = dollars(run.fixed_microdollars) + autoscaled;

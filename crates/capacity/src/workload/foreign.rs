@@ -17,7 +17,7 @@ use crate::study::text::count;
 use crate::table::from_header;
 
 /// The fields of a job, with the names that published traces give them. Resources are those of the whole job.
-const FIELDS: [(&str, &str); 11] = [
+const FIELDS: [(&str, &str); 12] = [
     (
         "arrival_s",
         "submit_time submitted_time submission_time submit submitted creation_time arrival_time arrival timestamp",
@@ -29,13 +29,14 @@ const FIELDS: [(&str, &str); 11] = [
     ("start", "start_time scheduled_time started"),
     ("end", "end_time deletion_time finish_time ended"),
     ("num_gpu", "gpu_num num_gpus n_gpus gpus gpu_count"),
-    ("cpus", "cpu_num num_cpus num_cpu cores"),
+    ("cpus", "cpu_num num_cpus num_cpu cores cpu_milli"),
     ("mem_mib", "memory_mib"),
     ("nodes", "node_num num_nodes"),
     ("job", "job_id jobid"),
     ("user", "username"),
     // A column named `queue` may hold the wait.
     ("queue", "partition vc"),
+    ("gpu_milli", "gpu_milli"),
 ];
 const ARRIVAL: usize = 0;
 const DURATION: usize = 1;
@@ -45,6 +46,8 @@ const GPUS: usize = 4;
 const CPUS: usize = 5;
 const MEMORY: usize = 6;
 const NODES: usize = 7;
+/// Thousandths of a single GPU.
+const SHARE: usize = 11;
 const INSTANTS: [usize; 3] = [ARRIVAL, START, END];
 /// As seconds these would be beyond the year 30000, so they are milliseconds since 1970.
 const EPOCH_MS: std::ops::Range<f64> = 1e12..1e13;
@@ -306,8 +309,9 @@ fn jobs_of(
         });
     let mut warnings = Vec::from_iter(names_columns.then(|| {
         format!(
-            "Columns: {}. Times without a unit are seconds or dates.",
-            Vec::from_iter(used).join(", ")
+            "Columns: {}. Times without a unit are seconds or dates.{}",
+            Vec::from_iter(used).join(", "),
+            ambiguous::unused(table, &places)
         )
     }));
     if names_columns {
@@ -423,6 +427,11 @@ fn job_of(cells: &Cells<'_>, kinds: &mut Kinds, spread: &mut Spread) -> Result<O
             .filter(|cpus| *cpus > 0.0)
             .map(|cpus| whole(cpus * 1e3)),
     );
+    let share = cells
+        .number(SHARE)?
+        .map(whole)
+        .filter(|share| gpu_milli == 1_000 && (1..1_000).contains(share));
+    let gpu_milli = share.unwrap_or(gpu_milli);
     let gpus = gpu_milli.div_ceil(1_000);
     let nodes = nodes?
         .map(whole)

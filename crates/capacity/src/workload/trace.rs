@@ -61,6 +61,27 @@ pub fn read_trace(text: &str) -> Result<Vec<Job>, TableError> {
     Ok(jobs)
 }
 
+/// A warning, because a column such as `cpus` may be meant as one of ours.
+pub(super) fn unused_columns(text: &str) -> Option<String> {
+    let line = text
+        .lines()
+        .find(|line| line.to_ascii_lowercase().contains(REQUIRED[0]))?;
+    let mut names = formats::table::Table::parse(line).ok()?.header; // `read_trace` reports that.
+    names.retain(|name| {
+        !name.is_empty()
+            && !REQUIRED
+                .iter()
+                .chain(&OPTIONAL)
+                .any(|known| name.eq_ignore_ascii_case(known))
+    });
+    (!names.is_empty()).then(|| {
+        format!(
+            "These columns are not simulated: {:.400}.",
+            names.join(", ")
+        )
+    })
+}
+
 fn priority(row: &Row<'_>) -> Result<i32, TableError> {
     match row.text(12) {
         "" => Ok(0),
@@ -109,6 +130,16 @@ fn needs(row: &Row<'_>) -> Result<ResourceRequest, TableError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn other_columns_are_named() {
+        assert_eq!(unused_columns("Arrival_s;duration_s;num_gpu;"), None);
+        assert!(
+            unused_columns("arrival_s,num_gpu,cpus")
+                .unwrap()
+                .ends_with(": cpus.")
+        );
+    }
 
     #[test]
     fn a_trace_is_the_same_however_a_spreadsheet_saves_it() {

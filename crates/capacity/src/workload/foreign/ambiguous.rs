@@ -59,6 +59,19 @@ pub(super) fn warnings(table: &Table, places: &[Option<usize>]) -> Vec<String> {
     warnings
 }
 
+/// A sentence about the columns that no field has, if there are any.
+pub(super) fn unused(table: &Table, places: &[Option<usize>]) -> String {
+    let columns = table
+        .header
+        .iter()
+        .enumerate()
+        .filter(|(at, name)| !name.is_empty() && !places.contains(&Some(*at)));
+    match Vec::from_iter(columns.map(|(_, name)| name.as_str())).join(", ") {
+        names if names.is_empty() => names,
+        names => format!(" Not simulated: {names:.400}."),
+    }
+}
+
 /// Rows with one id may be the tasks of a job, or come from exports that overlap.
 pub(super) fn repetition(jobs: &[super::Job]) -> Option<String> {
     let distinct =
@@ -75,6 +88,17 @@ pub(super) fn repetition(jobs: &[super::Job]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::super::read_table;
+
+    #[test]
+    fn shares_are_read_and_other_columns_are_named() {
+        let text = "submit,duration,num_gpu,gpu_milli,cpu_milli,qos\n0,9,1,460,6000,a\n1,9,2,1000,2000,a\n";
+        let (jobs, warnings) = read_table(text, &[]).unwrap();
+        let needs = jobs
+            .iter()
+            .map(|job| (job.kind.needs.gpu_milli, job.kind.needs.cpu_milli));
+        assert_eq!(Vec::from_iter(needs), [(460, 6_000), (2_000, 2_000)]);
+        assert!(warnings[0].ends_with("Not simulated: qos."), "{warnings:?}");
+    }
 
     #[test]
     fn what_a_spreadsheet_may_have_changed_gets_a_warning() {
