@@ -222,6 +222,7 @@ impl LineMetrics {
             } else {
                 &*text
             };
+            self.overwritten.see_last(shown);
             let scalars = self.text.read(
                 shown
                     .rsplit('\u{8}')
@@ -231,7 +232,7 @@ impl LineMetrics {
             self.found
                 .extend(scalars.into_iter().map(|scalar| (scalar, Form::Text)));
         } else if !self.has_only_patterns {
-            self.replaced.see(&text);
+            self.replaced.see(&text, &[]);
         }
         true
     }

@@ -29,7 +29,7 @@ const UNITS: &str = "s ms us ns sec secs second seconds min mins minutes m h hou
     examples img imgs images tok tokens fps x b kb mb gb g mib gib";
 /// Beside those of settings, these words name numbers that are no results.
 const OTHER_NUMBERS: &str = "lr learning epsilon elapsed eta took dur duration runtime remaining speed throughput fps data mem memory \
-    norm progress pid ms sec gpu cpu util usage";
+    progress pid ms sec gpu cpu util usage";
 /// Without a counter, these may be part of a message or of source code.
 const AMBIGUOUS: &str = "error err return cost map ap ar precision score";
 
@@ -253,12 +253,13 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
                 .as_ref()
                 .is_some_and(|name| name.words == 0 && name.first == unused.len()))
             && !is_thousands
+            && !before.ends_with("{:")
             && !after.starts_with("%|")
             && (name.is_some() || is_count || !is_other && (is_fraction || may_count))
         {
             let is_negative = before
                 .strip_suffix('-')
-                .is_some_and(|rest| rest.ends_with([' ', ':', '=']));
+                .is_some_and(|rest| rest.ends_with([' ', ':', '=', '(', '[']));
             unused.push(Unused {
                 slot,
                 text: &line[whole.start() - usize::from(is_negative)..whole.end()],
@@ -287,6 +288,7 @@ pub(super) fn names_no_result(word: &str, is_unit: bool, before: &str) -> bool {
     // In `loss over 100 steps: 0.4`, the word is the unit of the number before it.
     is_setting(word) && !is_unit && !may_be_measured(word)
         || parts(word).any(|part| is_among(part, OTHER_NUMBERS) || part == "epoch")
+        || word == "norm" && before.contains("grad")
         || word == "rate" && is_rate_of_setting(before)
 }
 
@@ -379,6 +381,8 @@ mod tests {
                 "the numbers in dice",
             ),
             ("Epoch N loss-0.9", "0.9"),
+            ("epoch N acc 0.5, current_norm_ed : 0.3N", "0.32"),
+            ("epoch N residual norm: 0.3N", "0.32"),
             ("Epoch N, Loss: 0.5, Train: 6N%, Valid: 5N%", "62, 52"),
             ("Epoch N loss 0.5 MAE: 0.67m", "0.67"),
             ("loss N50 0.35", "150, 0.35"),

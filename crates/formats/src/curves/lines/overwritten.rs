@@ -24,10 +24,39 @@ pub(super) struct Overwritten {
     tries: usize,
     /// The results of the first such line.
     pub(super) names: Vec<String>,
+    /// An earlier state of the current bar had the first of them.
+    is_pending: bool,
+    /// A bar has ended without it.
+    has_lost: bool,
 }
 
 impl Overwritten {
     pub(super) fn see(&mut self, line: &str) {
+        self.find_names(line);
+        self.is_pending = self.is_pending && !line.contains(" 0%|") || self.has_result(line);
+    }
+
+    /// Takes the state of a line that stays on the screen.
+    pub(super) fn see_last(&mut self, line: &str) {
+        if line.contains("100%|") {
+            self.has_lost |= std::mem::take(&mut self.is_pending) && !self.has_result(line);
+        }
+    }
+
+    pub(super) fn warning(&self) -> Option<String> {
+        let names = self.names.join(", ");
+        self.has_lost.then(|| format!("some progress bars no longer showed {names:.200} when they ended, so their points are missing, perhaps also the last"))
+    }
+
+    fn has_result(&self, line: &str) -> bool {
+        let word = self
+            .names
+            .first()
+            .and_then(|name| name.rsplit(['_', '/']).next());
+        word.is_some_and(|word| line.to_ascii_lowercase().contains(word))
+    }
+
+    fn find_names(&mut self, line: &str) {
         if line.is_empty() || !self.names.is_empty() || self.tries == MAX_TRIES {
             return;
         }
@@ -38,7 +67,11 @@ impl Overwritten {
         };
         if may_have_result(line.as_bytes()) && has_value() {
             self.tries += 1;
-            let points = TextCurves::default().read(line.replace("%|", " 100%|").trim_start());
+            let finished = line.split_once("%|").map(|(start, bar)| {
+                format!("{} 100%|{bar}", start.trim_end_matches(char::is_numeric))
+            });
+            let points =
+                TextCurves::default().read(finished.as_deref().unwrap_or(line).trim_start());
             let names = points.into_iter().map(|point| point.tag);
             self.names = names.filter(|name| name != "lr").collect();
         }
@@ -48,6 +81,29 @@ impl Overwritten {
 #[cfg(test)]
 mod tests {
     use super::super::{Line, LineMetrics};
+
+    fn read(text: &str) -> LineMetrics {
+        let mut metrics = LineMetrics::default();
+        for line in text.split_inclusive(['\r', '\n']) {
+            metrics.read(Line {
+                text: line.trim_end(),
+                is_stdout: true,
+                is_redrawn: line.ends_with('\r'),
+                at_ms: 0,
+            });
+        }
+        metrics
+    }
+
+    #[test]
+    fn a_bar_that_ends_without_its_result_gets_a_warning() {
+        for (last, count) in [("Logging", 1), ("Epoch 1, loss 0.4", 0)] {
+            let text = format!(
+                "Epoch 1, loss 0.5:  50%|# | 1/2 [00:01, 1.0it/s]\r{last}: 100%|##| 2/2\nVal: 100%|##| 2/2\n"
+            );
+            assert_eq!(read(&text).disorder().len(), count, "{last}");
+        }
+    }
 
     #[test]
     fn an_overwritten_line_counts_if_it_states_its_step_and_is_no_bar() {
@@ -63,16 +119,7 @@ mod tests {
             ("step 1/3 [=>..] loss 0.5\rstep 2/3 [==>.] loss 0.4\n", &[2]),
             ("step 1 loss 0.5: 1it [00:01, 1.0it/s]\r", &[]),
         ] {
-            let mut metrics = LineMetrics::default();
-            for line in text.split_inclusive(['\r', '\n']) {
-                metrics.read(Line {
-                    text: line.trim_end(),
-                    is_stdout: true,
-                    is_redrawn: line.ends_with('\r'),
-                    at_ms: 0,
-                });
-            }
-            let points = metrics.take(u64::MAX);
+            let points = read(text).take(u64::MAX);
             assert_eq!(
                 Vec::from_iter(points.iter().map(|(point, _)| point.step)),
                 expected,

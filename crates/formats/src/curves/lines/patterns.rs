@@ -8,7 +8,7 @@ use crate::curves::text::{TextCurves, plain_number};
 
 pub(super) const COUNTED_REDRAWS: &str = "--metric-pattern has no `step` and matches a progress bar, so its steps count how often the bar was drawn";
 
-/// The curves that the lines without a match would give if there were no patterns.
+/// The curves that are lost because there are patterns.
 #[derive(Debug, Default)]
 pub(super) struct Replaced {
     reader: Box<TextCurves>,
@@ -16,14 +16,18 @@ pub(super) struct Replaced {
 }
 
 impl Replaced {
-    pub(super) fn see(&mut self, line: &str) {
-        self.names
-            .extend(self.reader.read(line).into_iter().map(|point| point.tag));
+    /// The patterns have `found` these fields in the line.
+    pub(super) fn see(&mut self, line: &str, found: &[Fields]) {
+        let taken = || found.iter().flat_map(|fields| &fields.values);
+        let points = self.reader.read(line).into_iter();
+        let missed = points
+            .filter(|point| taken().all(|(_, value)| value.to_bits() != point.value.to_bits()));
+        self.names.extend(missed.map(|point| point.tag));
     }
 
     pub(super) fn warning(&self) -> Option<String> {
         let names = Vec::from_iter(self.names.iter().map(String::as_str)).join(", ");
-        (!names.is_empty()).then(|| format!("--metric-pattern replaces the reading of ordinary lines, so other lines with {names:.200} give no points; add patterns for those"))
+        (!names.is_empty()).then(|| format!("--metric-pattern replaces the reading of ordinary lines, so the printed {names:.200} give no points; add patterns for those"))
     }
 }
 
@@ -58,8 +62,38 @@ impl LineMetrics {
             }
             found.extend(Some(fields).filter(|fields| !fields.values.is_empty()));
         }
+        if !found.is_empty() && !is_redrawn && !self.has_only_patterns {
+            self.replaced.see(text, &found);
+        }
         self.has_counted_redraws |=
             is_redrawn && text.contains("%|") && found.iter().any(|fields| fields.step.is_none());
         found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Line, LineMetrics};
+
+    #[test]
+    fn results_beside_a_match_and_counted_steps_are_named() {
+        let patterns = vec![r"loss (?<own>\S+)".parse().unwrap()];
+        for (mut metrics, expected) in [
+            (
+                LineMetrics::new(patterns.clone(), false),
+                "the printed acc give",
+            ),
+            (LineMetrics::only_patterns(patterns), "numbered from 0"),
+        ] {
+            for text in ["step 5 loss 0.5 acc 0.1", "step 9 loss 0.4 acc 0.2"] {
+                metrics.read(Line {
+                    text,
+                    is_stdout: true,
+                    is_redrawn: false,
+                    at_ms: 0,
+                });
+            }
+            assert!(metrics.disorder()[0].contains(expected));
+        }
     }
 }

@@ -27,6 +27,12 @@ impl LineMetrics {
         let mixed = (!names.is_empty()).then(|| {
             format!("one step has several values of {names:.400}; if they are of different splits or groups, give them different names")
         });
+        let is_counted = self.has_only_patterns
+            && !self.has_counted_redraws
+            && self.counts.values().any(|count| *count > 1);
+        let counted = is_counted.then(|| {
+            "--metric-pattern has no `step` group, so its points are numbered from 0".to_owned()
+        });
         let estimate = self
             .steps
             .estimate_warning()
@@ -36,6 +42,8 @@ impl LineMetrics {
                 .into_iter()
                 .chain(self.text.warnings())
                 .chain(estimate)
+                .chain(self.overwritten.warning())
+                .chain(counted)
                 .chain(self.replaced.warning())
                 .chain(self.has_counted_redraws.then(|| COUNTED_REDRAWS.to_owned())),
         )

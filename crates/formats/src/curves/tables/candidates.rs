@@ -12,8 +12,7 @@ use crate::curves::text::compiled;
 use crate::table;
 
 /// Words in the names of logs. Other tables need a column that is named like a result.
-const LOG_NAMES: &str =
-    "log logs metric metrics result results history progress summary stats scalars";
+const LOG_NAMES: &str = "log logs metric metrics result results history progress summary stats scalars eval evaluation scores curve curves";
 
 pub(super) fn stem_and_extension(path: &str) -> (&str, &str) {
     let name = path.rsplit('/').next().unwrap_or(path);
@@ -42,9 +41,17 @@ pub fn resembles_log(path: &str, text: &str) -> bool {
     let words =
         || text.split(|letter: char| !letter.is_ascii_alphanumeric() && !"._".contains(letter));
     let is_fraction = |word: &&str| word.contains('.') && word.parse::<f64>().is_ok();
-    let is_series = ["epoch", "step", "iter", "episode", "history", "loss"]
-        .iter()
-        .any(|word| text.contains(word));
+    let is_series = [
+        "epoch",
+        "step",
+        "iter",
+        "episode",
+        "generation",
+        "history",
+        "loss",
+    ]
+    .iter()
+    .any(|word| text.contains(word));
     is_series && words().any(is_result) && words().filter(is_fraction).count() >= MIN_FRACTIONS
 }
 
