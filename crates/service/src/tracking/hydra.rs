@@ -158,11 +158,8 @@ impl Handle {
         );
         for (index, directory) in trials.into_iter().enumerate() {
             let text = self.text_of(settings[index]).await?;
-            let overrides: Vec<_> = text
-                .lines()
-                .filter_map(|line| line.strip_prefix("- "))
-                .map(unquoted)
-                .collect();
+            let items = text.lines().filter_map(|line| line.strip_prefix("- "));
+            let overrides = Vec::from_iter(items.map(unquoted));
             let later = settings[index + 1..]
                 .iter()
                 .filter(|other| **other == settings[index]);

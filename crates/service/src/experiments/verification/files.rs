@@ -180,7 +180,7 @@ pub(super) fn pattern_of(path: &str) -> String {
     let (directory, name) = path.rsplit_once('/').unwrap_or(("", path));
     let mut parts = Vec::new();
     for part in directory.split('/').filter(|part| !part.is_empty()) {
-        parts.push(match without_numbers(part) {
+        parts.push(match without_numbers(&without_ids(part)) {
             Some(pattern) if pattern.contains(|letter: char| letter.is_ascii_digit()) => pattern,
             Some(_) => "*".to_owned(),
             None => part.to_owned(),
@@ -192,7 +192,7 @@ pub(super) fn pattern_of(path: &str) -> String {
             .filter(|at| name[..*at].contains("step"))
             .unwrap_or(0),
     );
-    let rest = without_numbers(&without_uuid(rest)).unwrap_or_else(|| rest.to_owned());
+    let rest = without_numbers(&without_ids(rest)).unwrap_or_else(|| rest.to_owned());
     parts.push(format!("{kept}{rest}"));
     parts.join("/")
 }
@@ -218,6 +218,20 @@ fn without_numbers(name: &str) -> Option<String> {
         rest = after;
     }
     (replaced >= 6).then(|| pattern + rest)
+}
+
+/// Replaces UUIDs, and hexadecimal ids such as `uuid4().hex[:8]`, with a number.
+fn without_ids(name: &str) -> String {
+    let name = without_uuid(name);
+    let is_separator = |letter: char| !letter.is_ascii_alphanumeric();
+    let replaced = name.split_inclusive(is_separator).flat_map(|part| {
+        let (word, end) = part.split_at(part.trim_end_matches(is_separator).len());
+        let is_id = word.len() >= 8
+            && word.bytes().all(|digit| digit.is_ascii_hexdigit())
+            && word.contains(char::is_alphabetic);
+        [if is_id { "000000" } else { word }, end]
+    });
+    replaced.collect()
 }
 
 /// MLflow puts one into the name of each image.
@@ -309,7 +323,13 @@ pub(super) fn pair_by_pattern(
             groups.entry((*rank, pattern_of(path))).or_default()[side].push(path.clone());
         }
     }
-    for ((rank, pattern), paths) in groups {
+    for ((rank, pattern), mut paths) in groups {
+        // Unlike times, random ids have no order, so the content decides among them.
+        for (paths, files) in paths.iter_mut().zip([&*original, &*repeat]) {
+            paths.sort_by_cached_key(|path| {
+                (without_ids(path), files[&(rank, path.clone())].clone())
+            });
+        }
         for (number, pair) in (1..).zip(paths[0].iter().zip(&paths[1])) {
             let name = if number == 1 {
                 pattern.clone()
@@ -440,6 +460,10 @@ mod tests {
             (
                 "20261227_acc=93.25/10-51-57.123456.pt",
                 "*_acc=93.25/*-*-*.*.pt",
+            ),
+            (
+                "3f2a9c1e/gem_2027_1517d0f096a04c3d8e4f0a1b2c3d4e5f.pt",
+                "*/gem_*_*.pt",
             ),
             ("epoch12.pt", "epoch12.pt"),
         ] {
