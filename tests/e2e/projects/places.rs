@@ -123,6 +123,9 @@ const PLACES: &[(&str, &str)] = &[
     ("vectors.py", "VECTORS = 'corpus/w2v.bin'"),
     ("logs/pretrained.pth", "1"),
     ("logs/all.csv", "1"),
+    ("conf/t.config", "train_dir=corpus"),
+    ("conf/lego.txt", "datadir = ./corpus"),
+    ("conf/t.args", "--texts corpus"),
     ("append.py", "open('logs/all.csv', 'a').write(row)"),
     ("weights.py", "START = 'logs/pretrained.pth'"),
     ("conf/paths.yaml", "raw: ${paths.root}/../scans"),
@@ -160,6 +163,9 @@ const WARNINGS: &[(&str, &str)] = &[
         "--output logs python3 weights.py",
         "--include logs/pretrained.pth`",
     ),
+    ("true conf/t.config", "--include corpus`"),
+    ("true --config conf/lego.txt", "--include corpus`"),
+    ("true --flagfile=conf/t.args", "--include corpus`"),
     ("python3 append.py", "--include logs/all.csv`"),
     ("python3 weights.py", "--include logs/pretrained.pth`"),
     ("true conf/paths.yaml", "--include ../scans`"),
@@ -388,7 +394,8 @@ fn a_submitted_link_to_an_ignored_file_is_named_and_can_be_included() {
 fn a_results_directory_is_kept_and_a_model_in_a_cache_is_named() {
     let lab = Lab::new();
     let node = lab.one();
-    let script = "for file in .cache/best.pt .cache/emb.npy ~/.cache/study/last.pt ~/.cache/torch/hub/checkpoints/resnet.pth $TMPDIR/results/trees.json
+    let script = "for file in .cache/best.pt .cache/emb.npy ~/.cache/study/last.pt ~/.cache/torch/hub/checkpoints/resnet.pth $TMPDIR/results/trees.json \
+$TMPDIR/flow/m.pt $TMPDIR/flow/figures/1.jpg
 do mkdir -p $(dirname $file); echo w >$file; done; stat -Lc %a data/labels.csv";
     let files = [
         ("train.sh", script),
@@ -407,6 +414,7 @@ do mkdir -p $(dirname $file); echo w >$file; done; stat -Lc %a data/labels.csv";
         "not kept: .cache/best.pt, .cache/emb.npy (",
         "not kept: ~/.cache/study/last.pt (",
         "@tmp/results/trees.json",
+        "@tmp/flow/figures/1.jpg",
     ] {
         assert!(listed.contains(text), "{listed}");
     }

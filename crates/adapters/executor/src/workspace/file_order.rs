@@ -57,6 +57,10 @@ pub(crate) fn apply<'a>(root: &Path, paths: impl Iterator<Item = &'a str>) -> io
         let mut change = touch()?;
         if change == last_change && ticks < MAX_TICKS && super::outputs::is_surely_model(path) {
             ticks += 1;
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "the tree is prepared on a blocking thread"
+            )]
             std::thread::sleep(TICK);
             change = touch()?;
         }

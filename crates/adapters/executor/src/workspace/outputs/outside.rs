@@ -248,7 +248,12 @@ impl Selection {
             let is_among_results = path
                 .split_once('/')
                 .is_some_and(|(top, _)| RESULT_DIRECTORIES.contains(&top));
-            if is_surely_model(&path) || is_among_results || beside.contains(directory_of(&path)) {
+            if is_surely_model(&path)
+                || is_among_results
+                || path
+                    .match_indices('/')
+                    .any(|(end, _)| beside.contains(&path[..end]))
+            {
                 self.add_outside(&format!("{prefix}{path}"), found);
             } else if ![".lock", ".pid"].iter().any(|end| path.ends_with(end)) {
                 others.push(path);

@@ -227,6 +227,7 @@ impl<'a> Scan<'a> {
             self.follow_words(word);
             if at > 0 {
                 self.follow_started(&command[at - 1], word);
+                self.follow_settings(&command[at - 1], word);
                 let pieces = word
                     .split(['=', ',', '[', ']'])
                     .filter(|piece| piece.contains(['/', '.', '*']));
@@ -283,7 +284,22 @@ impl<'a> Scan<'a> {
     fn follow(&mut self, path: &Path) {
         let path = normalized(path);
         let is_text = [
-            "py", "sh", "bash", "sbatch", "slurm", "yaml", "yml", "toml", "ini", "gin", "ipynb",
+            "py",
+            "sh",
+            "bash",
+            "sbatch",
+            "slurm",
+            "yaml",
+            "yml",
+            "toml",
+            "ini",
+            "gin",
+            "ipynb",
+            "cfg",
+            "conf",
+            "config",
+            "properties",
+            "args",
         ]
         .contains(&extension(&path))
             || is_script(&path);
@@ -343,6 +359,9 @@ impl<'a> Scan<'a> {
                 "py" => self.python_line(directory, line),
                 "yaml" | "yml" | "json" => self.yaml_line(directory, line.trim_end_matches(',')),
                 "toml" | "ini" | "gin" => self.yaml_line(directory, &line.replacen('=', ": ", 1)),
+                "cfg" | "conf" | "config" | "properties" | "args" | "txt" => {
+                    self.settings_line(directory, line)
+                }
                 _ => self.shell_line(directory, line),
             }
         }

@@ -190,6 +190,10 @@ fn directives(script: &str) -> Vec<(String, String)> {
     let mut words = words.peekable();
     let mut found = Vec::new();
     while let Some(word) = words.next() {
+        if !word.starts_with('-') {
+            found.push((word, String::new()));
+            continue;
+        }
         let (name, value) = match word.starts_with("--") {
             true => word.split_once('=').unwrap_or((&word, "")),
             false => word.split_at_checked(2).unwrap_or((&word, "")),

@@ -6,6 +6,25 @@ use super::Scan;
 use super::lines::{has_output_word, identifier};
 
 impl Scan<'_> {
+    /// The file of an option such as `--config` holds settings, whatever its extension.
+    pub(super) fn follow_settings(&mut self, before: &str, word: &str) {
+        let (option, name) = word.split_once('=').unwrap_or((before, word));
+        let path = super::normalized(&self.start.join(name));
+        let words = ["conf", "cfg", "settings", "param", "flag"];
+        if option.starts_with('-')
+            && words.iter().any(|word| option.contains(word))
+            && path.is_file()
+        {
+            self.add_file(path);
+        }
+    }
+
+    /// A line of unknown syntax: `name = value`, `name: value` or `--name value`. A shell may source it too.
+    pub(super) fn settings_line(&mut self, directory: &Path, line: &str) {
+        self.shell_line(directory, line);
+        self.yaml_line(directory, &line.replacen('=', ": ", 1));
+    }
+
     pub(super) fn yaml_line(&mut self, directory: &Path, line: &str) {
         let line = line.split(" #").next().unwrap_or_default();
         // An item of a list has no key.
