@@ -14,6 +14,8 @@ pub(super) struct Mixtures {
     last: BTreeMap<(String, Form), (i64, u64)>,
     /// The curves that got different values at one step.
     pub(super) mixed: BTreeSet<String>,
+    /// The first curve whose steps went back.
+    pub(super) restarted: Option<String>,
 }
 
 impl Mixtures {
@@ -23,6 +25,9 @@ impl Mixtures {
         }
         let bits = point.value.to_bits();
         let last = (self.last).insert((point.tag.clone(), form), (point.step, bits));
+        if last.is_some_and(|(step, _)| step > point.step) {
+            self.restarted.get_or_insert_with(|| point.tag.clone());
+        }
         if last.is_some_and(|(step, last_bits)| step == point.step && last_bits != bits) {
             self.mixed.insert(point.tag.clone());
         }

@@ -84,6 +84,10 @@ mod tests {
                 "the printed acc give",
             ),
             (LineMetrics::only_patterns(patterns), "numbered from 0"),
+            (
+                LineMetrics::only_patterns(vec![r"0.(?<step>\d) acc (?<acc>.*)".parse().unwrap()]),
+                "go back",
+            ),
         ] {
             for text in ["step 5 loss 0.5 acc 0.1", "step 9 loss 0.4 acc 0.2"] {
                 metrics.read(Line {
@@ -93,6 +97,7 @@ mod tests {
                     at_ms: 0,
                 });
             }
+            assert_eq!(metrics.take(u64::MAX).len(), 2);
             assert!(metrics.disorder()[0].contains(expected));
         }
     }

@@ -18,7 +18,7 @@ impl Unnamed {
         if self.example.is_some() || line.len() > MAX_LINE_BYTES {
             return;
         }
-        let is_numeric = |byte: &u8| byte.is_ascii_digit() || b" \t\r,|.e+-".contains(byte);
+        let is_numeric = |byte: &u8| byte.is_ascii_digit() || b" \t\r,|.e+-[]()".contains(byte);
         if !line.iter().all(is_numeric) || !line.contains(&b'.') {
             return;
         }
@@ -47,6 +47,7 @@ mod tests {
         for (form, warns) in [
             ("N00 0.5", true),
             ("+---+\n| N | 12.5 | 3e-4 |", true),
+            ("N | 0.5 | [+0.4, +0.2]", true),
             ("7 0.N", false),
             ("0.N 0.5", false),
             ("N", false),

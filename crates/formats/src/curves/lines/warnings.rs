@@ -33,6 +33,15 @@ impl LineMetrics {
         let counted = is_counted.then(|| {
             "--metric-pattern has no `step` group, so its points are numbered from 0".to_owned()
         });
+        // A running job gets this warning where its points are recorded.
+        let restarted = self
+            .mixtures
+            .restarted
+            .as_ref()
+            .filter(|_| self.has_only_patterns);
+        let restarted = restarted.map(|name| {
+            format!("the steps of {name} go back, so several trainings may share its curve")
+        });
         let estimate = self
             .steps
             .estimate_warning()
@@ -44,6 +53,7 @@ impl LineMetrics {
                 .chain(estimate)
                 .chain(self.overwritten.warning())
                 .chain(counted)
+                .chain(restarted)
                 .chain(self.replaced.warning())
                 .chain(self.has_counted_redraws.then(|| COUNTED_REDRAWS.to_owned())),
         )

@@ -23,11 +23,17 @@ pub(super) fn is_named_like_log(path: &str) -> bool {
     parts(&stem_and_extension(path).0.to_ascii_lowercase()).any(|part| is_among(part, LOG_NAMES))
 }
 
+fn is_named_like_result(path: &str) -> bool {
+    parts(&stem_and_extension(path).0.to_ascii_lowercase())
+        .any(|part| is_result(part) || part.strip_suffix('s').is_some_and(is_result))
+}
+
 /// Whether a file of this name may hold curves.
 #[must_use]
 pub fn may_hold_curves(path: &str) -> bool {
     match stem_and_extension(path).1.to_ascii_lowercase().as_str() {
         "csv" | "tsv" | "jsonl" | "ndjson" | "log" => true,
+        "txt" if is_named_like_result(path) => true,
         "txt" | "json" => is_named_like_log(path) || path.ends_with(TRAINER_STATE),
         _ => false,
     }

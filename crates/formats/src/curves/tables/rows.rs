@@ -63,7 +63,15 @@ impl Format {
         if path.ends_with(TRAINER_STATE) {
             return Self::TrainerState;
         }
-        let delimiter = table::delimiter_of(text);
+        // A comment above the header does not show the delimiter.
+        let comments = text
+            .split_inclusive('\n')
+            .take_while(|line| line.starts_with('#'));
+        let rest = &text[comments.map(str::len).sum()..];
+        let has_header = rest
+            .trim_start_matches([' ', '"'])
+            .starts_with(char::is_alphabetic);
+        let delimiter = table::delimiter_of(if has_header { rest } else { text });
         let header = table::rows(text, delimiter).next();
         let has = |list: &str| {
             let mut names = header.iter().flat_map(table::Row::cells);

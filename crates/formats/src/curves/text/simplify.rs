@@ -80,8 +80,13 @@ static NUMBERED: LazyLock<Regex> = LazyLock::new(|| {
 });
 /// The same without a colon, as in `recall 20 0.75`.
 static CUT_OFF: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(r"(?-u)\b(recall|precision|ndcg|map|mrr|acc|accuracy) (\d+) (0?\.\d+(?:[ ,\r]|$))")
+    compiled(
+        r"(?-u)\b(recall|precision|ndcg|map|mrr|acc|accuracy) (\d+) (\d{0,2}\.\d+(?:[ ,\r]|$))",
+    )
 });
+/// `precision at k = 5: 0.9`.
+static AT_K: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)([a-z])(?: at | ?@ ?)k ?= ?(\d+) ?:"));
 /// `loss at step 100: 0.5`.
 static AT_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
@@ -265,6 +270,7 @@ pub(super) fn simplified(line: &str) -> String {
     let line = without_other_numbers(&line);
     let line = INTERVAL.replace_all(&line, "| interval");
     let line = OPERATING_POINT.replace_all(&line, "$1@${2}_$3$4");
+    let line = AT_K.replace_all(&line, "$1@$2:");
     let line = CONDITION.replace_all(&line, with_condition);
     let line = lists::paired(&line);
     let line = PHRASE.replace_all(&line, |found: &Captures<'_>| {

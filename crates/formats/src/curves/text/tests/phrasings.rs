@@ -481,3 +481,14 @@ fn the_percentage_of_a_bar_is_never_a_value() {
         );
     }
 }
+
+#[test]
+fn a_cut_off_is_part_of_the_name() {
+    assert_eq!(
+        read("epoch 1 Recall 10 51.5 Hits @10: 0.5")
+            .split(' ')
+            .next(),
+        Some("recall_10@1=51.5")
+    );
+    assert_eq!(read("Precision at k = 5: 72.2"), "precision@5@0=72.2");
+}
