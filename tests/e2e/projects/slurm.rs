@@ -13,6 +13,7 @@ cd $SLURM_SUBMIT_DIR
 test $SLURM_JOB_ACCOUNT@$SLURM_CLUSTER_NAME = lab@muster
 srun --unbuffered -n 1 --cpus-per-task=$SLURM_CPUS_PER_TASK cat name.txt
 echo $SLURM_ARRAY_TASK_ID of $SLURM_ARRAY_TASK_COUNT by $SLURM_ARRAY_TASK_STEP: $SLURM_CPUS_PER_TASK $SLURM_MEM_PER_NODE $((SLURM_JOB_ID < 1 << 31)) $SLURM_JOB_NAME
+test $(srun printenv SLURM_STEP_ID) = 1
 ! srun -n4 true
 ";
 

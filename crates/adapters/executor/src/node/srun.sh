@@ -37,4 +37,10 @@ while [ $# -gt 0 ]; do
     esac
 done
 [ $# -gt 0 ] || refuse "no command"
+# mkdir is atomic, so concurrent steps get different numbers.
+step=0
+until mkdir "${0%/*}/step-$step" 2>/dev/null || [ ! -d "${0%/*}/step-$step" ]; do
+    while [ -d "${0%/*}/step-$step" ]; do step=$((step + 1)); done
+done
+export SLURM_STEP_ID=$step SLURM_STEPID=$step
 exec "$@"
