@@ -118,7 +118,7 @@ impl Printed {
         );
         // A resumed attempt also has the directories of earlier ones, whose lines are not in its log.
         if later >= same.len() {
-            return (Curves::default(), String::new());
+            return (Curves::default(), " Its lines were not found in the console, so its metrics are only those of its files.".to_owned());
         }
         let is_ordered = same.len() < 2 || directory.starts_with("multirun/20");
         let next =
