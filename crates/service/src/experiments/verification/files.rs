@@ -183,6 +183,7 @@ pub(super) fn pattern_of(path: &str) -> String {
         parts.push(match without_numbers(&without_ids(part)) {
             Some(pattern) if pattern.contains(|letter: char| letter.is_ascii_digit()) => pattern,
             Some(_) => "*".to_owned(),
+            None if is_random_word(part) => "*".to_owned(),
             None => part.to_owned(),
         });
     }
@@ -218,6 +219,14 @@ fn without_numbers(name: &str) -> Option<String> {
         rest = after;
     }
     (replaced >= 6).then(|| pattern + rest)
+}
+
+/// Such as `iw8ucbukgm`. Unlike in `epoch120` or `resnet50`, a letter follows a digit.
+fn is_random_word(name: &str) -> bool {
+    name.len() >= 8
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric())
+        && (name.as_bytes().windows(2))
+            .any(|pair| pair[0].is_ascii_digit() && pair[1].is_ascii_alphabetic())
 }
 
 /// Replaces UUIDs, and hexadecimal ids such as `uuid4().hex[:8]`, with a number.
@@ -465,6 +474,7 @@ mod tests {
                 "3f2a9c1e/gem_2027_1517d0f096a04c3d8e4f0a1b2c3d4e5f.pt",
                 "*/gem_*_*.pt",
             ),
+            ("resnet50/iw8ucbukgm/a.pt", "resnet50/*/a.pt"),
             ("epoch12.pt", "epoch12.pt"),
         ] {
             assert_eq!(pattern_of(path), pattern);
