@@ -12,6 +12,22 @@ pub(super) fn identifier(text: &str) -> &str {
     &text[..end.unwrap_or(text.len())]
 }
 
+/// Turns `os.pardir + os.sep + 'data'` into `'../data'`.
+pub(super) fn with_literal_separators(line: &str) -> String {
+    let line = line
+        .replace("os.path.pardir", "'..'")
+        .replace("os.pardir", "'..'")
+        .replace("os.path.sep", "os.sep");
+    if !line.contains("os.sep") {
+        return line;
+    }
+    let line = line
+        .replace("{os.sep}", "/")
+        .replace("os.sep", "'/'")
+        .replace('"', "'");
+    line.replace("' + '", "").replace("'+'", "")
+}
+
 /// The way up that the line takes from a known directory, or from that of `__file__`, such as `../`.
 pub(super) fn levels_above(line: &str) -> String {
     let numbered = line

@@ -2,7 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use super::lines::{has_output_word, identifier, joined_paths, levels_above};
+use super::lines::{
+    has_output_word, identifier, joined_paths, levels_above, with_literal_separators,
+};
 use super::{MAX_FILES, Scan};
 use crate::capture::glob_matches;
 use crate::commands::run::included::{normalized, relative};
@@ -326,9 +328,7 @@ impl Scan<'_> {
         self.note_dotenv_call(directory, line);
         self.output_directories.see_line(line);
         self.add_paths_of_anchors(line);
-        let line = &line
-            .replace("os.path.pardir", "'..'")
-            .replace("os.pardir", "'..'");
+        let line = &with_literal_separators(line);
         let parts: Vec<_> = line.split(['"', '\'']).collect();
         let (base, up) = self.base_of(directory, line, &parts);
         for path in joined_paths(line, up.as_deref().unwrap_or_default(), &parts) {
