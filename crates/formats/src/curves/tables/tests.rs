@@ -21,6 +21,10 @@ fn points(path: &str, text: &str, old_rows: usize) -> String {
 
 #[test]
 fn a_text_file_may_be_named_after_its_result() {
+    assert_eq!(
+        points("AUCs--a.txt", "Epoch\tAUC\n1\t0.9\n", 0),
+        "AUC@1=0.9"
+    );
     assert!(may_hold_curves("AUCs--a.txt") && !may_hold_curves("vocab.txt"));
 }
 
@@ -29,7 +33,6 @@ fn each_column_is_a_curve_over_steps_or_epochs() {
     for (path, text, expected) in [
         ("log.csv", "# run 1\nepoch;loss\n1;0,9\n", "loss@1=0.9"),
         ("log.csv", "# epoch;loss\n1;0,9\n", "loss@1=0.9"),
-        ("AUCs--a.txt", "Epoch\tAUC\n1\t0.9\n", "AUC@1=0.9"),
         ("log.csv", "# epoch,loss\n1.0e+00,5.0e-01\n", "loss@1=0.5"),
         (
             "results.csv",
