@@ -113,14 +113,16 @@ pub(super) fn python_dict(line: &str) -> Option<Fields> {
 /// Whether these values are results. Printed settings may have an epoch, and a weight that is named like a result, such as `dice`.
 pub(super) fn are_results(values: &[(String, f64)]) -> bool {
     let has = |test: fn(&str) -> bool| values.iter().any(|(name, _)| test(name));
-    has(|name| name.ends_with("loss")) || has(|name| name == "epoch") && has(is_measured)
+    has(|name| name.ends_with("loss"))
+        || has(|name| name.eq_ignore_ascii_case("epoch")) && has(is_measured)
 }
 
 /// A precision may be a number of bits.
 fn is_measured(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     name.starts_with("eval_")
-        || is_among(&name, "acc accuracy auc f1")
+        || is_among(&name, "loss acc accuracy auc f1 mrr")
+        || is_result(&name) && name.contains('@')
         || is_result(&name) && parts(&name).any(is_split) && !name.contains("precision")
 }
 

@@ -473,6 +473,8 @@ mod tests {
             ),
             (r#"{"step": 2, "split": "val", "acc": 0.5}"#, "acc", Some(2)),
             (r#"{"step": "3", "mix": 0.5}"#, "mix", Some(3)),
+            ("{'Epoch': 3, 'NDCG@5': '0.5'}", "NDCG@5", Some(3)),
+            ("{'Epoch': 3, 'Loss': 0.5}", "Loss", Some(3)),
             ("{'epoch': 100, 'dice': 0.5}", "dice", None),
             ("{'epoch': 9, 'test_precision': 32}", "test_precision", None),
             ("{'epoch': 3, 'val_dice': 0.5}", "val_dice", Some(3)),

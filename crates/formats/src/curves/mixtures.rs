@@ -20,7 +20,7 @@ pub(super) struct Mixtures {
 
 impl Mixtures {
     pub(super) fn see(&mut self, point: &Scalar, form: Form) {
-        if self.last.len() == MAX_CURVES || point.tag == "epoch" {
+        if self.last.len() == MAX_CURVES || point.tag.eq_ignore_ascii_case("epoch") {
             return;
         }
         let bits = point.value.to_bits();

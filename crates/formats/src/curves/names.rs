@@ -7,7 +7,7 @@ use regex::bytes::Regex;
 const RESULTS: &str = "loss losses acc accuracy err error mse rmse mae mape nll ppl perplexity auc auroc auprc ap ar map f iou \
     miou dice dsc precision prec recall psnr ssim fid bleu rouge wer cer reward rew return score r kl kld elbo top cost entropy \
     mrr ndcg bpc sensitivity specificity kappa pearson spearman roc aucpr merror rmsle rse mcc nmi ari ece brier silhouette lpips smape \
-    rae corr crps likelihood correlation fitness bpd";
+    rae corr crps likelihood correlation fitness bpd logp";
 /// These are results only with a number, as in `f1`, `r2` and `top5`.
 const NUMBERED: [&str; 3] = ["f", "r", "top"];
 /// Their coefficient is a result, whereas that of a loss is its weight.
@@ -40,7 +40,10 @@ pub(super) fn is_result(name: &str) -> bool {
     };
     // Without its cut-off, a hit rate is too like hours and cache hits.
     let is_hit_rate = name.contains('@') && parts(name).any(|part| is_among(part, "hr hit hits"));
-    (is_hit_rate || parts(name).any(names_one)) && !is_setting(name)
+    let is_rate = ["success_rate", "win_rate"]
+        .iter()
+        .any(|rate| name.ends_with(rate));
+    (is_hit_rate || is_rate || parts(name).any(names_one)) && !is_setting(name)
 }
 
 /// Whether a lower-case name is that of a setting or a duration.
@@ -77,7 +80,7 @@ pub(super) fn may_have_result(line: &[u8]) -> bool {
                 false => word.to_owned(),
             });
         Regex::new(&format!(
-            r"(?i-u)epoch|\bval\b|valid|eval|test|train|@[0-9]|(?:iter\w*|step|episode) [0-9]+[, ]+[a-z_ ]+-?[0-9]*\.[0-9]|{}",
+            r"(?i-u)epoch|\bval\b|valid|eval|test|train|(?:success|win).rate|@[0-9]|(?:iter\w*|step|episode) [0-9]+[, ]+[a-z_ ]+-?[0-9]*\.[0-9]|{}",
             Vec::from_iter(words).join("|")
         ))
         .expect("they are plain words")

@@ -413,7 +413,7 @@ mod tests {
             ("hits = [0.N 0.5]", "0.2"),
             ("准确率：0.N", "0.2"),
             ("Точность: 0.N", "0.2"),
-            ("success_rate: 0.N", "0.2"),
+            ("cure_rate: 0.N", "0.2"),
             ("Evaluation over 10 episodes: -14.N", "-14.1"),
             ("Average loss over the last 100 steps: 0.N", "0.2"),
             ("N00: loss 0.5", "200"),

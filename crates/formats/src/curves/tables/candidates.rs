@@ -14,6 +14,9 @@ use crate::table;
 /// Words in the names of logs. Other tables need a column that is named like a result.
 const LOG_NAMES: &str = "log logs metric metrics result results history progress summary stats scalars eval evaluation scores curve curves";
 
+/// Further words in the names of text files that may be tables. Most other text files are samples or labels.
+const RUN_NAMES: &str = "run exp experiment trial fold seed training record records report out output performance epochs log result results";
+
 pub(super) fn stem_and_extension(path: &str) -> (&str, &str) {
     let name = path.rsplit('/').next().unwrap_or(path);
     name.rsplit_once('.').unwrap_or((name, ""))
@@ -24,8 +27,11 @@ pub(super) fn is_named_like_log(path: &str) -> bool {
 }
 
 fn is_named_like_result(path: &str) -> bool {
-    parts(&stem_and_extension(path).0.to_ascii_lowercase())
-        .any(|part| is_result(part) || part.strip_suffix('s').is_some_and(is_result))
+    parts(&stem_and_extension(path).0.to_ascii_lowercase()).any(|part| {
+        is_result(part)
+            || part.strip_suffix('s').is_some_and(is_result)
+            || is_among(part.trim_end_matches(char::is_numeric), RUN_NAMES)
+    })
 }
 
 /// Whether a file of this name may hold curves.

@@ -25,7 +25,11 @@ fn a_text_file_may_be_named_after_its_result() {
         points("AUCs--a.txt", "Epoch\tAUC\n1\t0.9\n", 0),
         "AUC@1=0.9"
     );
-    assert!(may_hold_curves("AUCs--a.txt") && !may_hold_curves("vocab.txt"));
+    assert!(
+        may_hold_curves("AUCs--a.txt")
+            && may_hold_curves("run1.txt")
+            && !may_hold_curves("vocab.txt")
+    );
 }
 
 #[test]

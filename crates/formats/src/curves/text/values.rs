@@ -176,6 +176,7 @@ fn all_values_in(line: &str, has_counter: bool, has_curve: impl Fn(&str) -> bool
         let is_whole =
             text.bytes().all(|byte| byte.is_ascii_digit()) && !after.trim_start().starts_with('%');
         if !has_counter && is_message(&name, text, after)
+            || is_whole && words.ends_with("..")
             || is_whole && !has_counter && is_ambiguous(&name) && !has_curve(&name)
         {
             continue;
@@ -294,6 +295,9 @@ fn name_of(written: &str, has_counter: bool) -> Option<String> {
     if is_among(written.rsplit(' ').next()?, "it samples batches steps eta") {
         return None;
     }
+    let written = written
+        .strip_suffix("..")
+        .map_or(written, |rest| rest.trim_end_matches('.'));
     // `root` is otherwise the name of a logger.
     let written = written
         .replace("root mean", "root_mean")
@@ -320,6 +324,7 @@ fn name_of(written: &str, has_counter: bool) -> Option<String> {
     // One short word may follow, as in `loss d` or `accuracy val`.
     let has_result = match words[..] {
         [.., last] if is_result(last) => true,
+        [.., kind, "rate"] => is_result(&format!("{kind}_rate")),
         [.., result, last] => {
             is_result(result)
                 && (last.len() <= 3

@@ -492,3 +492,21 @@ fn a_cut_off_is_part_of_the_name() {
     );
     assert_eq!(read("Precision at k = 5: 72.2"), "precision@5@0=72.2");
 }
+
+#[test]
+fn indexes_rates_and_progress_messages_are_told_apart() {
+    for (line, expected) in [
+        ("batch idx:  4 loss:  0.5", "loss@4=0.5"),
+        ("Epoch no. 4 loss 0.5", "loss@4=0.5"),
+        ("Computing loss... 0", ""),
+        ("step 4 accuracy.... 0.5", "accuracy@4=0.5"),
+        (
+            "episode 4 success rate 0.5, win_rate: 0.25",
+            "success_rate@4=0.5 win_rate@4=0.25",
+        ),
+        ("step 4 frame rate 0.5, success 1", ""),
+        ("epoch 4 logp(x) = -5.5", "logp_x@4=-5.5"),
+    ] {
+        assert_eq!(read(line), expected, "{line}");
+    }
+}

@@ -253,7 +253,7 @@ fn a_result_with_a_word_of_settings_gives_a_curve_or_a_warning() {
     for (name, count) in [
         ("silhouette coefficient", 1),
         ("sharpe_ratio", 1),
-        ("success rate", 1),
+        ("cure rate", 1),
         ("learning rate", 0),
     ] {
         let mut curves = TextCurves::new(false);
