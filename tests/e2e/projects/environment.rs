@@ -117,6 +117,12 @@ fn the_job_gets_the_active_versions_unless_the_files_rule_them_out() {
             let page = node.muster(&[command, &job.id]).success();
             assert_eq!(page.contains(text), note.contains("cannot"), "{page}");
         }
+        let again = node.muster(&["rerun", "-f", &job.id]).err;
+        assert_eq!(
+            again.matches("cannot be installed").count(),
+            again.matches("within the last hour").count(),
+            "{again}"
+        );
         let packages = node.muster(&["show", &job.id, "--packages"]).success();
         assert_eq!(
             packages.contains("other"),
@@ -534,4 +540,60 @@ fn two_builds_of_one_package_are_not_installed_over_each_other() {
         );
         assert_eq!(job.said.contains("environment has tiny 1.0"), !is_own);
     }
+}
+
+#[test]
+fn a_module_that_belongs_to_no_package_is_named() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let place = lab.path().join("env");
+    let path = environment(&index, &place);
+    let root = checkout(
+        &lab,
+        &[
+            (
+                "t.py",
+                "import json, tiny\ntry:\n  import fast, copied\nexcept ImportError: pass",
+            ),
+            ("../lib/fast.py", ""),
+        ],
+    );
+    let add = "import os, site, sys; os.chdir(site.getsitepackages()[0]); open('own.pth', 'w').write(sys.argv[1]); open('copied.py', 'w')";
+    run(
+        Command::new(place.join("bin/python"))
+            .args(["-c", add])
+            .arg(root.with_file_name("lib")),
+        "python",
+    )
+    .success();
+    let said = ran(&node, &root, "python t.py", &[("PATH", &path)]).said;
+    assert!(
+        said.contains("lib/fast.py") && said.contains("/copied.py"),
+        "{said}"
+    );
+    assert_eq!(said.matches("no installed package").count(), 2, "{said}");
+}
+
+#[test]
+fn live_mode_shares_the_build_of_detection() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let path = environment(&index, &lab.path().join("env"));
+    let root = checkout(
+        &lab,
+        &[
+            ("t.py", "import sys, tiny\nprint('at', sys.prefix)"),
+            ("t.sh", "python t.py"),
+        ],
+    );
+    let [explicit, detected] = ["--env-mode live sh t.sh", "python t.py"].map(|line| {
+        let log = ran(&node, &root, line, &[("PATH", &path)]).log;
+        log.lines()
+            .find(|line| line.starts_with("at "))
+            .unwrap()
+            .to_owned()
+    });
+    assert_eq!(explicit, detected);
 }

@@ -248,7 +248,7 @@ impl Environments {
             .then(source)
             .flatten();
         let mut job = build::Job {
-            spec: wanted.clone(),
+            spec: uv_wrapper::to_build(wanted),
             source: source.map(Arc::new),
             key: String::new(),
             python: Python::default(),

@@ -43,13 +43,11 @@ impl Environments {
             let Some(mut next) = take_fallback(&mut spec) else {
                 break;
             };
-            let key = *blake3::hash(&codec::encode(&(
-                &spec,
-                confinement.account.as_ref().map(|account| account.uid),
-            )))
-            .as_bytes();
+            let keys = failure_keys(&spec, confinement);
             lock(&self.failures).retain(|_, (at, _)| at.elapsed() < RETRY_AFTER);
-            let known = lock(&self.failures).get(&key).map(|(_, why)| why.clone());
+            let known = keys
+                .iter()
+                .find_map(|key| lock(&self.failures).get(key).map(|(_, why)| why.clone()));
             let why = match known {
                 Some(why) => format!("as this node found within the last hour: {why}"),
                 None => match self
@@ -70,7 +68,7 @@ impl Environments {
                     Err(Failure::Lacking(lines)) => summarize(&lines),
                     Err(Failure::Build(lines)) => {
                         let why = summarize(&lines);
-                        lock(&self.failures).insert(key, (Instant::now(), why.clone()));
+                        lock(&self.failures).insert(keys[0], (Instant::now(), why.clone()));
                         why
                     }
                     result => return result.map(labelled(fallback)),
@@ -89,6 +87,19 @@ impl Environments {
             .await
             .map(labelled(fallback))
     }
+}
+
+/// That of the description, and for a repeat also that of its original, whose failure would otherwise be repeated.
+fn failure_keys(spec: &EnvironmentSpecV1, confinement: &Confinement) -> [[u8; 32]; 2] {
+    let user = confinement.account.as_ref().map(|account| account.uid);
+    let mut original = spec.clone();
+    original
+        .files
+        .retain(|file| file.path != EnvironmentSpec::PINS);
+    [spec.clone(), original].map(|mut spec| {
+        spec.files.sort_by(|one, other| one.path.cmp(&other.path));
+        *blake3::hash(&codec::encode(&(&spec, user))).as_bytes()
+    })
 }
 
 fn summarize(lines: &[String]) -> String {

@@ -20,6 +20,18 @@ pub(crate) fn directory(spec: &EnvironmentSpecV1, environment: &Path) -> Option<
     has_file(spec, EnvironmentSpec::UV_CHECK).then(|| environment.join("muster-uv"))
 }
 
+/// A live environment always gets the wrapper, so that jobs with and without the check share one build.
+pub(super) fn to_build(spec: &EnvironmentSpecV1) -> EnvironmentSpecV1 {
+    let mut spec = spec.clone();
+    if spec.kind == EnvironmentKind::Live && !has_file(&spec, EnvironmentSpec::UV_CHECK) {
+        spec.files.push(types::EnvironmentFile {
+            path: EnvironmentSpec::UV_CHECK.to_owned(),
+            content: Vec::new().into(),
+        });
+    }
+    spec
+}
+
 pub(super) fn steps(spec: &EnvironmentSpecV1, uv: &str, places: &Places) -> Vec<Vec<String>> {
     let Some(directory) = directory(spec, &places.environment) else {
         return Vec::new();

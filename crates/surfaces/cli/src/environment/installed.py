@@ -167,19 +167,32 @@ def installed(wanted: dict[str, str]) -> list[dict[str, Any]]:
     return [dict(package, used=name in used) for name, package in found.items()]
 
 
+def unpackaged(wanted: dict[str, str], packages: list[dict[str, Any]]) -> list[str]:
+    """The modules that were copied into the environment by hand, or that such a `.pth` file adds."""
+    owned = {module for package in packages for module in package["modules"]}
+    # The job's start directory and PYTHONPATH are checked elsewhere.
+    known = [".", *os.environ.get("PYTHONPATH", "").split(os.pathsep), sysconfig.get_path("stdlib")]
+    known = [os.path.realpath(place) for place in known]
+    files = [Path(origin) for module, origin in wanted.items() if module not in owned and os.path.isfile(origin)]
+    added = [Path(place) for place in sys.path if os.path.realpath(place) not in known and not place.endswith("lib-dynload")]
+    return [str(file) for file in files if file.parents[file.stem == "__init__"] in added]
+
+
 def main() -> None:
     asked = sys.argv[1:]
     standard = {"__main__", *getattr(sys, "stdlib_module_names", ())}
     origins = {name: origin_of(name) for name in asked if name[0] != "!" and name not in standard}
     wanted = {name: origin for name, origin in origins.items() if origin is not None}
     wanted.update((name, "") for name in asked if name[0] == "!" and has_program(name[1:]))
+    packages = installed(wanted) if wanted or not asked else []
     facts = {
         "python": f"{sys.version_info[0]}.{sys.version_info[1]}",
         "executable": sys.executable,
         "apart": sys.prefix != sys.base_prefix,
         "conda": os.path.isdir(os.path.join(sys.prefix, "conda-meta")),
         "missing": [name for name, origin in origins.items() if origin is None],
-        "packages": installed(wanted) if wanted or not asked else [],
+        "packages": packages,
+        "unpackaged": unpackaged(wanted, packages),
     }
     print("\n" + json.dumps(facts))
 

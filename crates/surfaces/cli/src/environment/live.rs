@@ -40,6 +40,9 @@ pub(super) struct Live {
     apart: bool,
     /// Modules that were named and are not there.
     missing: Vec<String>,
+    /// The files of those that are there, but in no package.
+    #[serde(default)]
+    unpackaged: Vec<String>,
     pub(super) packages: Vec<Installed>,
 }
 
@@ -197,7 +200,8 @@ pub(super) fn needed(needs: &Needs, code: &Code) -> Result<Live, String> {
     {
         return Err(lacks(name));
     }
-    if !live.packages.iter().any(|package| package.used) && !is_named {
+    if !live.packages.iter().any(|package| package.used) && live.unpackaged.is_empty() && !is_named
+    {
         let missing = live.missing.iter().find(|name| !needs.own.contains(*name));
         return Err(missing.map_or_else(
             || "the code imports only the standard library".to_owned(),
@@ -349,6 +353,7 @@ fn warnings_of(live: &Live, root: Option<&Path>) -> Vec<String> {
         }
         Some(format!("{file} is edited in your environment, but the job gets the published {name}; a copy that you install with `pip install -e` is submitted"))
     }));
+    warnings.extend(live.unpackaged.iter().map(|file| format!("{file} is part of no installed package, so the job may not find it; put it beside your script, or install it with `pip install -e`")));
     let used = live.packages.iter().filter(|package| package.used);
     warnings.extend(used.filter_map(|package| wheel_warning(package, root?)));
     warnings

@@ -92,17 +92,7 @@ pub(super) async fn store_environment(
         session.terminal.note(note);
     }
     found.check_local_paths(|path| source.is_some_and(|code| code.contains(path)))?;
-    // Where no `uv run` can ask for other packages, `live` shares the environment that detection gives.
-    let has_project = source.is_some_and(|code| {
-        code.captured_paths()
-            .any(|path| path.ends_with("pyproject.toml"))
-    });
-    let is_plain = !has_project
-        && arguments
-            .command
-            .first()
-            .is_some_and(|program| program.starts_with("python"));
-    found.check_uv_commands(packages.file.is_some() || packages.mode == Mode::Live && !is_plain);
+    found.check_uv_commands(packages.file.is_some() || packages.mode == Mode::Live);
     if let Some(path) = link {
         found.link_at(&path);
     }
