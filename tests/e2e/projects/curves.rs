@@ -162,10 +162,14 @@ echo '[2026-01-01 10:00:00,123][__main__][INFO] - epoch 4 val_acc 10' > multirun
     ran(
         &node,
         &checkout(&lab, &[("train.sh", script)]),
-        "--name study sh train.sh",
+        "--name study --tag site=north sh train.sh",
         &[],
     );
     assert_eq!(points(&node, &["study#0", "val_acc"]), "4=10");
+    let tagged = node
+        .muster(&["ls", "--all", "--where", "tags.site = 'north'"])
+        .success();
+    assert!(tagged.contains("study#0"), "{tagged}");
 }
 
 #[test]

@@ -215,10 +215,10 @@ impl Handle {
         {
             return Ok((!known.status.is_final()).then_some(known.id));
         }
-        let project = self
-            .entity(job.id, Vec::new())
-            .await?
-            .and_then(|run| run.project);
+        let parent = self.entity(job.id, vec![::tracking::Part::Tags]).await?;
+        let (project, tags) = parent
+            .map(|run| (run.project, run.tags))
+            .unwrap_or_default();
         let mut edits = vec![
             Edit::Name(format!(
                 "{}#{}",
@@ -235,6 +235,11 @@ impl Handle {
             Edit::attribute(DIRECTORY, directory),
             Edit::attribute(::tracking::Entity::CLIENT, "hydra"),
         ];
+        // MLflow's own tags, such as the name, describe only the parent.
+        let tags = tags
+            .into_iter()
+            .filter(|(name, _)| !name.starts_with("mlflow."));
+        edits.extend(tags.map(|(name, value)| Edit::tag(name, value)));
         let pairs = overrides
             .iter()
             .filter_map(|one| one.trim_start_matches('+').split_once('='));
