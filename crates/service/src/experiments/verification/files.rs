@@ -224,6 +224,9 @@ fn without_numbers(name: &str) -> Option<String> {
 /// Such as `iw8ucbukgm`. Unlike in `epoch120` or `resnet50`, a letter follows a digit.
 fn is_random_word(name: &str) -> bool {
     name.len() >= 8
+        && !["epoch", "step", "iter", "fold", "seed", "layer"]
+            .iter()
+            .any(|counter| name.contains(counter))
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric())
         && (name.as_bytes().windows(2))
             .any(|pair| pair[0].is_ascii_digit() && pair[1].is_ascii_alphabetic())
@@ -475,6 +478,7 @@ mod tests {
                 "*/gem_*_*.pt",
             ),
             ("resnet50/iw8ucbukgm/a.pt", "resnet50/*/a.pt"),
+            ("epoch3step100/a.pt", "epoch3step100/a.pt"),
             ("epoch12.pt", "epoch12.pt"),
         ] {
             assert_eq!(pattern_of(path), pattern);
