@@ -188,6 +188,7 @@ async fn fetch_all(handle: &Handle, wanted: WantedAttempt) -> Result<StartAttemp
         earlier_outputs: handle.earlier_outputs(&wanted).await?,
         earlier_metrics: handle.earlier_metrics(&wanted).await,
         counting: Box::pin(handle.counting(&wanted)).await,
+        warnings: Box::pin(handle.missing_results(&wanted)).await?,
         data: handle.data_of(&wanted).await?,
         prerequisites: handle.prerequisite_outputs(&wanted).await?,
         environment: match &wanted.spec.environment {

@@ -61,7 +61,9 @@ pub use node::{
     PinRequest, QueueView, RemoveNodeRequest,
 };
 pub use options::{CloneRequest, ExperimentOptions, SubmitRequest};
-pub use outputs::{ArtifactAbout, ArtifactAccepted, KeptView, OutputView, OutputsView};
+pub use outputs::{
+    ArtifactAbout, ArtifactAccepted, KeptView, OutputView, OutputsView, output_name,
+};
 pub use plan::{
     PlanActual, PlanOption, PlanPoint, PlanRequest, PlanView, PlanWaits, WorkloadJob,
     WorkloadLimits, WorkloadMachine, WorkloadQueue, WorkloadView,

@@ -309,11 +309,30 @@ fn small_files_beside_the_checkout_are_named() {
 fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
     let lab = Lab::new();
     let node = lab.one();
-    let script = "for file in $TMPDIR/.app/1/answers.json .cache/clip.mp4 .cache/matplotlib/fonts.json; do mkdir -p ${file%/*}; echo 1 >$file; done";
-    let job = ran(&node, &checkout(&lab, &[("t.sh", script)]), "sh t.sh", &[]);
+    let own = [
+        "$TMPDIR/.app/1/answers.json",
+        ".cache/clip.mp4",
+        "$TMPDIR/.local/share/t/emb.vec",
+        "$TMPDIR/tmp_run/weights_of/synthetic",
+    ];
+    let of_tools = [
+        ".cache/matplotlib/fonts.json",
+        "$TMPDIR/.nv/ComputeCache/kernel1",
+        "$TMPDIR/tmpa1_b2c3d/blob1",
+    ];
+    let script = format!(
+        "for file in {} {}; do mkdir -p ${{file%/*}}; echo 1 >$file; done",
+        own.join(" "),
+        of_tools.join(" ")
+    );
+    let job = ran(&node, &checkout(&lab, &[("t.sh", &script)]), "sh t.sh", &[]);
     let page = node.muster(&["show", &job.id]).success();
-    let named = ["answers.json", "clip.mp4", "fonts.json"].map(|name| page.contains(name));
-    assert_eq!(named, [true, true, false], "{page}");
+    let is_named = |path: &str| page.contains(path.trim_start_matches("$TMPDIR/"));
+    assert_eq!(
+        (own.map(is_named), of_tools.map(is_named)),
+        ([true; 4], [false; 3]),
+        "{page}"
+    );
 }
 
 #[test]
@@ -381,4 +400,23 @@ fn ignored_samples_in_a_submitted_list_are_named() {
     ];
     let said = ran(&lab.one(), &checkout(&lab, &files), "python3 t.py", &[]).said;
     assert!(said.contains("--include cats"), "{said}");
+}
+
+#[test]
+fn data_that_the_job_creates_for_want_of_the_submitters_is_named() {
+    let Some(lab) = lab() else { return };
+    let node = lab.one();
+    let files = [
+        (".gitignore", "dataset\nplots\n"),
+        ("t.sh", "xargs mkdir -p <list"),
+        ("list", "dataset plots/data"),
+        ("dataset/a", "1"),
+        ("plots/data/a", "1"),
+    ];
+    let job = ran(&node, &checkout(&lab, &files), "sh t.sh", &[]);
+    let log = node.muster(&["logs", &job.id]).err;
+    assert!(
+        log.contains("created its own dataset,") && log.contains("`--include dataset`"),
+        "{log}"
+    );
 }

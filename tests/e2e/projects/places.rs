@@ -431,7 +431,7 @@ fn results_among_scratch_files_are_named() {
 do mkdir -p $(dirname $f); echo 1 > $f; done; seq 99 > policy";
     let job = ran(&node, &checkout(&lab, &[("t.sh", script)]), "sh t.sh", &[]);
     let page = node.muster(&["show", &job.id]).success();
-    let names = " .app/a.npy, .app/results.json, ckpt_10, policy, tmp/a.out, tmp_run/scores.csv, train.log (";
+    let names = " .app/a.npy, .app/results.json, .app/state, ckpt_10, policy, tmp/a.out, tmp/a.py, tmp_run/scores.csv, train.log (";
     assert!(page.contains(names), "{page}");
 }
 

@@ -108,6 +108,13 @@ fn an_output_may_be_above_the_start_directory() {
             list.contains(" @root/log/1.pt") && !list.contains("csv"),
             "{list}"
         );
+        assert_eq!(
+            node.muster(&["get", &id, "../log/1.pt", "--to", "-"])
+                .success(),
+            "1\n"
+        );
+        node.muster(&["model", "register", "m", &id, "../log/1.pt"])
+            .success();
     }
 }
 
@@ -159,4 +166,47 @@ fn registering_by_name_says_if_that_is_a_rerun() {
     node.muster(&["rerun", "-f", "fit"]).success();
     let said = node.muster(&["model", "register", "m", "fit", "m.pt"]).err;
     assert!(said.contains(&format!("a rerun of {first}")), "{said}");
+}
+
+#[test]
+fn a_retry_and_a_later_stage_are_told_of_deletions_and_dropped_files() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "[ -e ck/1 ] && exit; echo 1 | tee ck/1 $TMPDIR/scores.csv; rm -r queue again data/bad data/old; \
+        mkdir data/old; touch again data/old/new; mv a b; exit $1";
+    let names = [
+        "queue/1",
+        "queue/2",
+        "again",
+        "a",
+        "data/bad",
+        "data/good",
+        "data/old/x",
+    ];
+    let files = [
+        &[("t.sh", script), (".gitignore", "data")][..],
+        &names.map(|name| (name, "1")),
+    ]
+    .concat();
+    let root = checkout(&lab, &files);
+    let submit = |code| {
+        ran(
+            &node,
+            &root,
+            &format!("--include data --checkpoint ck --retries 1 sh t.sh {code}"),
+            &[],
+        )
+        .id
+    };
+    let (first, retried) = (submit(0), submit(1));
+    let stage = ran(&node, &root, &format!("--after {first}:. true"), &[]).id;
+    for command in [["logs", &retried], ["logs", &stage], ["wait", &first]] {
+        let said = node.muster(&command).err;
+        assert!(
+            said.contains("deletion of a, data/bad, data/old/x, queue (")
+                && said.contains("scores.csv"),
+            "{command:?}: {said}"
+        );
+    }
+    assert_eq!(node.muster(&["wait", &stage]).err, "");
 }

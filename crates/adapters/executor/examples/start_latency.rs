@@ -148,6 +148,7 @@ fn start_of(number: u32, program: &Path) -> Result<StartAttempt, Failure> {
         restored: None,
         earlier_outputs: None,
         earlier_metrics: Vec::new(),
+        warnings: Vec::new(),
         counting: formats::curves::lines::Counting::default(),
         prerequisites: Vec::new(),
         gpus_by_number: false,

@@ -143,6 +143,8 @@ fn hold_attempt(directory: &AttemptDirectory) -> Result<(), HoldError> {
     let lines = metric::RecordLines::new(&plan);
     let is_path_unstable = !plan.is_mounted && !plan.checkpoint.is_empty();
     let note = crate::workspace::checkpoints::note_on_resuming(&order.0, &plan.checkpoint);
+    let warnings = plan.warnings.iter().map(|line| format!("warning: {line}"));
+    let notes = Vec::from_iter(note.into_iter().chain(warnings));
     let start = order.0.working_directory.clone();
     let inputs = missing_inputs::MissingInputs::watch(directory, &order.0, &plan)
         .map_err(HoldError::Spawn)?;
@@ -171,7 +173,7 @@ fn hold_attempt(directory: &AttemptDirectory) -> Result<(), HoldError> {
     if is_path_unstable {
         supervisor.say("warning: this node cannot mount the working directory at a fixed path, so absolute paths in checkpoints will not match after a move; see `muster doctor`");
     }
-    if let Some(note) = note {
+    for note in notes {
         supervisor.say(&note);
     }
     supervisor.run()?;

@@ -87,3 +87,17 @@ pub struct ArtifactAccepted {
     /// BLAKE3 of them.
     pub hash: String,
 }
+
+/// The name among the outputs of a path such as `../log`, for a job that starts in `start`. `None` if it has no `..`, or too many.
+#[must_use]
+pub fn output_name(path: &str, start: &str) -> Option<String> {
+    let rest = path.strip_prefix("../").filter(|rest| !rest.is_empty())?;
+    match (
+        std::path::Path::new(start).parent(),
+        rest.starts_with("../"),
+    ) {
+        (parent, true) => output_name(rest, parent?.to_str()?),
+        (Some(parent), false) => Some(format!("@root/{}", parent.join(rest).display())),
+        (None, false) => Some(format!("@tmp/{rest}")),
+    }
+}

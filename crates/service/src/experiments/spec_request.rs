@@ -27,7 +27,9 @@ pub(crate) fn spec_of(request: SubmitRequest) -> Result<ExperimentSpec, ServiceE
     resources.constraints.extend(sandbox.labels());
     let stored_path = |path: String| match path.as_str() {
         "." | "./" => Outputs::CHANGED.to_owned(),
-        _ => from_root(&path, &request.working_directory).unwrap_or(path),
+        _ => api::output_name(&path, &request.working_directory)
+            .filter(|name| !name.starts_with("@tmp/"))
+            .unwrap_or(path),
     };
     let outputs = Outputs {
         paths: request.outputs.into_iter().map(stored_path).collect(),
@@ -90,18 +92,6 @@ pub(crate) fn spec_of(request: SubmitRequest) -> Result<ExperimentSpec, ServiceE
         outputs: outputs.map_err(|error| invalid(&error.to_string()))?,
         origin: None,
     })
-}
-
-/// The name among the outputs of a path such as `../log`, if it is inside the checkout.
-fn from_root(path: &str, start: &str) -> Option<String> {
-    let (rest, parent) = (
-        path.strip_prefix("../")?,
-        std::path::Path::new(start).parent()?,
-    );
-    match rest.starts_with("../") {
-        true => from_root(rest, parent.to_str()?),
-        false => (!rest.is_empty()).then(|| format!("@root/{}", parent.join(rest).display())),
-    }
 }
 
 fn omitted_paths_of(paths: Vec<String>) -> Result<Since<9, Vec<String>>, ServiceError> {

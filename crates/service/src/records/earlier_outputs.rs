@@ -44,7 +44,7 @@ impl Handle {
     ) {
         let last = experiment.attempts.last().map(|last| last.token.attempt);
         if resumes(experiment) {
-            return add_earlier_losses(experiment, view);
+            return add_losses(experiment, view.attempt, &mut view.left_out);
         }
         if experiment.attempts.len() < 2 {
             return;
@@ -84,11 +84,16 @@ impl Handle {
     }
 }
 
-/// An attempt that resumes lacks whatever was not kept of those before it.
-fn add_earlier_losses(experiment: &Experiment, view: &mut OutputsView) {
-    for attempt in &experiment.attempts {
+/// Adds what was not kept of the attempts before `before` whose files are passed on.
+pub(crate) fn add_losses(experiment: &Experiment, before: u32, lines: &mut Vec<String>) {
+    let skipped = if resumes(experiment) {
+        0
+    } else {
+        experiment.attempts.len().saturating_sub(1)
+    };
+    for attempt in &experiment.attempts[skipped..] {
         let number = attempt.token.attempt;
-        if number >= view.attempt {
+        if number >= before {
             break;
         }
         if attempt
@@ -96,13 +101,11 @@ fn add_earlier_losses(experiment: &Experiment, view: &mut OutputsView) {
             .as_ref()
             .is_some_and(|end| end.cause.kind == CauseKind::NodeLost)
         {
-            view.left_out.push(format!("attempt {number}: its latest changes to files outside the checkpoint, such as a log or best model (its node was lost)"));
+            lines.push(format!("attempt {number}: its latest changes to files outside the checkpoint, such as a log or best model (its node was lost)"));
         }
         for line in last_kept(attempt).flat_map(|(_, kept)| &kept.left_out) {
-            if !line.ends_with("(it is not there)")
-                && !view.left_out.iter().any(|known| known.ends_with(line))
-            {
-                view.left_out.push(format!("attempt {number}: {line}"));
+            if !executor::is_absence(line) && !lines.iter().any(|known| known.ends_with(line)) {
+                lines.push(format!("attempt {number}: {line}"));
             }
         }
     }

@@ -13,7 +13,7 @@ use types::{
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::records::attempt_records::RecordReader;
-use crate::records::earlier_outputs::{add_absent, resumes};
+use crate::records::earlier_outputs::{add_absent, add_losses, resumes};
 use crate::records::run::Selection;
 use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
@@ -53,6 +53,39 @@ impl Handle {
                 Ok(None)
             }
         }
+    }
+
+    /// What an attempt lacks of the work that it continues: that of its earlier attempts, and of the experiments that it waited for.
+    ///
+    /// # Errors
+    /// One of those cannot be read.
+    pub async fn missing_results(
+        &self,
+        wanted: &WantedAttempt,
+    ) -> Result<Vec<String>, ServiceError> {
+        const MAX_LINES: usize = 16;
+        let is_resumed =
+            !wanted.spec.policy.checkpoint_directory.is_empty() && wanted.token.attempt > 1;
+        let own = is_resumed.then_some((wanted.token.experiment, wanted.token.attempt));
+        let mut sources = Vec::from_iter(own);
+        for prerequisite in wanted.spec.after.iter() {
+            sources.extend(prerequisite.experiments.iter().map(|id| (*id, u32::MAX)));
+        }
+        let mut all = Vec::new();
+        for (id, before) in sources {
+            let mut lines = Vec::new();
+            add_losses(&self.own_record(id).await?, before, &mut lines);
+            all.extend(
+                lines
+                    .iter()
+                    .map(|line| format!("not kept from {id}, {line}")),
+            );
+        }
+        if all.len() > MAX_LINES {
+            all.truncate(MAX_LINES);
+            all.push("more was not kept; `muster get ID --list` names it".to_owned());
+        }
+        Ok(all)
     }
 
     /// The outputs of the experiments that an attempt waited for.

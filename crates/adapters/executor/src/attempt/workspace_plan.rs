@@ -56,6 +56,9 @@ pub(crate) struct WorkspacePlan {
     /// Which packages the job got, if the submitted ones could not be installed.
     #[serde(skip)]
     pub(crate) fallback: Option<String>,
+    /// For the start of the log.
+    #[serde(skip)]
+    pub(crate) warnings: Vec<String>,
     /// When it was written, by the clock of the file system. The job wrote no file that is older.
     #[serde(skip)]
     pub(crate) written: Option<SystemTime>,
@@ -68,6 +71,7 @@ impl WorkspacePlan {
             || !self.data_mounts.is_empty()
             || !self.omitted_paths.is_empty()
             || self.fallback.is_some()
+            || !self.warnings.is_empty()
         {
             let additions = (
                 &self.earlier_metrics,
@@ -75,6 +79,7 @@ impl WorkspacePlan {
                 &self.data_mounts,
                 &self.omitted_paths,
                 &self.fallback,
+                &self.warnings,
             );
             durable_file::create(&directory.root.join(ADDITIONS), &codec::encode(&additions))?;
         }
@@ -85,7 +90,7 @@ impl WorkspacePlan {
     pub(crate) fn read(directory: &AttemptDirectory) -> io::Result<Option<Self>> {
         let read = |name| durable_file::read_if_there(&directory.root.join(name), MAX_STORED_BYTES);
         let additions = read(ADDITIONS)?.unwrap_or_default();
-        let (earlier_metrics, counting, data_mounts, omitted_paths, fallback) =
+        let (earlier_metrics, counting, data_mounts, omitted_paths, fallback, warnings) =
             codec::decode(&additions, MAX_STORED_BYTES).unwrap_or_default();
         let written = directory
             .root
@@ -99,6 +104,7 @@ impl WorkspacePlan {
             data_mounts,
             omitted_paths,
             fallback,
+            warnings,
             ..codec::decode(&bytes, MAX_STORED_BYTES).unwrap_or_default()
         }))
     }

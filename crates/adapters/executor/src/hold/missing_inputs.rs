@@ -22,6 +22,8 @@ const CREATION_TIMEOUT_MS: u64 = 5_000;
 /// A concurrent mount or rename anywhere on the machine can make a cached lookup fail.
 const LOOKUP_TRIES: usize = 3;
 const MAX_NAMED: usize = 10;
+/// A program that lacks something of such a name often downloads or computes it, with another result than the submitter's.
+const INPUT_WORDS: &str = "data dataset datasets corpus vocab split splits tokenizer processed preprocessed features pretrained";
 
 #[derive(Debug)]
 struct Watched {
@@ -33,6 +35,8 @@ struct Watched {
     /// The kernel may evict the entry later.
     missed_at_ms: Option<u64>,
     is_reported: bool,
+    /// It is named even if the job creates it.
+    is_likely_input: bool,
 }
 
 #[derive(PartialEq, Eq)]
@@ -65,9 +69,13 @@ impl Watched {
     }
 }
 
-/// The omitted paths that the job has not created.
 #[derive(Debug, Default)]
-pub(super) struct MissingInputs(Vec<Watched>);
+pub(super) struct MissingInputs {
+    /// The omitted paths that the job has not created.
+    absent: Vec<Watched>,
+    /// The names of the likely inputs that it has.
+    created: Vec<String>,
+}
 
 impl MissingInputs {
     /// Call it before the job starts.
@@ -94,6 +102,7 @@ impl MissingInputs {
                 name: from_start(&order.working_directory, path),
                 missed_at_ms: None,
                 is_reported: false,
+                is_likely_input: is_likely_input(path, &plan.omitted_paths),
             }
         });
 
@@ -106,7 +115,10 @@ impl MissingInputs {
             })
         };
         let all = all.filter(|one| !is_declared(&one.name) && one.lookup() == Lookup::NotCached);
-        Ok(Self(all.collect()))
+        Ok(Self {
+            absent: all.collect(),
+            created: Vec::new(),
+        })
     }
 
     /// A warning about the paths that have now been missing for a while.
@@ -118,24 +130,38 @@ impl MissingInputs {
     /// A warning about the remaining ones, after the job's end. It may wait for the disk.
     pub(super) fn finish(&mut self) -> Option<String> {
         self.update(0);
-        self.0.retain(|one| {
+        self.absent.retain(|one| {
             one.missed_at_ms.is_some()
                 && statat(&*one.base, &one.path, AtFlags::SYMLINK_NOFOLLOW).is_err()
         });
         self.report(u64::MAX)
     }
 
+    /// A warning about the likely inputs that the job has created.
+    pub(super) fn replacements(&self) -> Option<String> {
+        describe(
+            "created its own",
+            &Vec::from_iter(self.created.iter().map(String::as_str)),
+        )
+    }
+
     /// Describes all that were reported and are still missing.
     pub(super) fn summary(&self) -> Option<String> {
-        let reported = self.0.iter().filter(|one| one.is_reported);
-        describe(&Vec::from_iter(reported.map(|one| one.name.as_str())))
+        let reported = self.absent.iter().filter(|one| one.is_reported);
+        describe(
+            "looked for",
+            &Vec::from_iter(reported.map(|one| one.name.as_str())),
+        )
     }
 
     fn update(&mut self, now_ms: u64) {
-        self.0.retain_mut(|one| {
+        self.absent.retain_mut(|one| {
             let lookup = one.lookup();
             if lookup == Lookup::Failed {
                 one.missed_at_ms.get_or_insert(now_ms);
+            }
+            if lookup == Lookup::Found && one.is_likely_input && !one.is_reported {
+                self.created.push(one.name.clone());
             }
             lookup != Lookup::Found
         });
@@ -143,14 +169,25 @@ impl MissingInputs {
 
     fn report(&mut self, missed_by_ms: u64) -> Option<String> {
         let mut names = Vec::new();
-        for one in &mut self.0 {
+        for one in &mut self.absent {
             if !one.is_reported && one.missed_at_ms.is_some_and(|at| at <= missed_by_ms) {
                 one.is_reported = true;
                 names.push(one.name.as_str());
             }
         }
-        describe(&names)
+        describe("looked for", &names)
     }
+}
+
+/// What is inside another omitted directory is named with that, or is a result.
+fn is_likely_input(path: &str, omitted: &[String]) -> bool {
+    let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
+    let mut words = name.split(|letter: char| !letter.is_ascii_alphabetic());
+    words.any(|word| {
+        INPUT_WORDS
+            .split(' ')
+            .any(|known| word.eq_ignore_ascii_case(known))
+    }) && !omitted.iter().any(|other| other == parent)
 }
 
 /// The way from `start` to `path`, which are both relative to the root.
@@ -162,7 +199,7 @@ fn from_start(start: &str, path: &str) -> String {
     Vec::from_iter(up.chain(path.split('/').skip(common))).join("/")
 }
 
-fn describe(names: &[&str]) -> Option<String> {
+fn describe(action: &str, names: &[&str]) -> Option<String> {
     names.first()?;
     let option = |name: &&str| format!("--include {}", shlex::try_quote(name).unwrap_or_default());
     let named = &names[..names.len().min(MAX_NAMED)];
@@ -171,7 +208,7 @@ fn describe(names: &[&str]) -> Option<String> {
         count => format!(" and {count} more"),
     };
     Some(format!(
-        "the job looked for {}{more}, which you have but did not submit; if it is an input, add `{}`",
+        "the job {action} {}{more}, which you have but did not submit; if it is an input, add `{}`",
         named.join(", "),
         Vec::from_iter(named.iter().map(option)).join(" ")
     ))

@@ -1,7 +1,6 @@
 //! Artifacts of a running attempt: given by requests, and looked at, as its outputs are.
 
 use std::fs::File;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::path::PathBuf;
 
@@ -154,14 +153,10 @@ pub(super) fn selected_outputs(
         .iter()
         .rfind(|(name, _)| name == "HOME")
         .map(|(_, home)| Path::new(home));
-    let start = directory
-        .order()
-        .metadata()
-        .map_or(i64::MAX, |order| order.mtime());
     let node_directory = directory.root.ancestors().nth(2).unwrap_or(&directory.root);
     let home = home
         .filter(|_| plan.cache.is_none() && !plan.baseline.is_empty())
-        .map(|home| (home, start, node_directory));
+        .map(|home| (home, node_directory));
     let added = data::added(directory);
     let elsewhere = Some(outputs::Elsewhere {
         has_ended,

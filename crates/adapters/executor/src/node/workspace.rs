@@ -19,8 +19,8 @@ use crate::sandbox::probe;
 use crate::sandbox::protection::Confinement;
 use crate::workspace::carry_over::Places;
 use crate::workspace::layout::{LayoutError, lay_out};
-use crate::workspace::outputs::TEMPORARY_PLACES;
 use crate::workspace::outputs::walk::{Seen, Walk};
+use crate::workspace::outputs::{TEMPORARY_PLACES, deletions};
 use crate::workspace::start::{StartAttempt, is_metric_file, may_hold_metrics};
 use crate::workspace::submitted_log::{content_key, path_key};
 use crate::workspace::{checkpoints, data, file_order, mount_point, tool_state};
@@ -97,6 +97,7 @@ pub(super) fn materialize(
             metric_patterns: spec.policy.metric_patterns.to_vec(),
             earlier_metrics: start.earlier_metrics.iter().cloned().collect(),
             omitted_paths: spec.omitted_paths.to_vec(),
+            warnings: start.warnings.clone(),
             counting: start.counting.clone(),
             baseline: attacher.log_keys.drain(..).collect(),
             data_mounts: data::mounts(attacher, directory).map_err(PrepareError::Directory)?,
@@ -279,12 +280,13 @@ impl Workspace {
         /// Code with more tables holds data, which would take long to hash.
         const MAX_TABLES: usize = 64;
         let Self { plan, restored, .. } = self;
-        let mut tables_left = MAX_TABLES;
+        let (mut tables_left, mut submitted) = (MAX_TABLES, Vec::new());
         let visit = |inside: &str, seen| {
             let path = &format!("{prefix}{inside}");
             match seen {
                 Seen::Entry(found) if !restored.contains(path) => {
                     plan.baseline.insert(found.fingerprint(path));
+                    submitted.push(path.clone());
                     let is_table = may_hold_metrics(path) && tables_left > 0;
                     if (is_table || is_metric_file(path)) && !is_event_file(path) {
                         tables_left = tables_left.saturating_sub(1);
@@ -298,6 +300,10 @@ impl Workspace {
                 Seen::Entry(_) | Seen::Special | Seen::Unreadable(_) => {}
             }
         };
-        Walk::without_caches(visit).tree(&beneath::open_start(root, "")?)
+        Walk::without_caches(visit).tree(&beneath::open_start(root, "")?)?;
+        if prefix.is_empty() && !submitted.is_empty() {
+            deletions::store_submitted(root, &submitted)?;
+        }
+        Ok(())
     }
 }

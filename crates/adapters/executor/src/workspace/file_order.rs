@@ -24,7 +24,8 @@ fn sort_key(path: &str) -> (bool, Vec<Vec<u8>>) {
         false => run.to_vec(),
     };
     (
-        path.contains("last") || path.contains("latest"),
+        path.split(|letter: char| !letter.is_ascii_alphabetic())
+            .any(|word| word == "last" || word == "latest"),
         runs.map(padded).collect(),
     )
 }
@@ -67,4 +68,15 @@ pub(crate) fn apply<'a>(root: &Path, paths: impl Iterator<Item = &'a str>) -> io
         last_change = change;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn last_counts_only_as_a_word() {
+        assert!(
+            ["elastic/s9.pt", "elastic/s10.pt", "elastic/last.pt"]
+                .is_sorted_by_key(|path| super::sort_key(path))
+        );
+    }
 }

@@ -1,6 +1,7 @@
 //! Selects the outputs of an attempt in its working tree, within the limits.
 
 pub(crate) mod checkout;
+pub(crate) mod deletions;
 mod home;
 mod links;
 mod outside;
@@ -71,7 +72,8 @@ const MAX_NOTES: usize = 1_000;
 const ABSENT: &str = "it is not there";
 
 /// Whether a line of [`Left::left_out`] reports a path that does not exist.
-pub(crate) fn is_absence(line: &str) -> bool {
+#[must_use]
+pub fn is_absence(line: &str) -> bool {
     line.trim_end_matches(')').ends_with(ABSENT)
 }
 
@@ -112,8 +114,8 @@ pub(crate) struct Elsewhere<'a> {
     pub(crate) temporary: &'a Path,
     /// What it added to its data sets.
     pub(crate) added: &'a Path,
-    /// Its home if that outlasts it, with the second at which the job started and the node's own directory.
-    pub(crate) home: Option<(&'a Path, i64, &'a Path)>,
+    /// Its home if that outlasts it, with the node's own directory.
+    pub(crate) home: Option<(&'a Path, &'a Path)>,
 }
 
 /// The same, where [`Outputs::CHANGED`] selects what differs from the baseline of `plan`, and the models `elsewhere`.
@@ -174,9 +176,10 @@ pub(crate) fn find_with(
                 selection.name_models_in_cache(&cache, name, start);
             }
         }
-        if let Some((home, start, node_directory)) = elsewhere.home {
+        if let Some(((home, node_directory), start)) = elsewhere.home.zip(plan.written) {
             selection.name_models_at_home(home, start, node_directory);
         }
+        selection.name_deletions((work, below), elsewhere.temporary, plan);
     }
     selection.finish(outputs.limit_bytes())
 }

@@ -31,6 +31,8 @@ pub struct StartAttempt {
     pub earlier_outputs: Option<Restored>,
     /// The names of the metrics that it continues.
     pub earlier_metrics: Vec<String>,
+    /// For the start of its log.
+    pub warnings: Vec<String>,
     /// How earlier attempts counted.
     pub counting: formats::curves::lines::Counting,
     /// Data sets that it reads.

@@ -221,6 +221,7 @@ pub(crate) fn start_of(number: u32, command: Vec<String>) -> StartAttempt {
         restored: None,
         earlier_outputs: None,
         earlier_metrics: Vec::new(),
+        warnings: Vec::new(),
         counting: formats::curves::lines::Counting::default(),
         prerequisites: Vec::new(),
         gpus_by_number: false,

@@ -63,7 +63,7 @@ async fn run_for_sweep(
             &read_list(&member.id, arguments, session).await?,
             "a list of outputs",
         )?;
-        let wanted = select(&view, arguments.path.as_deref())?;
+        let wanted = select_as_written(&view, arguments, session).await?;
         if arguments.list {
             let part = OutputsView {
                 entries: wanted.into_iter().cloned().collect(),
@@ -106,7 +106,7 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
         return session.print(&bytes, "a list of outputs", output::outputs);
     }
     let view: OutputsView = parse(&bytes, "a list of outputs")?;
-    let wanted = select(&view, arguments.path.as_deref())?;
+    let wanted = select_as_written(&view, arguments, session).await?;
     if arguments.list {
         let part = OutputsView {
             entries: wanted.into_iter().cloned().collect(),
@@ -125,6 +125,32 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
         attempt => format!("attempt {attempt} of {}", view.experiment),
     };
     fetch(&view, &wanted, (&to, &label), session).await
+}
+
+/// The name among the outputs of a path that may lead above the job's start directory.
+pub(super) async fn output_name(id: &str, path: &str, session: &Session) -> Result<String, Error> {
+    if !path.starts_with("../") {
+        return Ok(path.to_owned());
+    }
+    let bytes = session
+        .read(&format!("/experiments/{}", encode(id)))
+        .await?;
+    let detail: api::ExperimentDetail = parse(&bytes, "an experiment")?;
+    Ok(api::output_name(path, &detail.working_directory).unwrap_or_else(|| path.to_owned()))
+}
+
+async fn select_as_written<'a>(
+    view: &'a OutputsView,
+    arguments: &Arguments,
+    session: &Session,
+) -> Result<Vec<&'a OutputView>, Error> {
+    match &arguments.path {
+        Some(path) => select(
+            view,
+            Some(&output_name(&view.experiment, path, session).await?),
+        ),
+        None => select(view, None),
+    }
 }
 
 /// The entries that a path names; all without one.

@@ -59,7 +59,7 @@ pub(super) async fn run(command: &Command, session: &Session) -> Result<(), Erro
         } => {
             let request = RegisterModelRequest {
                 experiment: experiment.clone(),
-                path: path.clone(),
+                path: super::get::output_name(experiment, path, session).await?,
                 attempt: *attempt,
             };
             let bytes = session

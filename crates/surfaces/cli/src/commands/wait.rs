@@ -78,7 +78,12 @@ async fn wait_for(id: &str, session: &Session) -> Result<Option<i32>, Error> {
             session.client.get(&path).await
         })
         .await?;
-        let ExperimentDetail { summary, cause, .. } = parse(&bytes, "an experiment")?;
+        let ExperimentDetail {
+            summary,
+            cause,
+            attempts,
+            ..
+        } = parse(&bytes, "an experiment")?;
         if ["finished", "failed", "stopped", "lost"].contains(&summary.state.as_str()) {
             let reason = cause
                 .as_ref()
@@ -94,6 +99,13 @@ async fn wait_for(id: &str, session: &Session) -> Result<Option<i32>, Error> {
                     reason.unwrap_or_default()
                 ),
             })?;
+            let kept = attempts
+                .last()
+                .into_iter()
+                .flat_map(|attempt| &attempt.outputs);
+            for line in kept.flat_map(|kept| &kept.left_out) {
+                session.terminal.warn(&format!("not kept: {}", plain(line)));
+            }
             return Ok(cause
                 .as_ref()
                 .map_or((summary.state != "finished").then_some(1), failure_code));

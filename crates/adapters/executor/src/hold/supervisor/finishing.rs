@@ -64,7 +64,12 @@ impl Supervisor {
     /// Logs what the working tree shows about the job's end, and returns it as evidence.
     fn explain_files(&mut self, console: &[Said]) -> Vec<String> {
         // First, because the other explanation looks up paths itself.
-        if let Some(line) = self.inputs.finish() {
+        for line in self
+            .inputs
+            .finish()
+            .into_iter()
+            .chain(self.inputs.replacements())
+        {
             self.say(&format!("warning: {line}"));
         }
         let ignored = self.explain_ignored_file(console);

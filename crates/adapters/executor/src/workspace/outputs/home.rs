@@ -1,9 +1,8 @@
 //! Searches a real home directory for the models that a job wrote.
 
 use std::collections::VecDeque;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
-use std::time::UNIX_EPOCH;
+use std::time::SystemTime;
 
 /// A home may be huge, and the job holds its resources during the search. So the effort grows with the job's duration.
 const ENTRIES_PER_SECOND: usize = 2_000;
@@ -11,17 +10,16 @@ const MAX_ENTRIES: usize = 100_000;
 /// Of one unchanged directory, so that a data set does not use up the budget.
 const MAX_UNCHANGED_ENTRIES: usize = 200;
 
-/// The wanted files that were modified since `start`, in seconds since 1970.
+/// The wanted files that were modified since `start`.
 ///
 /// Changed directories come first. The others follow by depth, because overwriting a file does not change its directory.
 pub(super) fn files_since(
     home: &Path,
-    start: i64,
+    start: SystemTime,
     node_directory: &Path,
     is_wanted: fn(&str) -> bool,
 ) -> Vec<String> {
-    let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
-    let seconds = usize::try_from(now.saturating_sub(start.unsigned_abs())).unwrap_or(0);
+    let seconds = usize::try_from(start.elapsed().unwrap_or_default().as_secs()).unwrap_or(0);
     let mut budget = (seconds + 1)
         .saturating_mul(ENTRIES_PER_SECOND)
         .min(MAX_ENTRIES);
@@ -37,7 +35,12 @@ pub(super) fn files_since(
             if entry.file_name().as_encoded_bytes().starts_with(b".") || path == node_directory {
                 continue;
             }
-            let is_new = || entry.metadata().is_ok_and(|file| file.mtime() >= start);
+            let is_new = || {
+                entry
+                    .metadata()
+                    .and_then(|file| file.modified())
+                    .is_ok_and(|time| time >= start)
+            };
             let Ok(kind) = entry.file_type() else {
                 continue;
             };
@@ -63,6 +66,7 @@ fn is_code(directory: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use std::fs::{self, File};
+    use std::time::{Duration, UNIX_EPOCH};
 
     use super::*;
 
@@ -80,7 +84,12 @@ mod tests {
                 .set_modified(UNIX_EPOCH)
                 .unwrap();
         }
-        let found = files_since(home.path(), 1, &at("node"), |_| true);
+        let found = files_since(
+            home.path(),
+            UNIX_EPOCH + Duration::from_secs(1),
+            &at("node"),
+            |_| true,
+        );
         assert_eq!(found, [at("study/fold/1/new.pt").to_str().unwrap()]);
     }
 }

@@ -77,7 +77,7 @@ const RESULT_WORDS: &str = "result model weights checkpoint ckpt score metric tr
 /// Files of these formats may be results too, unless a path has one of [`TOOLS`].
 const DATA_EXTENSIONS: &str = "json yaml yml xml html md npz pkl pickle mat h5 feather dat out gif jpeg tif tiff mp4 wav nii gz zip";
 const TOOLS: &str = "matplotlib triton torchinductor torchelastic torch_extensions jupyter ipython huggingface wandb clearml conda mamba \
-    poetry virtualenv .config/ /uv/ /pip/ pip- uv- joblib_ .git/";
+    poetry virtualenv .config/ /uv/ /pip/ pip- uv- joblib_ .git/ .nv/ .cupy/ .ssh/ .aws/ .pki/ .local/bin/ .npm/ .cargo/ pymp- pytest- hsperf";
 const RESULT_DIRECTORIES: [&str; 7] = [
     "logs",
     "results",
@@ -115,18 +115,30 @@ fn is_named_like_result(path: &str) -> bool {
     let is_data = DATA_EXTENSIONS
         .split(' ')
         .any(|known| Some(known) == extension)
-        && !TOOLS.split(' ').any(|tool| path.contains(tool));
+        && !is_of_tool(path);
     (is_data || RESULT_WORDS.split(' ').any(|word| name.contains(word)))
         && !is_code
         && !is_download(path)
 }
 
-/// People also call their own directories `tmp`.
-fn is_left_in_tmp(path: &str) -> bool {
-    let extension = Path::new(path).extension().unwrap_or_default();
-    path.starts_with("tmp")
-        && path.contains('/')
-        && SCRATCH_EXTENSIONS.iter().all(|known| extension != *known)
+fn is_of_tool(path: &str) -> bool {
+    TOOLS.split(' ').any(|tool| path.contains(tool))
+}
+
+/// Whether a file in a hidden or scratch directory may be a result. People give such names to their own directories too.
+fn is_worth_naming(path: &str) -> bool {
+    let file = Path::new(path);
+    let extension = file.extension().unwrap_or_default();
+    let is_own = path.split_once('/').is_some_and(|(top, _)| {
+        let is_generated =
+            top.starts_with("tmp.") || top.starts_with("tmp") && top.len() == "tmpXXXXXXXX".len();
+        !(is_generated && SCRATCH_EXTENSIONS.iter().any(|known| extension == *known)
+            || ["lock", "pid"].iter().any(|known| extension == *known)
+            || path[directory_of(path).len()..].starts_with("/.")
+            || is_of_tool(path)
+            || is_download(path))
+    });
+    is_own || may_be_own_model(path) || is_named_like_result(path)
 }
 
 /// Libraries keep downloaded and temporary models in hidden and scratch directories, but not under such names.
@@ -146,7 +158,7 @@ fn is_download(path: &str) -> bool {
         ".keras/",
         "tfhub",
         "site-packages/",
-        ".muster-",
+        ".muster",
     ]
     .iter()
     .any(|part| path.contains(part))
@@ -169,9 +181,7 @@ fn files_in(
     let visit = |path: &str, seen| {
         if let Seen::Entry(found) = seen
             && matches!(found.kind, LeftKind::File { bytes: 1.., .. })
-            && (!path.starts_with('.') && !path.contains("/.")
-                || may_be_own_model(path)
-                || is_named_like_result(path))
+            && (!path.starts_with('.') && !path.contains("/.") || is_worth_naming(path))
             && files.len() < super::MAX_CANDIDATES
             && is_wanted(path)
         {
@@ -241,9 +251,7 @@ impl Selection {
             .filter(|directory| !directory.is_empty())
             .collect();
         let mut others = Vec::from_iter(scratch.into_iter().map(|(path, _)| path));
-        others.retain(|path| {
-            may_be_own_model(path) || is_named_like_result(path) || is_left_in_tmp(path)
-        });
+        others.retain(|path| is_worth_naming(path));
         for (path, found) in files {
             let is_among_results = path
                 .split_once('/')
@@ -297,8 +305,13 @@ impl Selection {
         );
     }
 
-    /// Names the models and tables that appeared in the directories of a real home since `start`, in seconds since 1970.
-    pub(super) fn name_models_at_home(&mut self, home: &Path, start: i64, node_directory: &Path) {
+    /// Names the models and tables that appeared in the directories of a real home since `start`.
+    pub(super) fn name_models_at_home(
+        &mut self,
+        home: &Path,
+        start: SystemTime,
+        node_directory: &Path,
+    ) {
         // Other programs of the account write there too, so only the formats that are typical of results count.
         let is_result = |path: &str| {
             is_surely_model(path)
@@ -320,13 +333,7 @@ impl Selection {
         if cache.is_symlink() {
             return;
         }
-        let start = start
-            .duration_since(SystemTime::UNIX_EPOCH)
-            .unwrap_or_default();
-        let found =
-            super::home::files_since(cache, start.as_secs().cast_signed(), Path::new(""), |_| {
-                true
-            });
+        let found = super::home::files_since(cache, start, Path::new(""), |_| true);
         let inside = found.iter().map(|path| &path[cache.as_os_str().len()..]);
         let is_trained = |path: &&str| {
             is_trained_model(path)
@@ -347,21 +354,23 @@ impl Selection {
     }
 
     fn name_outside(&mut self, paths: &[String], place: &str, remedy: &str) {
-        let mut sorted = Vec::from_iter(paths);
-        sorted.sort_unstable();
-        let mut rest = sorted.into_iter().peekable();
-        let Some(mut first) = rest.next().cloned() else {
-            return;
-        };
-        while let Some(next) = rest.next_if(|next| first.len() + next.len() < MAX_NAME_BYTES) {
-            first.extend([", ", next.as_str()]);
+        if let Some(names) = listed(paths) {
+            self.leave_out(&format!("{names} ({place}): {remedy}"));
         }
-        let more = match rest.count() {
-            0 => String::new(),
-            count => format!(" and {count} more"),
-        };
-        self.leave_out(&format!("{first}{more} ({place}): {remedy}"));
     }
+}
+
+/// The first paths in order, and the number of the others.
+pub(super) fn listed(paths: &[String]) -> Option<String> {
+    let mut rest = BTreeSet::from_iter(paths).into_iter().peekable();
+    let mut first = rest.next()?.clone();
+    while let Some(next) = rest.next_if(|next| first.len() + next.len() < MAX_NAME_BYTES) {
+        first.extend([", ", next.as_str()]);
+    }
+    Some(match rest.count() {
+        0 => first,
+        count => format!("{first} and {count} more"),
+    })
 }
 
 #[cfg(test)]
@@ -374,7 +383,7 @@ mod tests {
             std::fs::write(home.path().join(name), "1").unwrap();
         }
         let mut selection = super::Selection::default();
-        selection.name_models_at_home(home.path(), 0, "".as_ref());
+        selection.name_models_at_home(home.path(), std::time::UNIX_EPOCH, "".as_ref());
         assert_eq!(
             names.map(|name| selection.left_out[0].contains(name)),
             [true, true, false]

@@ -74,6 +74,11 @@ impl Found {
     }
 }
 
+/// Overlayfs marks a deleted input like this.
+pub(super) fn is_whiteout(stat: &rustix::fs::Stat) -> bool {
+    FileType::from_raw_mode(stat.st_mode) == FileType::CharacterDevice && stat.st_rdev == 0
+}
+
 /// What is at a path.
 #[derive(Debug)]
 pub(crate) enum Seen {
@@ -144,8 +149,7 @@ impl<F: FnMut(&str, Seen)> Walk<F> {
                     target: target.into_string().map_err(io::Error::other)?,
                 }
             }
-            // Overlayfs marks a deleted input like this.
-            FileType::CharacterDevice if stat.st_rdev == 0 => return Ok(()),
+            _ if is_whiteout(&stat) => return Ok(()),
             _ => {
                 (self.visit)(path, Seen::Special);
                 return Ok(());
