@@ -64,6 +64,8 @@ pub struct LineMetrics {
     counts: BTreeMap<String, i64>,
     /// For dicts that have other counters than `step`.
     steps: Steps,
+    /// Those of dicts that have only an epoch.
+    by_epoch: super::series::Curves,
     /// For each plain name, the first name with a split that it has had.
     first_splits: BTreeMap<String, String>,
     text: TextCurves,
@@ -294,13 +296,14 @@ impl LineMetrics {
                 self.add_stated("", text, values, step);
                 return Some(true);
             }
+            let own = tables::position(&values).0;
             if self.patterns.is_empty()
                 && fields::are_results(&values)
-                && let Some(step) = self.steps.of(tables::position(&values).0)
+                && let Some(step) = self.steps.of(own)
             {
                 self.text.unread.see_list(list);
                 let label = self.label_of("");
-                self.add_at(in_split(&label, text, values), step, Form::Text);
+                self.add_at_position(in_split(&label, text, values), (own, step), Form::Text);
                 return Some(true);
             }
         }
@@ -375,7 +378,7 @@ impl LineMetrics {
         if is_of_trainer && values.iter().any(|(name, _)| name == "epoch") {
             self.trainer.add_line(values, at_ms);
         } else if let Some(step) = self.steps.of(own) {
-            self.add_at(values, step, Form::Counted);
+            self.add_at_position(values, (own, step), Form::Counted);
         } else {
             self.add(values, None, Form::Counted);
         }
@@ -407,6 +410,23 @@ impl LineMetrics {
             }
         }
         self.add_at(named, step, Form::Stated);
+    }
+
+    /// Epochs that start over are those of another training or a final test, and begin a curve such as `loss/2`.
+    fn add_at_position(
+        &mut self,
+        values: Vec<(String, f64)>,
+        (own, step): (Position, i64),
+        form: Form,
+    ) {
+        for (name, value) in values {
+            let is_by_epoch = own.step.is_none() && !name.eq_ignore_ascii_case("epoch");
+            let point = is_by_epoch.then(|| self.by_epoch.add(&name, &[], Some(step), value));
+            let point = point
+                .flatten()
+                .unwrap_or_else(|| Scalar::new(name, step, value));
+            self.found.push((point, form));
+        }
     }
 
     fn add_at(&mut self, values: Vec<(String, f64)>, step: i64, form: Form) {
@@ -530,6 +550,18 @@ mod tests {
                 format!("Epoch 1 loss: 0.9\nEpoch 2 loss: 0.5{end}\nNew best! Epoch 3 loss: 0.4");
             let expected = format!("loss@1=0.9 {more}loss@2=0.5 loss@3=0.4");
             assert_eq!(read(&mut LineMetrics::default(), &lines), expected);
+        }
+    }
+
+    #[test]
+    fn dicts_whose_epochs_start_over_begin_another_curve() {
+        for form in ["{'epoch': N, 'loss': 0.5}", r#"{"epoch": N, "loss": 0.5}"#] {
+            let lines = ["0", "1", "0"]
+                .map(|epoch| form.replace('N', epoch))
+                .join("\n");
+            let mut metrics = LineMetrics::default();
+            assert!(read(&mut metrics, &lines).ends_with("loss@1=0.5 epoch@0=0 loss/2@0=0.5"));
+            assert_eq!(metrics.disorder().len(), 1);
         }
     }
 

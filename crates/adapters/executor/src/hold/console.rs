@@ -364,9 +364,10 @@ impl Console {
             }
             self.warn_of_uncovered_curve(name, *step, f64::from_bits(*value_bits), recorder);
             if let Some(latest) = self.restarts.note(name, source, *step)
-                && !["epoch", "iter"].contains(&name.as_str())
+                && !["epoch", "iter"].contains(&&*name.to_ascii_lowercase())
                 && self.warned.insert("steps")
             {
+                self.has_line_warnings |= !matches!(source, Source::File | Source::Table);
                 say(
                     recorder,
                     &format!(

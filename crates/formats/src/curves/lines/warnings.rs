@@ -50,6 +50,7 @@ impl LineMetrics {
             mixed
                 .into_iter()
                 .chain(self.text.warnings())
+                .chain(self.by_epoch.warnings())
                 .chain(estimate)
                 .chain(self.overwritten.warning())
                 .chain(counted)

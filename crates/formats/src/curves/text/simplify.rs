@@ -100,7 +100,7 @@ static ON_SPLIT: LazyLock<Regex> = LazyLock::new(|| {
 /// Counters that are not the line's own: `avg step 120`, `max iter 100`, `next eval at step 500`, and `best so far: epoch 1` before another epoch.
 static OTHER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b(?:avg|average|mean|max)\.? (?:step|iter|iteration|epoch)[ :=]+[\d.]+|\bnext (?:\w+ ){0,2}(?:at|in) (?:step|epoch|iter\w*) \d+|\bbest[a-z _:(]{0,12}[ _(]epoch[ :=]+\d+((?u:.)*\bepoch[ :=]+\d)",
+        r"(?-u)\b(?:avg|average|mean|max)\.? (?:step|iter|iteration|epoch)[ :=]+[\d.]+|\bnext (?:\w+ ){0,2}(?:at|in) (?:step|epoch|iter\w*) \d+|\bbest[a-z _:(]{0,12}(?:[\d.]+%? (?:at|in))?[ _(]epoch[ :=]+\d+((?u:.)*\bepoch[ :=]+\d)",
     )
 });
 /// The place of a record after the line's own counter, as in `epoch 6 … best acc 0.9 at step 400`.

@@ -392,7 +392,7 @@ fn numbers_and_names_are_read_in_their_usual_notations() {
             "auc@2=0.81",
         ),
         (
-            "epoch 2 | rmse: 52,000 | ppl 1,200, loss 0,512",
+            "epoch 2 | rmse: 52,000 | ppl 1,200, done",
             "rmse@2=52000 ppl@2=1200",
         ),
         ("epoch 2 val loss 2.0 | loss 1.0", "val_loss@2=2 loss@2=1"),

@@ -27,7 +27,7 @@ static SHORT: LazyLock<Regex> =
 /// `batch_id: 5`, `minibatch 5`, `3rd epoch` and `start 3 epoch`.
 static RENAMED: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b(?:(?:train_)?(batch)_idx?[ :=]+(\d+)|mini(batch)[ :]+(\d+)|(\d+)(?:st|nd|rd|th) (epoch|step|iteration|batch)|(start )(\d+) (epoch))\b",
+        r"(?-u)\b(?:(?:train_)?(batch)[_ ](?:idx?|index)[ :=]+(\d+)|mini(batch)[ :]+(\d+)|(\d+)(?:st|nd|rd|th) (epoch|step|iteration|batch)|(start )(\d+) (epoch))\b",
     )
 });
 

@@ -9,6 +9,8 @@ use crate::curves::text::compiled;
 /// `1,234.5` or `52,000`.
 static THOUSANDS: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)([ \t:=]-?[1-9]\d{0,2}(?:,\d{3})+)(\.\d|,? |[\t|]|\r?$)"));
+/// It shows that the other commas of its line may be decimal too.
+static DECIMAL_COMMA: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)[ \t:=]-?0,\d\d"));
 /// The separator of `2'934`, or a narrow space in its place.
 static DIGIT_SEPARATOR: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"([0-9])['\x{a0}\x{2009}\x{202f}]([0-9]{3})"));
@@ -21,6 +23,9 @@ pub(in crate::curves::text) fn plain(line: &str) -> String {
     let mut line = line.to_owned();
     while DIGIT_SEPARATOR.is_match(&line) {
         line = DIGIT_SEPARATOR.replace_all(&line, "$1$2").into_owned();
+    }
+    if DECIMAL_COMMA.is_match(&line) {
+        return line;
     }
     let line = THOUSANDS.replace_all(&line, |found: &Captures<'_>| {
         found[1].replace(',', "") + &found[2]
