@@ -504,3 +504,19 @@ fn stages_that_share_their_output_directory_pass_on_their_files() {
     let line = format!("--after {}:. cat out/b120.png", second.id);
     assert_eq!(ran(&node, &start, &line, &[]).log, "b\n");
 }
+
+#[test]
+fn verify_pairs_a_model_with_a_short_id_only_if_it_is_the_same() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "n=$(echo $MUSTER_EXPERIMENT_ID | cksum | cut -c2-6); echo ${1:-$n} >run_$n.ckpt";
+    let root = checkout(&lab, &[("t.sh", script)]);
+    for (line, code) in [("sh t.sh same", 0), ("sh t.sh", 3)] {
+        let report = node.muster(&["verify", &ran(&node, &root, line, &[]).id]);
+        assert_eq!(
+            (report.code, report.out.contains("the name of")),
+            (code, code == 0),
+            "{report:?}"
+        );
+    }
+}

@@ -200,6 +200,12 @@ pub(super) fn pattern_of(path: &str) -> String {
 
 /// A name with `*` for its integers, if they have enough digits to be a time or an id.
 fn without_numbers(name: &str) -> Option<String> {
+    let (pattern, digits) = numbers_as_stars(name);
+    (digits >= 6).then_some(pattern)
+}
+
+/// A name with `*` for its integers, and the number of their digits.
+fn numbers_as_stars(name: &str) -> (String, usize) {
     let digits_of = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count();
     let (mut pattern, mut rest, mut replaced) = (String::new(), name, 0);
     while let Some(start) = rest.find(|letter: char| letter.is_ascii_digit()) {
@@ -218,7 +224,7 @@ fn without_numbers(name: &str) -> Option<String> {
         replaced += if is_result { 0 } else { whole };
         rest = after;
     }
-    (replaced >= 6).then(|| pattern + rest)
+    (pattern + rest, replaced)
 }
 
 /// Such as `iw8ucbukgm`. Unlike in `epoch120` or `resnet50`, a letter follows a digit.
@@ -319,6 +325,27 @@ pub(super) fn leave_out_abandoned(own: &mut Results, other: &Files, job: &Experi
     }
 }
 
+/// The pattern of a model that the other run has with the same content, under a short id that [`pattern_of`] would keep.
+fn of_renumbered_model((rank, path): (u32, &str), own: &Files, other: &Files) -> Option<String> {
+    if holds(path) != "model" || pattern_of(path) != path {
+        return None;
+    }
+    // A shorter number is a size or an epoch, as in `resnet18`.
+    let without_id = |path: &str| {
+        let (directory, name) = path.split_at(path.rfind('/').unwrap_or(0));
+        let (name, digits) = numbers_as_stars(name);
+        (digits >= 4).then(|| format!("{directory}{name}"))
+    };
+    let pattern = without_id(path)?;
+    let content = &own[&(rank, path.to_owned())];
+    let mut twins = other
+        .iter()
+        .filter(|(key, hash)| *hash == content && key.0 == rank && !own.contains_key(key));
+    twins
+        .any(|((_, twin), _)| without_id(twin).as_ref() == Some(&pattern))
+        .then_some(pattern)
+}
+
 /// Gives the same name to files of the two runs whose paths differ only in times and ids. Returns the names that may be results.
 pub(super) fn pair_by_pattern(
     original: &mut Files,
@@ -332,7 +359,9 @@ pub(super) fn pair_by_pattern(
         .enumerate()
     {
         for (rank, path) in own.keys().filter(|key| !other.contains_key(key)) {
-            groups.entry((*rank, pattern_of(path))).or_default()[side].push(path.clone());
+            let pattern =
+                of_renumbered_model((*rank, path), own, other).unwrap_or_else(|| pattern_of(path));
+            groups.entry((*rank, pattern)).or_default()[side].push(path.clone());
         }
     }
     for ((rank, pattern), mut paths) in groups {
