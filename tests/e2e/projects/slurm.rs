@@ -142,3 +142,29 @@ fn idle_cost_agrees_with_utilization_where_no_job_uses_a_gpu() {
         "{plan}"
     );
 }
+
+#[test]
+fn options_that_would_change_what_runs_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "#SBATCH -J a\nexec 2>&1\nsrun -l --time=1 --export=NONE true\nSLURM_NTASKS=2 srun true\nSLURM_NTASKS=3 srun -n1 true";
+    let job = ran(
+        &node,
+        &checkout(&lab, &[("job.sh", script)]),
+        "sh job.sh",
+        &[("SBATCH_ARRAY_INX", "1-3")],
+    );
+    assert!(job.said.contains("SBATCH_ARRAY_INX"), "{}", job.said);
+    for text in [
+        "-l is ignored",
+        "--time is ignored",
+        "--export removes no",
+        "SLURM_NTASKS=2",
+    ] {
+        assert!(
+            job.log.contains(text) && !job.log.contains("=3"),
+            "{}",
+            job.log
+        );
+    }
+}

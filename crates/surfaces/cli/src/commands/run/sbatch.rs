@@ -67,6 +67,12 @@ pub(super) fn apply(arguments: &mut Arguments) -> Vec<String> {
         return Vec::new();
     }
     add_task_variables(&mut arguments.options, &directives);
+    let exported = std::env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned());
+    ignored.extend(
+        exported
+            .filter(|name| name.starts_with("SBATCH_"))
+            .map(|name| format!("your shell's {name}")),
+    );
     let lists = [("applied", applied), ("ignored", ignored)].into_iter();
     let lists = lists.filter(|(_, list)| !list.is_empty());
     lists
