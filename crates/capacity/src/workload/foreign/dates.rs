@@ -5,7 +5,14 @@ use jiff::tz::TimeZone;
 
 const DAY_FIRST: &str = "%d/%m/%Y";
 const MONTH_FIRST: &str = "%m/%d/%Y";
-const UNAMBIGUOUS: [&str; 5] = ["%Y/%m/%d", "%d.%m.%Y", "%d %b %Y", "%d-%b-%Y", "%b %d, %Y"];
+const UNAMBIGUOUS: [&str; 6] = [
+    "%Y-%m-%d",
+    "%Y/%m/%d",
+    "%d.%m.%Y",
+    "%d %b %Y",
+    "%d-%b-%Y",
+    "%b %d, %Y",
+];
 const TIMES: [&str; 4] = ["%H:%M:%S%.f", "%H:%M", "%I:%M:%S %p", "%I:%M %p"];
 
 /// How one table writes its dates.
