@@ -559,7 +559,7 @@ fn a_module_that_belongs_to_no_package_is_named() {
             ("../lib/fast.py", ""),
         ],
     );
-    let add = "import os, site, sys; os.chdir(site.getsitepackages()[0]); open('own.pth', 'w').write(sys.argv[1]); open('copied.py', 'w')";
+    let add = "import os, site, sys; os.chdir(site.getsitepackages()[0]); open('own.pth', 'w').write(sys.argv[1]); open('copied.py', 'w'); open('usercustomize.py', 'w')";
     run(
         Command::new(place.join("bin/python"))
             .args(["-c", add])
@@ -572,7 +572,7 @@ fn a_module_that_belongs_to_no_package_is_named() {
         said.contains("lib/fast.py") && said.contains("/copied.py"),
         "{said}"
     );
-    assert_eq!(said.matches("no installed package").count(), 2, "{said}");
+    assert_eq!(said.matches("no installed package").count(), 3, "{said}");
 }
 
 #[test]

@@ -313,6 +313,8 @@ fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
         "$TMPDIR/.app/1/answers.json",
         ".cache/clip.mp4",
         "$TMPDIR/.local/share/t/emb.vec",
+        "$TMPDIR/.config/exp/best.yaml",
+        "$TMPDIR/.keras/models/mine.h5",
         "$TMPDIR/tmp_run/weights_of/synthetic",
     ];
     let of_tools = [
@@ -330,7 +332,7 @@ fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
     let is_named = |path: &str| page.contains(path.trim_start_matches("$TMPDIR/"));
     assert_eq!(
         (own.map(is_named), of_tools.map(is_named)),
-        ([true; 4], [false; 3]),
+        ([true; 6], [false; 3]),
         "{page}"
     );
 }
@@ -419,4 +421,50 @@ fn data_that_the_job_creates_for_want_of_the_submitters_is_named() {
         log.contains("created its own dataset,") && log.contains("`--include dataset`"),
         "{log}"
     );
+}
+
+#[test]
+fn plugins_extended_results_and_the_time_zone_are_inputs() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (code, expected) in [
+        ("import plugins", None),
+        (
+            "out = 'outputs'\np = join(out, 'folds.json')\nif not exists(p):\n  dump(1, open(p, 'w'))\nload(open(p))",
+            Some("--include outputs/folds.json"),
+        ),
+        (
+            "import pkgutil, plugins\npkgutil.iter_modules(plugins.__path__)",
+            Some("--include plugins/mine.py"),
+        ),
+        (
+            "p = 'results.json'\nr = load(open(p)) if exists(p) else []\ndump(r, open(p, 'w'))",
+            Some("--include results.json"),
+        ),
+        (
+            "p = 'results.json'\ndump(r, open(p, 'w'))\nload(open(p))",
+            None,
+        ),
+        ("datetime.fromtimestamp(row.time).hour", Some("--env TZ")),
+    ] {
+        let files = [
+            ("t.py", code),
+            (".gitignore", "mine.py\n*.json"),
+            ("plugins/__init__.py", ""),
+            ("plugins/mine.py", "1"),
+            ("results.json", "[]"),
+            ("outputs/folds.json", "[]"),
+        ];
+        let said = ran(
+            &node,
+            &checkout(&lab, &files),
+            "--env-mode none python3 t.py",
+            &[("TZ", "JST-9")],
+        )
+        .said;
+        assert!(
+            expected.map_or(!said.contains("warning"), |text| said.contains(text)),
+            "{code}: {said}"
+        );
+    }
 }

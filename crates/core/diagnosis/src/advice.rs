@@ -34,6 +34,7 @@ fn of_program(kind: &CauseKind) -> &'static [&'static str] {
         ],
         CauseKind::ImportFailed { .. } => &[
             "add it to the experiment's packages, or use the interpreter of an environment that has it",
+            "if it works in your shell, compare `muster show ID --packages` with your versions; `--env-mode live` takes exactly yours",
         ],
         CauseKind::EnvironmentBuild => {
             &["the end of the build log names the failure; the whole log is in `muster logs`"]

@@ -132,7 +132,7 @@ def installed(wanted: dict[str, str]) -> list[dict[str, Any]]:
     homes = [*site.getsitepackages(), site.getusersitepackages(), sysconfig.get_path("purelib"), sysconfig.get_path("platlib")]
     homes = [os.path.realpath(home) for home in homes]
     found: dict[str, dict[str, Any]] = {}
-    requires, offered = {}, {}
+    requires, offered, published = {}, {}, {}
     for package in distributions():
         name = normalized(package.metadata["Name"] or "")
         if not name or name in found:
@@ -153,11 +153,14 @@ def installed(wanted: dict[str, str]) -> list[dict[str, Any]]:
         is_usual = is_at_home or is_copy and not is_among_code(place)
         found[name] = {"name": name, "version": package.version, "direct": direct, "place": None if is_usual else place}
         found[name]["modules"] = sorted(modules)
-        found[name]["edited"] = edited_file(package) if modules and is_usual and not direct else None
+        if is_usual and not direct:
+            published[name] = package
         if modules and source:
             found[name]["edited"] = outdated_file(package, source)
         requires[name] = package.requires or []
     used = needed_by([name for name, package in found.items() if package["modules"]], requires)
+    for name in used & set(published):
+        found[name]["edited"] = edited_file(published[name])
     absent = needed_by(list(found), requires, extras="") - set(found)
     for name, entry in found.items():
         entry["lacks"] = sorted(absent & {normalized(re.split(r"[^\w.-]", line)[0]) for line in requires[name]})
@@ -173,6 +176,7 @@ def unpackaged(wanted: dict[str, str], packages: list[dict[str, Any]]) -> list[s
     # The job's start directory and PYTHONPATH are checked elsewhere.
     known = [".", *os.environ.get("PYTHONPATH", "").split(os.pathsep), sysconfig.get_path("stdlib")]
     known = [os.path.realpath(place) for place in known]
+    wanted = dict(wanted, sitecustomize=origin_of("sitecustomize") or "", usercustomize=origin_of("usercustomize") or "")
     files = [Path(origin) for module, origin in wanted.items() if module not in owned and os.path.isfile(origin)]
     added = [Path(place) for place in sys.path if os.path.realpath(place) not in known and not place.endswith("lib-dynload")]
     return [str(file) for file in files if file.parents[file.stem == "__init__"] in added]

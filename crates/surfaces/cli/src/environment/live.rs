@@ -353,7 +353,7 @@ fn warnings_of(live: &Live, root: Option<&Path>) -> Vec<String> {
         }
         Some(format!("{file} is edited in your environment, but the job gets the published {name}; a copy that you install with `pip install -e` is submitted"))
     }));
-    warnings.extend(live.unpackaged.iter().map(|file| format!("{file} is part of no installed package, so the job may not find it; put it beside your script, or install it with `pip install -e`")));
+    warnings.extend(live.unpackaged.iter().map(|file| format!("{file} is part of no installed package, so the job may not find it; move it to a directory of the checkout that is on PYTHONPATH, or install it with `pip install -e`")));
     let used = live.packages.iter().filter(|package| package.used);
     warnings.extend(used.filter_map(|package| wheel_warning(package, root?)));
     warnings

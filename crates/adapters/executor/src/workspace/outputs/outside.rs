@@ -77,7 +77,7 @@ const RESULT_WORDS: &str = "result model weights checkpoint ckpt score metric tr
 /// Files of these formats may be results too, unless a path has one of [`TOOLS`].
 const DATA_EXTENSIONS: &str = "json yaml yml xml html md npz pkl pickle mat h5 feather dat out gif jpeg tif tiff mp4 wav nii gz zip";
 const TOOLS: &str = "matplotlib triton torchinductor torchelastic torch_extensions jupyter ipython huggingface wandb clearml conda mamba \
-    poetry virtualenv .config/ /uv/ /pip/ pip- uv- joblib_ .git/ .nv/ .cupy/ .ssh/ .aws/ .pki/ .local/bin/ .npm/ .cargo/ pymp- pytest- hsperf";
+    poetry virtualenv Ultralytics keras.json /uv/ /pip/ pip- uv- joblib_ .git/ .nv/ .cupy/ .ssh/ .aws/ .pki/ .local/bin/ .npm/ .cargo/ pymp- pytest- hsperf";
 const RESULT_DIRECTORIES: [&str; 7] = [
     "logs",
     "results",
@@ -155,7 +155,9 @@ fn is_download(path: &str) -> bool {
     [
         "/hub/",
         "cache",
-        ".keras/",
+        ".keras/datasets",
+        "_tf_kernels",
+        "notop.",
         "tfhub",
         "site-packages/",
         ".muster",

@@ -131,6 +131,8 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture, sweep: &str) -> 
     }
     scan.add_earlier_models(&request.command);
     scan.add_dotenv();
+    scan.add_plugins();
+    scan.add_cached_files();
 
     let given = request
         .variables
@@ -334,6 +336,7 @@ impl<'a> Scan<'a> {
         }
         if kind == "py" {
             self.variables.extend(names_in_python(&text));
+            self.variables.extend(variables::time_zone(&text));
         }
         for line in text
             .lines()

@@ -96,6 +96,47 @@ fn resumes_unasked(module: &Path) -> bool {
     })
 }
 
+/// The names of the files that a module loads if they exist, and otherwise usually computes.
+fn cached_names(module: &Path) -> Vec<String> {
+    let text = source_of(module).1;
+    let lines = Vec::from_iter(text.lines().filter_map(|line| line.split('#').next()));
+    let mut names = Vec::new();
+    for (at, line) in lines.iter().enumerate() {
+        let is_test = line.trim() == "try:"
+            || ["exists(", "isfile(", "is_file("]
+                .iter()
+                .any(|call| line.contains(call));
+        let mut after = lines[at..].iter().take(2 * NEARBY_LINES);
+        if !is_test || !after.any(|line| ["load", ".read"].iter().any(|call| line.contains(call))) {
+            continue;
+        }
+        let test = lines[at..lines.len().min(at + 2)].join(" ");
+        let is_tested = |name: &str| {
+            test.split(|letter: char| !letter.is_alphanumeric() && letter != '_')
+                .any(|word| word == name)
+        };
+        let definitions = lines[..at]
+            .iter()
+            .filter_map(|line| named_path(line.trim().trim_start_matches("self.")));
+        let paths = definitions
+            .filter(|(name, _)| is_tested(name.trim_start_matches('.')))
+            .map(|(_, path)| path);
+        let own = line
+            .split(['"', '\''])
+            .skip(1)
+            .step_by(2)
+            .map(str::to_owned);
+        names.extend(
+            paths
+                .chain(own)
+                .filter_map(|path| Some(path.rsplit('/').next()?.to_owned())),
+        );
+    }
+    // Models have their own rule.
+    names.retain(|name| name.contains('.') && !name.ends_with(".pt") && !name.ends_with(".pth"));
+    names
+}
+
 /// Whether one of [`SWITCHES`] is on. With a path as its value, the command names the input itself.
 fn asks_for_model(command: &[String]) -> bool {
     command.iter().enumerate().any(|(at, word)| {
@@ -177,11 +218,12 @@ impl Scan<'_> {
         let values = command.iter().filter_map(|word| word.rsplit('=').next());
         let names = values.filter(|value| !value.is_empty() && identifier(value) == *value);
         let given = Vec::from_iter(names.map(|name| self.start.join(name)));
-        let models = self
-            .written
-            .iter()
-            .chain(&given)
-            .filter(|path| self.holds_absent_model(path));
+        let models = self.written.iter().chain(&given).filter(|path| {
+            self.absent_below(path, |path| {
+                is_model(path.to_string_lossy().trim_end_matches(".tar"))
+            })
+            .is_some()
+        });
         for path in Vec::from_iter(models.cloned()) {
             self.written.remove(&path);
             self.read.insert(path);
@@ -224,13 +266,28 @@ impl Scan<'_> {
         })
     }
 
-    fn holds_absent_model(&self, path: &Path) -> bool {
+    /// A file among the outputs is an input if the code loads it whenever it exists.
+    pub(super) fn add_cached_files(&mut self) {
+        let names = std::collections::BTreeSet::from_iter(
+            self.files.iter().flat_map(|file| cached_names(file)),
+        );
+        for name in names.iter().take(super::MAX_NAMED) {
+            let mut outputs = self.written.iter();
+            if let Some(file) = outputs.find_map(|path| {
+                self.absent_below(path, |file| file.ends_with(name) && file.is_file())
+            }) {
+                self.written.remove(&file);
+                self.read.insert(file);
+            }
+        }
+    }
+
+    /// The first wanted path at or below `path` that the job lacks.
+    fn absent_below(&self, path: &Path, is_wanted: impl Fn(&Path) -> bool) -> Option<PathBuf> {
         let (mut paths, mut next) = (vec![path.to_owned()], 0);
         while let Some(path) = paths.get(next).cloned() {
-            if is_model(path.to_string_lossy().trim_end_matches(".tar"))
-                && !self.is_available(&path)
-            {
-                return true;
+            if is_wanted(&path) && !self.is_available(&path) {
+                return Some(path);
             }
             // What cannot be read is not named.
             let entries = path.read_dir().into_iter().flatten().flatten();
@@ -238,6 +295,6 @@ impl Scan<'_> {
             paths.extend(entries.map(|entry| entry.path()).take(room));
             next += 1;
         }
-        false
+        None
     }
 }

@@ -105,6 +105,15 @@ pub(super) fn names_of_runtime(imported: &BTreeSet<String>) -> Vec<String> {
     )
 }
 
+/// `TZ`, if a module converts between local times and Unix times.
+pub(super) fn time_zone(text: &str) -> Option<String> {
+    let calls = ["mktime(", ".fromtimestamp(", ".timestamp()"];
+    calls
+        .iter()
+        .any(|call| text.contains(call))
+        .then(|| "TZ".to_owned())
+}
+
 fn exported() -> impl Iterator<Item = String> {
     std::env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned())
 }
