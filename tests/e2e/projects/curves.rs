@@ -564,3 +564,34 @@ fn the_metrics_point_to_the_warnings_in_the_log() {
         assert_eq!(said.contains("the log has warnings"), is_warned, "{said}");
     }
 }
+
+#[test]
+fn a_trial_has_no_submitted_results_and_warns_of_those_of_other_trials() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = r"mkdir -p sweep/a/b/.hydra; touch sweep/multirun.yaml; cd sweep/a/b; for n in $*; do
+printf '[HYDRA] \t#%s : lr=%s\n' $n $n; echo - lr=$n >.hydra/overrides.yaml; echo epoch 1 loss 0.$n >>t.log; echo 1,0.$n >>log.csv; done";
+    let files = [
+        ("t.sh", script),
+        ("sweep/a/b/t.log", "epoch 1 loss 9\nepoch 2 loss 8\n"),
+        ("sweep/a/b/log.csv", "epoch,acc\n1,9\n2,8\n"),
+    ];
+    let root = checkout(&lab, &files);
+    ran(&node, &root, "--name one sh t.sh 3", &[]);
+    for name in ["loss", "acc"] {
+        assert_eq!(points(&node, &["one#a/b", name]), "1=0.3");
+    }
+    assert_eq!(node.muster(&["metrics", "one#a/b"]).err, "");
+
+    ran(&node, &root, "--name two sh t.sh 3 4", &[]);
+    assert!(
+        node.muster(&["metrics", "two#a/b"])
+            .err
+            .contains("muster show")
+    );
+    let page = node.muster(&["show", "two#a/b"]).success();
+    assert!(
+        page.contains("2 trials") && page.contains("several values of loss"),
+        "{page}"
+    );
+}

@@ -25,12 +25,7 @@ pub(crate) fn spec_of(request: SubmitRequest) -> Result<ExperimentSpec, ServiceE
     let sandbox = sandbox_of(&request)?;
     let mut resources = resources_of(request.resources)?;
     resources.constraints.extend(sandbox.labels());
-    let stored_path = |path: String| match path.as_str() {
-        "." | "./" => Outputs::CHANGED.to_owned(),
-        _ => api::output_name(&path, &request.working_directory)
-            .filter(|name| !name.starts_with("@tmp/"))
-            .unwrap_or(path),
-    };
+    let stored_path = |path| stored_output(path, &request.working_directory);
     let outputs = Outputs {
         paths: request.outputs.into_iter().map(stored_path).collect(),
         disabled: Since(request.no_outputs),
@@ -92,6 +87,16 @@ pub(crate) fn spec_of(request: SubmitRequest) -> Result<ExperimentSpec, ServiceE
         outputs: outputs.map_err(|error| invalid(&error.to_string()))?,
         origin: None,
     })
+}
+
+/// A path of `--output` as it is stored. Only one inside the checkout can be selected.
+fn stored_output(path: String, start: &str) -> String {
+    match path.as_str() {
+        "." | "./" => Outputs::CHANGED.to_owned(),
+        _ => api::output_name(&path, start)
+            .filter(|name| !name.starts_with("@tmp/"))
+            .unwrap_or(path),
+    }
 }
 
 fn omitted_paths_of(paths: Vec<String>) -> Result<Since<9, Vec<String>>, ServiceError> {

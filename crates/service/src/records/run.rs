@@ -184,7 +184,9 @@ impl Handle {
                 rank,
                 gaps: Vec::new(),
                 has_lost_journal: false,
-                log_notice: attempt.and_then(log_notice),
+                log_notice: attempt
+                    .and_then(log_notice)
+                    .or(entity.and_then(crate::tracking::hydra::notice)),
                 is_unreported: attempt.is_some_and(is_unreported),
                 discarded_attempt: entity
                     .and_then(|one| one.tags.get(Entity::DISCARDED_ATTEMPT).cloned()),

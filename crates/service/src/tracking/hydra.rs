@@ -1,5 +1,6 @@
 //! Records each trial of a Hydra multirun as a child run of its job.
 
+mod logs;
 mod printed;
 
 use std::collections::BTreeMap;
@@ -9,20 +10,15 @@ use ::tracking::query::{Field, Query};
 use ::tracking::{Edit, Id, Kind, Sample, Section, Status};
 use api::LogItem;
 use formats::curves::lines::{Form, Line, LineBuffer, LineMetrics};
-use formats::curves::tables;
-use formats::events::{EventReader, Scalar, is_event_file};
-use formats::metric_pattern::MetricPattern;
+use formats::events::Scalar;
 use futures::StreamExt as _;
 use state_machine::{AttemptEnd, Experiment};
-use tokio::io::AsyncReadExt as _;
-use types::{AttemptToken, BlobHash, MetricPoint, Role, Source, SourceTree, Timestamp};
+use types::{AttemptToken, BlobHash, MetricPoint, Role, Source, Timestamp};
 
 use self::printed::Printed;
 use crate::error::ServiceError;
 use crate::handle::Handle;
 use crate::records::logs::LogOptions;
-use crate::records::outputs::file_of;
-use crate::rpc::call::ReadOptions;
 use crate::rpc::caller::Caller;
 
 /// Hydra writes this file into the directory that holds those of the trials.
@@ -30,22 +26,47 @@ const MULTIRUN: &str = "multirun.yaml";
 const OVERRIDES: &str = "/.hydra/overrides.yaml";
 /// Attribute of a trial: its directory among the job's outputs.
 const DIRECTORY: &str = "hydra_directory";
+/// Starts a line of a trial's notes.
+const WARNING: &str = "\nMetric warning: ";
+const MAX_WARNINGS: usize = 8;
 const MAX_TRIALS: usize = 1_000;
 /// Of one trial, and of what all trials printed.
 const MAX_POINTS: usize = 2_000_000;
-const MAX_FILE_BYTES: u64 = 16 << 20;
 const BATCH_POINTS: usize = 5_000;
 
 type Files = BTreeMap<String, (BlobHash, u64)>;
 
-/// The points of each metric from its best source, and the file that they are from.
 #[derive(Default)]
-struct Curves(BTreeMap<String, (Source, String, Vec<Sample>)>);
+struct Curves {
+    /// The points of each metric from its best source, and the file that they are from.
+    by_name: BTreeMap<String, (Source, String, Vec<Sample>)>,
+    /// A trial has no log, so these go into its notes.
+    warnings: Vec<String>,
+}
+
+/// Points to the warnings in the notes of a trial.
+pub(crate) fn notice(run: &::tracking::Entity) -> Option<String> {
+    run.notes.contains(WARNING).then(|| {
+        format!(
+            "its notes have warnings about these metrics: muster show {}",
+            run.id
+        )
+    })
+}
 
 impl Curves {
+    fn add_warnings(&mut self, metrics: &mut LineMetrics) {
+        self.warnings.extend(
+            metrics
+                .disorder()
+                .into_iter()
+                .chain(metrics.take_warnings()),
+        );
+    }
+
     fn into_events(self) -> Vec<Event> {
         let named = self
-            .0
+            .by_name
             .into_iter()
             .filter(|(name, _)| MetricPoint::is_name(name));
         Vec::from_iter(named.flat_map(|(name, (.., points))| {
@@ -67,7 +88,7 @@ impl Curves {
         at: Timestamp,
     ) {
         let is_other_file = self
-            .0
+            .by_name
             .get(&tag)
             .is_some_and(|(known, other, _)| *known == source && other != file);
         let name = if is_other_file {
@@ -76,7 +97,7 @@ impl Curves {
             tag
         };
         let (known, place, points) = self
-            .0
+            .by_name
             .entry(name)
             .or_insert_with(|| (source, file.to_owned(), Vec::new()));
         if source.precedence() > known.precedence() {
@@ -104,16 +125,15 @@ const fn source_of(form: Form) -> Source {
     }
 }
 
-fn trial_directories(files: &Files) -> Vec<&str> {
-    let roots: Vec<_> = files
-        .keys()
-        .filter_map(|path| path.strip_suffix(MULTIRUN))
-        .collect();
+/// Each with its path within its multirun.
+fn trial_directories(files: &Files) -> Vec<(&str, &str)> {
+    let roots = Vec::from_iter(files.keys().filter_map(|path| path.strip_suffix(MULTIRUN)));
     let directories = files.keys().filter_map(|path| path.strip_suffix(OVERRIDES));
-    directories
-        .filter(|trial| roots.iter().any(|root| trial.starts_with(root)))
-        .take(MAX_TRIALS)
-        .collect()
+    let named = directories.filter_map(|trial| {
+        let names = roots.iter().filter_map(|root| trial.strip_prefix(root));
+        Some((trial, names.min_by_key(|name| name.len())?))
+    });
+    named.take(MAX_TRIALS).collect()
 }
 
 impl Handle {
@@ -133,30 +153,21 @@ impl Handle {
         else {
             return Ok(());
         };
-        let SourceTree::V1 { entries, .. } = self.source_tree(kept.tree, &[]).await?;
-        let files: Files = entries
-            .iter()
-            .filter_map(|entry| Some((entry.path.clone(), file_of(entry)?)))
-            .collect();
+        let files = self.names_in(kept.tree).await?;
         let trials = trial_directories(&files);
         if trials.is_empty() {
             return Ok(());
         }
 
-        let job = self
-            .record(
-                &Caller::node(Role::Viewer),
-                &token.experiment.to_string(),
-                ReadOptions::default(),
-            )
-            .await?;
+        let job = self.own_record(token.experiment).await?;
+        let submitted = self.submitted_files(&job).await?;
         let mut printed = self.printed_by_trials(&job, token.attempt).await?;
         let settings = Vec::from_iter(
             trials
                 .iter()
-                .map(|trial| files[&format!("{trial}{OVERRIDES}")]),
+                .map(|(trial, _)| files[&format!("{trial}{OVERRIDES}")]),
         );
-        for (index, directory) in trials.into_iter().enumerate() {
+        for (index, (directory, name)) in trials.into_iter().enumerate() {
             let text = self.text_of(settings[index]).await?;
             let items = text.lines().filter_map(|line| line.strip_prefix("- "));
             let overrides = Vec::from_iter(items.map(unquoted));
@@ -169,18 +180,22 @@ impl Handle {
                 remark +=
                     " Its status is that of the whole multirun: this trial may have succeeded.";
             }
-            let Some(id) = self
-                .open_trial(&job, (directory, &remark), &overrides)
-                .await?
-            else {
-                continue;
+            let logs = logs::Logs {
+                files: &files,
+                submitted: &submitted,
+                directory,
             };
-            if curves.0.is_empty() {
-                self.add_lines(&mut curves, (&files, directory), &printed.patterns, end.at)
+            if curves.by_name.is_empty() {
+                self.add_lines(&mut curves, logs, &printed.patterns, end.at)
                     .await?;
             }
-            self.add_logged(&mut curves, (&files, directory), end.at)
-                .await?;
+            self.add_logged(&mut curves, logs, end.at).await?;
+            let warnings = printed.count_warning(settings.len());
+            for warning in warnings.iter().chain(&curves.warnings).take(MAX_WARNINGS) {
+                remark.extend([WARNING, warning]);
+            }
+            let opened = self.open_trial(&job, (directory, name, &remark), &overrides);
+            let Some(id) = opened.await? else { continue };
             let tracker = self.tracker(&owner_of(&job));
             for batch in curves.into_events().chunks(BATCH_POINTS) {
                 tracker.append(id, batch).await?;
@@ -195,11 +210,27 @@ impl Handle {
         Ok(())
     }
 
+    /// The code of a job, by the paths that it would have among the outputs.
+    async fn submitted_files(&self, job: &Experiment) -> Result<Files, ServiceError> {
+        let Some(source) = &job.spec.source else {
+            return Ok(Files::new());
+        };
+        let files = self.names_in(source.tree).await?.into_iter();
+        Ok(files
+            .map(|(path, file)| {
+                (
+                    executor::output_path(&job.spec.working_directory, &path),
+                    file,
+                )
+            })
+            .collect())
+    }
+
     /// The run of a trial, unless it is complete.
     async fn open_trial(
         &self,
         job: &Experiment,
-        (directory, remark): (&str, &str),
+        (directory, name, remark): (&str, &str, &str),
         overrides: &[String],
     ) -> Result<Option<Id>, ServiceError> {
         let tracker = self.tracker(&owner_of(job));
@@ -220,11 +251,7 @@ impl Handle {
             .map(|run| (run.project, run.tags))
             .unwrap_or_default();
         let mut edits = vec![
-            Edit::Name(format!(
-                "{}#{}",
-                job.spec.name,
-                directory.rsplit('/').next().unwrap_or_default()
-            )),
+            Edit::Name(format!("{}#{name}", job.spec.name)),
             Edit::Parent(Some(job.id)),
             Edit::Project(project),
             Edit::Status(Status::Running),
@@ -289,103 +316,6 @@ impl Handle {
             printed.drop_later_output();
         }
         Ok(printed)
-    }
-
-    /// Adds the lines that a trial logged. Hydra writes them to a file in its directory, also where trials share the console.
-    async fn add_lines(
-        &self,
-        curves: &mut Curves,
-        (files, directory): (&Files, &str),
-        patterns: &[MetricPattern],
-        at: Timestamp,
-    ) -> Result<(), ServiceError> {
-        for (path, file) in files {
-            if path
-                .strip_suffix(".log")
-                .and_then(|stem| stem.rsplit_once('/'))
-                .is_some_and(|(parent, _)| parent == directory)
-            {
-                let mut metrics = LineMetrics::new(patterns.to_vec(), false);
-                for text in self.text_of(*file).await?.lines() {
-                    metrics.read(Line {
-                        text,
-                        is_stdout: true,
-                        is_redrawn: false,
-                        at_ms: at.0,
-                    });
-                }
-                for (scalar, form) in metrics.take(u64::MAX) {
-                    curves.add((source_of(form), &path[directory.len()..]), scalar, at);
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Adds the points of the logs in a trial's directory.
-    async fn add_logged(
-        &self,
-        curves: &mut Curves,
-        (files, directory): (&Files, &str),
-        at: Timestamp,
-    ) -> Result<(), ServiceError> {
-        for (path, file) in files {
-            let Some(inside) = path
-                .strip_prefix(directory)
-                .filter(|inside| inside.starts_with('/'))
-            else {
-                continue;
-            };
-            let (source, place, scalars) = if is_event_file(path) {
-                let content = self.read_blob(file.0).await?.1.into_std().await;
-                let read = tokio::task::spawn_blocking(move || {
-                    EventReader::default().read_batch(content, MAX_POINTS)
-                });
-                let scalars = read
-                    .await
-                    .into_iter()
-                    .flatten()
-                    .flat_map(|batch| batch.scalars)
-                    .collect();
-                (
-                    Source::File,
-                    inside.rsplit_once('/').map_or("", |(parent, _)| parent),
-                    scalars,
-                )
-            } else if tables::may_hold_curves(path) {
-                let content = tables::read(
-                    path,
-                    &self.text_of(*file).await?,
-                    &tables::Earlier::default(),
-                    true,
-                );
-                let scalars = Vec::from_iter(content.unwrap_or_default().scalars());
-                (Source::Table, inside, scalars)
-            } else {
-                continue;
-            };
-            for scalar in scalars {
-                curves.add((source, place), scalar, at);
-            }
-        }
-        Ok(())
-    }
-
-    /// Empty for a file that is too large, or is no text.
-    async fn text_of(&self, (hash, length): (BlobHash, u64)) -> Result<String, ServiceError> {
-        let mut bytes = Vec::new();
-        if length > MAX_FILE_BYTES
-            || self
-                .read_blob(hash)
-                .await?
-                .1
-                .read_to_end(&mut bytes)
-                .await
-                .is_err()
-        {
-            bytes.clear();
-        }
-        Ok(formats::text::decode(&bytes).unwrap_or_default())
     }
 }
 

@@ -296,7 +296,7 @@ impl Handle {
         Ok(String::from_utf8_lossy(&console).into_owned())
     }
 
-    async fn own_record(&self, id: ExperimentId) -> Result<Experiment, ServiceError> {
+    pub(crate) async fn own_record(&self, id: ExperimentId) -> Result<Experiment, ServiceError> {
         self.record(
             &Caller::node(Role::Viewer),
             &id.to_string(),

@@ -83,7 +83,8 @@ pub(crate) fn is_within(path: &str, ancestor: &str) -> bool {
 }
 
 /// The path among the outputs for a path from the root of the tree. The command started in `below`.
-pub(crate) fn output_path(below: &str, path: &str) -> String {
+#[must_use]
+pub fn output_path(below: &str, path: &str) -> String {
     match path
         .strip_prefix(below)
         .and_then(|rest| rest.strip_prefix('/'))

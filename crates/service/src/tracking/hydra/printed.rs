@@ -30,6 +30,8 @@ pub(super) struct Printed {
     remaining: Option<usize>,
     /// Several multiruns printed at the same time.
     is_interleaved: bool,
+    /// The trials that any launcher has announced.
+    announced: usize,
     count: usize,
     last_at: u64,
 }
@@ -53,6 +55,7 @@ impl Printed {
         let start = of_hydra
             .split_once("\t#")
             .and_then(|(_, rest)| rest.split_once(" : "));
+        self.announced += usize::from(start.is_some());
         if let Some(((_, overrides), remaining)) = start.zip(self.remaining) {
             self.keep(u64::MAX);
             self.is_interleaved |= remaining == 0;
@@ -70,6 +73,13 @@ impl Printed {
         }
     }
 
+    /// A warning if some trials have no directory of their own.
+    pub(super) fn count_warning(&self, directories: usize) -> Option<String> {
+        (self.announced > directories).then(|| format!(
+            "Hydra announced {} trials, but there are runs for only {directories}; trials that share a directory also share its logs", self.announced
+        ))
+    }
+
     pub(super) fn end_multirun(&mut self) {
         self.keep(u64::MAX);
         if let Some((trial, _)) = self.trials.last_mut().zip(self.current.take()) {
@@ -82,13 +92,18 @@ impl Printed {
         let (last, others): (Vec<_>, Vec<_>) =
             self.trials.iter_mut().partition(|trial| trial.is_last);
         let curves = others.iter().flat_map(|trial| &trial.curves);
-        let names = BTreeSet::from_iter(curves.flat_map(|curves| curves.0.keys()));
+        let names = BTreeSet::from_iter(curves.flat_map(|curves| curves.by_name.keys()));
         for trial in last {
             let Some(curves) = &mut trial.curves else {
                 continue;
             };
             let is_later = |name: &String, _: &mut _| !others.is_empty() && !names.contains(name);
-            let dropped = Vec::from_iter(curves.0.extract_if(.., is_later).map(|(name, _)| name));
+            let dropped = Vec::from_iter(
+                curves
+                    .by_name
+                    .extract_if(.., is_later)
+                    .map(|(name, _)| name),
+            );
             " Hydra does not mark the end of its last trial, so this one has any results that the job printed afterwards"
                 .clone_into(&mut trial.remark);
             trial.remark += &match &dropped[..] {
@@ -142,6 +157,9 @@ impl Printed {
         for (scalar, form) in metrics.take(now_ms).into_iter().take(room) {
             curves.add((source_of(form), ""), scalar, Timestamp(self.last_at));
             self.count += 1;
+        }
+        if now_ms == u64::MAX {
+            curves.add_warnings(metrics);
         }
     }
 }

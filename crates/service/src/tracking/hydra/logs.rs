@@ -1,0 +1,151 @@
+//! Reads the logs in a trial's directory.
+
+use formats::curves::lines::{Line, LineMetrics};
+use formats::curves::tables;
+use formats::events::{EventReader, is_event_file};
+use formats::metric_pattern::MetricPattern;
+use tokio::io::AsyncReadExt as _;
+use types::{BlobHash, Source, Timestamp};
+
+use super::{Curves, Files, MAX_POINTS, source_of};
+use crate::error::ServiceError;
+use crate::handle::Handle;
+
+const MAX_FILE_BYTES: u64 = 16 << 20;
+
+#[derive(Clone, Copy)]
+pub(super) struct Logs<'a> {
+    /// The job's outputs.
+    pub(super) files: &'a Files,
+    /// Its code, by the same paths. It may hold the logs of an earlier run.
+    pub(super) submitted: &'a Files,
+    pub(super) directory: &'a str,
+}
+
+/// The start of `text` that came with the code as `file`.
+fn submitted_start<'a>(text: &'a str, file: Option<&(BlobHash, u64)>) -> &'a str {
+    let start = file.and_then(|(hash, length)| {
+        let start = text.get(..usize::try_from(*length).unwrap_or(usize::MAX))?;
+        // An equal file was written again.
+        (start.len() < text.len() && BlobHash::of(start.as_bytes()) == *hash).then_some(start)
+    });
+    start.unwrap_or_default()
+}
+
+impl Handle {
+    /// Adds the lines that a trial logged. Hydra writes them to a file in its directory, also where trials share the console.
+    pub(super) async fn add_lines(
+        &self,
+        curves: &mut Curves,
+        Logs {
+            files,
+            submitted,
+            directory,
+        }: Logs<'_>,
+        patterns: &[MetricPattern],
+        at: Timestamp,
+    ) -> Result<(), ServiceError> {
+        for (path, file) in files {
+            if path
+                .strip_suffix(".log")
+                .and_then(|stem| stem.rsplit_once('/'))
+                .is_some_and(|(parent, _)| parent == directory)
+            {
+                let mut metrics = LineMetrics::new(patterns.to_vec(), false);
+                let log = self.text_of(*file).await?;
+                for text in log[submitted_start(&log, submitted.get(path)).len()..].lines() {
+                    metrics.read(Line {
+                        text,
+                        is_stdout: true,
+                        is_redrawn: false,
+                        at_ms: at.0,
+                    });
+                }
+                for (scalar, form) in metrics.take(u64::MAX) {
+                    curves.add((source_of(form), &path[directory.len()..]), scalar, at);
+                }
+                curves.add_warnings(&mut metrics);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the points of the logs in a trial's directory.
+    pub(super) async fn add_logged(
+        &self,
+        curves: &mut Curves,
+        Logs {
+            files,
+            submitted,
+            directory,
+        }: Logs<'_>,
+        at: Timestamp,
+    ) -> Result<(), ServiceError> {
+        for (path, file) in files {
+            let Some(inside) = path
+                .strip_prefix(directory)
+                .filter(|inside| inside.starts_with('/'))
+            else {
+                continue;
+            };
+            let (source, place, scalars) = if is_event_file(path) {
+                let content = self.read_blob(file.0).await?.1.into_std().await;
+                let read = tokio::task::spawn_blocking(move || {
+                    EventReader::default().read_batch(content, MAX_POINTS)
+                });
+                let scalars = read
+                    .await
+                    .into_iter()
+                    .flatten()
+                    .flat_map(|batch| batch.scalars)
+                    .collect();
+                (
+                    Source::File,
+                    inside.rsplit_once('/').map_or("", |(parent, _)| parent),
+                    scalars,
+                )
+            } else if tables::may_hold_curves(path) {
+                let text = self.text_of(*file).await?;
+                let earlier = tables::Earlier {
+                    rows: tables::count_rows(path, submitted_start(&text, submitted.get(path))),
+                    ..tables::Earlier::default()
+                };
+                let content = tables::read(path, &text, &earlier, true).unwrap_or_default();
+                curves.warnings.extend(
+                    content
+                        .faults
+                        .values()
+                        .map(|fault| format!("{path}: {fault}")),
+                );
+                let scalars = Vec::from_iter(content.scalars());
+                (Source::Table, inside, scalars)
+            } else {
+                continue;
+            };
+            for scalar in scalars {
+                curves.add((source, place), scalar, at);
+            }
+        }
+        Ok(())
+    }
+
+    /// Empty for a file that is too large, or is no text.
+    pub(super) async fn text_of(
+        &self,
+        (hash, length): (BlobHash, u64),
+    ) -> Result<String, ServiceError> {
+        let mut bytes = Vec::new();
+        if length > MAX_FILE_BYTES
+            || self
+                .read_blob(hash)
+                .await?
+                .1
+                .read_to_end(&mut bytes)
+                .await
+                .is_err()
+        {
+            bytes.clear();
+        }
+        Ok(formats::text::decode(&bytes).unwrap_or_default())
+    }
+}
