@@ -67,11 +67,9 @@ impl InnerCounter {
     /// The steps of the epoch that has just ended, and whether that is an estimate.
     fn epoch_length(&self, total: Option<i64>, stated: Option<i64>) -> (i64, bool) {
         if let Some(total) = total {
-            // From `0/9` to `9/9` there are ten.
-            return (
-                total.saturating_add((self.first == 0 && self.highest == total).into()),
-                false,
-            );
+            // From `0/9` to `9/9` there are ten, and a total may be too low.
+            let printed = self.highest.saturating_add((self.first == 0).into());
+            return (total.max(printed), false);
         }
         let gap = self.stride.max(self.first);
         let possible = self.highest..=self.highest.saturating_add(gap);
@@ -120,6 +118,8 @@ pub(super) struct Steps {
     pub(super) stated_length: Option<i64>,
     /// The first length that was estimated from steps with gaps between them.
     estimate: Option<i64>,
+    /// The first epoch that was printed, if that does not show whether they count from 0 or 1.
+    late_start: Option<i64>,
     /// What earlier epochs added to a counter that then did not start over.
     excess: Option<i64>,
     /// The epochs started over, which showed only after the steps of the first.
@@ -200,6 +200,15 @@ impl Steps {
                 "a counter did not start over with its epoch, so its curves' steps, which add {excess} for earlier epochs, may be wrong; a `global_step` or --metric-pattern gives exact ones"
             ));
         }
+        let adds_epochs = self
+            .counters
+            .iter()
+            .any(|(total, counter)| total.is_some() && counter.offset > 0);
+        if let Some(epoch) = self.late_start.filter(|_| adds_epochs) {
+            return Some(format!(
+                "the first printed epoch is {epoch}, and the steps assume that epochs count from 0; if they count from 1, the steps are one epoch too high"
+            ));
+        }
         let length = self.estimate?;
         Some(format!(
             "the steps of later epochs are estimates, at {length} for each epoch; a total, as in `step 10/600`, or a `global_step` gives exact ones"
@@ -214,6 +223,9 @@ impl Steps {
                 .advance(step);
         }
         if let Some(epoch) = epoch {
+            if self.epochs.base.is_none() && epoch > 1 {
+                self.late_start = Some(epoch);
+            }
             self.epochs.base.get_or_insert(i64::from(epoch == 1));
         }
         let (Some(epoch), Some(step)) = (epoch, step) else {

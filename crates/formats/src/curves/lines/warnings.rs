@@ -97,6 +97,7 @@ mod tests {
                 "iter 0 loss 0.N\nepoch 1 acc 0.N\niter 0 loss 0.N\nepoch 2 acc 0.N",
                 "previous training's curve",
             ),
+            ("epoch 3 step N/9 loss 0.N", "count from 0"),
             ("[N, 0] loss: 0.N", "are estimates"),
             ("pass N0\nloss 0.N", "numbered from 0"),
             (

@@ -112,9 +112,10 @@ fn add_unnamed_counters(position: &mut Position, line: &str) {
                 .filter_map(|group| Some((number(found.get(group))?, None))),
         );
         let fraction = number(found.get(3)).zip(number(found.get(4)));
+        // The total may be an estimate, or count batches while the counter counts samples.
         unnamed.extend(
             fraction
-                .filter(|(done, total)| done <= total)
+                .filter(|(done, total)| done / 2 <= *total || position.epoch.is_some())
                 .map(|(done, total)| (done, Some(total))),
         );
     }

@@ -151,8 +151,9 @@ static COUNTER_IN_LIST: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 /// `after 100 iterations`, which is `at iteration 100`.
-static AFTER: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)\bafter (\d+) (epoch|step|iteration|episode)s? ?[:,]"));
+static AFTER: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)\bafter (\d+) (?:training )?(epoch|step|iteration|episode)s? ?[:,]")
+});
 /// `reward (last 100 episodes):`.
 static WINDOW: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)(\w) ?\(last (\d+)(?: [a-z]+)?\)( ?[:=])"));

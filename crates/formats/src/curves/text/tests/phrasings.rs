@@ -499,6 +499,7 @@ fn indexes_rates_and_progress_messages_are_told_apart() {
         ("batch idx:  4 loss:  0.5", "loss@4=0.5"),
         ("Epoch no. 4 loss 0.5", "loss@4=0.5"),
         ("Computing loss... 0", ""),
+        ("After 100 training steps, loss is 0.9", "loss@100=0.9"),
         ("acc 0.3 (best 0.9 at epoch 1), epoch 3", "acc@3=0.3"),
         ("epoch 3 loss: 0,312 acc: 93,125", ""),
         ("step 4 accuracy.... 0.5", "accuracy@4=0.5"),

@@ -294,3 +294,27 @@ fn a_final_test_has_the_last_step_if_the_program_evaluates_by_steps() {
     assert!(read(&[training, evaluation, test].concat()).ends_with("test_loss@50=1.5"));
     assert!(read(&[training, test, evaluation, test].concat()).ends_with("test_loss@1=1.5"));
 }
+
+#[test]
+fn batches_beyond_their_total_stay_in_their_curve() {
+    for form in [
+        "| epoch E | B/ 2 batches | loss 0.5",
+        "Epoch[E](B/2): loss 0.5",
+        "Epoch E, Step [B/2], loss 0.5",
+    ] {
+        let lines = [("1", "1"), ("1", "3"), ("2", "1")].map(|(epoch, batch)| {
+            form.replace(" E", &format!(" {epoch}"))
+                .replace("[E", &format!("[{epoch}"))
+                .replace('B', batch)
+        });
+        assert_eq!(
+            read(&lines.join("\n")),
+            "loss@1=0.5 loss@3=0.5 loss@4=0.5",
+            "{form}"
+        );
+    }
+    assert_eq!(
+        read("[10/20] loss 0.5\n[30/20] loss 0.4"),
+        "loss@10=0.5 loss@30=0.4"
+    );
+}
