@@ -61,6 +61,7 @@ fn a_column_has_the_unit_that_its_name_or_its_cells_state() {
         ("took_ms", "5400000"),
         ("min_runtime", "5400"),
         ("wall (h:m:s)", "0-01:30:00"),
+        ("wall", "0 days 01:30:00"),
     ] {
         let text = format!("submit,{name},gpus,mem_gb\n1740000000000,{cell},1,64\n");
         let columns = [("duration_s", name), ("mem_mib", "mem_gb")];

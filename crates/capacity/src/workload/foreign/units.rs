@@ -49,9 +49,13 @@ pub(super) fn is_name_with_unit(column: &str, names: &str, units: &[Unit]) -> bo
     words.any(|word| word.chars().all(char::is_alphabetic) && of(word, units).is_some())
 }
 
-/// The seconds of `[D-]HH:MM:SS`.
+/// The seconds of `[D-]HH:MM:SS`, or of `D days HH:MM:SS` as pandas and Python write it.
 pub(super) fn clock_seconds(text: &str) -> Option<f64> {
-    let (days, clock) = text.split_once('-').unwrap_or(("0", text));
+    let separators = [" days, ", " day, ", " days ", "-"];
+    let (days, clock) = separators
+        .iter()
+        .find_map(|separator| text.split_once(separator))
+        .unwrap_or(("0", text));
     let parts = [days].into_iter().chain(clock.split(':'));
     match parts
         .map(str::parse)
