@@ -4,6 +4,7 @@
 //! them. Other files are only named, because jobs put secrets and scratch data there. A real home stays on the node.
 
 use std::collections::BTreeSet;
+use std::io::Read as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::SystemTime;
@@ -91,6 +92,8 @@ const RESULT_DIRECTORIES: [&str; 7] = [
 const MAX_NAME_BYTES: usize = 200;
 /// Package managers and data set libraries nest their files more deeply.
 const MAX_OWN_CACHE_DEPTH: usize = 3;
+/// Files whose format is told from their content. More are an unpacked data set.
+const MAX_OPENED: usize = 500;
 const BELOW_START: &str = "save results below the working directory";
 
 fn directory_of(path: &str) -> &str {
@@ -104,6 +107,16 @@ pub(crate) fn is_surely_model(path: &str) -> bool {
         .fold(path, |path, ending| path.trim_end_matches(ending));
     is_model(path) && (!path.ends_with(".bin") || path.contains("model"))
         || MODEL_ENDINGS.iter().any(|ending| path.ends_with(ending))
+}
+
+/// Whether `torch.save` wrote it: a ZIP file that starts with its pickle, or the older format with its magic number.
+fn is_of_pytorch(at: (&Path, &str), path: &str) -> bool {
+    let mut start = Vec::new();
+    let read =
+        crate::os::beneath::open(at, path).and_then(|file| file.take(300).read_to_end(&mut start));
+    read.is_ok()
+        && (start.starts_with(b"PK") && start.windows(9).any(|name| name == b"/data.pkl")
+            || start.starts_with(b"\x80\x02\x8a\x0a\x6c\xfc"))
 }
 
 fn is_named_like_result(path: &str) -> bool {
@@ -247,9 +260,13 @@ impl Selection {
                 .contains(&found.fingerprint(&format!("{prefix}{path}")))
         })
         .partition(|(path, _)| is_scratch(path) && !is_trained_model(path));
-        let models = files.iter().filter(|(path, _)| is_surely_model(path));
+        let models = files.iter().enumerate().filter(|(index, (path, _))| {
+            is_surely_model(path) || *index < MAX_OPENED && is_of_pytorch((temporary, below), path)
+        });
+        let models = BTreeSet::from_iter(models.map(|(_, (path, _))| path.clone()));
         let beside: BTreeSet<_> = models
-            .map(|(path, _)| directory_of(path).to_owned())
+            .iter()
+            .map(|path| directory_of(path))
             .filter(|directory| !directory.is_empty())
             .collect();
         let mut others = Vec::from_iter(scratch.into_iter().map(|(path, _)| path));
@@ -258,7 +275,7 @@ impl Selection {
             let is_among_results = path
                 .split_once('/')
                 .is_some_and(|(top, _)| RESULT_DIRECTORIES.contains(&top));
-            if is_surely_model(&path)
+            if models.contains(&path)
                 || is_among_results
                 || path
                     .match_indices('/')
