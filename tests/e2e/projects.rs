@@ -1,5 +1,6 @@
 //! An ordinary project behaves under `muster run` as it does in its checkout.
 
+mod absolute_paths;
 mod curves;
 mod daily;
 mod environment;

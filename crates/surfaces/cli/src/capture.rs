@@ -29,6 +29,10 @@ use stat_cache::StatCache;
 /// The file whose lines leave things out.
 const IGNORE_FILE: &str = ".musterignore";
 
+/// The end of the warning about the checkout's own path in its code.
+pub(crate) const LEADS_TO_NODE: &str =
+    "it leads to the node's own files, not to the submitted code";
+
 /// What to take and how much at most.
 #[derive(Clone, Debug)]
 pub(crate) struct CaptureOptions {

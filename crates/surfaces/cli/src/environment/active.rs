@@ -88,19 +88,22 @@ impl Active {
     /// The environment that has this interpreter, if any.
     pub(super) fn of(python: PathBuf, root: &Path, is_started: bool) -> Option<Self> {
         let prefix = python.parent()?.parent()?;
-        let is_environment = ["pyvenv.cfg", "conda-meta"]
-            .iter()
-            .any(|name| prefix.join(name).exists());
         let is_own = prefix
             .canonicalize()
             .is_ok_and(|prefix| prefix.starts_with(root));
-        is_environment.then_some(Self {
+        is_environment(prefix).then_some(Self {
             python,
             is_own,
             is_started,
             link: None,
         })
     }
+}
+
+fn is_environment(prefix: &Path) -> bool {
+    ["pyvenv.cfg", "conda-meta"]
+        .iter()
+        .any(|name| prefix.join(name).exists())
 }
 
 fn makes_environment(code: &str) -> bool {

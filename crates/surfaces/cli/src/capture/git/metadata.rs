@@ -90,9 +90,12 @@ impl Checkout {
         let files = api::abridged(&Vec::from_iter(
             found.split('\0').filter(|path| is_submitted(path)),
         ));
-        (!files.is_empty()).then(|| format!(
-            "the path {root} is written in {files}; it leads to the node's own files, not to the submitted code"
-        ))
+        (!files.is_empty()).then(|| {
+            format!(
+                "the path {root} is written in {files}; {}",
+                crate::capture::LEADS_TO_NODE
+            )
+        })
     }
 }
 

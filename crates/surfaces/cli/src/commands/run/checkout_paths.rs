@@ -220,7 +220,7 @@ fn search_path_warning(
 }
 
 /// The canonical root, and the shell's name for it if that goes through a link.
-fn names_of(root: &Path, working_directory: &str) -> Vec<String> {
+pub(super) fn names_of(root: &Path, working_directory: &str) -> Vec<String> {
     let shell = PathBuf::from(std::env::var_os("PWD").unwrap_or_default());
     let shell_root = shell
         .ancestors()

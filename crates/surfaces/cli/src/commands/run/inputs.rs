@@ -2,6 +2,7 @@
 //!
 //! It reads only what the command starts: the scripts that it names, the modules that those import, and their settings.
 
+mod absolute;
 mod advice;
 mod directories;
 mod earlier;
@@ -166,6 +167,8 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture, sweep: &str) -> 
     warnings.extend(scan.unused_prerequisite_warning(request));
     warnings.extend(scan.home_warning());
     warnings.extend(scan.alias_warning());
+    warnings.extend(scan.checkout_path_warning());
+    warnings.extend(scan.shared_memory_warning(&request.command));
     Named {
         paths: &scan.read - &scan.written,
         warnings,

@@ -17,7 +17,7 @@ pub(crate) fn activation_warning(active: &Active) -> Option<String> {
     (!names.is_empty()).then(|| format!("your environment's activation script exports {names}, and the job's does not; use --env"))
 }
 
-/// Names an environment outside the checkout that the command or its script uses, and that is not active in the shell.
+/// Names an environment outside the checkout that the command or its script uses. The job then bypasses the one that its node builds.
 pub(crate) fn outside_warning(
     root: &Path,
     working_directory: &str,
@@ -25,24 +25,43 @@ pub(crate) fn outside_warning(
 ) -> Option<String> {
     let start = root.join(working_directory);
     let home = std::env::var("HOME").unwrap_or_default();
-    let code = shell_code(&start, command)
+    let code = (shell_code(&start, command) + "\n" + &shebang(&start.join(command.first()?)))
         .replace("${HOME}", &home)
         .replace("$HOME", &home)
         .replace("~/", &format!("{home}/"));
-    let first_active = std::env::split_paths(&std::env::var_os("PATH")?)
-        .find(|place| place.join("python").is_file());
-    let first_active = first_active.and_then(|place| place.canonicalize().into_iter().next());
     let prefixes = shell_words(&code).filter_map(before_bin);
     let mut places = prefixes.flat_map(|prefix| start.join(prefix).canonicalize());
-    let place = places.find(|place| {
-        place.join("pyvenv.cfg").is_file()
-            && !place.starts_with(root)
-            && first_active != Some(place.join("bin"))
-    })?;
+    let place = places.find(|place| super::is_environment(place) && !place.starts_with(root));
+    let words = Vec::from_iter(shell_words(&code));
+    let activated = words.windows(3).find_map(|words| match words {
+        [
+            "conda" | "mamba" | "micromamba" | "source" | "pyenv",
+            "activate",
+            name,
+        ] => Some((*name).to_owned()),
+        _ => None,
+    });
+    let name = activated.or(place.map(|place| place.display().to_string()))?;
     Some(format!(
-        "the command uses the environment {}, which is outside the checkout and only on this machine; activate it before `muster run` to give the job its packages",
-        place.display()
+        "the command uses the environment {name}, which is outside the checkout: the job takes whatever its node has there, and muster neither records nor pins those packages; \
+        activate it before `muster run`, and leave it out of the command and its script"
     ))
+}
+
+/// The interpreter of a script. Empty for any other program.
+fn shebang(program: &Path) -> String {
+    let is_small = program
+        .metadata()
+        .is_ok_and(|file| file.is_file() && file.len() <= super::MAX_SCRIPT_BYTES);
+    if !is_small {
+        return String::new();
+    }
+    let text = formats::text::read(program).unwrap_or_default();
+    text.lines()
+        .next()
+        .and_then(|line| line.strip_prefix("#!"))
+        .unwrap_or_default()
+        .to_owned()
 }
 
 /// Names an environment in the checkout that was not chosen, since a script can select one in more ways than are recognized.

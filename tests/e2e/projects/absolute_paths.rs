@@ -1,0 +1,88 @@
+//! Absolute paths lead a job past its submitted code, its recorded packages and its outputs.
+
+use std::os::unix::fs::PermissionsExt as _;
+
+use super::{checkout, ran};
+use crate::harness::Lab;
+
+#[test]
+fn the_path_of_the_checkout_gets_one_warning_however_it_is_written() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let home = lab.path().join("parent");
+    let home = home.to_str().unwrap();
+    for (name, line, count) in [
+        ("a.sh", "cd @/code", 1),
+        ("a.sh", "cd @/code/", 1),
+        ("a.slurm", "cd '@/code/src'", 1),
+        ("a.sbatch", "cd ~/code && true", 1),
+        ("a.sh", "cd \"${HOME}\"/code", 1),
+        ("a.sh", "cd @/code-old # or ~/codes", 0),
+    ] {
+        let root = checkout(&lab, &[(name, &line.replace('@', home))]);
+        let said = ran(&node, &root, &format!("sh {name}"), &[("HOME", home)]).said;
+        assert_eq!(said.matches("warning").count(), count, "{line}: {said}");
+        std::fs::remove_file(root.join(name)).unwrap();
+    }
+}
+
+#[test]
+fn an_environment_that_the_job_takes_from_its_node_gets_a_warning_even_if_it_is_active() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let place = lab.path().join("parent/env").display().to_string();
+    let path = format!("{place}/bin:{}", std::env::var("PATH").unwrap());
+    for (script, is_warned) in [
+        ("#!/bin/sh\n. @/bin/activate", true),
+        ("#!@/bin/python", true),
+        ("#!/bin/sh\nexit\nconda activate study", true),
+        ("#!/bin/sh\n# . @/bin/activate", false),
+    ] {
+        let root = checkout(
+            &lab,
+            &[
+                ("job", &script.replace('@', &place)),
+                ("../env/pyvenv.cfg", ""),
+                ("../env/bin/python", ""),
+            ],
+        );
+        std::fs::set_permissions(root.join("job"), std::fs::Permissions::from_mode(0o755)).unwrap();
+        let said = ran(&node, &root, "./job", &[("PATH", &path)]).said;
+        assert_eq!(
+            said.contains("neither records nor pins"),
+            is_warned,
+            "{script}: {said}"
+        );
+    }
+}
+
+#[test]
+fn results_in_shared_memory_get_a_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("t.sh", "true")]);
+    for (option, is_warned) in [("--save_dir", true), ("--data", false)] {
+        let said = ran(&node, &root, &format!("sh t.sh {option} /dev/shm/a"), &[]).said;
+        assert_eq!(said.contains("/dev/shm"), is_warned, "{said}");
+    }
+}
+
+#[test]
+fn a_pytorch_file_in_tmp_is_kept_whatever_its_name() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "import os, zipfile\nfor name, entry in ('lm', 'archive/data.pkl'), ('scans', 'a.png'):\n  \
+        with zipfile.ZipFile(os.environ['TMPDIR'] + '/' + name, 'w') as file: file.writestr(entry, '1')";
+    let id = ran(
+        &node,
+        &checkout(&lab, &[("t.py", script)]),
+        "python3 t.py",
+        &[],
+    )
+    .id;
+    let list = node.muster(&["get", &id, "--list"]).success();
+    assert!(
+        list.contains("@tmp/lm") && !list.contains("@tmp/scans"),
+        "{list}"
+    );
+}
