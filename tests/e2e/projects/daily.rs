@@ -512,7 +512,8 @@ fn verify_pairs_a_model_with_a_short_id_only_if_it_is_the_same() {
     let script = "n=$(echo $MUSTER_EXPERIMENT_ID | cksum | cut -c2-6); echo ${1:-$n} >run_$n.ckpt";
     let root = checkout(&lab, &[("t.sh", script)]);
     for (line, code) in [("sh t.sh same", 0), ("sh t.sh", 3)] {
-        let report = node.muster(&["verify", &ran(&node, &root, line, &[]).id]);
+        let mut command = node.client(&["verify", &ran(&node, &root, line, &[]).id]);
+        let report = super::run(command.current_dir(lab.path()), "muster verify");
         assert_eq!(
             (report.code, report.out.contains("the name of")),
             (code, code == 0),
