@@ -429,6 +429,13 @@ fn plugins_extended_results_and_the_time_zone_are_inputs() {
     let node = lab.one();
     for (code, expected) in [
         ("import plugins", None),
+        ("sqlite3.connect(f'{name}.db')", Some("--include study.db")),
+        (
+            "print(exists('w%02d.json' % i))",
+            Some("--include w01.json"),
+        ),
+        ("open(f'w{i}.json', 'w')", None),
+        ("time.localtime(row.time).tm_hour", Some("--env TZ")),
         (
             "out = 'outputs'\np = join(out, 'folds.json')\nif not exists(p):\n  dump(1, open(p, 'w'))\nload(open(p))",
             Some("--include outputs/folds.json"),
@@ -449,10 +456,12 @@ fn plugins_extended_results_and_the_time_zone_are_inputs() {
     ] {
         let files = [
             ("t.py", code),
-            (".gitignore", "mine.py\n*.json"),
+            (".gitignore", "mine.py\n*.json\n*.db"),
             ("plugins/__init__.py", ""),
             ("plugins/mine.py", "1"),
             ("results.json", "[]"),
+            ("study.db", "1"),
+            ("w01.json", "1"),
             ("outputs/folds.json", "[]"),
         ];
         let said = ran(

@@ -26,7 +26,7 @@ const FIELDS: [(&str, &str); 12] = [
         "duration_s",
         "duration run_time runtime elapsed execution_time",
     ),
-    ("start", "start_time scheduled_time started"),
+    ("start", "start_time starting_time scheduled_time started"),
     ("end", "end_time deletion_time finish_time ended"),
     ("num_gpu", "gpu_num num_gpus n_gpus ngpus gpus gpu_count"),
     ("cpus", "cpu_num num_cpus num_cpu ncpus cores cpu_milli"),
@@ -282,18 +282,15 @@ fn jobs_of(
     let mut spread = Spread::default();
     let instants = INSTANTS.into_iter().filter_map(|field| places[field]);
     let dates = Dates::of(instants.flat_map(|at| table.rows.iter().map(move |row| row.text(at))));
-    for row in &table.rows {
-        jobs.extend(job_of(
-            &Cells {
-                table,
-                row,
-                places,
-                scales,
-                dates,
-            },
-            &mut kinds,
-            &mut spread,
-        )?);
+    let rows = table.rows.iter().map(|row| Cells {
+        table,
+        row,
+        places,
+        scales,
+        dates,
+    });
+    for cells in rows.clone() {
+        jobs.extend(job_of(&cells, &mut kinds, &mut spread)?);
     }
     jobs.sort_by_key(|job| job.arrival);
 
@@ -316,6 +313,7 @@ fn jobs_of(
     }));
     if names_columns {
         warnings.extend(ambiguous::warnings(table, &places));
+        warnings.extend(ambiguous::contradiction(rows));
     }
     warnings.extend(
         spread

@@ -121,6 +121,7 @@ impl TextCurves {
         self.curves
             .warnings()
             .chain(self.order.warning())
+            .chain(self.order.periodic_warning())
             .chain(self.unread.remarks.warning())
     }
 

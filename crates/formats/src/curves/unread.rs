@@ -18,6 +18,8 @@ use super::text::{MAX_COUNTED_LINE_BYTES, compiled, normalized, without_other_nu
 
 /// Kinds of lines that get a warning.
 const MAX_WARNINGS: usize = 5;
+/// Numbers in one warning.
+const MAX_QUOTED: usize = 6;
 /// Kinds of lines whose numbers are remembered.
 const MAX_SHAPES: usize = 1_000;
 /// Between the name of a result and its number.
@@ -182,9 +184,12 @@ impl Unread {
             if has_counter && !used.is_empty() {
                 numbers = Vec::from_iter(unused.iter().map(|one| one.text));
             }
+            if numbers.len() > MAX_QUOTED {
+                numbers.splice(MAX_QUOTED.., ["and more"]);
+            }
             self.reported.insert(shape);
             self.warnings.push(format!(
-                "no curve has {:.60} from `{:.160}` and lines like it; --metric-pattern can read them",
+                "no curve has {:.200} from `{:.160}` and lines like it; --metric-pattern can read them",
                 numbers.join(", "),
                 line.trim()
             ));

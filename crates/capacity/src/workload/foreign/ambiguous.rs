@@ -2,7 +2,7 @@
 
 use formats::table::Table;
 
-use super::{GPUS, INSTANTS, MEMORY, units};
+use super::{Cells, DURATION, END, GPUS, INSTANTS, MEMORY, START, units};
 use crate::error::{Error, invalid};
 
 /// The years 2000 to 2099, as spreadsheets count days.
@@ -59,6 +59,21 @@ pub(super) fn warnings(table: &Table, places: &[Option<usize>]) -> Vec<String> {
     warnings
 }
 
+/// A duration that is far from the time between start and end has another unit, or is a time limit.
+pub(super) fn contradiction<'a>(rows: impl Iterator<Item = Cells<'a>>) -> Option<String> {
+    let (mut stated, mut elapsed) = (0.0, 0.0);
+    for cells in rows {
+        if let [Ok(Some(duration)), Ok(Some(start)), Ok(Some(end))] =
+            [DURATION, START, END].map(|field| cells.number(field))
+        {
+            (stated, elapsed) = (stated + duration, elapsed + end - start);
+        }
+    }
+    (elapsed > 0.0 && !(0.9..=1.1).contains(&(stated / elapsed))).then(|| format!(
+        "The durations, which are simulated, add up to {stated:.0} s, but the times from start to end to {elapsed:.0} s; put any other unit into the column's name, as in duration_min, or remove the column."
+    ))
+}
+
 /// A sentence about the columns that no field has, if there are any.
 pub(super) fn unused(table: &Table, places: &[Option<usize>]) -> String {
     let columns = table
@@ -87,6 +102,15 @@ pub(super) fn repetition(jobs: &[super::Job]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_duration_that_contradicts_start_and_end_gets_a_warning() {
+        for (name, is_warned) in [("duration", true), ("duration_min", false)] {
+            let text = format!("submit,start,end,{name},gpus\n0,0,7200,120,8\n9,7200,10810,60,8\n");
+            let (_, warnings) = super::super::read_table(&text, &[]).unwrap();
+            assert_eq!(warnings.concat().contains("from start to end"), is_warned);
+        }
+    }
+
     use super::super::read_table;
 
     #[test]

@@ -81,6 +81,16 @@ const START_DIRECTORY: [&str; 6] = [")", "'.'", "'./'", "os.getcwd()", "os.curdi
 /// From a listing on, the lines that may filter its names.
 const FILTER_LINES: usize = 5;
 
+/// The glob for a file name with placeholders, such as `w{fold}.csv` or `w%d.csv`.
+fn pattern_of_template(name: &str) -> Option<String> {
+    let start = &name[..name.find(['{', '%'])?];
+    let end = name
+        .rsplit_once('}')
+        .map(|(_, end)| end)
+        .or_else(|| name.get(name.rfind('.')?..))?;
+    end.contains('.').then(|| format!("{start}*{end}"))
+}
+
 impl Scan<'_> {
     /// An ignored module, such as `local_settings.py`, is an input too.
     pub(super) fn follow_module(&mut self, directory: &Path, module: &str) {
@@ -337,13 +347,18 @@ impl Scan<'_> {
             };
             self.glob(directory, &pattern);
         }
-        // SQLite creates a missing database, so the node cannot notice it.
-        if let Some((_, end)) = literal
+        // The node cannot notice a missing database, which SQLite creates, nor one of many similar files.
+        let database = literal
             .strip_prefix("sqlite:///")
-            .and_then(|name| name.rsplit_once('}'))
-            && !line.to_lowercase().contains("tracking")
+            .filter(|_| !line.to_lowercase().contains("tracking"));
+        let is_optional = ["connect(", "exists(", "isfile("]
+            .iter()
+            .any(|call| before.trim_end_matches('f').ends_with(call));
+        if let Some(pattern) = database
+            .or(is_optional.then_some(literal))
+            .and_then(pattern_of_template)
         {
-            self.glob(directory, &format!("*{end}"));
+            self.glob(directory, &pattern);
         }
     }
 

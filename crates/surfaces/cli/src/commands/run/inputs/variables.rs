@@ -107,7 +107,7 @@ pub(super) fn names_of_runtime(imported: &BTreeSet<String>) -> Vec<String> {
 
 /// `TZ`, if a module converts between local times and Unix times.
 pub(super) fn time_zone(text: &str) -> Option<String> {
-    let calls = ["mktime(", ".fromtimestamp(", ".timestamp()"];
+    let calls = ["mktime(", "localtime(", ".fromtimestamp(", ".timestamp()"];
     calls
         .iter()
         .any(|call| text.contains(call))
