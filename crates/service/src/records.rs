@@ -6,6 +6,7 @@ pub(crate) mod earlier_outputs;
 mod journal;
 pub(crate) mod logs;
 pub(crate) mod media;
+pub(crate) mod notes;
 pub(crate) mod outputs;
 mod owners;
 pub(crate) mod points;

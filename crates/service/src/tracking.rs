@@ -6,7 +6,7 @@ mod credentials;
 mod editing;
 pub(crate) mod events;
 pub(crate) mod execution;
-pub(crate) mod hydra;
+mod hydra;
 pub(crate) mod import;
 pub(crate) mod json;
 mod leader;

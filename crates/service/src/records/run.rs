@@ -186,7 +186,7 @@ impl Handle {
                 has_lost_journal: false,
                 log_notice: attempt
                     .and_then(log_notice)
-                    .or(entity.and_then(crate::tracking::hydra::notice)),
+                    .or(entity.and_then(super::notes::notice)),
                 is_unreported: attempt.is_some_and(is_unreported),
                 discarded_attempt: entity
                     .and_then(|one| one.tags.get(Entity::DISCARDED_ATTEMPT).cloned()),

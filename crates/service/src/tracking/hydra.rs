@@ -19,6 +19,7 @@ use self::printed::Printed;
 use crate::error::ServiceError;
 use crate::handle::Handle;
 use crate::records::logs::LogOptions;
+use crate::records::notes::WARNING_NOTE;
 use crate::rpc::caller::Caller;
 
 /// Hydra writes this file into the directory that holds those of the trials.
@@ -26,8 +27,6 @@ const MULTIRUN: &str = "multirun.yaml";
 const OVERRIDES: &str = "/.hydra/overrides.yaml";
 /// Attribute of a trial: its directory among the job's outputs.
 const DIRECTORY: &str = "hydra_directory";
-/// Starts a line of a trial's notes.
-const WARNING: &str = "\nMetric warning: ";
 const MAX_WARNINGS: usize = 8;
 const MAX_TRIALS: usize = 1_000;
 /// Of one trial, and of what all trials printed.
@@ -42,16 +41,6 @@ struct Curves {
     by_name: BTreeMap<String, (Source, String, Vec<Sample>)>,
     /// A trial has no log, so these go into its notes.
     warnings: Vec<String>,
-}
-
-/// Points to the warnings in the notes of a trial.
-pub(crate) fn notice(run: &::tracking::Entity) -> Option<String> {
-    run.notes.contains(WARNING).then(|| {
-        format!(
-            "its notes have warnings about these metrics: muster show {}",
-            run.id
-        )
-    })
 }
 
 impl Curves {
@@ -192,7 +181,7 @@ impl Handle {
             self.add_logged(&mut curves, logs, end.at).await?;
             let warnings = printed.count_warning(settings.len());
             for warning in warnings.iter().chain(&curves.warnings).take(MAX_WARNINGS) {
-                remark.extend([WARNING, warning]);
+                remark.extend([WARNING_NOTE, warning]);
             }
             let opened = self.open_trial(&job, (directory, name, &remark), &overrides);
             let Some(id) = opened.await? else { continue };
