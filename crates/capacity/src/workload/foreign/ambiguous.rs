@@ -106,7 +106,7 @@ mod tests {
     fn a_duration_that_contradicts_start_and_end_gets_a_warning() {
         for (name, is_warned) in [("duration", true), ("duration_min", false)] {
             let text = format!("submit,start,end,{name},gpus\n0,0,7200,120,8\n9,7200,10810,60,8\n");
-            let (_, warnings) = super::super::read_table(&text, &[]).unwrap();
+            let (_, warnings) = read_table(&text, &[]).unwrap();
             assert_eq!(warnings.concat().contains("from start to end"), is_warned);
         }
     }
