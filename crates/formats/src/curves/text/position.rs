@@ -6,6 +6,7 @@ use regex::{Captures, Regex};
 
 use super::compiled;
 use crate::curves::json;
+use crate::curves::names::may_have_result;
 use crate::curves::steps::Position;
 
 pub(super) static COUNTER: LazyLock<Regex> = LazyLock::new(|| {
@@ -105,7 +106,8 @@ pub(super) fn take_counters(line: &str) -> (Counters, String) {
 /// Takes the step, and perhaps the epoch, from the numbers of [`PROGRESS`].
 fn add_unnamed_counters(position: &mut Position, line: &str) {
     let mut unnamed = Vec::new();
-    for found in PROGRESS.captures_iter(&line.replace("][", "] [")) {
+    let line = line.replace("][", "] [");
+    for found in PROGRESS.captures_iter(&line) {
         unnamed.extend(
             [1, 2]
                 .into_iter()
@@ -113,9 +115,11 @@ fn add_unnamed_counters(position: &mut Position, line: &str) {
         );
         let fraction = number(found.get(3)).zip(number(found.get(4)));
         // The total may be an estimate, or count batches while the counter counts samples.
+        let before = &line[..found.get(0).map_or(0, |whole| whole.start())];
+        let may_count_samples = || position.epoch.is_some() && !may_have_result(before.as_bytes());
         unnamed.extend(
             fraction
-                .filter(|(done, total)| done / 2 <= *total || position.epoch.is_some())
+                .filter(|(done, total)| done / 2 <= *total || may_count_samples())
                 .map(|(done, total)| (done, Some(total))),
         );
     }

@@ -318,3 +318,12 @@ fn batches_beyond_their_total_stay_in_their_curve() {
         "loss@10=0.5 loss@30=0.4"
     );
 }
+
+#[test]
+fn a_pair_of_counts_after_a_result_is_no_step() {
+    assert_eq!(
+        read("Epoch 1 loss 0.9 win/lose (45/5)\nEpoch 2 loss 0.7 win/lose (48/2)"),
+        "loss@1=0.9 loss@2=0.7"
+    );
+    assert_eq!(read("Epoch 1 [64/5] loss 0.9"), "loss@64=0.9");
+}
