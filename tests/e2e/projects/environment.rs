@@ -346,7 +346,7 @@ fn only_the_script_that_is_started_decides_whether_the_active_environment_fits()
 }
 
 #[test]
-fn an_environment_outside_the_checkout_that_only_the_script_activates_is_named() {
+fn an_environment_outside_the_checkout_that_the_script_activates_is_named() {
     let lab = Lab::new();
     let index = Index::new(&lab);
     let node = builder(&lab, &index);
@@ -364,8 +364,16 @@ fn an_environment_outside_the_checkout_that_only_the_script_activates_is_named()
             "{said}"
         );
         let said = ran(&node, &root, "bash job.sh", &[("PATH", &path)]).said;
-        assert!(!said.contains("which is outside"), "{said}");
+        assert!(
+            said.contains("which is outside") && !said.contains("imports extra"),
+            "{said}"
+        );
     }
+    // The warning's advice gives the job the environment's packages.
+    let root = checkout(&lab, &[("show.py", SHOW), ("job.sh", "python show.py\n")]);
+    let job = ran(&node, &root, "bash job.sh", &[("PATH", &path)]);
+    assert!(!job.said.contains("which is outside"), "{}", job.said);
+    assert!(job.log.contains("got 1.0 1.0"), "{}", job.log);
 }
 
 const PROJECT: &str =
