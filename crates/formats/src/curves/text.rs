@@ -3,6 +3,7 @@
 //! Only a number that directly follows the name of a result counts. The other words of a line tell its kind, so that the
 //! losses of a batch, an epoch and a test do not end up in one curve.
 
+mod best;
 mod filter;
 mod headings;
 mod order;
@@ -72,6 +73,7 @@ pub(super) struct TextCurves {
     /// Whether lines without a counter take the step although there is an epoch. It is decided once, so that no curve has both.
     evaluates_by_steps: Option<bool>,
     order: order::Order,
+    best: best::Best,
     is_resumed: bool,
     pub(super) filter: Filter,
     /// The epoch of the last finished progress bar with results, and the first total of each kind in that epoch.
@@ -188,6 +190,12 @@ impl TextCurves {
         let mut before_counter = rest.split('|').take(1).flat_map(parts);
         if before_counter.any(|word| word == "best") && !rest.contains("new best") {
             self.epoch = self.epoch.max(current);
+            self.best.epoch = counters
+                .own
+                .epoch
+                .filter(|best| Some(*best) < current && !rest.contains("so far"));
+        } else if has_counter {
+            self.best.epoch = None;
         }
         self.order
             .see(self.epoch, if has_counter { &[] } else { &scalars });
@@ -228,6 +236,11 @@ impl TextCurves {
         let is_indented = line.starts_with([' ', '\t']) && !self.follows_result;
         if is_indented && !has_counter && self.epoch.or(self.step).is_none() {
             return Vec::new();
+        }
+
+        if !has_counter && let Some(epoch) = self.best.repeated_by(&values, self.epoch) {
+            words.insert(0, "best".to_owned());
+            return self.add(&values, &words, Some(epoch));
         }
 
         let is_of_evaluation = |name: &String| parts(name).any(is_evaluation);

@@ -74,7 +74,7 @@ pub(super) struct Unread {
     reported: BTreeSet<String>,
     lists: BTreeSet<String>,
     /// A line has given points, so the settings have been printed.
-    has_results: bool,
+    pub(super) has_results: bool,
     has_rounded: bool,
     has_unclear_row: bool,
     pub(super) remarks: remarks::Remarks,
@@ -227,7 +227,7 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
             continue; // It is a version or an address.
         };
         let is_same = |other: &f64| other.abs().total_cmp(&value).is_eq();
-        if used.iter().any(is_same) {
+        if used.iter().any(is_same) && !line[whole.end()..].starts_with('k') {
             // Numbers between a name and its value are part of the name.
             let first = name.take().map_or(unused.len(), |name| name.first);
             let mut between = unused.split_off(first);
@@ -380,7 +380,7 @@ mod tests {
             ("epoch N val loss 0.5k", "0.5"),
             ("epoch N val loss 0.5, acc 9/10", "9, 10"),
             ("epoch N accuracy 5-shot: 0.3", "5, 0.3"),
-            (r#"{"test_acc": 0.9}"#, "0.9"),
+            (r#"{"test_acc": 0.9, "seed": 1}"#, "0.9"),
             (
                 r#"{"step": N, "dice": [0.5, 0.25], "shape": [2, 3]}"#,
                 "the numbers in dice",
@@ -393,7 +393,7 @@ mod tests {
             ("loss N50 0.35", "150, 0.35"),
             ("AUC (<65): 0.83", "65, 0.83"),
             ("  accuracy: 0.93", "0.93"),
-            (r#"{"test_acc": 0.85}"#, "0.85"),
+            (r#"{"test_acc": 0.85, "seed": 1}"#, "0.85"),
             ("loss array([0.25, 0.5])", "0.25"),
             ("epoch N loss 0.5 tau -0.N", "-0.2"),
             ("epoch N | rec 14.71, adv 0.6N, loss 21.5", "14.71, 0.61"),

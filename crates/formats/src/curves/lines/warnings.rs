@@ -48,6 +48,7 @@ impl LineMetrics {
             .or(self.text.steps.estimate_warning());
         Vec::from_iter(
             mixed
+                .or_else(|| self.labels.warning.clone())
                 .into_iter()
                 .chain(self.text.warnings())
                 .chain(self.by_epoch.warnings())

@@ -50,7 +50,7 @@ impl Order {
         let leading = self.places.iter().filter(|(_, [first, second, last])| {
             // After epochs 0, 2 and 4, it is in its place.
             let is_even = *first == 1 && self.first_epoch == Some(0);
-            // The best result may be repeated at the end.
+            // There may be a final evaluation.
             let is_regular = (last + 1) % (first + 1) == 0;
             *first > 0
                 && *second == 2 * first + 1

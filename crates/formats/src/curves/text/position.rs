@@ -6,7 +6,7 @@ use regex::{Captures, Regex};
 
 use super::compiled;
 use crate::curves::json;
-use crate::curves::names::may_have_result;
+use crate::curves::names::{is_among, is_result, may_have_result, parts};
 use crate::curves::steps::Position;
 
 pub(super) static COUNTER: LazyLock<Regex> = LazyLock::new(|| {
@@ -119,6 +119,7 @@ fn add_unnamed_counters(position: &mut Position, line: &str) {
         let may_count_samples = || position.epoch.is_some() && !may_have_result(before.as_bytes());
         unnamed.extend(
             fraction
+                .filter(|_| found[0].starts_with('|') || !names_other_count(before))
                 .filter(|(done, total)| done / 2 <= *total || may_count_samples())
                 .map(|(done, total)| (done, Some(total))),
         );
@@ -129,4 +130,23 @@ fn add_unnamed_counters(position: &mut Position, line: &str) {
     if let Some((step, total)) = unnamed.first() {
         (position.step, position.total) = (Some(*step), *total);
     }
+}
+
+/// Whether the last word of the text before a fraction shows that it does not count steps, as in `patience (4/5)`.
+fn names_other_count(before: &str) -> bool {
+    const OF_STEPS: &str = "batch batches step steps iter iteration it progress samples nan inf";
+    const OTHERS: &str = "patience wait stop stopping improvement counter correct";
+    let (start, word) = before
+        .trim_end_matches([' ', ':', '='])
+        .rsplit_once([' ', '|'])
+        .unwrap_or_default();
+    let follows_value = start.contains('.') && parts(start).any(is_result);
+    let is_word = !word.is_empty()
+        && word
+            .bytes()
+            .all(|byte| byte.is_ascii_lowercase() || b"/_".contains(&byte));
+    is_word
+        && (is_among(word, OTHERS)
+            || word.contains('/')
+            || follows_value && !is_among(word, OF_STEPS))
 }

@@ -1,6 +1,7 @@
 //! Rewrites common phrasings of a lower-case line into the form `name: value`.
 
 mod counters;
+mod dicts;
 mod lists;
 pub(super) mod numbers;
 mod splits;
@@ -244,7 +245,8 @@ pub(in crate::curves) fn without_other_numbers(line: &str) -> String {
 
 /// Removes the time, and joins to their names the numbers that belong to those.
 pub(super) fn simplified(line: &str) -> String {
-    let line = without_remarks(line).replace('\u{2212}', "-");
+    let line =
+        without_remarks(dicts::unquoted(line).as_deref().unwrap_or(line)).replace('\u{2212}', "-");
     let line = line.replace("train_and_", "trainand"); // A name such as `train_and_eval` is no split.
     let line = TRAINING_LOGGER.replace_all(&line, "|");
     let line = ABBREVIATION.replace_all(&line, "$1 ");

@@ -276,7 +276,9 @@ fn stands_alone(after: &str) -> bool {
     let goes_on = match (letters.next(), letters.next()) {
         (Some(',' | '.' | '-' | ':'), Some(next)) => next.is_ascii_digit(),
         // `***` stands for a masked secret.
-        (Some(first), _) => first.is_alphanumeric() || first == '_' || after.starts_with("***"),
+        (Some(first), _) => {
+            first.is_alphanumeric() || matches!(first, '_' | '#') || after.starts_with("***")
+        }
         (None, _) => false,
     };
     !goes_on && !CONTINUATION.is_match(after) && !LATER_VALUE.is_match(after)

@@ -327,3 +327,41 @@ fn a_pair_of_counts_after_a_result_is_no_step() {
     );
     assert_eq!(read("Epoch 1 [64/5] loss 0.9"), "loss@64=0.9");
 }
+
+#[test]
+fn a_fraction_that_counts_something_else_is_no_step() {
+    for line in [
+        "Epoch 1 loss 0.9 patience (4/5)",
+        "Epoch 1 loss 0.9 | solved: [4/5]",
+        "Epoch 1 patience (4/5) loss 0.9",
+        "Epoch 1 win/lose (45/5) loss 0.9",
+    ] {
+        assert_eq!(read(line), "loss@1=0.9", "{line}");
+    }
+    for line in [
+        "Epoch 1 loss 0.9 [4/5]",
+        "Epoch 1 loss 0.9 progress (4/5)",
+        "Epoch 1 resnet [4/5] loss 0.9",
+    ] {
+        assert_eq!(read(line), "loss@4=0.9", "{line}");
+    }
+}
+
+#[test]
+fn the_repetition_of_the_best_epoch_does_not_extend_its_curves() {
+    let training = "Epoch 1 loss 2\nvalid recall 0.75\nEpoch 2 loss 1\n";
+    for (end, expected) in [
+        (
+            "End. Best Epoch 001\nvalid recall 0.75",
+            " best/valid_recall@1=0.75",
+        ),
+        ("Best epoch: 1\nvalid recall 0.5", " valid_recall@2=0.5"),
+        (
+            "Best epoch: 1\nEpoch 3 loss 1\nvalid recall 0.75",
+            " valid_recall@3=0.75",
+        ),
+    ] {
+        let points = read(&[training, end].concat());
+        assert!(points.ends_with(expected), "{points}");
+    }
+}

@@ -1,0 +1,262 @@
+use super::*;
+
+#[test]
+fn a_dict_without_a_step_gets_that_of_its_own_counter_or_of_its_line() {
+    for (text, name, expected) in [
+        ("{'iter': 100, 'loss': 0.5}", "loss", Some(100)),
+        (
+            "{'current_steps': 2, 'total_steps': 9, 'loss': 1}",
+            "loss",
+            Some(2),
+        ),
+        ("{'epoch': 5, 'loss': 0.5}", "loss", Some(5)),
+        (r#"{"epoch": 5, "loss": 0.5}"#, "loss", Some(5)),
+        ("epoch 3: {'accuracy': 0.5, 'f1': 0.25}", "f1", Some(3)),
+        ("{'loss': 0.5, 'epoch': 2.0}", "loss", Some(0)),
+        (
+            r#"{"step": 2, "split": "val", "loss": 0.5}"#,
+            "val/loss",
+            Some(2),
+        ),
+        (
+            "{'epoch': 2, 'phase': 'val', 'loss': 0.5}",
+            "val/loss",
+            Some(2),
+        ),
+        (
+            r#"{"step": 2, "type": "eval", "loss": 0.5}"#,
+            "eval/loss",
+            Some(2),
+        ),
+        (r#"{"step": 2, "split": "val", "acc": 0.5}"#, "acc", Some(2)),
+        (r#"{"step": "3", "mix": 0.5}"#, "mix", Some(3)),
+        ("{'Epoch': 3, 'NDCG@5': '0.5'}", "NDCG@5", Some(3)),
+        ("{'Epoch': 3, 'Loss': 0.5}", "Loss", Some(3)),
+        ("{'epoch': 100, 'dice': 0.5}", "dice", None),
+        ("{'epoch': 9, 'test_precision': 32}", "test_precision", None),
+        ("{'epoch': 3, 'val_dice': 0.5}", "val_dice", Some(3)),
+        (r#"{"epoch": 3, "accuracy": 0.5}"#, "accuracy", Some(3)),
+        (
+            "{'epoch': 3, 'val_ratio': 0.5, 'grad_acc': 2}",
+            "val_ratio",
+            None,
+        ),
+        (
+            r#"{"step": 2, "seed": 1, "epochs": 6, "hd": 3}"#,
+            "hd",
+            Some(2),
+        ),
+    ] {
+        let mut metrics = LineMetrics::default();
+        metrics.read(Line {
+            text,
+            is_stdout: true,
+            is_redrawn: false,
+            at_ms: 0,
+        });
+        let found = metrics
+            .take(u64::MAX)
+            .into_iter()
+            .find(|(point, _)| point.tag == name);
+        assert_eq!(found.map(|(point, _)| point.step), expected, "{text}");
+    }
+}
+
+fn read(metrics: &mut LineMetrics, lines: &str) -> String {
+    for text in lines.lines() {
+        metrics.read(Line {
+            text,
+            is_stdout: true,
+            is_redrawn: false,
+            at_ms: 0,
+        });
+    }
+    let points = metrics.take(u64::MAX).into_iter();
+    Vec::from_iter(points.map(|(one, _)| format!("{}@{}={}", one.tag, one.step, one.value)))
+        .join(" ")
+}
+
+#[test]
+fn the_results_before_a_dict_or_the_word_metric_count() {
+    for (end, more) in [
+        (", val metric: 0.2", ""),
+        (" metric: auc=0.2 step=2", "auc@2=0.2 "),
+        (" | val metrics: {'acc': 0.2}", "val/acc@2=0.2 "),
+    ] {
+        let lines =
+            format!("Epoch 1 loss: 0.9\nEpoch 2 loss: 0.5{end}\nNew best! Epoch 3 loss: 0.4");
+        let expected = format!("loss@1=0.9 {more}loss@2=0.5 loss@3=0.4");
+        assert_eq!(read(&mut LineMetrics::default(), &lines), expected);
+    }
+}
+
+#[test]
+fn dicts_whose_epochs_start_over_begin_another_curve() {
+    for form in ["{'epoch': N, 'loss': 0.5}", r#"{"epoch": N, "loss": 0.5}"#] {
+        let lines = ["0", "1", "0"]
+            .map(|epoch| form.replace('N', epoch))
+            .join("\n");
+        let mut metrics = LineMetrics::default();
+        assert!(read(&mut metrics, &lines).ends_with("loss@1=0.5 epoch@0=0 loss/2@0=0.5"));
+        assert_eq!(metrics.disorder().len(), 1);
+    }
+}
+
+#[test]
+fn a_heading_names_only_a_dict_without_a_step() {
+    for (dict, expected) in [
+        ("{'loss': 0.5}", "validation/loss@0=0.5"),
+        ("{'loss': 0.5, 'step': 3}", "loss@3=0.5"),
+    ] {
+        let lines = format!("Validation\n{dict}");
+        assert_eq!(read(&mut LineMetrics::default(), &lines), expected);
+    }
+}
+
+#[test]
+fn an_erased_line_gives_no_point() {
+    for (eraser, points) in [("", 1), ("         ", 0), ("\u{1b}[2K", 0)] {
+        let mut metrics = LineMetrics::default();
+        for (text, is_redrawn) in [("loss: 0.5", true), (eraser, true), ("", false)] {
+            metrics.read(Line {
+                text,
+                is_stdout: true,
+                is_redrawn,
+                at_ms: 0,
+            });
+        }
+        assert_eq!(metrics.take(u64::MAX).len(), points, "{eraser:?}");
+    }
+}
+
+#[test]
+fn a_comma_in_a_stated_value_is_not_guessed_at() {
+    assert_eq!(read(&mut LineMetrics::default(), "metric: loss=1,234"), "");
+}
+
+#[test]
+fn a_pattern_that_misses_a_line_only_for_the_form_of_a_number_gets_a_warning() {
+    for (value, warns) in [
+        ("1e-05", true),
+        ("-0.5", true),
+        ("nan", true),
+        ("0.5", false),
+        ("done", false),
+    ] {
+        let pattern = r"^(?<step>\d+) (?<loss>[\d.]+)$".parse().unwrap();
+        let mut metrics = LineMetrics::only_patterns(vec![pattern]);
+        read(&mut metrics, &format!("3 {value}"));
+        assert_eq!(metrics.unparsed().is_some(), warns, "{value}");
+    }
+}
+
+#[test]
+fn the_curves_that_a_pattern_replaces_are_named() {
+    for (line, count) in [("epoch 1 loss 0.5", 1), ("done", 0)] {
+        let mut metrics = LineMetrics::new(vec![r"acc (?<a>\S+)".parse().unwrap()], false);
+        assert_eq!(read(&mut metrics, &format!("acc 0.5\n{line}")), "a@0=0.5");
+        assert_eq!(metrics.disorder().len(), count);
+    }
+}
+
+#[test]
+fn a_match_of_a_pattern_gives_a_point_or_a_warning() {
+    for (line, expected, warns) in [
+        ("it 1,000: L 1,234.5", "loss@1000=1234.5", false),
+        ("it 1: L ", "", false),
+        ("it 1: L 0.3.", "loss@1=0.3", false),
+        ("it 1: L 0,5", "", true),
+        ("it x: L 0.5", "", true),
+    ] {
+        let pattern = r"it (?<step>\S+): L ?(?<loss>\S*)".parse().unwrap();
+        let mut metrics = LineMetrics::only_patterns(vec![pattern]);
+        assert_eq!(read(&mut metrics, line), expected);
+        assert_eq!(metrics.unparsed().is_some(), warns, "{line}");
+    }
+}
+
+#[test]
+fn a_curve_whose_lines_alternate_between_labels_gets_a_warning() {
+    for (form, labels, warns) in [
+        (
+            r#"{"step": N, "metric": "L", "value": 0.N}"#,
+            "loss acc loss",
+            true,
+        ),
+        (
+            r#"{"step": N, "train": L, "loss": 0.N}"#,
+            "true false true",
+            true,
+        ),
+        ("{'step': N, 'site': 'L', 'loss': 0.N}", "a b a", true),
+        ("step N site=L, loss=0.N", "a b a", true),
+        ("== Task L ==\nstep N loss 0.N", "A B A", true),
+        (
+            r#"{"step": N, "split": "L", "loss": 0.N}"#,
+            "train val train",
+            false,
+        ),
+        (
+            r#"{"step": N, "stage": "L", "loss": 0.N}"#,
+            "warmup main decay",
+            false,
+        ),
+        (
+            r#"{"step": N, "is_best": L, "loss": 0.N}"#,
+            "true false true",
+            false,
+        ),
+    ] {
+        let lines = labels
+            .split(' ')
+            .zip(["1", "2", "3"])
+            .map(|(label, step)| form.replace('N', step).replace('L', label));
+        let mut metrics = LineMetrics::default();
+        read(&mut metrics, &Vec::from_iter(lines).join("\n"));
+        assert_eq!(!metrics.disorder().is_empty(), warns, "{form}");
+    }
+}
+
+#[test]
+fn a_dict_of_results_is_read_like_an_ordinary_line() {
+    for (line, expected, warns) in [
+        (
+            "Test results: {'accuracy': 0.5, 'f1': 0.25}",
+            " test_accuracy@3=0.5 test_f1@3=0.25",
+            false,
+        ),
+        (
+            r#"INFO - {"epoch": 1, "update": 0.5, "ce_loss": "0.5", "num_updates": "700"}"#,
+            " ce_loss@700=0.5",
+            false,
+        ),
+        (r#"{"auc": 0.5}"#, " auc@3=0.5", false),
+        (
+            r#"INFO | valid | {"epoch": 4, "valid_loss": "0.5"}"#,
+            " valid_loss@4=0.5",
+            false,
+        ),
+        (r#"{"powerlaw": 0.8247, "uniform": 0.75}"#, "", true),
+        ("{'dice': 0.5, 'batch_size': 8, 'seed': 1}", "", false),
+        ("{'cat': {'f1': 0.515}, 'dog': {'f1': 0.25}}", "", true),
+    ] {
+        let mut metrics = LineMetrics::default();
+        assert_eq!(
+            read(&mut metrics, &format!("epoch 3 loss 2\n{line}")),
+            format!("loss@3=2{expected}")
+        );
+        assert_eq!(!metrics.take_warnings().is_empty(), warns, "{line}");
+    }
+}
+
+#[test]
+fn a_number_with_a_suffix_gives_a_warning_and_no_point() {
+    for value in ["1.2k", "1.#INF"] {
+        let mut metrics = LineMetrics::default();
+        assert_eq!(
+            read(&mut metrics, &format!("epoch 3 loss {value}, mae 1.2")),
+            "mae@3=1.2"
+        );
+        assert_eq!(metrics.take_warnings().len(), 1, "{value}");
+    }
+}
