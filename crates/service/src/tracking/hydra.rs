@@ -138,19 +138,21 @@ impl Handle {
         let Some(kept) = end
             .outputs
             .as_ref()
-            .filter(|kept| kept.files > 1 && self.require_tracking().is_ok())
+            .filter(|kept| kept.files > 0 && self.require_tracking().is_ok())
         else {
             return Ok(());
         };
         let files = self.names_in(kept.tree).await?;
         let trials = trial_directories(&files);
-        if trials.is_empty() {
+        if !files.keys().any(|path| path.ends_with(MULTIRUN)) {
             return Ok(());
         }
 
         let job = self.own_record(token.experiment).await?;
-        let submitted = self.submitted_files(&job).await?;
+        let submitted = self.input_files(&job, &files).await?;
         let mut printed = self.printed_by_trials(&job, token.attempt).await?;
+        let missing = printed.count_warning(trials.len());
+        self.add_to_notes(&job, missing.as_deref()).await?;
         let settings = Vec::from_iter(
             trials
                 .iter()
@@ -179,10 +181,13 @@ impl Handle {
                     .await?;
             }
             self.add_logged(&mut curves, logs, end.at).await?;
-            let warnings = printed.count_warning(settings.len());
-            for warning in warnings.iter().chain(&curves.warnings).take(MAX_WARNINGS) {
+            let warnings = missing.iter().chain(&curves.warnings);
+            for warning in warnings.clone().take(MAX_WARNINGS) {
                 remark.extend([WARNING_NOTE, warning]);
             }
+            remark.extend(
+                (warnings.count() > MAX_WARNINGS).then_some("\nFurther warnings are omitted."),
+            );
             let opened = self.open_trial(&job, (directory, name, &remark), &overrides);
             let Some(id) = opened.await? else { continue };
             let tracker = self.tracker(&owner_of(&job));
@@ -199,20 +204,23 @@ impl Handle {
         Ok(())
     }
 
-    /// The code of a job, by the paths that it would have among the outputs.
-    async fn submitted_files(&self, job: &Experiment) -> Result<Files, ServiceError> {
-        let Some(source) = &job.spec.source else {
-            return Ok(Files::new());
+    async fn add_to_notes(
+        &self,
+        job: &Experiment,
+        warning: Option<&str>,
+    ) -> Result<(), ServiceError> {
+        let Some(warning) = warning else {
+            return Ok(());
         };
-        let files = self.names_in(source.tree).await?.into_iter();
-        Ok(files
-            .map(|(path, file)| {
-                (
-                    executor::output_path(&job.spec.working_directory, &path),
-                    file,
-                )
-            })
-            .collect())
+        let run = self.entity(job.id, Vec::new()).await?;
+        let notes = run.map(|run| run.notes).unwrap_or_default();
+        let edit = Edit::Notes(format!("{notes}{WARNING_NOTE}{warning}"));
+        if !notes.contains(warning) && edit.check().is_ok() {
+            self.tracker(&owner_of(job))
+                .edit(job.id, vec![edit])
+                .await?;
+        }
+        Ok(())
     }
 
     /// The run of a trial, unless it is complete.

@@ -307,7 +307,11 @@ impl Handle {
 }
 
 /// The number and the output list of the last attempt before `before` that kept anything for this rank.
-fn last_outputs(experiment: &Experiment, rank: u32, before: u32) -> Option<(u32, BlobHash)> {
+pub(crate) fn last_outputs(
+    experiment: &Experiment,
+    rank: u32,
+    before: u32,
+) -> Option<(u32, BlobHash)> {
     let mut earlier = experiment
         .attempts
         .iter()

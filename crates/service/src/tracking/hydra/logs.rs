@@ -4,12 +4,14 @@ use formats::curves::lines::{Line, LineMetrics};
 use formats::curves::tables;
 use formats::events::{EventReader, is_event_file};
 use formats::metric_pattern::MetricPattern;
+use state_machine::Experiment;
 use tokio::io::AsyncReadExt as _;
 use types::{BlobHash, Source, Timestamp};
 
 use super::{Curves, Files, MAX_POINTS, source_of};
 use crate::error::ServiceError;
 use crate::handle::Handle;
+use crate::worker::results::last_outputs;
 
 const MAX_FILE_BYTES: u64 = 16 << 20;
 
@@ -17,12 +19,12 @@ const MAX_FILE_BYTES: u64 = 16 << 20;
 pub(super) struct Logs<'a> {
     /// The job's outputs.
     pub(super) files: &'a Files,
-    /// Its code, by the same paths. It may hold the logs of an earlier run.
+    /// Its inputs, by the same paths. They may hold the logs of an earlier run.
     pub(super) submitted: &'a Files,
     pub(super) directory: &'a str,
 }
 
-/// The start of `text` that came with the code as `file`.
+/// The start of `text` that was the input `file`.
 fn submitted_start<'a>(text: &'a str, file: Option<&(BlobHash, u64)>) -> &'a str {
     let start = file.and_then(|(hash, length)| {
         let start = text.get(..usize::try_from(*length).unwrap_or(usize::MAX))?;
@@ -33,6 +35,41 @@ fn submitted_start<'a>(text: &'a str, file: Option<&(BlobHash, u64)>) -> &'a str
 }
 
 impl Handle {
+    /// What the code, the data sets and earlier stages had at the paths of `outputs`.
+    pub(super) async fn input_files(
+        &self,
+        job: &Experiment,
+        outputs: &Files,
+    ) -> Result<Files, ServiceError> {
+        let mut files = Files::new();
+        if let Some(source) = &job.spec.source {
+            let code = self.names_in(source.tree).await?.into_iter();
+            files.extend(code.map(|(path, file)| {
+                (
+                    executor::output_path(&job.spec.working_directory, &path),
+                    file,
+                )
+            }));
+        }
+        let mut trees = Vec::from_iter(job.spec.data.iter().map(|data| (&data.path, data.tree)));
+        for stage in job.spec.after.iter() {
+            if let [id] = stage.experiments[..] {
+                let kept = last_outputs(&self.own_record(id).await?, 0, u32::MAX);
+                trees.extend(kept.map(|(_, tree)| (&stage.path, tree)));
+            }
+        }
+        for (place, tree) in trees {
+            let prefix = format!("{place}/");
+            let prefix = prefix.trim_start_matches("./");
+            // The list of a data set may be large.
+            if outputs.keys().any(|path| path.starts_with(prefix)) {
+                let inside = self.names_in(tree).await?.into_iter();
+                files.extend(inside.map(|(path, file)| (format!("{prefix}{path}"), file)));
+            }
+        }
+        Ok(files)
+    }
+
     /// Adds the lines that a trial logged. Hydra writes them to a file in its directory, also where trials share the console.
     pub(super) async fn add_lines(
         &self,

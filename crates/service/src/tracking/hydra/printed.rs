@@ -76,7 +76,7 @@ impl Printed {
     /// A warning if some trials have no directory of their own.
     pub(super) fn count_warning(&self, directories: usize) -> Option<String> {
         (self.announced > directories).then(|| format!(
-            "Hydra announced {} trials, but there are runs for only {directories}; trials that share a directory also share its logs", self.announced
+            "Hydra announced {} trials, but there are runs for only {directories}; each needs a directory of its own with `.hydra`, and trials that share one also share its logs", self.announced
         ))
     }
 
