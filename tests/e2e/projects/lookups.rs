@@ -136,6 +136,10 @@ fn choosing_an_input_by_its_time_gets_a_warning() {
     let files = [
         (".gitignore", "runs\n"),
         ("newest.py", newest),
+        (
+            "loop.py",
+            "import os\nfor name in os.scandir('runs'):\n    time = name.stat().st_mtime",
+        ),
         ("newest.sh", "echo $(ls -1t runs)"),
         ("all.sh", "ls --literal runs"),
         ("runs/a.pt", "1"),
@@ -144,6 +148,7 @@ fn choosing_an_input_by_its_time_gets_a_warning() {
     let root = checkout(&lab, &files);
     for (line, is_warned) in [
         ("--include runs python3 newest.py", true),
+        ("--include runs python3 loop.py", true),
         ("--include runs sh newest.sh", true),
         ("--include runs sh all.sh", false),
         ("python3 newest.py", false),
@@ -475,5 +480,29 @@ fn plugins_extended_results_and_the_time_zone_are_inputs() {
             expected.map_or(!said.contains("warning"), |text| said.contains(text)),
             "{code}: {said}"
         );
+    }
+}
+
+#[test]
+fn a_job_that_starts_its_own_database_says_so_and_show_lists_what_it_lacked() {
+    let Some(lab) = lab() else { return };
+    let node = lab.one();
+    let files = [
+        (".gitignore", "*.db\nresults\n"),
+        (
+            "t.sh",
+            "n=stu; echo 2 >>${n}dy.db; mkdir -p results; echo 2 >>results/all.txt",
+        ),
+        ("study.db", "1"),
+        ("results/all.txt", "1"),
+        ("../other/a", ""),
+    ];
+    let id = ran(&node, &checkout(&lab, &files), "sh t.sh", &[]).id;
+    let page = node.muster(&["show", &id]).success();
+    for text in [
+        "created its own study.db,",
+        "not submitted results, study.db\n",
+    ] {
+        assert!(page.contains(text), "{page}");
     }
 }

@@ -396,7 +396,7 @@ fn a_submitted_link_to_an_ignored_file_is_named_and_can_be_included() {
 fn a_results_directory_is_kept_and_a_model_in_a_cache_is_named() {
     let lab = Lab::new();
     let node = lab.one();
-    let script = "for file in .cache/best.pt .cache/emb.npy ~/.cache/study/last.pt ~/.cache/torch/hub/checkpoints/resnet.pth $TMPDIR/results/trees.json \
+    let script = "for file in .cache/best.pt .cache/emb.npy ~/.cache/study/last.pt ~/.cache/torch/hub/checkpoints/resnet-f37072fd.pth ~/.cache/torch/hub/checkpoints/finetuned.pth $TMPDIR/results/trees.json \
 $TMPDIR/flow/m.pt $TMPDIR/flow/figures/1.jpg
 do mkdir -p $(dirname $file); echo w >$file; done; stat -Lc %a data/labels.csv";
     let files = [
@@ -414,7 +414,7 @@ do mkdir -p $(dirname $file); echo w >$file; done; stat -Lc %a data/labels.csv";
     let listed = node.muster(&["get", &job.id, "--list"]).success();
     for text in [
         "not kept: .cache/best.pt, .cache/emb.npy (",
-        "not kept: ~/.cache/study/last.pt (",
+        "not kept: ~/.cache/study/last.pt, ~/.cache/torch/hub/checkpoints/finetuned.pth (",
         "@tmp/results/trees.json",
         "@tmp/flow/figures/1.jpg",
     ] {

@@ -56,7 +56,7 @@ fn the_newest_restored_file_is_that_with_the_highest_number() {
             job.log,
             "ck/e10.pt ck/e9.pt ck/e8.pt ".repeat(2) + "ck/s10 ck/s9 ck/s8\n"
         );
-        assert!(job.said.contains("orders files by time"), "{}", job.said);
+        assert!(job.said.contains("compare files by time"), "{}", job.said);
     }
 }
 
@@ -209,4 +209,47 @@ fn a_retry_and_a_later_stage_are_told_of_deletions_and_dropped_files() {
         );
     }
     assert_eq!(node.muster(&["wait", &stage]).err, "");
+}
+
+const APPENDING_TRIAL: &str =
+    "mkdir -p out/0/.hydra; echo a >out/multirun.yaml; echo '- lr=1' >out/0/.hydra/overrides.yaml
+echo epoch 1 loss 0.$1 >>out/0/train.log";
+
+#[test]
+fn a_trial_does_not_get_the_lines_that_its_log_had_as_an_input() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let files = [
+        ("t.sh", APPENDING_TRIAL),
+        (".gitignore", "out"),
+        ("out/0/train.log", "epoch 1 loss 0.9\n"),
+    ];
+    let root = checkout(&lab, &files);
+    for (number, input) in [(1, "--include out"), (2, "--after s1:.")] {
+        let id = ran(
+            &node,
+            &root,
+            &format!("--name s{number} {input} sh t.sh {number}"),
+            &[],
+        )
+        .id;
+        assert_eq!(
+            points(&node, &[&format!("s{number}#0"), "loss"]),
+            format!("1=0.{number}")
+        );
+        let said = node.muster(&["show", &id]).err;
+        assert!(said.contains(&format!("parent = '{id}'")), "{said}");
+    }
+}
+
+#[test]
+fn a_multirun_names_the_trials_that_have_no_run() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script =
+        r"mkdir out; echo a | tee out/multirun.yaml out/a.log; printf '[HYDRA] \t#0 : lr=1\n'";
+    let id = ran(&node, &checkout(&lab, &[("t.sh", script)]), "sh t.sh", &[]).id;
+    let detail = node.show(&id);
+    assert!(detail.notes.contains("runs for only 0"), "{}", detail.notes);
+    assert!(!detail.summary.edited);
 }

@@ -155,3 +155,16 @@ pub(crate) fn request_of(spec: &ExperimentSpec) -> SubmitRequest {
         fail_if_impossible: false,
     }
 }
+
+/// The outermost of these paths within the checkout.
+pub(super) fn not_submitted(paths: &[String]) -> Vec<String> {
+    let is_outermost = |path: &&str| {
+        path.rsplit_once('/')
+            .is_none_or(|(parent, _)| !paths.iter().any(|other| other == parent))
+    };
+    let inside = paths
+        .iter()
+        .map(String::as_str)
+        .filter(|path| !path.starts_with("../"));
+    Vec::from_iter(inside.filter(is_outermost).map(str::to_owned))
+}

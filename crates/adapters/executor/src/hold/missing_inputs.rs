@@ -23,7 +23,7 @@ const CREATION_TIMEOUT_MS: u64 = 5_000;
 const LOOKUP_TRIES: usize = 3;
 const MAX_NAMED: usize = 10;
 /// A program that lacks something of such a name often downloads or computes it, with another result than the submitter's.
-const INPUT_WORDS: &str = "data dataset datasets corpus vocab split splits tokenizer processed preprocessed features pretrained";
+const INPUT_WORDS: &str = "data dataset datasets corpus vocab split splits tokenizer processed preprocessed features pretrained db sqlite";
 
 #[derive(Debug)]
 struct Watched {

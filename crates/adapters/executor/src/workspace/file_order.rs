@@ -16,11 +16,29 @@ const TICK: Duration = Duration::from_millis(10);
 const MAX_MODELS: usize = 200;
 const MAX_OTHERS: usize = 50;
 
-/// The words that start with `last` or `latest`. They are counted, because a directory such as `lastfm` gives one to all its files.
+/// The words such as `last` or `finalmodel`. They are counted, because a directory may give one to all its files.
 fn last_words(path: &str) -> usize {
+    let is_marker = |word: &&str| {
+        let mut endings = ["last", "latest", "final"]
+            .iter()
+            .filter_map(|start| word.strip_prefix(start));
+        endings.any(|ending| {
+            [
+                "",
+                "model",
+                "ckpt",
+                "checkpoint",
+                "epoch",
+                "weights",
+                "net",
+                "state",
+            ]
+            .contains(&ending)
+        })
+    };
     path.to_ascii_lowercase()
         .split(|letter: char| !letter.is_ascii_alphabetic())
-        .filter(|word| word.starts_with("last") || word.starts_with("latest"))
+        .filter(is_marker)
         .count()
 }
 
@@ -104,8 +122,9 @@ mod tests {
     #[test]
     fn a_checkpoint_that_is_named_as_the_last_comes_last() {
         for directory in ["out", "elastic", "lastfm"] {
-            for last in ["last.pt", "lastmodel.pt", "Latest.pt"] {
-                let paths = ["s9.pt", "s10.pt", last].map(|name| format!("{directory}/{name}"));
+            for last in ["last.pt", "lastmodel.pt", "Latest.pt", "final.pt"] {
+                let paths = ["lastfm_9.pt", "s9.pt", "s10.pt", last]
+                    .map(|name| format!("{directory}/{name}"));
                 assert!(paths.is_sorted_by_key(|path| sort_key(path)), "{paths:?}");
             }
         }

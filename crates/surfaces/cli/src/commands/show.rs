@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::{ExperimentDetail, GroupView, InstalledView, SamplesView, SourceChanges};
+use api::{ExperimentDetail, ExperimentList, GroupView, InstalledView, SamplesView, SourceChanges};
 
 use super::{GROUP_PREFIX, READ_WINDOW, Session};
 use crate::client::{encode, parse};
@@ -106,11 +106,27 @@ async fn show_experiment(arguments: &Arguments, session: &Session) -> Result<(),
     }
     let used = match session.terminal.json {
         true => Vec::new(), // printed as it came
-        false => used(&parse(&bytes, "an experiment")?, session).await,
+        false => {
+            let detail = parse(&bytes, "an experiment")?;
+            tokio::join!(used(&detail, session), note_children(&detail, session)).0
+        }
     };
     session.print(&bytes, "an experiment", |detail, look| {
         output::experiment_page(detail, &used, look)
     })
+}
+
+/// It is only a hint, so a failed or slow search does not delay the page.
+async fn note_children(detail: &ExperimentDetail, session: &Session) {
+    let condition = format!("parent = '{}'", detail.summary.id);
+    let path = format!("/experiments?all=true&limit=1&where={}", encode(&condition));
+    if let Ok(Ok(bytes)) = tokio::time::timeout(USED_PATIENCE, session.client.get(&path)).await
+        && parse::<ExperimentList>(&bytes, "a list").is_ok_and(|list| !list.experiments.is_empty())
+    {
+        session.terminal.note(&format!(
+            "it has child runs: muster ls --all --where \"{condition}\""
+        ));
+    }
 }
 
 /// Lines about what the last attempt used. Asked once: a page about an experiment whose machine just went away is wanted

@@ -203,6 +203,7 @@ impl Page {
     /// What it reads and leaves.
     fn files(&mut self, detail: &ExperimentDetail, look: &Look) {
         self.field("reads", &reads(detail));
+        self.field("not submitted", &detail.not_submitted.join(", "));
         self.field("mounts", &detail.mounts.join(", "));
         self.field("after", &detail.options.after.join(", "));
         self.field("metrics from", &detail.options.metric_patterns.join(", "));

@@ -266,7 +266,16 @@ test("a chart names its last value also if that is NaN or nearly whole", async (
   await expect(page.locator("figcaption", { hasText: "dice" })).toContainText("0.99996");
 });
 
-// Last, because it destroys the cluster.
+test("the first tab names dropped files and leads to child runs", async ({ page, node }) => {
+  const script = "mkfifo p; mkdir -p m/0/.hydra; echo '- lr=1' | tee m/multirun.yaml m/0/.hydra/overrides.yaml";
+  const { id } = node.ask("run", "--name", "grid", "--output", "p", "--output", "m", "--", "sh", "-c", script);
+  await node.ended(id);
+  await open(page, `/experiments/${id}`);
+  await expect(page.getByText("Not kept: p (")).toBeVisible();
+  await page.getByRole("link", { name: "Show all" }).click();
+  await expect(page.getByRole("link", { name: "grid#0" })).toBeVisible();
+});
+
 test("a copy keeps its project and the typed command, and shows its warnings", async ({ page, node }) => {
   const { id } = node.ask("run", "--project", "seg", "--param", "n=2", "--param", "sep= ", "--", "echo", "--n={n}");
   await node.ended(id);

@@ -64,19 +64,21 @@ impl Supervisor {
     /// Logs what the working tree shows about the job's end, and returns it as evidence.
     fn explain_files(&mut self, console: &[Said]) -> Vec<String> {
         // First, because the other explanation looks up paths itself.
-        for line in self
-            .inputs
-            .finish()
-            .into_iter()
-            .chain(self.inputs.replacements())
-        {
+        let missing = self.inputs.finish();
+        let replaced = self.inputs.replacements();
+        for line in missing.iter().chain(&replaced) {
             self.say(&format!("warning: {line}"));
         }
         let ignored = self.explain_ignored_file(console);
         if let Some(line) = &ignored {
             self.say(line);
         }
-        Vec::from_iter(ignored.into_iter().chain(self.inputs.summary()))
+        Vec::from_iter(
+            ignored
+                .into_iter()
+                .chain(self.inputs.summary())
+                .chain(replaced),
+        )
     }
 
     fn explain_ignored_file(&self, console: &[Said]) -> Option<String> {

@@ -27,8 +27,13 @@ impl Selection {
         temporary: &Path,
         plan: &WorkspacePlan,
     ) {
-        // Attempts of earlier releases have no list.
-        let list = std::fs::read_to_string(work.with_file_name(LIST)).unwrap_or_default();
+        let list = std::fs::read_to_string(work.with_file_name(LIST)).unwrap_or_else(|error| {
+            // Attempts of earlier releases have no list.
+            if error.kind() != io::ErrorKind::NotFound {
+                self.leave_out(&format!("any deletion of code (cannot check: {error})"));
+            }
+            String::new()
+        });
         let of_code = list
             .split_terminator('\0')
             .filter_map(|path| first_absent(work, path));

@@ -164,6 +164,13 @@ fn may_be_own_model(path: &str) -> bool {
     is_surely_model(path) && !is_download(path)
 }
 
+/// The names of PyTorch's own downloads end in a hash, as in `resnet18-f37072fd.pth`.
+fn is_saved_among_downloads(path: &str) -> bool {
+    let is_hash = |word: &str| word.len() >= 6 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_in_hub = ["/torch/hub", "/torch/hub/checkpoints"].contains(&directory_of(path));
+    is_in_hub && is_surely_model(path) && !path.split(['-', '_', '.']).any(is_hash)
+}
+
 fn is_download(path: &str) -> bool {
     [
         "/hub/",
@@ -356,6 +363,7 @@ impl Selection {
         let inside = found.iter().map(|path| &path[cache.as_os_str().len()..]);
         let is_trained = |path: &&str| {
             is_trained_model(path)
+                || is_saved_among_downloads(path)
                 || may_be_own_model(path) && path.contains("/model.")
                 || is_named_like_result(path) && path.matches('/').count() <= MAX_OWN_CACHE_DEPTH
         };

@@ -119,6 +119,7 @@ fn detail() -> ExperimentDetail {
         parent: None,
         executed_as: None,
         changed_registry: false,
+        not_submitted: Vec::new(),
         models: Vec::new(),
         history: vec![LedgerEntryView {
             sequence: 1,

@@ -49,6 +49,7 @@ export function Details({ detail }: { detail: Detail }): ReactNode {
               ["Environment", detail.environment?.summary],
               ["Container", detail.container],
               ["Data sets", detail.data.map(({ name, version }) => `${name} version ${version}`).join(", ")],
+              ["Not submitted", detail.not_submitted?.join(", ")],
               ["Checkpoints", detail.checkpoint_directory],
               ["Time limit", detail.time_limit_ms > 0 && duration(detail.time_limit_ms)],
               ["System", facts && `${facts.os}, kernel ${facts.kernel}`],

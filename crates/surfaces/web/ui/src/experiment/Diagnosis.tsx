@@ -20,12 +20,22 @@ export function Diagnosis({ detail }: { detail: Detail }): ReactNode {
       </>
     );
   }
+  const dropped = detail.attempts.at(-1)?.outputs.flatMap((kept) => kept.left_out) ?? [];
+  const evidence = state === "finished" ? (cause?.evidence ?? []) : [];
+  const notices = [...evidence, ...dropped.map((text) => `Not kept: ${text}`)];
   return (
     <>
       {cause && state !== "finished" && (
         <Note tone={state === "stopped" ? "info" : "bad"} title={capitalized(cause.text)}>
           {cause.evidence.length > 0 && <pre className="evidence">{cause.evidence.join("\n")}</pre>}
           {cause.advice.map((text) => (
+            <p key={text}>{capitalized(text)}</p>
+          ))}
+        </Note>
+      )}
+      {notices.length > 0 && (
+        <Note tone="warn" title="Check these results">
+          {notices.map((text) => (
             <p key={text}>{capitalized(text)}</p>
           ))}
         </Note>

@@ -71,6 +71,11 @@ export function ExperimentPage({ id, tab = "" }: { id: string; tab?: string }): 
 
 function Overview({ detail }: { detail: Detail }): ReactNode {
   const { summary, origin, parent } = detail;
+  const where = `parent = '${summary.id}'`;
+  const children = useQuery({
+    queryKey: ["children", summary.id, summary.state],
+    queryFn: () => body(api.GET("/api/v1/experiments", { params: { query: { all: true, where, limit: 1 } } })),
+  }).data?.experiments;
   const listed = (name: string, value?: string | null) =>
     value && <Link href={`/?${new URLSearchParams({ [name]: value })}`}>{value}</Link>;
   return (
@@ -88,6 +93,7 @@ function Overview({ detail }: { detail: Detail }): ReactNode {
           ["Cost", detail.cost_microdollars > 0 && dollars(detail.cost_microdollars)],
           [origin?.how === "rerun" ? "Rerun of" : "Clone of", origin && <ExperimentLink id={origin.experiment} />],
           ["Parent", parent && <ExperimentLink id={parent} />],
+          ["Child runs", !!children?.length && <Link href={`/?${new URLSearchParams({ q: where })}`}>Show all</Link>],
         ]}
       />
       <div>

@@ -13,9 +13,10 @@ fn orders_by_time(line: &str) -> bool {
         let flags = pair[1].strip_prefix('-').unwrap_or_default();
         pair[0] == "ls" && flags.contains('t') && !flags.starts_with('-')
     });
-    let reads_time = has(&["getmtime", "getctime", "st_mtime", "st_ctime"]);
-    !line.trim_start().starts_with('#')
-        && (lists_by_time || reads_time && has(&["key=", "max(", "min(", "sort"]))
+    let reads_time = has(&[
+        "getmtime", "getctime", "st_mtime", "st_ctime", " -nt ", " -ot ", "-newer", "%T@",
+    ]);
+    !line.trim_start().starts_with('#') && (lists_by_time || reads_time)
 }
 
 impl Scan<'_> {
@@ -38,7 +39,7 @@ impl Scan<'_> {
         let in_command = orders_by_time(&request.command.join(" "));
         let place = place.or(in_command.then(|| "the command".to_owned()))?;
         Some(format!(
-            "{place} orders files by time, but submitted files do not keep their times, and restored ones get times in the order of their names; if it chooses an input that way, give it the file's name"
+            "{place} may compare files by time, but submitted files do not keep their times, and restored ones get times in the order of their names; if it chooses an input that way, give it the file's name"
         ))
     }
 }

@@ -44,7 +44,7 @@ const OF_LIBRARIES: [(&str, &str); 15] = [
     ("wandb", "WANDB"),
 ];
 /// With one of these words, such a variable describes the installation or the diagnostics, and changes no result.
-const INCIDENTAL: &str = "HOME DIR PATH CACHE VERSION BUILD ARCH LOG LOGS TELEMETRY VAR";
+const INCIDENTAL: &str = "HOME DIR PATH CACHE VERSION BUILD ARCH LOG LOGS TELEMETRY VAR CLI";
 /// Jobs get these from their node, or they describe the user's terminal.
 const PROVIDED: &str = "PATH HOME USER LOGNAME LANG PWD OLDPWD SHELL SHLVL TERM TMPDIR TMP TEMP HOSTNAME DISPLAY COLUMNS LINES EDITOR \
     NO_COLOR VIRTUAL_ENV PYTHONUNBUFFERED OMP_NUM_THREADS CUDA_VISIBLE_DEVICES CUDA_HOME LD_LIBRARY_PATH HF_HOME TORCH_HOME \
