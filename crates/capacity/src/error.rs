@@ -63,6 +63,40 @@ impl Error {
     }
 }
 
+/// Public traces are distributed as gzip files.
 pub(crate) fn read_file(path: &std::path::Path) -> Result<String, Error> {
-    formats::text::read(path).map_err(|error| invalid(error).in_file(path))
+    let read = || {
+        let bytes = std::fs::read(path)?;
+        if !bytes.starts_with(b"\x1f\x8b") {
+            return formats::text::decode(&bytes);
+        }
+        let mut plain = Vec::new();
+        std::io::copy(
+            &mut flate2::read::MultiGzDecoder::new(&bytes[..]),
+            &mut plain,
+        )?;
+        formats::text::decode(&plain)
+    };
+    read().map_err(|error| invalid(error).in_file(path))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    #[test]
+    fn a_gzip_file_is_read_unless_it_is_truncated() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "a,b\r\n").unwrap();
+        let packed = Command::new("gzip")
+            .arg("-c")
+            .arg(file.path())
+            .output()
+            .unwrap()
+            .stdout;
+        std::fs::write(&file, packed.repeat(2)).unwrap();
+        assert_eq!(super::read_file(file.path()).unwrap(), "a,b\na,b\n");
+        std::fs::write(&file, &packed[..packed.len() - 4]).unwrap();
+        assert!(super::read_file(file.path()).is_err());
+    }
 }
