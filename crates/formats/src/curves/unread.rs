@@ -31,7 +31,7 @@ const UNITS: &str = "s ms us ns sec secs second seconds min mins minutes m h hou
     examples img imgs image images tok tokens fps x b kb mb gb g mib gib";
 /// Beside those of settings, these words name numbers that are no results.
 const OTHER_NUMBERS: &str = "lr learning epsilon elapsed eta took dur duration runtime remaining speed throughput fps data mem memory \
-    progress pid ms sec gpu cpu util usage";
+    progress pid ms sec gpu cpu util usage wps wpb ups bsz gb wall";
 /// Without a counter, these may be part of a message or of source code.
 const AMBIGUOUS: &str = "error err return cost map ap ar precision score";
 

@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_of_json_with_a_step_are_metrics_and_others_are_not() {
+    fn lines_of_json_state_metrics_only_with_a_whole_step() {
         let text =
             br#"{"step": 3, "loss": 0.5, "val": {"acc": 1e-1, "n": 7}, "note": "x", "ok": true}
 {"loss": 0.5}
@@ -277,6 +277,12 @@ not {"step": 7, "loss": 3}
             let mut lines = RecordLines::default();
             let mut found = lines.take(ConsoleStream::Stdout, &text[..cut]);
             found.extend(lines.take(ConsoleStream::Stdout, &text[cut..]));
+            let ordinary = found.extract_if(.., |told| matches!(told, Told::Scalar(_, Form::Text)));
+            assert_eq!(
+                ordinary.count(),
+                2,
+                "those without a step, and with a prefix"
+            );
             let found: Vec<String> = found.iter().map(|scalar| format!("{scalar:?}")).collect();
             let expected = [
                 scalar("loss", 3, 0.5),

@@ -118,6 +118,10 @@ static BEST_EPOCH: LazyLock<Regex> = LazyLock::new(|| {
 static PER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)([\w/@]*) ?\bper (step|iter|iteration|batch|update|epoch|episode|round)\b")
 });
+/// `loss per image`.
+static PER_UNIT: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)(\w) per (image|sample|example|token|word|char|pixel|frame|dim)\b")
+});
 /// `step: 12 ms`.
 static DURATION: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
@@ -261,6 +265,7 @@ pub(super) fn simplified(line: &str) -> String {
         true => found[1].to_owned(),
         false => format!("{} per_{}", &found[1], &found[2]),
     });
+    let line = PER_UNIT.replace_all(&line, "${1}_per_$2");
     let line = PLACE_OF_BEST.replace(&line, "$1 |");
     let line = BEST_EPOCH.replace(&line, "$1 |");
     let line = DURATION.replace_all(&line, "|$1");

@@ -5,7 +5,8 @@ use std::sync::LazyLock;
 use regex::{Captures, Regex};
 
 use super::{NOISE, compiled, is_noise};
-use crate::curves::names::{ends_in_result, is_among, is_result, is_split, parts};
+use crate::curves::names::{ends_in_result, is_among, is_result, is_setting, is_split, parts};
+use crate::curves::unread::names_no_result;
 
 /// Without a counter, a line with more numbers lists settings, unless most are results.
 const MAX_VALUES_WITHOUT_COUNTER: usize = 8;
@@ -166,11 +167,11 @@ fn all_values_in(line: &str, has_counter: bool, has_curve: impl Fn(&str) -> bool
         split = own_split.map(|word| (word, is_label)).or(split);
 
         let text = &found["value"];
-        let is_option = before.ends_with("--")
-            || before.ends_with("1-")
-            || before.ends_with(['\'', '"', '/', '.', 'Δ', '∆', 'δ', '√'])
-            || before.strip_suffix('*').is_some_and(ends_with_digit);
-        let Some(name) = name_of(words, has_counter).filter(|_| !is_option) else {
+        let has_sign = whole.as_str().contains([':', '=']);
+        let name = name_of(words, has_counter).or_else(|| {
+            name_with_split(words, text, &has_curve).filter(|_| has_counter && has_sign)
+        });
+        let Some(name) = name.filter(|_| !changes_name(before)) else {
             continue;
         };
         let is_whole =
@@ -183,7 +184,6 @@ fn all_values_in(line: &str, has_counter: bool, has_curve: impl Fn(&str) -> bool
         }
         let is_in_list = line[..end - text.len()].trim_end().ends_with('[')
             && !after.trim_start_matches([' ', '%']).starts_with(']');
-        let has_sign = whole.as_str().contains([':', '=']);
         let is_part = is_whole && (AFTER_WHOLE.is_match(after) || !has_sign && is_in_name(after));
         if let Ok(value) = text.parse()
             && !is_in_list
@@ -224,6 +224,7 @@ fn telling_words(text: &str) -> impl Iterator<Item = &str> {
 /// With a whole number and no counter it may be a setting or a code, as in `mixed precision: 16` or `HTTP error 404`.
 fn is_ambiguous(name: &str) -> bool {
     is_among(name, "cost map ap ar")
+        || !ends_in_result(name) && !name.contains('@') && !parts(name).any(is_split)
         || parts(name).any(|part| is_among(part, "precision error err"))
             && !parts(name).any(is_split)
 }
@@ -289,6 +290,22 @@ fn is_in_name(after: &str) -> bool {
     let is_own_name =
         |word: &str| is_result(word) || is_among(word, "lr eps epsilon time length steps");
     (REST_OF_NAME.captures(after)).is_some_and(|found| !parts(&found[1]).any(is_own_name))
+}
+
+/// Whether the text before a name makes it an option, a path or part of a formula.
+fn changes_name(before: &str) -> bool {
+    before.ends_with("--")
+        || before.ends_with("1-")
+        || before.ends_with(['\'', '"', '/', '.', 'Δ', '∆', 'δ', '√'])
+        || before.strip_suffix('*').is_some_and(ends_with_digit)
+}
+
+/// What is measured on a part of the data is a result whatever its name, as in `val_hd95: 3.5`. A whole number starts no such curve.
+fn name_with_split(name: &str, value: &str, has_curve: impl Fn(&str) -> bool) -> Option<String> {
+    let is_measured =
+        parts(name).any(is_split) && !is_setting(name) && !names_no_result(name, false, "");
+    let is_count = value.bytes().all(|byte| byte.is_ascii_digit()) && !has_curve(name);
+    (is_measured && !is_count && !name.contains([' ', '(', ')', '.'])).then(|| name.to_owned())
 }
 
 /// The name of a result among the words before a number.

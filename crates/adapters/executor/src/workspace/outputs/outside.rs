@@ -164,7 +164,7 @@ fn may_be_own_model(path: &str) -> bool {
     is_surely_model(path) && !is_download(path)
 }
 
-/// The names of PyTorch's own downloads end in a hash, as in `resnet18-f37072fd.pth`.
+/// The names of downloads in `torch.hub` end in a hash, as in `resnet18-f37072fd.pth`.
 fn is_saved_among_downloads(path: &str) -> bool {
     let is_hash = |word: &str| word.len() >= 6 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
     let is_in_hub = ["/torch/hub", "/torch/hub/checkpoints"].contains(&directory_of(path));

@@ -12,11 +12,29 @@ const SETTINGS: &str = "epochs seed dropout optimizer device dir path";
 
 static KEY: LazyLock<Regex> = LazyLock::new(|| compiled(r#"(?-u)['"]([\w@/ .-]+)['"]:"#));
 
+/// Between a key and its number in an `OrderedDict`.
+static PAIR: LazyLock<Regex> = LazyLock::new(|| compiled("', ([^'])"));
+/// With any other step, the values would be put at a wrong one.
+static WHOLE_STEP: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r#"(?-u)step['"]: ?['"]?\d+['"]?(?:,|$)"#));
 /// fairseq's step.
 static UPDATES: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)\w*num_updates"));
 
 /// The line without the braces and quotes of a flat dict at its end, if that holds results.
 pub(super) fn unquoted(line: &str) -> Option<String> {
+    if let Some((before, items)) = line.split_once("ordereddict(") {
+        let items = items
+            .trim_end()
+            .strip_suffix(')')?
+            .replace("[('", "{'")
+            .replace("), ('", ", '");
+        let items = PAIR.replace_all(&items, "': $1").replace(")]", "}");
+        return flat(&format!("{before}{items}"));
+    }
+    flat(line)
+}
+
+fn flat(line: &str) -> Option<String> {
     let (before, items) = line.trim_end().strip_suffix('}')?.split_once('{')?;
     let keys = Vec::from_iter(
         KEY.captures_iter(items)
@@ -33,7 +51,8 @@ pub(super) fn unquoted(line: &str) -> Option<String> {
                 "args config params parameters hyperparameters weights weight",
             )
         });
-    (results > 0 && !is_of_settings && !items.contains(['{', '['])).then(|| {
+    let has_bad_step = keys.contains(&"step") && !WHOLE_STEP.is_match(items);
+    (results > 0 && !has_bad_step && !is_of_settings && !items.contains(['{', '['])).then(|| {
         format!(
             "{before}| {}",
             UPDATES

@@ -187,7 +187,10 @@ fn other_fields_change_neither_the_step_nor_the_name_of_a_result() {
         ("Epoch 1 loss per batch: 0.9", "loss@1=0.9"),
         ("warmup step 7 loss 0.9", "loss@7=0.9"),
         ("train:step:7 - loss: 0.9", "loss@7=0.9"),
-        ("Epoch: 2 Train: 0.7 Val: 0.75 Loss: 1.4", "loss@2=1.4"),
+        (
+            "Epoch: 2 Train: 0.7 Val: 0.75 Loss: 1.4",
+            "train@2=0.7 val@2=0.75 loss@2=1.4",
+        ),
         (
             "Epoch 3 | eval time 1.2s | loss 1 | val_loss 2",
             "loss@3=1 val_loss@3=2",

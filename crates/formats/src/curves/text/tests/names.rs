@@ -1,0 +1,46 @@
+//! Which names are those of results.
+
+use super::read;
+
+#[test]
+fn a_field_with_a_split_is_a_result_beside_a_counter() {
+    for (line, expected) in [
+        (
+            "epoch: 1, time: 0.8, train: 5.5, valid: 6.5, valid_acc: 0.5",
+            "train@1=5.5 valid@1=6.5 valid_acc@1=0.5",
+        ),
+        (
+            "epoch 1 val_hd95=3.5 train_time=2.5 val_images=40",
+            "val_hd95@1=3.5",
+        ),
+        ("epoch 1 val=3.5\nepoch 2 val=3", "val@1=3.5 val@2=3"),
+        ("train: 0.8, valid: 0.2", ""),
+    ] {
+        assert_eq!(read(line), expected);
+    }
+}
+
+#[test]
+fn a_unit_or_a_container_does_not_hide_a_result() {
+    for (line, expected) in [
+        (
+            "Epoch: 1 Average loss per image: 2.5",
+            "average_loss_per_image@1=2.5",
+        ),
+        (
+            "test: OrderedDict([('recall@10', 0.5), ('mrr', 0.25)])",
+            "test_recall@10@0=0.5 test_mrr@0=0.25",
+        ),
+        ("test: OrderedDict({'mrr': 0.25})", "test_mrr@0=0.25"),
+    ] {
+        assert_eq!(read(line), expected);
+    }
+}
+
+#[test]
+fn a_whole_number_without_a_counter_is_a_setting_unless_its_name_ends_in_a_result() {
+    assert_eq!(
+        read("loss_decimal_place = 4\nreward_clip: 1\nfinal reward: 200"),
+        "final_reward@0=200"
+    );
+}
