@@ -31,7 +31,7 @@ pub(super) fn own_label(before: &str) -> String {
         .find_iter(&before)
         .find(|found| parts(found.as_str()).any(is_result));
     let start = &before[..start.map_or(0, |found| found.start())];
-    let is_whole_line = start.trim_end().ends_with([':', ']', '|']);
+    let is_whole_line = start.trim_end().ends_with([':', ']', '|', ',']);
     let split = split_before(start).filter(|_| is_whole_line);
     format!("{} {}", split.unwrap_or_default(), &before[last.end()..])
 }
@@ -114,6 +114,10 @@ mod tests {
             (["Epoch 1 val_acc 0.8", "Epoch 2 val acc 0.8"], "loss loss"),
             (["acc: 0.5 |", "acc: nan |"], "loss loss"),
             (["[train] acc 0.5", "[val] acc 0.5"], "loss val/loss"),
+            (
+                ["train: epoch 1, acc 0.5,", "val: epoch 1, acc 0.5,"],
+                "loss val/loss",
+            ),
             (["acc 0.5 train:", "acc 0.5 val:"], "loss val/loss"),
             (["", "Evaluation done\n"], "loss loss"),
             (["Mon 10:00 INFO epoch 3", "Tue 11:00 INFO"], "loss loss"),

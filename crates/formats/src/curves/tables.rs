@@ -191,6 +191,8 @@ pub fn read(
         reader.add(row);
     }
 
+    let names_result =
+        (reader.texts.values()).any(|(text, _)| !text.contains(' ') && is_result(text));
     let mut content = reader.finish();
     // A resumed job repeats steps.
     let may_be_mixed = is_final && earlier.metrics.is_empty();
@@ -203,19 +205,15 @@ pub fn read(
         );
         content.note_fault("mixed", || fault);
     }
-    let has_result = || {
-        content
-            .names
-            .iter()
-            .any(|name| is_result(&name.to_ascii_lowercase()))
-    };
+    let has_result = (content.names.iter()).any(|name| is_result(&name.to_ascii_lowercase()));
     if content.is_step_log || format == Format::TrainerState {
         Ok(content)
-    } else if !is_named_like_log(path) && !has_result() && !content.points.is_empty() {
+    } else if !is_named_like_log(path) && !has_result && !names_result && !content.points.is_empty()
+    {
         Ok(Content::default())
     } else if content.describes_samples(!earlier.metrics.is_empty()) {
         Err(RepeatedSteps {
-            has_result: has_result(),
+            has_result: has_result || names_result,
         })
     } else {
         Ok(content)
@@ -431,7 +429,9 @@ impl Reader {
             let is_value =
                 name.eq_ignore_ascii_case("value") || is_result(&name.to_ascii_lowercase());
             if is_curve(&self.content, name)
-                || is_value && text.contains(|c: char| c.is_ascii_digit())
+                || is_value
+                    && !is_curve(&self.content, text)
+                    && text.contains(|c: char| c.is_ascii_digit())
             {
                 let text = String::from_iter(text.chars().take(40));
                 let fault = || {

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use regex::Regex;
 
 use self::filter::Part;
-pub(super) use self::filter::{Filter, MAX_COUNTED_LINE_BYTES};
+pub(super) use self::filter::{Filter, KERAS_BAR, MAX_COUNTED_LINE_BYTES};
 use self::headings::Headings;
 use self::position::{COUNTER, Counters, take_counters};
 use self::simplify::simplified;
@@ -216,7 +216,9 @@ impl TextCurves {
         let Reported {
             mut values,
             mut words,
-        } = values_in(line, has_counter, |name| self.curves.has(name));
+        } = values_in(line, has_counter, self.epoch.is_some(), |name| {
+            self.curves.has(name)
+        });
         // Steps are whole, so a curve of epochs shows where these points are.
         let fraction = fraction.filter(|_| !has_counter && !values.is_empty());
         values.extend(fraction.map(|epoch| ("epoch".to_owned(), epoch)));
@@ -253,7 +255,9 @@ impl TextCurves {
             true => Phase::Evaluation,
             false => Phase::Training,
         };
-        let step = self.step_of(own, phase).filter(|_| fraction.is_none());
+        let step = self
+            .step_of(own, phase, counters.is_global)
+            .filter(|_| fraction.is_none());
         self.curves.has_fraction = fraction.is_some();
         words.extend(match (own.step, own.epoch) {
             (Some(_), _) => Some("step".to_owned()),
@@ -367,7 +371,7 @@ impl TextCurves {
         self.headings.set(is_heading.then_some(split));
     }
 
-    fn step_of(&mut self, own: Position, phase: Phase) -> Option<i64> {
+    fn step_of(&mut self, own: Position, phase: Phase, is_global: bool) -> Option<i64> {
         if own.epoch.is_some() && own.step.is_some() && self.steps.precedes_epoch(own.total) {
             self.steps.forget_preceding();
         }
@@ -404,6 +408,7 @@ impl TextCurves {
             self.evaluates_by_steps.get_or_insert(true);
         }
         let step = self.steps.of_phase(position, phase);
+        let step = if is_global { own.step } else { step };
         self.step = step.filter(|_| own.step.is_some()).or(self.step);
         step.or(self.step)
     }

@@ -42,6 +42,8 @@ static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
 });
 /// As in `loss-0.5`, which would otherwise be one word.
 static JOINED: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)([a-z])-(\d+\.\d+(?:[ ,;|]|$))"));
+/// As in `('loss', 0.5)`.
+static PAIR: LazyLock<Regex> = LazyLock::new(|| compiled(r"(\('[^']+'),"));
 /// It repeats results that other lines report, or is a layer of a printed model.
 static REMARK: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)^ +\(\w+\): |\b(?:improv|decreas|increas|sav(?:ed|ing)|stopp)")
@@ -130,6 +132,7 @@ impl Unread {
         self.has_results |= !used.is_empty();
         let plain = without_other_numbers(&normalized(line).replace('│', "|"));
         let plain = JOINED.replace_all(&plain, "$1 $2");
+        let plain = PAIR.replace_all(&plain, "$1:");
         // In a later column, a split is the mode of a layer, as in Lightning's summary of a model.
         let has_split = plain.split('|').take(3).flat_map(parts).any(is_split);
         let is_of_results =

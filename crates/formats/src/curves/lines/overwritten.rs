@@ -1,7 +1,7 @@
 //! Results in lines that a carriage return overwrites. Those of a progress bar give no points, because which states are drawn depends on timing.
 
 use crate::curves::names::{has_named_fraction, may_have_result};
-use crate::curves::text::{TextCurves, position_in};
+use crate::curves::text::{KERAS_BAR, TextCurves, position_in};
 
 /// Lines that are parsed in search of the first with results.
 const MAX_TRIES: usize = 200;
@@ -40,6 +40,10 @@ impl Overwritten {
     pub(super) fn see_last(&mut self, line: &str) {
         if line.contains("100%|") {
             self.has_lost |= std::mem::take(&mut self.is_pending) && !self.has_result(line);
+        } else if line.contains("%|")
+            && let Some((bar, _)) = line.rsplit_once(']')
+        {
+            self.find_names(bar);
         }
     }
 
@@ -70,6 +74,11 @@ impl Overwritten {
             let finished = line.split_once("%|").map(|(start, bar)| {
                 format!("{} 100%|{bar}", start.trim_end_matches(char::is_numeric))
             });
+            // Keras prints its results after the bar.
+            let of_keras = line
+                .split_once(" - ")
+                .filter(|(bar, _)| KERAS_BAR.is_match(bar));
+            let line = of_keras.map_or(line, |(_, results)| results);
             let points =
                 TextCurves::default().read(finished.as_deref().unwrap_or(line).trim_start());
             let names = points.into_iter().map(|point| point.tag);

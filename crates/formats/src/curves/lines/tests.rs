@@ -230,6 +230,7 @@ fn a_dict_of_results_is_read_like_an_ordinary_line() {
             " ce_loss@700=0.5",
             false,
         ),
+        ("test: [('accuracy', 0.91)]", "", true),
         (r#"{"auc": 0.5}"#, " auc@3=0.5", false),
         (
             r#"INFO | valid | {"epoch": 4, "valid_loss": "0.5"}"#,
@@ -259,4 +260,14 @@ fn a_number_with_a_suffix_gives_a_warning_and_no_point() {
         );
         assert_eq!(metrics.take_warnings().len(), 1, "{value}");
     }
+}
+
+#[test]
+fn the_results_of_an_interrupted_bar_are_noticed() {
+    let mut metrics = LineMetrics::default();
+    read(
+        &mut metrics,
+        "Loss : 0.527:   8%|#   | 8/100 [24:24<4:11:05, 163.76s/it]",
+    );
+    assert_eq!(metrics.overwritten(), ["loss"]);
 }

@@ -55,6 +55,14 @@ pub(super) fn grouped_values(row: Row) -> (String, Vec<(String, f64)>) {
     let mut numbers = row.numbers;
     numbers.retain(|(name, _)| !is_in(name, GROUP_COLUMNS));
     let given = row.texts.iter().find(|(name, _)| is_in(name, NAME_COLUMNS));
+    // As in `epoch,loss,value` and `step,metric_name,value`.
+    let given = given.or(row.texts.iter().find(|(name, text)| {
+        let name = name.to_ascii_lowercase();
+        (is_result(&name) || name.starts_with("metric"))
+            && numbers.len() == 1
+            && text.starts_with(char::is_alphabetic)
+            && !super::rows::is_missing(text)
+    }));
     if let Some((_, given)) = given.filter(|_| numbers.iter().any(|(name, _)| is_in(name, "value")))
     {
         numbers.retain(|(name, _)| is_in(name, "value"));

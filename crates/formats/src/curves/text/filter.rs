@@ -15,6 +15,8 @@ pub(in crate::curves) const MAX_COUNTED_LINE_BYTES: usize = 8_000;
 const MAX_START_BYTES: usize = 100;
 
 static BAR: LazyLock<Regex> = LazyLock::new(|| compiled(r"([0-9]+)%\|[^|A-Za-z.]*(?:\||$)"));
+pub(in crate::curves) static KERAS_BAR: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"^ *([0-9]+)/([0-9]+) (?:\[[=>.]+\]|━)"));
 /// tqdm writes no line break, so a message on the same stream follows its statistics.
 static MESSAGE_AFTER_BAR: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
@@ -86,6 +88,12 @@ impl Filter {
 
 /// The state of an unfinished progress bar depends on timing.
 fn without_bar(line: &str) -> Option<&str> {
+    if KERAS_BAR
+        .captures(line)
+        .is_some_and(|found| found[1] != found[2] || line.contains(" - ETA: "))
+    {
+        return None;
+    }
     let percentage = BAR.captures(line).map(|found| found.extract::<1>().1[0]);
     let is_unfinished = percentage.is_some_and(|percentage| percentage != "100");
     match MESSAGE_AFTER_BAR

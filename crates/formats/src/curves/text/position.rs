@@ -11,7 +11,7 @@ use crate::curves::steps::Position;
 
 pub(super) static COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)(?:^|\.\.|[ \t|,;:(\[\]*<>=-])(?<name>epoch|ep|global[_ ]step|step|iteration|iter|itr|batch|update|episode|round)(?:\((?<split>\w+)\))? *(?<sign>(?:# *)?[:=]?) *\[? *(?<value>\d{1,3}(?:[,_]\d{3})+\b|\d+(?:\.\d+)?(?:e\+?\d+|k|m)\b|\d+)(?<rest>\.\d+|[a-z]+)?(?: *(?:/|of) *(?<total>\d+))?",
+        r"(?-u)(?:^|\.\.|[ \t|,;:(\[\]}*<>=-])(?<name>epoch|ep|global[_ ]step|step|iteration|iter|itr|batch|update|episode|round)(?:\((?<split>\w+)\))? *(?<sign>(?:# *)?[:=]?) *\[? *(?<value>\d{1,3}(?:[,_]\d{3})+\b|\d+(?:\.\d+)?(?:e\+?\d+|k|m)\b|\d+)(?<rest>\.\d+|[a-z]+)?(?: *(?:/|of) *(?<total>\d+))?",
     )
 });
 /// `100/600`, and at the start of a line `[3]`, `[3, 2000]` and `3 |`.
@@ -23,6 +23,8 @@ pub(super) struct Counters {
     pub(super) own: Position,
     /// The epoch is written like a setting.
     pub(super) is_setting: bool,
+    /// The step is stated to count through all epochs.
+    pub(super) is_global: bool,
     /// An epoch such as 1.5.
     pub(super) fraction: Option<f64>,
     /// The 5 of `epoch 2/5`.
@@ -96,6 +98,7 @@ pub(super) fn take_counters(line: &str) -> (Counters, String) {
         Counters {
             own: position,
             is_setting,
+            is_global,
             fraction,
             epochs: epoch_total.filter(|_| round.is_none()),
         },

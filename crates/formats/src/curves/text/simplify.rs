@@ -28,7 +28,7 @@ static TRAINING_LOGGER: LazyLock<Regex> = LazyLock::new(|| {
 });
 /// Its full stop is no part of a name.
 static ABBREVIATION: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)\b(avg|val|valid|eval|dev|train)\. "));
+    LazyLock::new(|| compiled(r"(?-u)\b(avg|val|valid|eval|dev|train|test)\. "));
 /// As in `e2-val_loss=0.35.ckpt`.
 static MODEL_FILE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)[\w./=-]*=[\d.]+[\w.=-]*\.(?:pth?|ckpt|h5|hdf5|keras|safetensors|pkl|npz)\b")
@@ -91,7 +91,7 @@ static AT_K: LazyLock<Regex> =
 /// `loss at step 100: 0.5`.
 static AT_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)(^|[|\]:-] *)([a-z][a-z_/ ]*?(?:@\d+)?) (?:at|in|after|for) ((?:(?:epoch|step|iteration|iter|batch|episode) \d+,? ?){1,2})(?::|=|is )",
+        r"(?-u)(^|[|\]:-][ \t]*)([a-z][a-z_/ ]*?(?:@\d+)?) (?:at|in|after|for) ((?:(?:epoch|step|iteration|iter|batch|episode) \d+,? ?){1,2})(?::|=|is )",
     )
 });
 /// `0.9 on the test set`, which is `0.9 (test)`.

@@ -12,12 +12,12 @@ use crate::curves::unread::names_no_result;
 const MAX_VALUES_WITHOUT_COUNTER: usize = 8;
 /// After one of these, a name is part of a sentence.
 const PROSE: &str = "with the to from of at and a an in for than by on is was if";
-/// These count only beside a result and a counter.
+/// These count only beside a result, with a counter or below an epoch.
 const OF_OPTIMIZER: [&str; 4] = ["lr", "learning_rate", "grad_norm", "gnorm"];
 
 static VALUE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b(?<name>[a-z][\w@/.()'-]*(?: +[a-z][\w@/.()'-]*)*?)(?:[ \t]*[:=][ \t]*|[ \t]+)(?:(?:tf\.|meta)?tensor\(|array\(|np\.float\d+\(|\[ *)?(?:\d+/\d+(?: \(| ?= ?))?(?<value>[-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan\b|inf(?:inity)?\b))",
+        r"(?-u)\b(?<name>(?:[23]d|[a-z])[\w@/.()'-]*(?: +(?:[23]d|[a-z])[\w@/.()'-]*)*?)(?:[ \t]*[:=][ \t]*|[ \t]+)(?:(?:tf\.|meta)?tensor\(|array\(|np\.float\d+\(|\[ *)?(?:\d+/\d+(?: \(| ?= ?))?(?<value>[-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan\b|inf(?:inity)?\b))",
     )
 });
 
@@ -102,6 +102,7 @@ pub(super) struct Reported {
 pub(super) fn values_in(
     line: &str,
     has_counter: bool,
+    has_epoch: bool,
     has_curve: impl Fn(&str) -> bool,
 ) -> Reported {
     let line = &*PLACEHOLDER.replace_all(line, |found: &Captures<'_>| {
@@ -128,7 +129,7 @@ pub(super) fn values_in(
     let mut reported = all_values_in(line, has_counter, has_curve);
     (reported.values).retain(|(_, value)| value.to_bits() != ABSENT.to_bits());
     let is_of_optimizer = |(name, _): &(String, f64)| OF_OPTIMIZER.contains(&name.as_str());
-    if !has_counter || reported.values.iter().all(is_of_optimizer) {
+    if !has_counter && !has_epoch || reported.values.iter().all(is_of_optimizer) {
         reported.values.retain(|value| !is_of_optimizer(value));
     }
     reported
@@ -314,16 +315,14 @@ fn name_of(written: &str, has_counter: bool) -> Option<String> {
     if is_among(written.rsplit(' ').next()?, "it samples batches steps eta") {
         return None;
     }
-    let written = written
-        .strip_suffix("..")
-        .map_or(written, |rest| rest.trim_end_matches('.'));
     // `root` is otherwise the name of a logger.
     let written = written
         .replace("root mean", "root_mean")
         .replace("'s ", " ");
     let mut words: Vec<&str> = written
         .split(' ')
-        .filter(|word| !word.is_empty() && (*word == "min" || !is_among(word, NOISE)))
+        .map(|word| word.trim_end_matches('.'))
+        .filter(|word| !["", "done"].contains(word) && (*word == "min" || !is_among(word, NOISE)))
         .collect();
     let link = words.pop_if(|word| ["is", "of", "was"].contains(word));
     if link == Some("is") && words.first() == Some(&"the") {
@@ -348,7 +347,10 @@ fn name_of(written: &str, has_counter: bool) -> Option<String> {
             is_result(result)
                 && (last.len() <= 3
                     || is_split(last)
-                    || is_among(last, "estimate mean average total value")
+                    || is_among(
+                        last,
+                        "estimate mean average total value generator discriminator encoder decoder",
+                    )
                     || last.starts_with("coef"))
         }
         _ => false,

@@ -36,7 +36,9 @@ static CHINESE: LazyLock<Regex> = LazyLock::new(|| compiled("ç¬¬ ?([0-9]+) ?(?:è
 
 /// Writes them as `step 5`.
 pub(super) fn plain(line: &str) -> String {
-    let line = CHINESE.replace(line, "|epoch $1|");
+    let line = CHINESE
+        .replace(line, "|epoch $1|")
+        .replace("round number", "round");
     let line = RENAMED.replace_all(&line, "$1$3$6$7$9 $2$4$5$8");
     let line = &*SHORT.replace(&line, "${1}iter $2");
     let line = OWN.replace_all(line, |found: &Captures<'_>| {

@@ -44,3 +44,29 @@ fn a_whole_number_without_a_counter_is_a_setting_unless_its_name_ends_in_a_resul
         "final_reward@0=200"
     );
 }
+
+#[test]
+fn a_name_keeps_its_words_and_loses_its_punctuation() {
+    for (line, expected) in [
+        (
+            "Epoch: 1 | Test. Acc.: 97.5% | Loss: 0.5",
+            "test_acc@1=97.5 test_loss@1=0.5",
+        ),
+        (
+            "step 1 | 3D loss: 0.5 | recon. loss: 2",
+            "3d_loss@1=0.5 recon_loss@1=2",
+        ),
+        ("done. best_val_loss=0.5", "best_val_loss@0=0.5"),
+        (
+            "step 1 Loss Discriminator: 0.5, xent: 2",
+            "loss_discriminator@1=0.5 xent@1=2",
+        ),
+        ("10:00:01,914:\tLoss at step 1: 8.5", "loss@1=8.5"),
+        (
+            "Epoch 1 / 200\nlr: 0.5, train_MAE: 2.5",
+            "lr@1=0.5 train_mae@1=2.5",
+        ),
+    ] {
+        assert_eq!(read(line), expected);
+    }
+}

@@ -365,3 +365,34 @@ fn the_repetition_of_the_best_epoch_does_not_extend_its_curves() {
         assert!(points.ends_with(expected), "{points}");
     }
 }
+
+#[test]
+fn a_global_step_gets_no_offset() {
+    let run = "global step 50: loss 2\n[epoch 0/9] acc 0.5\nglobal step 300: loss 1\n[epoch 1/9] acc 0.5\n";
+    let points = read(&run.repeat(2));
+    assert!(
+        points.contains("loss/2@50=2") && points.contains("loss/2@300=1"),
+        "{points}"
+    );
+}
+
+#[test]
+fn a_heading_may_number_a_round_or_follow_a_dict() {
+    for heading in ["---Round number: 1---", "{'depth': 9}Epoch: 1/20"] {
+        assert_eq!(read(&format!("{heading}\nloss: 0.5")), "loss@1=0.5");
+    }
+}
+
+#[test]
+fn a_keras_bar_that_a_message_interrupts_gives_no_point() {
+    for (unfinished, finished) in [
+        (" 9/10 [==>.] - ETA: 0s", "10/10 [====] - 6s"),
+        ("10/10 [====] - ETA: 0s", "10/10 [====] - 6s"),
+        (" 9/10 ━━━━ 0s 5ms/step", "10/10 ━━━━ 6s 5ms/step"),
+    ] {
+        let lines = format!(
+            "Epoch 1/2\n{unfinished} - loss: 0.75\nEpoch 1: saving model\n{finished} - loss: 0.5"
+        );
+        assert_eq!(read(&lines), "loss@1=0.5");
+    }
+}
