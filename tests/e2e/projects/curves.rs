@@ -327,7 +327,7 @@ printf 'epoch,loss\n4,9.9\n' > results.csv";
     let job = ran(&node, &root, "sh train.sh", &[]);
     let log = format!("{:?}", node.muster(&["logs", &job.id]));
     assert!(log.contains("within another counter"), "{log}");
-    assert!(log.contains("hides the printed values of loss;"), "{log}");
+    assert!(log.contains("hides other printed values of loss;"), "{log}");
     let said = node.muster(&["metrics", &job.id]).err;
     assert!(said.contains("hides the curve of loss;"), "{said}");
 }

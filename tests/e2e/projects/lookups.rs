@@ -506,3 +506,34 @@ fn a_job_that_starts_its_own_database_says_so_and_show_lists_what_it_lacked() {
         assert!(page.contains(text), "{page}");
     }
 }
+
+#[test]
+fn an_input_that_was_looked_for_before_its_directory_existed_is_noticed() {
+    let Some(lab) = lab() else { return };
+    let node = lab.one();
+    let files = [
+        (".gitignore", "saved\nout\n"),
+        (
+            "t.sh",
+            "test -f saved/$1-dataloader.pth; mkdir saved out; touch out/vocab.txt",
+        ),
+        ("saved/a-dataloader.pth", "1"),
+        ("out/vocab.txt", "1"),
+    ];
+    let id = ran(&node, &checkout(&lab, &files), "sh t.sh a", &[]).id;
+    let log = node.muster(&["logs", &id]).err;
+    assert!(log.contains("created its own saved, which"), "{log}");
+}
+
+#[test]
+fn the_files_of_a_quoted_list_are_inputs() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(
+        &lab,
+        &[(".gitignore", "local.yaml"), ("local.yaml", "a: 1")],
+    );
+    let mut command = node.client(&["run", "-f", "--", "echo", "--configs=a.yaml local.yaml"]);
+    let said = crate::harness::run(command.current_dir(root), "muster run").err;
+    assert!(said.contains("--include local.yaml"), "{said}");
+}

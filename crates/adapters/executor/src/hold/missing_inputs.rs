@@ -4,6 +4,7 @@
 //! adding to it. This covers every program and every way to compute a path, and needs no tracing. It reports nothing before
 //! Linux 5.12, or on a file system that keeps no such entries, such as tmpfs.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
@@ -23,7 +24,7 @@ const CREATION_TIMEOUT_MS: u64 = 5_000;
 const LOOKUP_TRIES: usize = 3;
 const MAX_NAMED: usize = 10;
 /// A program that lacks something of such a name often downloads or computes it, with another result than the submitter's.
-const INPUT_WORDS: &str = "data dataset datasets corpus vocab split splits tokenizer processed preprocessed features pretrained db sqlite";
+const INPUT_WORDS: &str = "data dataset datasets dataloader dataloaders corpus vocab split splits tokenizer processed preprocessed features pretrained db sqlite";
 
 #[derive(Debug)]
 struct Watched {
@@ -73,8 +74,8 @@ impl Watched {
 pub(super) struct MissingInputs {
     /// The omitted paths that the job has not created.
     absent: Vec<Watched>,
-    /// The names of the likely inputs that it has.
-    created: Vec<String>,
+    /// The names of those that it has, and whether each is likely an input.
+    created: BTreeMap<String, bool>,
 }
 
 impl MissingInputs {
@@ -117,7 +118,7 @@ impl MissingInputs {
         let all = all.filter(|one| !is_declared(&one.name) && one.lookup() == Lookup::NotCached);
         Ok(Self {
             absent: all.collect(),
-            created: Vec::new(),
+            created: BTreeMap::new(),
         })
     }
 
@@ -130,6 +131,17 @@ impl MissingInputs {
     /// A warning about the remaining ones, after the job's end. It may wait for the disk.
     pub(super) fn finish(&mut self) -> Option<String> {
         self.update(0);
+        // The job may have looked for these before it created their directory.
+        for one in self
+            .absent
+            .iter()
+            .filter(|one| one.missed_at_ms.is_none() && has_input_word(&one.path))
+        {
+            let parent = one.name.rsplit_once('/').map(|(parent, _)| parent);
+            if let Some(is_named) = parent.and_then(|parent| self.created.get_mut(parent)) {
+                *is_named |= statat(&*one.base, &one.path, AtFlags::SYMLINK_NOFOLLOW).is_err();
+            }
+        }
         self.absent.retain(|one| {
             one.missed_at_ms.is_some()
                 && statat(&*one.base, &one.path, AtFlags::SYMLINK_NOFOLLOW).is_err()
@@ -141,7 +153,11 @@ impl MissingInputs {
     pub(super) fn replacements(&self) -> Option<String> {
         describe(
             "created its own",
-            &Vec::from_iter(self.created.iter().map(String::as_str)),
+            &Vec::from_iter(
+                self.created
+                    .iter()
+                    .filter_map(|(name, is_input)| is_input.then_some(name.as_str())),
+            ),
         )
     }
 
@@ -160,8 +176,8 @@ impl MissingInputs {
             if lookup == Lookup::Failed {
                 one.missed_at_ms.get_or_insert(now_ms);
             }
-            if lookup == Lookup::Found && one.is_likely_input && !one.is_reported {
-                self.created.push(one.name.clone());
+            if lookup == Lookup::Found && !one.is_reported {
+                self.created.insert(one.name.clone(), one.is_likely_input);
             }
             lookup != Lookup::Found
         });
@@ -181,13 +197,18 @@ impl MissingInputs {
 
 /// What is inside another omitted directory is named with that, or is a result.
 fn is_likely_input(path: &str, omitted: &[String]) -> bool {
-    let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
+    let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
+    has_input_word(path) && !omitted.iter().any(|other| other == parent)
+}
+
+fn has_input_word(path: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or(path);
     let mut words = name.split(|letter: char| !letter.is_ascii_alphabetic());
     words.any(|word| {
         INPUT_WORDS
             .split(' ')
             .any(|known| word.eq_ignore_ascii_case(known))
-    }) && !omitted.iter().any(|other| other == parent)
+    })
 }
 
 /// The way from `start` to `path`, which are both relative to the root.

@@ -35,8 +35,11 @@ pub(crate) fn explain((work, below): (&Path, &str), console: &[&str]) -> Option<
         // The option takes a path from the start directory.
         let up = "../".repeat(Path::new(below).iter().count());
         let from_start = path.strip_prefix(below).map_or_else(|_| Path::new(&up).join(&path), Path::to_owned);
+        let is_in_ignored = path.parent().and_then(|parent| ignoring_rule(work, parent)).is_some();
+        let directory = from_start.parent().filter(|parent| is_in_ignored && parent.file_name().is_some());
+        let whole = directory.map_or(String::new(), |parent| format!(" (`--include {}` for its directory)", parent.display()));
         Some(format!(
-            "{0} is git-ignored (by `{rule}`), so it was not submitted. If it is an input, add `--include {1}`, or `!{0}` to .musterignore",
+            "{0} is git-ignored (by `{rule}`), so it was not submitted. If it is an input, add `--include {1}`{whole}, or `!{0}` to .musterignore",
             path.display(),
             from_start.display()
         ))
@@ -166,8 +169,11 @@ mod tests {
                 "{line}"
             );
         }
-        assert!(explained("../data/a not found").contains("`--include ../data/a`"));
-        assert!(explained("a.bin not found").contains("`--include a.bin`"));
+        assert!(
+            explained("../data/a not found")
+                .contains("`--include ../data/a` (`--include ../data` for")
+        );
+        assert!(explained("a.bin not found").contains("`--include a.bin`, or"));
         for line in [
             "../here.bin not found",
             "/etc/x.bin not found",

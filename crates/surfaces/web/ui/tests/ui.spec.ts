@@ -264,6 +264,7 @@ test("a chart names its last value also if that is NaN or nearly whole", async (
   await open(page, `/experiments/${id}`);
   await expect(page.locator("figcaption", { hasText: "loss" })).toContainText("NaN");
   await expect(page.locator("figcaption", { hasText: "dice" })).toContainText("0.99996");
+  await expect(page.getByText("Check these results")).toHaveCount(0);
 });
 
 test("the first tab names dropped files and leads to child runs", async ({ page, node }) => {

@@ -106,7 +106,7 @@ impl Sources {
         });
         let names = Vec::from_iter(short.map(|(name, _)| name.as_str())).join(", ");
         (!names.is_empty()).then(|| format!(
-            "warning: a table, dict or log file with other values or far fewer points hides the printed values of {names:.400}; give them different names, or read the lines with --metric-pattern"
+            "warning: a pattern, table, dict or log file with other values or far fewer points hides other printed values of {names:.400}; give them different names, for example with --metric-pattern"
         ))
     }
 

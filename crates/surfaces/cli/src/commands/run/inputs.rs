@@ -233,8 +233,10 @@ impl<'a> Scan<'a> {
             if at > 0 {
                 self.follow_started(&command[at - 1], word);
                 self.follow_settings(&command[at - 1], word);
+                let is_list = word.starts_with("--") && word.contains(' ');
                 let pieces = word
                     .split(['=', ',', '[', ']'])
+                    .chain(word.split(['=', ' ']).filter(|_| is_list))
                     .filter(|piece| piece.contains(['/', '.', '*']));
                 pieces.for_each(|piece| self.argument(&command[at - 1], piece));
             }
