@@ -5,6 +5,7 @@ mod curves;
 mod daily;
 mod environment;
 mod inputs;
+mod last_checkpoint;
 mod lookups;
 mod places;
 mod resuming;

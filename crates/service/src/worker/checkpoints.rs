@@ -4,6 +4,8 @@
 //! writing, and it was still the same when all of it had been read. Logs in it do not count: they only ever grow, and are
 //! kept as far as they go.
 
+mod last;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -12,8 +14,7 @@ use state_machine::{Command, RecordCheckpoint};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 use types::{
-    AttemptToken, BlobHash, Cause, CauseKind, Checkpoint, DurationMs, SourceTree, TreeEntry,
-    TreeEntryKind, WantedAttempt,
+    AttemptToken, BlobHash, Checkpoint, DurationMs, SourceTree, TreeEntryKind, WantedAttempt,
 };
 
 use crate::error::{CHECKPOINT_MISSING, ErrorKind, ServiceError};
@@ -311,51 +312,6 @@ impl Handle {
         Ok(files.collect())
     }
 
-    /// Keeps what an attempt of this node has saved last, once it is over: not of one that was killed, perhaps while it wrote,
-    /// nor of one that finished, which nothing goes on from.
-    pub async fn keep_last_checkpoint(&self, token: &AttemptToken, cause: &Cause) {
-        let directory = {
-            let wanted = self.current_wanted();
-            let mut attempts = wanted.iter().flat_map(|(set, _)| &set.attempts);
-            let own = attempts.find(|attempt| attempt.token == *token);
-            own.and_then(own_directory)
-        };
-        let Some(directory) = directory.filter(|_| exited_by_itself(cause) && !cause.is_success())
-        else {
-            return;
-        };
-        if let Err(error) = self.look_at(token, &directory, false).await {
-            tracing::warn!(%token, %error, "the last checkpoint was not kept");
-        }
-    }
-
-    /// The checkpoint files to list among the outputs of an ended attempt, and what is missing of them. After a kill these are
-    /// the last complete ones, because the files on disk may be half written.
-    pub(super) async fn final_checkpoint(
-        &self,
-        token: &AttemptToken,
-        cause: &Cause,
-    ) -> Result<(Vec<TreeEntry>, Vec<String>), ServiceError> {
-        let last = lock(&self.inner.worker.checkpoints)
-            .get(token)
-            .and_then(|one| one.tree);
-        if let Some(tree) = last.filter(|_| !exited_by_itself(cause)) {
-            let SourceTree::V1 { entries, .. } = self.source_tree(tree, &[]).await?;
-            return Ok((entries, Vec::new()));
-        }
-        let mut found = self
-            .executor()
-            .checkpoint_of(token)
-            .await
-            .map_err(|error| internal(&error))?;
-        if found.stamps.is_empty() {
-            found.left.entries.clear();
-        }
-        Ok(self
-            .store_left(token, found.left, self.stored_already(token, &found.stamps))
-            .await)
-    }
-
     /// Hash and length of those files that are unchanged since the last checkpoint.
     fn stored_already(
         &self,
@@ -441,16 +397,6 @@ impl Handle {
             attempt: checkpoint.attempt,
         }))
     }
-}
-
-/// Whether the job had the time to finish writing.
-fn exited_by_itself(cause: &Cause) -> bool {
-    let was_killed = cause.evidence.iter().any(|line| line.contains("killed by"));
-    let was_orderly = matches!(
-        cause.kind,
-        CauseKind::Stopped { .. } | CauseKind::ExitCode(_) | CauseKind::TimeLimit
-    );
-    cause.is_success() || (was_orderly && !was_killed)
 }
 
 fn without(logs: &BTreeSet<String>, mut stamps: Vec<FileStamp>) -> Vec<FileStamp> {

@@ -10,7 +10,7 @@ use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::os::beneath;
 use crate::os::remove_tree::remove_tree;
 use crate::workspace::layout::{LayoutError, lay_out};
-use crate::workspace::outputs::{HOME, OUTSIDE, TEMPORARY, is_within};
+use crate::workspace::outputs::{HOME, OUTSIDE, TEMPORARY, UNCONFIRMED, is_within};
 
 /// Names in the temporary directory and its home that the node creates.
 const RESERVED: [&str; 4] = [
@@ -75,7 +75,9 @@ impl Places<'_> {
             (HOME, &temporary, AttemptDirectory::HOME),
         ] {
             let own = entries.iter().filter(|entry| {
-                self.prefix_of(entry) == prefix && !is_within(&entry.path, checkpoint)
+                self.prefix_of(entry) == prefix
+                    && !is_within(&entry.path, checkpoint)
+                    && !entry.path.starts_with(UNCONFIRMED)
             });
             replace(entries_below(own, prefix), files, root, below)?;
         }

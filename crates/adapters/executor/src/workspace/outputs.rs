@@ -26,6 +26,9 @@ pub(crate) use outside::{ADDED, HOME, TEMPORARY, TEMPORARY_PLACES, is_scratch, i
 /// Prefix of outputs outside the directory in which the command started. The rest is the path from the root of the tree.
 pub(crate) const OUTSIDE: &str = "@root/";
 
+/// Prefix of the checkpoint files that a job may have been writing when it was killed. They are never restored.
+pub const UNCONFIRMED: &str = "@unconfirmed/";
+
 /// Something that an attempt left.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeftEntry {

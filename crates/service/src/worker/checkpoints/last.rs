@@ -1,0 +1,130 @@
+//! The checkpoint files of an attempt that has ended, possibly in the middle of a save.
+
+use std::collections::BTreeMap;
+
+use executor::{FileStamp, UNCONFIRMED};
+use types::{AttemptToken, Cause, CauseKind, SourceTree, TreeEntry, TreeEntryKind};
+
+use super::{internal, own_directory};
+use crate::error::ServiceError;
+use crate::handle::{Handle, lock};
+use crate::views::outputs::holds;
+
+/// A shell reports a signal by an exit code above this.
+const SIGNAL_BASE: i32 = 128;
+
+impl Handle {
+    /// Stores what an attempt has saved last, if that is complete. No attempt resumes from one that succeeded.
+    pub async fn keep_last_checkpoint(&self, token: &AttemptToken, cause: &Cause) {
+        let directory = {
+            let wanted = self.current_wanted();
+            let mut attempts = wanted.iter().flat_map(|(set, _)| &set.attempts);
+            let own = attempts.find(|attempt| attempt.token == *token);
+            own.and_then(own_directory)
+        };
+        let Some(directory) = directory.filter(|_| !cause.is_success()) else {
+            return;
+        };
+        let kept = match self.executor().checkpoint_of(token).await {
+            Ok(found) if self.is_complete(token, cause, &found.stamps) => {
+                self.look_at(token, &directory, false).await
+            }
+            Ok(_) => Ok(()),
+            Err(error) => Err(internal(&error)),
+        };
+        if let Err(error) = kept {
+            tracing::warn!(%token, %error, "the last checkpoint was not kept");
+        }
+    }
+
+    /// The checkpoint files to list among the outputs of an ended attempt, and what is missing of them.
+    ///
+    /// If those on disk may be incomplete, the last stored ones keep their paths, and later versions go under [`UNCONFIRMED`].
+    pub(in crate::worker) async fn final_checkpoint(
+        &self,
+        token: &AttemptToken,
+        cause: &Cause,
+    ) -> Result<(Vec<TreeEntry>, Vec<String>), ServiceError> {
+        let mut found = self
+            .executor()
+            .checkpoint_of(token)
+            .await
+            .map_err(|error| internal(&error))?;
+        if found.stamps.is_empty() {
+            found.left.entries.clear();
+        }
+        let last = lock(&self.inner.worker.checkpoints)
+            .get(token)
+            .and_then(|one| one.tree);
+        let last = last.filter(|_| !self.is_complete(token, cause, &found.stamps));
+        let known = self.stored_already(token, &found.stamps);
+        let (mut on_disk, mut notes) = self.store_left(token, found.left, known).await;
+        let Some(tree) = last else {
+            return Ok((on_disk, notes));
+        };
+
+        let SourceTree::V1 { mut entries, .. } = self.source_tree(tree, &[]).await?;
+        let stored = BTreeMap::from_iter(entries.iter().map(|entry| (&entry.path, &entry.kind)));
+        on_disk.retain(|entry| {
+            matches!(entry.kind, TreeEntryKind::File { .. })
+                && stored.get(&entry.path) != Some(&&entry.kind)
+        });
+        if !on_disk.is_empty() {
+            let paths = Vec::from_iter(on_disk.iter().map(|entry| entry.path.clone()));
+            notes.push(format!(
+                "the latest changes as part of the checkpoint (they may be incomplete); find them under {UNCONFIRMED}: {}",
+                api::abridged(&paths)
+            ));
+        }
+        entries.extend(on_disk.into_iter().map(|entry| TreeEntry {
+            path: format!("{UNCONFIRMED}{}", entry.path),
+            kind: entry.kind,
+        }));
+        Ok((entries, notes))
+    }
+
+    fn is_complete(&self, token: &AttemptToken, cause: &Cause, files: &[FileStamp]) -> bool {
+        let watched = lock(&self.inner.worker.checkpoints);
+        let stored = watched.get(token).map_or(&[][..], |one| &one.kept);
+        let was_signalled = cause.shell_code.is_some_and(|code| code > SIGNAL_BASE);
+        had_time_to_save(cause) && !(was_signalled && has_truncated_file(files, stored))
+    }
+}
+
+fn had_time_to_save(cause: &Cause) -> bool {
+    let was_killed = cause.evidence.iter().any(|line| line.contains("killed by"));
+    let was_orderly = match cause.kind {
+        CauseKind::Stopped { .. }
+        | CauseKind::RuleMet { .. }
+        | CauseKind::ExitCode(_)
+        | CauseKind::TimeLimit => true,
+        // These are usually exceptions.
+        CauseKind::CudaOutOfMemory | CauseKind::ImportFailed { .. } => {
+            cause.shell_code.is_some_and(|code| code < SIGNAL_BASE)
+        }
+        _ => false,
+    };
+    cause.is_success() || was_orderly && !was_killed
+}
+
+/// Whether a file is empty, or a model is smaller, unlike all stored files whose names differ from its own only in digits.
+fn has_truncated_file(files: &[FileStamp], stored: &[FileStamp]) -> bool {
+    let series = |file: &FileStamp| {
+        file.path
+            .replace(|letter: char| letter.is_ascii_digit(), "")
+    };
+    let mut smallest = BTreeMap::new();
+    for file in stored {
+        let bytes = smallest.entry(series(file)).or_insert(file.bytes);
+        *bytes = file.bytes.min(*bytes);
+    }
+    // The size of a small text varies with its numbers.
+    let is_comparable = |file: &&FileStamp| {
+        file.bytes == 0 || holds(&file.path) == "model" || file.path.ends_with(".tar")
+    };
+    (files.iter().filter(is_comparable)).any(|file| {
+        smallest
+            .get(&series(file))
+            .is_some_and(|bytes| file.bytes < *bytes)
+    })
+}

@@ -1,0 +1,77 @@
+//! What a job saves just before its end.
+
+use super::checkout;
+use crate::harness::{Lab, Node, PATIENCE, run, wait_until};
+
+/// Saves `first`, and runs `end` once that is stored. The file stays open, so that no poll stores a later version.
+fn ended(lab: &Lab, node: &Node, options: &[&str], end: &str) -> String {
+    let script = format!(
+        "[ -e ck/m.pt ] && echo resumed $(cat ck/m.pt) $(ls) && exit
+echo first >ck/m.pt; until [ -e .go ]; do sleep 0.1; done; exec 3>>ck/m.pt; {end}"
+    );
+    let words = [
+        "--json",
+        "run",
+        "--checkpoint",
+        "ck",
+        "--stop-when",
+        "loss < 1",
+    ];
+    let mut command = node.client(&[&words, options, &["sh", "t.sh"]].concat());
+    let reply = run(
+        command.current_dir(checkout(lab, &[("t.sh", &script)])),
+        "muster run",
+    )
+    .success();
+    let id = serde_json::from_str::<service::view::SubmitReply>(&reply)
+        .unwrap()
+        .id;
+    wait_until(PATIENCE, "a checkpoint is stored", || {
+        node.show(&id).checkpoints.pop()
+    });
+    // The job's end may end this command too.
+    node.muster(&["exec", &id, "--", "touch", ".go"]);
+    node.wait_end(&id);
+    id
+}
+
+fn file(node: &Node, id: &str, path: &str) -> String {
+    node.muster(&["get", id, path, "--to", "-"]).success()
+}
+
+#[test]
+fn the_newest_model_is_kept_after_a_stop_rule_or_an_exception() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for end in [
+        "echo epoch 2 loss 0.5; exec sleep 600",
+        "echo 'RuntimeError: CUDA out of memory. Tried to allocate 2.00 GiB' >&2; exit 1",
+    ] {
+        let id = ended(&lab, &node, &[], &format!("echo second >ck/m.pt; {end}"));
+        assert_eq!(file(&node, &id, "ck/m.pt"), "second\n", "{end}");
+    }
+}
+
+#[test]
+fn a_model_that_may_be_incomplete_is_kept_beside_the_last_complete_one() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (text, end) in [
+        ("second", "kill -9 $$"),
+        ("se", "echo epoch 2 loss 0.5; exec sleep 600"),
+    ] {
+        let id = ended(&lab, &node, &[], &format!("echo {text} >ck/m.pt; {end}"));
+        assert_eq!(file(&node, &id, "ck/m.pt"), "first\n", "{end}");
+        assert_eq!(file(&node, &id, "@unconfirmed/ck/m.pt").trim(), text);
+        let page = node.muster(&["show", &id]).success();
+        assert!(page.contains("under @unconfirmed/"), "{page}");
+    }
+    let id = ended(
+        &lab,
+        &node,
+        &["--retries", "1"],
+        "echo se >ck/m.pt; kill -9 $$",
+    );
+    let log = node.logs(&id);
+    assert!(log.contains("resumed first ck t.sh\n"), "{log}");
+}
