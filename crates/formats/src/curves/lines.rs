@@ -77,6 +77,7 @@ pub struct LineMetrics {
     /// About the first number that a pattern missed, or match that was no number.
     unparsed: Option<String>,
     has_counted_redraws: bool,
+    has_counted_dicts: bool,
     replaced: patterns::Replaced,
     /// For each stream, the previous line if it ended in a carriage return.
     redrawn: [String; 2],
@@ -458,6 +459,7 @@ impl LineMetrics {
         };
         for (tag, value) in values {
             let step = step.unwrap_or_else(|| self.next_step(&tag));
+            self.has_counted_dicts |= form == Form::Counted && step == 1;
             self.found.push((Scalar::new(tag, step, value), form));
         }
     }

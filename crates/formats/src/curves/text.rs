@@ -56,6 +56,7 @@ pub(super) fn normalized(line: &str) -> String {
         '！'..='～' => {
             char::from_u32(u32::from(letter) - 0xFEE0).expect("that block mirrors ASCII")
         }
+        '²' => '2',
         _ => letter,
     };
     String::from_iter(line.replace('，', ", ").chars().map(narrow)).to_ascii_lowercase()
@@ -364,7 +365,7 @@ impl TextCurves {
             }
             return;
         };
-        if own.total.is_none() && self.epoch.is_none() {
+        if own.total.is_none() && self.epoch.is_none() && !has_any("saved saving") {
             self.step = self.step.max(own.step);
         }
         let is_heading = words.len() <= 5 && !is_of_training && !is_end && !has_number;

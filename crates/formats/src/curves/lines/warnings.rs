@@ -5,6 +5,8 @@ use super::patterns::COUNTED_REDRAWS;
 use crate::curves::names;
 use crate::curves::steps::INVERTED;
 
+const COUNTED_DICTS: &str = "some printed dicts have no step, so the points of each name are numbered from 0, unless a log file such as trainer_state.json has their steps";
+
 impl LineMetrics {
     /// Whether lines for people had more curves than are kept.
     #[must_use]
@@ -55,6 +57,7 @@ impl LineMetrics {
                 .chain(estimate)
                 .chain(self.overwritten.warning())
                 .chain(counted)
+                .chain(self.has_counted_dicts.then(|| COUNTED_DICTS.to_owned()))
                 .chain(restarted)
                 .chain(self.replaced.warning())
                 .chain(self.has_counted_redraws.then(|| COUNTED_REDRAWS.to_owned())),
@@ -100,6 +103,7 @@ mod tests {
             ),
             ("epoch 3 step N/9 loss 0.N", "count from 0"),
             ("[N, 0] loss: 0.N", "are estimates"),
+            ("{'loss': 0.N, 'epoch': 0.N}", "numbered from 0"),
             ("pass N0\nloss 0.N", "numbered from 0"),
             (
                 "epoch N0 step N00/900 loss 0.N",
@@ -120,6 +124,7 @@ mod tests {
                     at_ms: 0,
                 });
             }
+            metrics.take(u64::MAX);
             let warnings = metrics.disorder();
             assert!(
                 matches!(&warnings[..], [.., last] if last.contains(expected)),

@@ -566,7 +566,7 @@ fn a_melted_frame_gives_a_curve_for_each_variable() {
 fn a_table_with_one_value_per_row_gives_curves_or_is_reported() {
     let read = |header: &str| {
         let text = format!("{header}\n0,kl_loss,2.5\n0,total,3.5\n1,kl_loss,1.5\n1,total,2.5\n");
-        super::read("train_losses.log", &text, &Earlier::default(), true)
+        read("train_losses.log", &text, &Earlier::default(), true)
             .map(|content| content.names)
     };
     for header in ["Epoch,Loss,Value", "epoch,metric_name,value"] {

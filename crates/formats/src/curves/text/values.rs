@@ -159,7 +159,7 @@ fn all_values_in(line: &str, has_counter: bool, has_curve: impl Fn(&str) -> bool
         let words = found.name("name").map_or("", |name| name.as_str());
         let words = own_words(words, &line[result_end..whole.start()]);
         // At the start of a summary, `best` describes the results after it as a split does.
-        let best = (!has_counter && count == 1 && words.starts_with("best ")).then_some("best");
+        let best = (!has_counter && count == 1 && words.trim_start_matches("new ").starts_with("best ")).then_some("best");
         let own_split = words.split(' ').find(|word| is_split(word)).or(best);
         // In `train time 9s, eval time 1s, loss 1.4`, neither split describes the line.
         let is_label = written.is_empty()
@@ -224,7 +224,7 @@ fn telling_words(text: &str) -> impl Iterator<Item = &str> {
 
 /// With a whole number and no counter it may be a setting or a code, as in `mixed precision: 16` or `HTTP error 404`.
 fn is_ambiguous(name: &str) -> bool {
-    is_among(name, "cost map ap ar")
+    is_among(name, "cost map ap ar losses f16 f32 f64")
         || !ends_in_result(name) && !name.contains('@') && !parts(name).any(is_split)
         || parts(name).any(|part| is_among(part, "precision error err"))
             && !parts(name).any(is_split)

@@ -31,6 +31,9 @@ static RENAMED: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
+/// `batch(5/9)`, and `5/9` after a bar with its percentage.
+static FRACTION: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)\b(batch|epoch|step|iter)\((\d+/\d+)\)|\] *[\d.]+% +(\d+/\d+)"));
+
 /// The Chinese for "the 5th epoch".
 static CHINESE: LazyLock<Regex> = LazyLock::new(|| compiled("第 ?([0-9]+) ?(?:轮|个? ?epoch)"));
 
@@ -39,6 +42,7 @@ pub(super) fn plain(line: &str) -> String {
     let line = CHINESE
         .replace(line, "|epoch $1|")
         .replace("round number", "round");
+    let line = FRACTION.replace_all(&line, "$1 [$2$3]");
     let line = RENAMED.replace_all(&line, "$1$3$6$7$9 $2$4$5$8");
     let line = &*SHORT.replace(&line, "${1}iter $2");
     let line = OWN.replace_all(line, |found: &Captures<'_>| {

@@ -22,7 +22,10 @@ export function Diagnosis({ detail }: { detail: Detail }): ReactNode {
   }
   const dropped = detail.attempts.at(-1)?.outputs.flatMap((kept) => kept.left_out) ?? [];
   const evidence = state === "finished" ? (cause?.evidence ?? []) : [];
-  const notices = [...evidence.filter((text) => !text.startsWith("the command ended")), ...dropped.map((text) => `Not kept: ${text}`)];
+  const notices = [
+    ...evidence.filter((text) => !text.startsWith("the command ended")),
+    ...dropped.map((text) => `Not kept: ${text}`),
+  ];
   return (
     <>
       {cause && state !== "finished" && (
