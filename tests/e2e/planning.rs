@@ -157,3 +157,26 @@ fn a_live_run_of_200_jobs_on_three_nodes_is_predicted_within_ten_percent() {
         );
     }
 }
+
+#[test]
+fn a_fleet_that_only_absorbs_a_short_trace_gets_a_warning() {
+    let lab = Lab::new();
+    let (offline, trace) = (lab.machine("never-started"), lab.path().join("jobs.csv"));
+    for (seconds, is_warned) in [(864_000, true), (3_600, false)] {
+        fs::write(
+            &trace,
+            format!("arrival_s,duration_s,num_gpu\n0,{seconds},1\n86400,{seconds},1\n"),
+        )
+        .unwrap();
+        let said = offline
+            .muster(&[
+                "simulate",
+                "--trace",
+                trace.to_str().unwrap(),
+                "--add",
+                "2xg5.xlarge",
+            ])
+            .err;
+        assert_eq!(said.contains("waits would grow"), is_warned, "{said}");
+    }
+}

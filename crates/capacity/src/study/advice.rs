@@ -208,7 +208,29 @@ fn warnings(view: &PlanView, overflowed: bool) -> Vec<String> {
             "Yearly figures are extrapolated from only {period}."
         ));
     }
+    warnings.extend(backlog_warning(chosen, view.period_seconds));
     warnings
+}
+
+/// A fleet can absorb a short trace that it could not keep up with, because it starts empty and may finish late.
+fn backlog_warning(option: &PlanOption, period_seconds: f64) -> Option<String> {
+    let overrun = option.makespan_seconds / period_seconds;
+    let load = option.utilization * overrun;
+    let is_fixed = option.instances == 0;
+    let is_overloaded = is_fixed && load >= 1.01;
+    let outlook = match is_overloaded {
+        true => format!(
+            "they would need {:.0}% of \"{}\", and waits would grow without limit",
+            load * 100.0,
+            option.name
+        ),
+        false => "utilization and waits would be higher".to_owned(),
+    };
+    (period_seconds > 0.0 && (overrun > 1.5 || is_overloaded)).then(|| format!(
+        "The jobs arrive within {}, but the figures cover the {} until the last one ends. If jobs kept arriving at that rate, {outlook}.",
+        span(period_seconds),
+        span(option.makespan_seconds)
+    ))
 }
 
 fn assumptions(study: &Study, alternatives: &[Alternative]) -> Vec<String> {
