@@ -191,7 +191,10 @@ impl Curves {
             return Some(tag);
         }
         // The plain name would be taken for the current value.
-        if words.iter().find(|word| !is_among(word, "new save saved saving")).is_some_and(|word| word == "best")
+        if words
+            .iter()
+            .find(|word| !is_among(word, "new save saved saving"))
+            .is_some_and(|word| word == "best")
             && !name.contains("best")
             && !self.has(name)
         {

@@ -162,7 +162,7 @@ impl Unread {
         }
         let is_late_field = self.has_results
             && used.is_empty()
-            && !self.shapes.contains_key(&shape)
+            && (!self.shapes.contains_key(&shape) || unused.iter().any(|one| is_long(one.text)))
             && has_named_fraction(plain.as_bytes());
         let is_of_evaluation =
             has_split && parts(&plain).any(is_evaluation) && !parts(&plain).any(is_setting);
@@ -202,6 +202,11 @@ impl Unread {
             }
         }
     }
+}
+
+/// Whether a number has more significant digits than settings have.
+fn is_long(number: &str) -> bool {
+    !number.contains('e') && number.trim_matches(['-', '0', '.']).len() > 3
 }
 
 /// The line without its digits, and those of its numbers that could be results or counters and are not among `used`.

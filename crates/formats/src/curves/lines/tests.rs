@@ -271,3 +271,13 @@ fn the_results_of_an_interrupted_bar_are_noticed() {
     );
     assert_eq!(metrics.overwritten(), ["loss"]);
 }
+
+#[test]
+fn a_constant_result_of_an_unknown_name_gets_a_warning() {
+    let mut metrics = LineMetrics::default();
+    read(
+        &mut metrics,
+        "Purity: 0.073333\nstep 1 loss 2\nPurity: 0.073333",
+    );
+    assert_eq!(metrics.take_warnings().len(), 1);
+}

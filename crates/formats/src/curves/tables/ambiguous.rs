@@ -2,6 +2,7 @@
 
 use super::position;
 use super::rows::Row;
+use crate::curves::names::is_among;
 use crate::curves::steps::Position;
 
 pub(super) struct Ambiguous {
@@ -23,7 +24,13 @@ impl Ambiguous {
 
     /// Afterwards, only counters have the names of step columns.
     pub(super) fn resolve(&self, mut row: Row) -> Row {
+        let has_counter = position(&row.numbers).0 != Position::default();
         for (name, _) in &mut row.numbers {
+            if !has_counter
+                && is_among(&name.to_ascii_lowercase(), "epoch_idx epoch_id epoch_index")
+            {
+                "epoch".clone_into(name);
+            }
             if self.counts_batches && name.eq_ignore_ascii_case("batch") {
                 "batch_idx".clone_into(name);
             }

@@ -566,8 +566,7 @@ fn a_melted_frame_gives_a_curve_for_each_variable() {
 fn a_table_with_one_value_per_row_gives_curves_or_is_reported() {
     let read = |header: &str| {
         let text = format!("{header}\n0,kl_loss,2.5\n0,total,3.5\n1,kl_loss,1.5\n1,total,2.5\n");
-        read("train_losses.log", &text, &Earlier::default(), true)
-            .map(|content| content.names)
+        read("train_losses.log", &text, &Earlier::default(), true).map(|content| content.names)
     };
     for header in ["Epoch,Loss,Value", "epoch,metric_name,value"] {
         assert_eq!(read(header).unwrap(), ["kl_loss", "total"]);
@@ -575,5 +574,15 @@ fn a_table_with_one_value_per_row_gives_curves_or_is_reported() {
     assert_eq!(
         read("epoch,what,amount"),
         Err(RepeatedSteps { has_result: true })
+    );
+}
+
+#[test]
+fn an_epoch_may_be_named_after_its_variable() {
+    let text = "epoch_idx\trecall@20\n2\t0.5\n4\t0.75\n";
+    let content = read("metrics.tsv", text, &Earlier::default(), true).unwrap();
+    assert_eq!(
+        Vec::from_iter(content.scalars().map(|point| point.step)),
+        [2, 4]
     );
 }

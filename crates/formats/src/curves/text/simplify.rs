@@ -14,7 +14,9 @@ use super::{COUNTER, compiled};
 use crate::curves::names::{is_among, is_result, is_split, parts};
 
 static TIME: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(r"(?-u)(\d{1,4}[-/]\d\d?([-/]\d{2,4})?[ T]|\b[iwe]\d{4,8} )?\d\d?:\d\d(:\d\d([.,]\d+)?)?")
+    compiled(
+        r"(?-u)(\d{1,4}[-/]\d\d?([-/]\d{2,4})?[ T]|\b[iwe]\d{4,8} )?\d\d?:\d\d(:\d\d([.,]\d+)?)?",
+    )
 });
 /// The level, module, function and line in the prefix of a logger.
 static LINE_NUMBER: LazyLock<Regex> = LazyLock::new(|| {
@@ -241,7 +243,8 @@ pub(in crate::curves) fn without_other_numbers(line: &str) -> String {
     let line = LINE_NUMBER.replace(line, "$1 | $2 |");
     let line = MODEL_FILE
         .replace_all(&line, "|")
-        .replace("time cost", "time").replace("totally cost", "time");
+        .replace("time cost", "time")
+        .replace("totally cost", "time");
     let line = AFTER.replace(&line, "at $2 $1:");
     let line = numbers::plain(&TIME.replace_all(&line, "|"));
     DEVIATION.replace_all(&line, "$1 |").into_owned()

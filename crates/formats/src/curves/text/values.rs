@@ -159,7 +159,9 @@ fn all_values_in(line: &str, has_counter: bool, has_curve: impl Fn(&str) -> bool
         let words = found.name("name").map_or("", |name| name.as_str());
         let words = own_words(words, &line[result_end..whole.start()]);
         // At the start of a summary, `best` describes the results after it as a split does.
-        let best = (!has_counter && count == 1 && words.trim_start_matches("new ").starts_with("best ")).then_some("best");
+        let best =
+            (!has_counter && count == 1 && words.trim_start_matches("new ").starts_with("best "))
+                .then_some("best");
         let own_split = words.split(' ').find(|word| is_split(word)).or(best);
         // In `train time 9s, eval time 1s, loss 1.4`, neither split describes the line.
         let is_label = written.is_empty()

@@ -32,7 +32,9 @@ static RENAMED: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// `batch(5/9)`, and `5/9` after a bar with its percentage.
-static FRACTION: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)\b(batch|epoch|step|iter)\((\d+/\d+)\)|\] *[\d.]+% +(\d+/\d+)"));
+static FRACTION: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)\b(batch|epoch|step|iter)\((\d+/\d+)\)|\] *[\d.]+% +(\d+/\d+)")
+});
 
 /// The Chinese for "the 5th epoch".
 static CHINESE: LazyLock<Regex> = LazyLock::new(|| compiled("第 ?([0-9]+) ?(?:轮|个? ?epoch)"));

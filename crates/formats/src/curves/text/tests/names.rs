@@ -74,14 +74,26 @@ fn a_name_keeps_its_words_and_loses_its_punctuation() {
 #[test]
 fn dates_counters_and_records_make_no_ordinary_curves() {
     for (lines, expected) in [
-        ("I0402 23:59:59.1 step 1 loss 2\nI0403 00:00:01.1 step 2 loss 1", "loss@1=2 loss@2=1"),
+        (
+            "I0402 23:59:59.1 step 1 loss 2\nI0403 00:00:01.1 step 2 loss 1",
+            "loss@1=2 loss@2=1",
+        ),
         ("Batch(100/470) done. Loss: 5.5", "loss@100=5.5"),
         ("Training [==   ] 8.5% 50/588 | loss=3.5", "loss@50=3.5"),
-        ("loss=3.5\nSaved validation checkpoint at step 50\nloss=2.5", "loss@0=3.5 loss@1=2.5"),
+        (
+            "loss=3.5\nSaved validation checkpoint at step 50\nloss=2.5",
+            "loss@0=3.5 loss@1=2.5",
+        ),
         ("Epoch 1\n-> Saved best (loss: 0.5)", "best/loss@1=0.5"),
-        ("New best AUC=0.5 F1=0.25", "new_best_auc@0=0.5 best_f1@0=0.25"),
+        (
+            "New best AUC=0.5 F1=0.25",
+            "new_best_auc@0=0.5 best_f1@0=0.25",
+        ),
         ("(f32: 28, i32: 1)\nLosses: 0\ntotally cost 54.5", ""),
-        ("step 1 CE: 2.5, mDice=0.5, R²: 0.25", "ce@1=2.5 mdice@1=0.5 r2@1=0.25"),
+        (
+            "step 1 CE: 2.5, mDice=0.5, R²: 0.25",
+            "ce@1=2.5 mdice@1=0.5 r2@1=0.25",
+        ),
     ] {
         assert_eq!(read(lines), expected);
     }
