@@ -86,3 +86,34 @@ fn a_pytorch_file_in_tmp_is_kept_whatever_its_name() {
         "{list}"
     );
 }
+
+#[test]
+fn a_clone_names_the_paths_that_its_job_may_lack() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(
+        &lab,
+        &[
+            (".gitignore", "scans"),
+            ("scans/1", ""),
+            ("old.yaml", ""),
+            ("../far/1", ""),
+        ],
+    );
+    let id = ran(&node, &root, "echo --input a --out b", &[]).id;
+    std::fs::write(root.join("new.yaml"), "").unwrap();
+    for (option, value, expected) in [
+        (
+            "--sweep",
+            "input=old.yaml,new.yaml,scans,../far",
+            "in which ../far, new.yaml, scans may",
+        ),
+        ("--param", "out=/dev/shm/models", "/dev/shm is not kept"),
+        ("--param", "out=scans", ""),
+    ] {
+        let mut command = node.client(&["clone", "-f", &id, option, value]);
+        let said = crate::harness::run(command.current_dir(&root), "muster clone").err;
+        assert!(said.contains(expected), "{said}");
+        assert_eq!(said.contains("warning"), !expected.is_empty(), "{said}");
+    }
+}

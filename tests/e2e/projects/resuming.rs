@@ -253,3 +253,34 @@ fn a_multirun_names_the_trials_that_have_no_run() {
     assert!(detail.notes.contains("runs for only 0"), "{}", detail.notes);
     assert!(!detail.summary.edited);
 }
+
+#[test]
+fn prerequisites_whose_files_cannot_all_be_in_place_get_a_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("t.sh", "echo $1 >>all.txt")]);
+    for line in [
+        "--name one sh t.sh 1",
+        "--name two sh t.sh 2",
+        "--name next --after one:. sh t.sh 3",
+    ] {
+        ran(&node, &root, line, &[]);
+    }
+    let said = ran(&node, &root, "--after one,two:. true", &[]).said;
+    assert!(said.contains("each has a directory"), "{said}");
+    for (second, is_warned) in [("two", true), ("next", false)] {
+        let id = ran(
+            &node,
+            &root,
+            &format!("--after one:. --after {second}:. true"),
+            &[],
+        )
+        .id;
+        let log = node.muster(&["logs", &id]).err;
+        assert_eq!(
+            log.contains("prerequisites wrote all.txt"),
+            is_warned,
+            "{log}"
+        );
+    }
+}

@@ -34,7 +34,7 @@ impl Handle {
         Ok(resolved)
     }
 
-    /// Names the earlier stages whose files a prerequisite had in place, and that this job will lack.
+    /// Names the earlier stages whose files this job will not have in place.
     pub(crate) async fn omitted_stages(&self, after: &[Prerequisite]) -> Vec<String> {
         let in_place = |after: &[Prerequisite]| {
             let stages = after
@@ -42,7 +42,13 @@ impl Handle {
                 .filter(|one| one.path == "." && one.experiments.len() == 1);
             Vec::from_iter(stages.map(|one| one.experiments[0]))
         };
-        let mut warnings = Vec::new();
+        let several = after
+            .iter()
+            .filter(|one| one.path == "." && one.experiments.len() > 1);
+        let mut warnings = Vec::from_iter(several.map(|Prerequisite { experiments, path }| {
+            let id = experiments[0];
+            format!("--after names several experiments, so each has a directory such as {path}/{id}; `--after {id}:{path}` puts the files of one directly there")
+        }));
         for id in in_place(after) {
             // An unknown prerequisite fails the submission itself.
             let Ok(stage) = self.find(&id.to_string()).await else {

@@ -71,7 +71,7 @@ impl Handle {
         for prerequisite in wanted.spec.after.iter() {
             sources.extend(prerequisite.experiments.iter().map(|id| (*id, u32::MAX)));
         }
-        let mut all = Vec::new();
+        let mut all = self.conflicts_of_stages(&wanted.spec.after).await?;
         for (id, before) in sources {
             let mut lines = Vec::new();
             add_losses(&self.own_record(id).await?, before, &mut lines);
@@ -86,6 +86,45 @@ impl Handle {
             all.push("more was not kept; `muster get ID --list` names it".to_owned());
         }
         Ok(all)
+    }
+
+    /// Names the files that one stage replaces of another, unless it had that version as its own input.
+    async fn conflicts_of_stages(
+        &self,
+        after: &[types::Prerequisite],
+    ) -> Result<Vec<String>, ServiceError> {
+        let (mut lines, mut placed) = (Vec::new(), BTreeMap::new());
+        for one in after
+            .iter()
+            .filter(|one| one.path == "." && after.len() > 1)
+        {
+            let [id] = one.experiments[..] else { continue };
+            let stage = self.own_record(id).await?;
+            let Some((_, tree)) = last_outputs(&stage, 0, u32::MAX) else {
+                continue;
+            };
+            // Fetching the outputs reports why they cannot be read.
+            let mut files = self.names_in(tree).await.unwrap_or_default();
+            files.retain(|path, file| {
+                placed
+                    .insert(path.clone(), (id, *file))
+                    .is_some_and(|(other, earlier)| {
+                        earlier != *file
+                            && !stage
+                                .spec
+                                .after
+                                .iter()
+                                .any(|own| own.experiments.contains(&other))
+                    })
+            });
+            if !files.is_empty() {
+                let names = api::abridged(&Vec::from_iter(files.into_keys()));
+                lines.push(format!(
+                    "several prerequisites wrote {names}; the version of {id} replaces the others"
+                ));
+            }
+        }
+        Ok(lines)
     }
 
     /// The outputs of the experiments that an attempt waited for.

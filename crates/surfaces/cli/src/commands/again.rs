@@ -72,6 +72,8 @@ pub(super) async fn make_clone(arguments: &Clone, session: &Session) -> Result<E
     if let Some(warning) = run::sbatch::warning_for_clone(&arguments.command) {
         session.terminal.warn(&warning);
     }
+    let sweep = arguments.sweep.sweep.as_deref().unwrap_or_default();
+    run::clone_paths::warn(&arguments.experiment, &request, sweep, session).await;
     let submission = &arguments.submission;
     if arguments.sweep.sweep.is_some() {
         let key = header_value(&run::key_of(submission.key.as_deref()), "--key")?;

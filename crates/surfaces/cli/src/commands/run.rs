@@ -2,6 +2,7 @@
 
 mod arguments;
 mod checkout_paths;
+pub(super) mod clone_paths;
 pub(super) mod follow;
 mod included;
 mod inputs;

@@ -59,7 +59,7 @@ pub(super) fn pass_search_path(request: &mut SubmitRequest, code: &Capture) {
 }
 
 /// Whether `word` is the value of an option such as `--output-dir` or `log_dir=`.
-fn is_output(before: &str, word: &str) -> bool {
+pub(super) fn is_output(before: &str, word: &str) -> bool {
     let option = Some(before).filter(|before| before.starts_with('-') && !before.contains('='));
     let name = word.split_once('=').map(|(name, _)| name).or(option);
     name.is_some_and(|name| {

@@ -21,6 +21,7 @@ use std::path::{Path, PathBuf};
 
 use api::SubmitRequest;
 
+pub(super) use self::absolute::{SHARED_MEMORY, SHARED_MEMORY_WARNING};
 pub(super) use self::advice::{includable, too_far, warnings_of};
 use self::directories::OutputDirectories;
 pub(super) use self::lines::is_output_in;

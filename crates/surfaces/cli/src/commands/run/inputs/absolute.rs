@@ -7,7 +7,9 @@ use super::source::source_of;
 use super::{Scan, relative};
 use crate::capture::LEADS_TO_NODE;
 
-const SHARED_MEMORY: &str = "/dev/shm";
+pub(in super::super) const SHARED_MEMORY: &str = "/dev/shm";
+pub(in super::super) const SHARED_MEMORY_WARNING: &str =
+    "what the job writes to /dev/shm is not kept; save results below the working directory";
 
 /// Without comments and quotes.
 fn code_lines(file: &Path) -> Vec<String> {
@@ -65,8 +67,8 @@ impl Scan<'_> {
     pub(super) fn shared_memory_warning(&self, command: &[String]) -> Option<String> {
         let options = command.windows(2).map(|pair| pair.join(" "));
         let mut lines = options.chain(self.files.iter().flat_map(|file| code_lines(file)));
-        lines.any(|line| has_path(&line, SHARED_MEMORY) && has_output_word(&line)).then(|| {
-            format!("what the job writes to {SHARED_MEMORY} is not kept; save results below the working directory")
-        })
+        lines
+            .any(|line| has_path(&line, SHARED_MEMORY) && has_output_word(&line))
+            .then(|| SHARED_MEMORY_WARNING.to_owned())
     }
 }

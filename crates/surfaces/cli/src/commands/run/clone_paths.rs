@@ -1,0 +1,93 @@
+//! Paths among the changes of a clone. It submits no files, so the job may lack them or have an older version.
+
+use std::collections::BTreeSet;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+use api::{CloneRequest, ExperimentDetail};
+
+use super::checkout_paths::is_output;
+use super::included::normalized;
+use super::inputs::{SHARED_MEMORY, SHARED_MEMORY_WARNING};
+use crate::client::{encode, parse};
+use crate::commands::Session;
+
+/// Each value, and whether its name is that of an output.
+fn values(changes: &CloneRequest, sweep: &str) -> BTreeSet<(String, bool)> {
+    let pairs = changes.parameters.iter().chain(&changes.variables);
+    let words = (pairs.map(|(name, value)| format!("{name}={value}")))
+        .chain(sweep.split_whitespace().map(str::to_owned))
+        .chain(changes.command.iter().skip(1).cloned());
+    let (mut values, mut before) = (BTreeSet::new(), String::new());
+    for word in words {
+        let list = word.split_once('=').map_or(&*word, |(_, list)| list);
+        values.extend(
+            list.split(',')
+                .map(|value| (value.to_owned(), is_output(&before, &word))),
+        );
+        before = word;
+    }
+    values
+}
+
+/// Whether the job may have something else at a path that exists here.
+fn may_differ(path: &Path, original: &ExperimentDetail) -> bool {
+    let root = Path::new("/checkout");
+    let start = root.join(&original.working_directory);
+    let whole = normalized(&start.join(path));
+    let mut data = original.data.iter().filter(|data| !data.path.is_empty());
+    let is_absent = (!whole.starts_with(root)
+        || original
+            .not_submitted
+            .iter()
+            .any(|other| whole.starts_with(root.join(other))))
+        && !data.any(|data| whole.starts_with(normalized(&start.join(&data.path))));
+    let is_newer = path.metadata().is_ok_and(|file| {
+        i128::from(file.ctime()) * 1_000 + i128::from(file.ctime_nsec()) / 1_000_000
+            > i128::from(original.summary.submitted_at)
+    });
+    // The code of a copy is older than the copy.
+    is_absent || is_newer || original.origin.is_some()
+}
+
+pub(in crate::commands) async fn warn(
+    id: &str,
+    changes: &CloneRequest,
+    sweep: &str,
+    session: &Session,
+) {
+    let values = values(changes, sweep);
+    if values
+        .iter()
+        .any(|(value, _)| Path::new(value).starts_with(SHARED_MEMORY))
+    {
+        session.terminal.warn(SHARED_MEMORY_WARNING);
+    }
+    let inputs = values
+        .into_iter()
+        .filter_map(|(value, is_output)| (!is_output).then_some(value));
+    let mut paths = Vec::from_iter(inputs.filter(|value| {
+        let path = Path::new(value);
+        // Other absolute paths are the node's.
+        (path.is_relative() || value.starts_with("/tmp/"))
+            && path.file_name().is_some()
+            && path.exists()
+    }));
+    if paths.is_empty() {
+        return;
+    }
+    // The submission reports why the original cannot be read.
+    let bytes = session
+        .client
+        .get(&format!("/experiments/{}", encode(id)))
+        .await;
+    if let Ok(original) = bytes.and_then(|bytes| parse(&bytes, "an experiment")) {
+        paths.retain(|path| may_differ(Path::new(path), &original));
+    }
+    if !paths.is_empty() {
+        session.terminal.warn(&format!(
+            "a clone has the original's files, in which {} may be absent or older; `muster run` submits yours",
+            api::abridged(&paths)
+        ));
+    }
+}
