@@ -180,3 +180,26 @@ fn a_fleet_that_only_absorbs_a_short_trace_gets_a_warning() {
         assert_eq!(said.contains("waits would grow"), is_warned, "{said}");
     }
 }
+
+#[test]
+fn a_simulation_says_if_no_job_can_use_spot_instances() {
+    let lab = Lab::new();
+    let (offline, trace) = (lab.machine("never-started"), lab.path().join("jobs.csv"));
+    fs::write(&trace, "arrival_s,duration_s,num_gpu\n0,3600,1\n").unwrap();
+    for spot in ["resumable", "always"] {
+        let shown = offline
+            .muster(&[
+                "simulate",
+                "--trace",
+                trace.to_str().unwrap(),
+                "--spot",
+                spot,
+            ])
+            .success();
+        assert_eq!(
+            shown.contains("No recorded job has checkpoints"),
+            spot == "resumable",
+            "{shown}"
+        );
+    }
+}

@@ -168,3 +168,13 @@ fn options_that_would_change_what_runs_are_named() {
         );
     }
 }
+
+#[test]
+fn a_script_that_ends_before_its_background_work_is_told_to_wait() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("t.sh", "nohup sleep 600 >train.log 2>&1 &")]);
+    let id = ran(&node, &root, "sh t.sh", &[]).id;
+    let page = node.muster(&["show", &id]).success();
+    assert!(page.contains("end the script with `wait`"), "{page}");
+}

@@ -258,6 +258,16 @@ fn assumptions(study: &Study, alternatives: &[Alternative]) -> Vec<String> {
         lines.push(format!("Up to {most} can be rented at once, and each boots in about {boot}. Storage and traffic are not priced."));
     }
     let lifetime = study.base.cloud.spot_lifetime;
+    let recorded = &study.workload.recorded;
+    if fleets().any(|fleet| fleet.uses_spot() && fleet.policy.spot == types::SpotUse::Resumable)
+        && recorded
+            .iter()
+            .map(|job| job.kind.checkpoint_interval.0)
+            .max()
+            == Some(0)
+    {
+        lines.push("No recorded job has checkpoints, so none uses a spot instance without `--spot always`.".to_owned());
+    }
     if fleets().any(Fleet::uses_spot) && lifetime.0 > 0 {
         let lifetime = span(seconds(lifetime));
         lines.push(format!("A spot instance is interrupted after {lifetime} on average. Jobs lose their work since the last checkpoint."));

@@ -40,6 +40,12 @@ impl Supervisor {
                 .map(|instead| format!("{}{instead}", types::EnvironmentSpec::FALLBACK_EVIDENCE)),
         );
         // The evidence of a failure is kept for its cause.
+        explanations.extend(
+            self.stopping
+                .killed_leftovers
+                .take()
+                .filter(|_| !was_killed),
+        );
         let has_warned = self.console.has_line_warnings && !was_killed;
         explanations.extend(has_warned.then(|| formats::curves::lines::WARNED.to_owned()));
         let ran_ms = boottime_ms().saturating_sub(self.job.started_boottime_ms);

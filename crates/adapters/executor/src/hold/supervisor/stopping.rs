@@ -80,6 +80,8 @@ pub(super) struct Stopping {
     kill_at_ms: Option<u64>,
     killing_since_ms: Option<u64>,
     leftovers_since_ms: Option<u64>,
+    /// Names the processes that were killed after the command had ended.
+    pub(super) killed_leftovers: Option<String>,
 }
 
 impl Stopping {
@@ -100,6 +102,7 @@ impl Stopping {
             kill_at_ms: None,
             killing_since_ms: None,
             leftovers_since_ms: None,
+            killed_leftovers: None,
         }
     }
 
@@ -423,11 +426,12 @@ impl Supervisor {
             .map(|process| format!("{} ({})", process.name, process.pid))
             .collect();
         let line = format!(
-            "{} processes still ran after the command had ended and were killed: {}",
+            "{} processes still ran after the command had ended and were killed: {}; if they should finish, end the script with `wait`",
             left.len(),
             names.join(", ")
         );
         say(&mut self.recorder, &line);
+        self.stopping.killed_leftovers = Some(line).filter(|_| !left.is_empty());
         self.begin_kill(now_ms)
     }
 

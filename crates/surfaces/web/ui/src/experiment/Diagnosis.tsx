@@ -5,6 +5,9 @@ import { whyOf } from "../api/queries";
 import { Note, Warnings } from "../components/states";
 import { capitalized } from "../format";
 
+/** Evidence that the state and the charts already show. */
+const SHOWN_ELSEWHERE = /^the (command ended|log has warnings)/;
+
 /** Why the experiment failed or waits, and what is wrong while it runs. */
 export function Diagnosis({ detail }: { detail: Detail }): ReactNode {
   const { id, state, reason } = detail.summary;
@@ -23,7 +26,7 @@ export function Diagnosis({ detail }: { detail: Detail }): ReactNode {
   const dropped = detail.attempts.at(-1)?.outputs.flatMap((kept) => kept.left_out) ?? [];
   const evidence = state === "finished" ? (cause?.evidence ?? []) : [];
   const notices = [
-    ...evidence.filter((text) => !text.startsWith("the command ended")),
+    ...evidence.filter((text) => !SHOWN_ELSEWHERE.test(text)),
     ...dropped.map((text) => `Not kept: ${text}`),
   ];
   return (
