@@ -16,8 +16,8 @@ use super::names::{
 };
 use super::text::{MAX_COUNTED_LINE_BYTES, compiled, normalized, without_other_numbers};
 
-/// Kinds of lines that get a warning.
-const MAX_WARNINGS: usize = 5;
+/// Kinds of lines that get a warning. One block of settings or of evaluation results may take a dozen.
+const MAX_WARNINGS: usize = 20;
 /// Numbers in one warning.
 const MAX_QUOTED: usize = 6;
 /// Kinds of lines whose numbers are remembered.

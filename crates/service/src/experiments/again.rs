@@ -325,7 +325,7 @@ impl Handle {
             let why = gone.unwrap_or_else(|| "none was kept".to_owned());
             let message = format!("{id} has no checkpoint to resume from: {why}");
             let error = ServiceError::new(ErrorKind::Conflict, "no-checkpoint", message);
-            error.hint(format!("only unfinished experiments with --checkpoint DIR can be resumed; after success, `muster get {id}` downloads the last checkpoint"))
+            error.hint(format!("only unfinished experiments with --checkpoint DIR can be resumed; after success, `muster get {id}` downloads the last checkpoint, and `--after {id}:.` starts a job with it"))
         })?;
         Ok(Some(Checkpoint {
             attempt: 0,

@@ -34,7 +34,9 @@ pub(super) struct Labels {
 impl Labels {
     /// `curves` got points from `line`.
     pub(super) fn see(&mut self, line: &str, curves: &BTreeSet<&str>) {
-        if let Some(found) = HEADING.captures(line.trim()) {
+        if line.starts_with(['=', '*', '#', '-'])
+            && let Some(found) = HEADING.captures(line.trim())
+        {
             self.heading = Some(found.extract().1.map(str::to_owned));
         }
         if curves.is_empty() || self.warning.is_some() || line.len() > MAX_COUNTED_LINE_BYTES {

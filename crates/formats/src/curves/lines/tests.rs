@@ -281,3 +281,11 @@ fn a_constant_result_of_an_unknown_name_gets_a_warning() {
     );
     assert_eq!(metrics.take_warnings().len(), 1);
 }
+
+#[test]
+fn a_block_of_unread_results_does_not_hide_a_later_one() {
+    let block = String::from_iter(('a'..='j').map(|name| format!("valid_{name}_loss -> 1.25\n")));
+    let mut metrics = LineMetrics::default();
+    read(&mut metrics, &(block + "FWD: 2.5787\nFWD: 1.0021"));
+    assert!(metrics.take_warnings().concat().contains("FWD"));
+}

@@ -40,6 +40,7 @@ pub fn may_hold_curves(path: &str) -> bool {
     match stem_and_extension(path).1.to_ascii_lowercase().as_str() {
         "csv" | "tsv" | "jsonl" | "ndjson" | "log" => true,
         "txt" if is_named_like_result(path) => true,
+        "json" if is_result(&stem_and_extension(path).0.to_ascii_lowercase()) => true,
         "txt" | "json" => is_named_like_log(path) || path.ends_with(TRAINER_STATE),
         _ => false,
     }
@@ -125,8 +126,13 @@ fn column_series(path: &str, text: &str) -> Vec<String> {
     let Some((header, rows)) = rows.split_first().filter(|(_, rows)| rows.len() > 1) else {
         return Vec::new();
     };
+    // pandas' unnamed index may also number models or classes, which rarely have a loss.
+    let has_loss = header
+        .cells()
+        .any(|name| name.to_ascii_lowercase().contains("loss"));
     let has_counter = header.cells().enumerate().any(|(column, name)| {
-        let is_first_of_log = column == 0 && !name.is_empty() && is_named_like_log(path);
+        let is_first_of_log =
+            column == 0 && (has_loss || !name.is_empty()) && is_named_like_log(path);
         (may_count(name) || is_first_of_log)
             && rows.is_sorted_by(|a, b| a.number(column) < b.number(column))
     });

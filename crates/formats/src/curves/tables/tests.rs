@@ -586,3 +586,10 @@ fn an_epoch_may_be_named_after_its_variable() {
         [2, 4]
     );
 }
+
+#[test]
+fn unread_losses_are_noticed_by_their_file_name_or_beside_an_index() {
+    assert!(may_hold_curves("model_losses.json") && !may_hold_curves("loss_weights.json"));
+    let names = series_in("results.csv", ",Loss/Train\n0,2.5\n1,1.5\n2,0.5\n");
+    assert_eq!(Vec::from_iter(names), ["Loss/Train"]);
+}
