@@ -115,11 +115,19 @@ pub(super) async fn show(cluster: &mut Cluster) -> anyhow::Result<()> {
     ))?;
     wait_for_all(&client, &directory, &ids).await?;
     nothing_left(&client, &directory).await?;
-    let bill = client.text(&["cost", "--by", "node"], &directory).await?;
+    let bill = read(&client, &["cost", "--by", "node"], &directory).await?;
     for line in bill.lines().filter(|line| !line.is_empty()) {
         say(&format!("  {line}"))?;
     }
     Ok(())
+}
+
+/// The output of a query. On a busy machine, the cluster may lack a leader for longer than one command waits.
+async fn read(client: &Client, arguments: &[&str], directory: &Path) -> anyhow::Result<String> {
+    until("the cluster to answer", STEP, || async {
+        client.text(arguments, directory).await.map(Some)
+    })
+    .await
 }
 
 /// More experiments than the nodes have room for.
@@ -166,7 +174,7 @@ async fn wait_for_all(client: &Client, directory: &Path, ids: &[String]) -> anyh
         if summary["state"] != "finished" {
             bail!("{id} is {}: {}", summary["state"], summary["reason"]);
         }
-        let printed = client.text(&["logs", id], directory).await?;
+        let printed = read(client, &["logs", id], directory).await?;
         moved += usize::from(!shown["attempts"][1].is_null());
         anew += usize::from(printed.matches("count=1 ").count() > 1);
     }
