@@ -1,10 +1,14 @@
 //! What a job saves just before its end.
 
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process};
+
 use super::checkout;
-use crate::harness::{Lab, Node, PATIENCE, run, wait_until};
+use crate::harness::{Lab, Node, PATIENCE, processes_whose, run, wait_moment, wait_until};
 
 /// Saves `first`, and runs `end` once that is stored. The file stays open, so that no poll stores a later version.
-fn ended(lab: &Lab, node: &Node, options: &[&str], end: &str) -> String {
+fn saving(lab: &Lab, node: &Node, options: &[&str], end: &str) -> String {
     let script = format!(
         "[ -e ck/m.pt ] && echo resumed $(cat ck/m.pt) $(ls) && exit
 echo first >ck/m.pt; until [ -e .go ]; do sleep 0.1; done; exec 3>>ck/m.pt; {end}"
@@ -31,6 +35,11 @@ echo first >ck/m.pt; until [ -e .go ]; do sleep 0.1; done; exec 3>>ck/m.pt; {end
     });
     // The job's end may end this command too.
     node.muster(&["exec", &id, "--", "touch", ".go"]);
+    id
+}
+
+fn ended(lab: &Lab, node: &Node, options: &[&str], end: &str) -> String {
+    let id = saving(lab, node, options, end);
     node.wait_end(&id);
     id
 }
@@ -74,4 +83,35 @@ fn a_model_that_may_be_incomplete_is_kept_beside_the_last_complete_one() {
     );
     let log = node.logs(&id);
     assert!(log.contains("resumed first ck t.sh\n"), "{log}");
+}
+
+#[test]
+fn a_file_that_only_the_jobs_death_closed_is_no_checkpoint() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let id = saving(&lab, &node, &[], "echo se >ck/m.pt; exec sleep 601");
+    let find = |text: &str| {
+        processes_whose(|facts| facts.belongs_below(lab.path()) && facts.arguments.contains(text))
+    };
+    let job = wait_until(PATIENCE, "the job saves", || find("sleep 601").pop());
+    let parent_of = |pid: &Pid| {
+        let stat = std::fs::read_to_string(format!("/proc/{}/stat", pid.as_raw_pid())).ok()?;
+        Pid::from_raw(stat.split(' ').nth(3)?.parse().ok()?)
+    };
+    let helpers = find("hold-attempt");
+    let ancestors = std::iter::successors(Some(job), parent_of);
+    let holder = ancestors
+        .filter(|pid| helpers.contains(pid))
+        .last()
+        .unwrap();
+
+    // The node polls the checkpoint several times before it learns of the job's end.
+    kill_process(holder, Signal::STOP).unwrap();
+    kill_process(job, Signal::KILL).unwrap();
+    wait_moment(Instant::now() + Duration::from_secs(4));
+    kill_process(holder, Signal::CONT).unwrap();
+
+    node.wait_end(&id);
+    assert_eq!(file(&node, &id, "ck/m.pt"), "first\n");
+    assert_eq!(file(&node, &id, "@unconfirmed/ck/m.pt"), "se\n");
 }

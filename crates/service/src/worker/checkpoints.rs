@@ -201,6 +201,10 @@ impl Handle {
         if without(&logs, again.stamps) != stamps || !kept.left_out.is_empty() {
             return Ok(()); // It was written meanwhile: the next look sees to it.
         }
+        // A job's death closes its half-written files too. Then the cause of its end decides what is complete.
+        if runs && !self.executor().is_alive(token) {
+            return Ok(());
+        }
         let checkpoint = Checkpoint {
             tree: kept.tree,
             files: kept.files,
@@ -208,8 +212,8 @@ impl Handle {
             at: now(),
             attempt: token.attempt,
         };
-        self.tell_checkpoint(token, checkpoint).await?;
         let names = self.names_in(kept.tree).await?;
+        self.tell_checkpoint(token, checkpoint).await?;
         let asked = {
             let mut watched = lock(&self.inner.worker.checkpoints);
             let one = watched.entry(*token).or_default();
@@ -252,6 +256,10 @@ impl Handle {
             let news_since = *one.news_since.get_or_insert(now);
             let is_settled = !runs || one.seen == stamps || news_since.elapsed() > NEVER_SETTLED;
             one.seen.clone_from(&stamps);
+            // A script may outlive its killed writer for a moment, so both polls must find the files closed.
+            if !half_written.is_empty() {
+                one.seen.clear();
+            }
             (stamps, logs, half_written, is_settled, news_since)
         };
         let Some(path) = half_written.first().filter(|_| runs) else {

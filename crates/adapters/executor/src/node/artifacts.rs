@@ -11,6 +11,7 @@ use crate::attempt::attempt_directory::AttemptDirectory;
 use crate::attempt::stored::OrderV1;
 use crate::attempt::workspace_plan::WorkspacePlan;
 use crate::error::Error;
+use crate::os::process_tree;
 use crate::workspace::artifacts;
 use crate::workspace::checkpoints::{self, CheckpointLook};
 use crate::workspace::data;
@@ -77,6 +78,16 @@ impl Handle {
             path if path.is_empty() => Ok(CheckpointLook::default()),
             path => self.look_at_checkpoint(token, path).await,
         }
+    }
+
+    /// Whether the job's first process still runs. Its phase changes only once its holder has stored the end.
+    #[must_use]
+    pub fn is_alive(&self, token: &AttemptToken) -> bool {
+        self.attempt(token).is_ok_and(|attempt| {
+            let pid = attempt.known().pid;
+            pid.and_then(process_tree::read)
+                .is_some_and(|process| !process.zombie)
+        })
     }
 
     /// Whether the outputs of an earlier attempt were restored into this attempt's working tree.
