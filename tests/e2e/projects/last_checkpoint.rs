@@ -53,7 +53,7 @@ fn the_newest_model_is_kept_after_a_stop_rule_or_an_exception() {
     let lab = Lab::new();
     let node = lab.one();
     for end in [
-        "echo epoch 2 loss 0.5; exec sleep 600",
+        "exec 3>&-; echo epoch 2 loss 0.5; exec sleep 600",
         "echo 'RuntimeError: CUDA out of memory. Tried to allocate 2.00 GiB' >&2; exit 1",
     ] {
         let id = ended(&lab, &node, &[], &format!("echo second >ck/m.pt; {end}"));
@@ -66,10 +66,17 @@ fn a_model_that_may_be_incomplete_is_kept_beside_the_last_complete_one() {
     let lab = Lab::new();
     let node = lab.one();
     for (text, end) in [
-        ("second", "kill -9 $$"),
-        ("se", "echo epoch 2 loss 0.5; exec sleep 600"),
+        ("second", "echo second >ck/m.pt; kill -9 $$"),
+        (
+            "second",
+            "echo second >ck/m.pt; echo epoch 2 loss 0.5 >line; exec tail -f line",
+        ),
+        (
+            "se",
+            "exec 3>&-; trap 'exec >ck/m.pt; echo se; exit 143' TERM; echo epoch 2 loss 0.5; while :; do sleep 0.1; done",
+        ),
     ] {
-        let id = ended(&lab, &node, &[], &format!("echo {text} >ck/m.pt; {end}"));
+        let id = ended(&lab, &node, &[], end);
         assert_eq!(file(&node, &id, "ck/m.pt"), "first\n", "{end}");
         assert_eq!(file(&node, &id, "@unconfirmed/ck/m.pt").trim(), text);
         let page = node.muster(&["show", &id]).success();

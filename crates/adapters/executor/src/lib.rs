@@ -40,5 +40,7 @@ pub use sandbox::protection::{JOB_ACCOUNT, JobUser, People};
 pub use workspace::artifacts::{ARTIFACT_ABOUT, MAX_ABOUT_BYTES, is_artifact_about};
 pub use workspace::checkpoints::{CheckpointLook, FileStamp, Restored};
 pub use workspace::data::Data;
-pub use workspace::outputs::{Left, LeftEntry, LeftKind, UNCONFIRMED, is_absence, output_path};
+pub use workspace::outputs::{
+    INTERRUPTED_WRITE, Left, LeftEntry, LeftKind, UNCONFIRMED, is_absence, output_path,
+};
 pub use workspace::start::StartAttempt;

@@ -28,6 +28,9 @@ pub(crate) const OUTSIDE: &str = "@root/";
 
 /// Prefix of the checkpoint files that a job may have been writing when it was killed. They are never restored.
 pub const UNCONFIRMED: &str = "@unconfirmed/";
+/// In the evidence of a cause, this follows the name of a model that was open for writing when SIGTERM was sent.
+pub const INTERRUPTED_WRITE: &str =
+    " is still being written, and may be incomplete; --grace gives more time";
 
 /// Something that an attempt left.
 #[derive(Clone, Debug, PartialEq, Eq)]

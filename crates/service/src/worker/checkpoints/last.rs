@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use executor::{FileStamp, UNCONFIRMED};
+use executor::{FileStamp, INTERRUPTED_WRITE, UNCONFIRMED};
 use types::{AttemptToken, Cause, CauseKind, SourceTree, TreeEntry, TreeEntryKind};
 
 use super::{internal, own_directory};
@@ -87,8 +87,17 @@ impl Handle {
         let watched = lock(&self.inner.worker.checkpoints);
         let stored = watched.get(token).map_or(&[][..], |one| &one.kept);
         let was_signalled = cause.shell_code.is_some_and(|code| code > SIGNAL_BASE);
-        had_time_to_save(cause) && !(was_signalled && has_truncated_file(files, stored))
+        let is_cut_off = has_interrupted_file(cause, files)
+            || was_signalled && has_truncated_file(files, stored);
+        had_time_to_save(cause) && !is_cut_off
     }
+}
+
+fn has_interrupted_file(cause: &Cause, files: &[FileStamp]) -> bool {
+    let name = (cause.evidence.iter()).find_map(|line| line.strip_suffix(INTERRUPTED_WRITE));
+    files
+        .iter()
+        .any(|file| file.path.rsplit('/').next() == name)
 }
 
 fn had_time_to_save(cause: &Cause) -> bool {

@@ -33,7 +33,8 @@ impl Supervisor {
         self.apply_rule_to_last_points();
         // Now: how long ago something was said counts, and a disk may take its time.
         let console = self.console.last_words();
-        let mut explanations = self.explain_files(&console);
+        let mut explanations = Vec::from_iter(self.stopping.interrupted_write.take());
+        explanations.extend(self.explain_files(&console));
         explanations.extend(
             self.fallback
                 .take()

@@ -82,6 +82,8 @@ pub(super) struct Stopping {
     leftovers_since_ms: Option<u64>,
     /// Names the processes that were killed after the command had ended.
     pub(super) killed_leftovers: Option<String>,
+    /// Evidence that SIGTERM was sent while a model was open for writing.
+    pub(super) interrupted_write: Option<String>,
 }
 
 impl Stopping {
@@ -103,6 +105,7 @@ impl Stopping {
             killing_since_ms: None,
             leftovers_since_ms: None,
             killed_leftovers: None,
+            interrupted_write: None,
         }
     }
 
@@ -393,10 +396,9 @@ impl Supervisor {
                 self.stopping.unseen_until_ms = None;
                 return Ok(0);
             }
-            let line = format!(
-                "warning: {name} is still being written, and may be incomplete; --grace gives more time"
-            );
-            say(&mut self.recorder, &line);
+            let line = format!("{name}{}", crate::INTERRUPTED_WRITE);
+            say(&mut self.recorder, &format!("warning: {line}"));
+            self.stopping.interrupted_write = Some(line);
         }
         let told = self.signal_all(&order.first, Signal::TERM);
         drop(suspended);
