@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::checkout;
+use super::{checkout, ran};
 use crate::harness::{Lab, Node, PATIENCE, processes_whose, run, wait_moment, wait_until};
 
 /// Saves `first`, and runs `end` once that is stored. The file stays open, so that no poll stores a later version.
@@ -30,12 +30,17 @@ echo first >ck/m.pt; until [ -e .go ]; do sleep 0.1; done; exec 3>>ck/m.pt; {end
     let id = serde_json::from_str::<service::view::SubmitReply>(&reply)
         .unwrap()
         .id;
+    proceed(node, &id);
+    id
+}
+
+/// Creates `.go` once a checkpoint is stored.
+fn proceed(node: &Node, id: &str) {
     wait_until(PATIENCE, "a checkpoint is stored", || {
-        node.show(&id).checkpoints.pop()
+        node.show(id).checkpoints.pop()
     });
     // The job's end may end this command too.
-    node.muster(&["exec", &id, "--", "touch", ".go"]);
-    id
+    node.muster(&["exec", id, "--", "touch", ".go"]);
 }
 
 fn ended(lab: &Lab, node: &Node, options: &[&str], end: &str) -> String {
@@ -73,8 +78,12 @@ fn a_model_that_may_be_incomplete_is_kept_beside_the_last_complete_one() {
         ),
         (
             "se",
-            "exec 3>&-; trap 'exec >ck/m.pt; echo se; exit 143' TERM; echo epoch 2 loss 0.5; while :; do sleep 0.1; done",
+            "exec 3>&-; trap 'exec >ck/m.pt; echo se; exit 0' TERM; echo epoch 2 loss 0.5; while :; do sleep 0.1; done",
         ),
+        // An exception, a launcher that is slow to notice one, and a pipe that hides the exit code.
+        ("se", "echo se >ck/m.pt; exit 1"),
+        ("se", "echo se >ck/m.pt; exec 3>&-; sleep 4; exit 1"),
+        ("PK\x03\x04 longer", r"printf 'PK\3\4 longer' >ck/m.pt"),
     ] {
         let id = ended(&lab, &node, &[], end);
         assert_eq!(file(&node, &id, "ck/m.pt"), "first\n", "{end}");
@@ -121,4 +130,63 @@ fn a_file_that_only_the_jobs_death_closed_is_no_checkpoint() {
     node.wait_end(&id);
     assert_eq!(file(&node, &id, "ck/m.pt"), "first\n");
     assert_eq!(file(&node, &id, "@unconfirmed/ck/m.pt"), "se\n");
+}
+
+#[test]
+fn a_successful_job_may_shrink_its_model() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let id = ended(&lab, &node, &[], "echo se >ck/m.pt");
+    assert_eq!(file(&node, &id, "ck/m.pt"), "se\n");
+}
+
+#[test]
+fn a_stop_waits_for_the_further_files_of_a_save() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "import time
+with open('model.pt', 'w'):
+    print('step 1: loss 9')
+    time.sleep(3)
+time.sleep(0.05)
+with open('optimizer.pt', 'w') as file:
+    file.write('state')
+time.sleep(600)";
+    let root = checkout(&lab, &[("train.py", script)]);
+    let line = "--env-mode none --stop-when loss>5 --grace 60s python3 train.py";
+    let job = ran(&node, &root, line, &[]);
+    assert_eq!(file(&node, &job.id, "optimizer.pt"), "state");
+}
+
+#[test]
+fn a_complete_pickle_may_shrink() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "import os, pickle, time
+def save(state):
+    with open('state.pkl', 'wb') as file:
+        pickle.dump(state, file, 0)
+save('first' * 100)
+while not os.path.exists('.go'):
+    time.sleep(0.1)
+save('second')
+exit(1)";
+    let id = node.submit(&["--checkpoint", "state.pkl", "--", "python3", "-c", script]);
+    proceed(&node, &id);
+    node.wait_end(&id);
+    assert!(file(&node, &id, "state.pkl").contains("second"));
+}
+
+#[test]
+#[ignore = "over a minute: .ci/run slow"]
+fn a_smaller_model_becomes_the_checkpoint_if_the_job_runs_on() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let id = saving(&lab, &node, &[], "echo se >ck/m.pt; exec sleep 600 3>&-");
+    wait_until(PATIENCE + Duration::from_mins(1), "it is stored", || {
+        let stored = node.show(&id).checkpoints;
+        stored.into_iter().find(|one| one.bytes == 3)
+    });
+    let log = node.muster(&["logs", &id]).err;
+    assert!(log.contains("ck/m.pt is truncated or smaller"), "{log}");
 }

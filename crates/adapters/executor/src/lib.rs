@@ -41,6 +41,7 @@ pub use workspace::artifacts::{ARTIFACT_ABOUT, MAX_ABOUT_BYTES, is_artifact_abou
 pub use workspace::checkpoints::{CheckpointLook, FileStamp, Restored};
 pub use workspace::data::Data;
 pub use workspace::outputs::{
-    INTERRUPTED_WRITE, Left, LeftEntry, LeftKind, UNCONFIRMED, is_absence, output_path,
+    INTERRUPTED_WRITE, Left, LeftEntry, LeftKind, UNCONFIRMED, has_model_extension, is_absence,
+    output_path,
 };
 pub use workspace::start::StartAttempt;

@@ -4,6 +4,7 @@
 //! writing, and it was still the same when all of it had been read. Logs in it do not count: they only ever grow, and are
 //! kept as far as they go.
 
+mod damage;
 mod last;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,6 +60,8 @@ pub(crate) struct Watched {
     hashes: BTreeMap<FileStamp, (BlobHash, u64)>,
     /// Since then there is something that is not kept.
     news_since: Option<Instant>,
+    /// Since then a file has seemed incomplete.
+    damaged_since: Option<Instant>,
     /// A look is under way.
     is_busy: bool,
     rests_until: Option<Instant>,
@@ -222,7 +225,7 @@ impl Handle {
             one.kept = stamps;
             one.tree = Some(kept.tree);
             one.kept_at = Some(begun);
-            one.news_since = None;
+            (one.news_since, one.damaged_since) = (None, None);
             one.rests_until = Some(Instant::now() + begun.elapsed() * REST_FACTOR);
             one.asked.take()
         };
@@ -264,7 +267,9 @@ impl Handle {
         };
         let Some(path) = half_written.first().filter(|_| runs) else {
             let has_files = stamps.iter().any(|stamp| !stamp.is_link());
-            return (is_settled && has_files).then_some((stamps, logs));
+            let is_ready =
+                is_settled && has_files && !(runs && self.must_delay(token, &stamps).await);
+            return is_ready.then_some((stamps, logs));
         };
         if news_since.elapsed() > OPEN_FOR_LONG {
             let line = format!(

@@ -32,6 +32,14 @@ pub const UNCONFIRMED: &str = "@unconfirmed/";
 pub const INTERRUPTED_WRITE: &str =
     " is still being written, and may be incomplete; --grace gives more time";
 
+/// Whether a path ends like that of a model, or of another part of a training's state.
+#[must_use]
+pub fn has_model_extension(path: &str) -> bool {
+    is_model(path)
+        || is_surely_model(path)
+        || matches!(path.rsplit('.').next(), Some("npy" | "tar"))
+}
+
 /// Something that an attempt left.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeftEntry {

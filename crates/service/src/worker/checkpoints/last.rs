@@ -8,7 +8,6 @@ use types::{AttemptToken, Cause, CauseKind, SourceTree, TreeEntry, TreeEntryKind
 use super::{internal, own_directory};
 use crate::error::ServiceError;
 use crate::handle::{Handle, lock};
-use crate::views::outputs::holds;
 
 /// A shell reports a signal by an exit code above this.
 const SIGNAL_BASE: i32 = 128;
@@ -26,7 +25,7 @@ impl Handle {
             return;
         };
         let kept = match self.executor().checkpoint_of(token).await {
-            Ok(found) if self.is_complete(token, cause, &found.stamps) => {
+            Ok(found) if self.is_complete(token, cause, &found.stamps).await => {
                 self.look_at(token, &directory, false).await
             }
             Ok(_) => Ok(()),
@@ -56,10 +55,10 @@ impl Handle {
         let last = lock(&self.inner.worker.checkpoints)
             .get(token)
             .and_then(|one| one.tree);
-        let last = last.filter(|_| !self.is_complete(token, cause, &found.stamps));
+        let is_complete = self.is_complete(token, cause, &found.stamps).await;
         let known = self.stored_already(token, &found.stamps);
         let (mut on_disk, mut notes) = self.store_left(token, found.left, known).await;
-        let Some(tree) = last else {
+        let Some(tree) = last.filter(|_| !is_complete) else {
             return Ok((on_disk, notes));
         };
 
@@ -72,7 +71,8 @@ impl Handle {
         if !on_disk.is_empty() {
             let paths = Vec::from_iter(on_disk.iter().map(|entry| entry.path.clone()));
             notes.push(format!(
-                "the latest changes as part of the checkpoint (they may be incomplete); find them under {UNCONFIRMED}: {}",
+                "the latest changes as part of the checkpoint (they may be incomplete); find them under {UNCONFIRMED} with --attempt {}: {}",
+ token.attempt,
                 api::abridged(&paths)
             ));
         }
@@ -83,13 +83,13 @@ impl Handle {
         Ok((entries, notes))
     }
 
-    fn is_complete(&self, token: &AttemptToken, cause: &Cause, files: &[FileStamp]) -> bool {
-        let watched = lock(&self.inner.worker.checkpoints);
-        let stored = watched.get(token).map_or(&[][..], |one| &one.kept);
-        let was_signalled = cause.shell_code.is_some_and(|code| code > SIGNAL_BASE);
-        let is_cut_off = has_interrupted_file(cause, files)
-            || was_signalled && has_truncated_file(files, stored);
-        had_time_to_save(cause) && !is_cut_off
+    async fn is_complete(&self, token: &AttemptToken, cause: &Cause, files: &[FileStamp]) -> bool {
+        let damage = self.damage(token, files).await;
+        // A final model is often smaller, since it has no optimizer state.
+        if cause.is_success() {
+            return !damage.iter().any(|file| file.is_certain);
+        }
+        damage.is_empty() && had_time_to_save(cause) && !has_interrupted_file(cause, files)
     }
 }
 
@@ -113,27 +113,5 @@ fn had_time_to_save(cause: &Cause) -> bool {
         }
         _ => false,
     };
-    cause.is_success() || was_orderly && !was_killed
-}
-
-/// Whether a file is empty, or a model is smaller, unlike all stored files whose names differ from its own only in digits.
-fn has_truncated_file(files: &[FileStamp], stored: &[FileStamp]) -> bool {
-    let series = |file: &FileStamp| {
-        file.path
-            .replace(|letter: char| letter.is_ascii_digit(), "")
-    };
-    let mut smallest = BTreeMap::new();
-    for file in stored {
-        let bytes = smallest.entry(series(file)).or_insert(file.bytes);
-        *bytes = file.bytes.min(*bytes);
-    }
-    // The size of a small text varies with its numbers.
-    let is_comparable = |file: &&FileStamp| {
-        file.bytes == 0 || holds(&file.path) == "model" || file.path.ends_with(".tar")
-    };
-    (files.iter().filter(is_comparable)).any(|file| {
-        smallest
-            .get(&series(file))
-            .is_some_and(|bytes| file.bytes < *bytes)
-    })
+    was_orderly && !was_killed
 }

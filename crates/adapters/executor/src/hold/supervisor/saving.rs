@@ -12,7 +12,7 @@ use rustix::time::Timespec;
 use super::signal_order::is_shell;
 use crate::os::process_tree::{self, Process};
 use crate::os::python;
-use crate::workspace::outputs::{is_model, is_surely_model};
+use crate::workspace::outputs::has_model_extension;
 
 /// A process that takes longer to stop hangs in the kernel.
 const SUSPEND_TIMEOUT: Duration = Duration::from_millis(500);
@@ -26,6 +26,38 @@ const MODEL_WORDS: [&str; 4] = ["ckpt", "checkpoint", "model", "weights"];
 const LOG_EXTENSIONS: [&str; 10] = [
     "log", "txt", "csv", "tsv", "jsonl", "out", "err", "lock", "db", "tfevents",
 ];
+
+/// The longest pause between two files of one save, such as a model and its optimizer state.
+const MAX_PAUSE_MS: u64 = 1_000;
+
+/// A save that delays SIGTERM.
+#[derive(Debug)]
+pub(super) struct Save {
+    deadline_ms: u64,
+    /// From then on any pause ends it, since a job may save all the time.
+    halfway_ms: u64,
+    last_write_ms: u64,
+}
+
+impl Save {
+    pub(super) const fn new(now_ms: u64, deadline_ms: u64) -> Self {
+        Self {
+            deadline_ms,
+            halfway_ms: now_ms.midpoint(deadline_ms),
+            last_write_ms: now_ms,
+        }
+    }
+
+    /// Notes that a file is open, and returns whether there is time to wait for it.
+    pub(super) const fn continues(&mut self, now_ms: u64) -> bool {
+        self.last_write_ms = now_ms;
+        now_ms < self.deadline_ms
+    }
+
+    pub(super) fn expects_file(&self, now_ms: u64) -> bool {
+        now_ms < self.halfway_ms.min(self.last_write_ms + MAX_PAUSE_MS)
+    }
+}
 
 /// Processes that are stopped until this is dropped.
 #[derive(Debug, Default)]
@@ -99,8 +131,5 @@ fn may_be_model(name: &str) -> bool {
         .split('.')
         .skip(1)
         .any(|part| LOG_EXTENSIONS.contains(&part));
-    is_model(name)
-        || is_surely_model(name)
-        || name.rsplit('.').next() == Some("npy")
-        || has_word && !is_log
+    has_model_extension(name) || has_word && !is_log
 }

@@ -75,8 +75,7 @@ pub(super) struct Stopping {
     saves_until_ms: Option<u64>,
     /// Helpers that have not had SIGTERM yet, and when they get it at the latest.
     deferred: Option<(SignalOrder, u64)>,
-    /// Until then SIGTERM waits for a model that is being written.
-    writes_until_ms: Option<u64>,
+    save: Option<saving::Save>,
     kill_at_ms: Option<u64>,
     killing_since_ms: Option<u64>,
     leftovers_since_ms: Option<u64>,
@@ -100,7 +99,7 @@ impl Stopping {
             unseen_until_ms: None,
             saves_until_ms: None,
             deferred: None,
-            writes_until_ms: None,
+            save: None,
             kill_at_ms: None,
             killing_since_ms: None,
             leftovers_since_ms: None,
@@ -388,14 +387,20 @@ impl Supervisor {
             .unwrap_or(now_ms)
             .saturating_sub(now_ms);
         let at_ms = now_ms.saturating_add(grace_ms / 100 * SAVING_PERCENT);
+        let save = &mut self.stopping.save;
+        let mut waits = save.as_ref().is_some_and(|save| save.expects_file(now_ms));
         // A launcher such as torchrun passes the signal on to its workers.
-        let suspended = saving::between_writes(&tree, self.job.screen.is_none());
+        let suspended = saving::between_writes(&tree, self.job.screen.is_none() && !waits);
+        if suspended.is_err() {
+            let save = save.get_or_insert(saving::Save::new(now_ms, at_ms));
+            waits = save.continues(now_ms);
+        }
+        if waits {
+            self.stopping.term_at_ms = Some(now_ms + TREE_CHECK_INTERVAL_MS);
+            self.stopping.unseen_until_ms = None;
+            return Ok(0);
+        }
         if let Err(name) = &suspended {
-            if now_ms < *self.stopping.writes_until_ms.get_or_insert(at_ms) {
-                self.stopping.term_at_ms = Some(now_ms + TREE_CHECK_INTERVAL_MS);
-                self.stopping.unseen_until_ms = None;
-                return Ok(0);
-            }
             let line = format!("{name}{}", crate::INTERRUPTED_WRITE);
             say(&mut self.recorder, &format!("warning: {line}"));
             self.stopping.interrupted_write = Some(line);
