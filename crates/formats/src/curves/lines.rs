@@ -393,6 +393,7 @@ impl LineMetrics {
         } else if let Some(step) = self.steps.of(own) {
             self.add_at_position(values, (own, step), Form::Counted);
         } else {
+            self.has_counted_dicts |= self.text.has_counters();
             self.add(values, None, Form::Counted);
         }
         Some(true)

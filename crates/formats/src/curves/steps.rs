@@ -200,13 +200,19 @@ impl Steps {
                 "a counter did not start over with its epoch, so its curves' steps, which add {excess} for earlier epochs, may be wrong; a `global_step` or --metric-pattern gives exact ones"
             ));
         }
-        let adds_epochs = self
+        let adding = self
             .counters
             .iter()
-            .any(|(total, counter)| total.is_some() && counter.offset > 0);
-        if let Some(epoch) = self.late_start.filter(|_| adds_epochs) {
+            .rfind(|(_, counter)| counter.offset > 0);
+        if let Some((epoch, (total, _))) = self.late_start.zip(adding) {
+            let effect = match total {
+                Some(_) => {
+                    "assume that epochs count from 0; if they count from 1, the steps are one epoch too high"
+                }
+                None => "count from that epoch; a `global_step` gives exact ones",
+            };
             return Some(format!(
-                "the first printed epoch is {epoch}, and the steps assume that epochs count from 0; if they count from 1, the steps are one epoch too high"
+                "the first printed epoch is {epoch}, and the steps {effect}"
             ));
         }
         let length = self.estimate?;

@@ -126,6 +126,7 @@ impl TextCurves {
             .chain(self.order.warning())
             .chain(self.order.periodic_warning())
             .chain(self.unread.remarks.warning())
+            .chain(self.best.warning())
     }
 
     pub(super) fn read(&mut self, line: &str) -> Vec<Scalar> {
@@ -191,12 +192,10 @@ impl TextCurves {
         let mut before_counter = rest.split('|').take(1).flat_map(parts);
         if before_counter.any(|word| word == "best") && !rest.contains("new best") {
             self.epoch = self.epoch.max(current);
-            self.best.epoch = counters
-                .own
-                .epoch
-                .filter(|best| Some(*best) < current && !rest.contains("so far"));
+            let is_earlier = |best: &i64| Some(*best) < current && !rest.contains("so far");
+            self.best.set(counters.own.epoch.filter(is_earlier));
         } else if has_counter {
-            self.best.epoch = None;
+            self.best.set(None);
         }
         self.order
             .see(self.epoch, if has_counter { &[] } else { &scalars });

@@ -109,6 +109,15 @@ mod tests {
                 "epoch N0 step N00/900 loss 0.N",
                 "add 9000 for earlier epochs",
             ),
+            (
+                "epoch 1N step 1 loss 0.N\nepoch 1N step 2 loss 0.N",
+                "count from that epoch",
+            ),
+            (
+                "epoch 1N loss 0.N\nBest epoch: 11\ntest acc 0.9N",
+                "below the best epoch, 11, are at the last, 13",
+            ),
+            ("epoch N loss 0.N\n{'testN_loss': 0.5}", "numbered from 0"),
             ("f1 0.N\nepoch N loss 0.N", "before the line of their epoch"),
         ] {
             let mut metrics = LineMetrics::default();
