@@ -97,12 +97,15 @@ fn a_clone_names_the_paths_that_its_job_may_lack() {
             (".gitignore", "scans"),
             ("scans/1", ""),
             ("old.yaml", ""),
+            ("conf/a/b.yaml", ""),
             ("../far/1", ""),
         ],
     );
     let id = ran(&node, &root, "echo --input a --out b", &[]).id;
     std::fs::write(root.join("new.yaml"), "").unwrap();
+    std::fs::write(root.join("conf/a/b.yaml"), "edited").unwrap();
     for (option, value, expected) in [
+        ("--param", "input=conf", "in which conf may"),
         (
             "--sweep",
             "input=old.yaml,new.yaml,scans,../far",

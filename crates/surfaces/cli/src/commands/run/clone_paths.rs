@@ -8,6 +8,7 @@ use api::{CloneRequest, ExperimentDetail};
 
 use super::checkout_paths::is_output;
 use super::included::normalized;
+use super::inputs::earlier::find_below;
 use super::inputs::{SHARED_MEMORY, SHARED_MEMORY_WARNING};
 use crate::client::{encode, parse};
 use crate::commands::Session;
@@ -42,12 +43,14 @@ fn may_differ(path: &Path, original: &ExperimentDetail) -> bool {
             .iter()
             .any(|other| whole.starts_with(root.join(other))))
         && !data.any(|data| whole.starts_with(normalized(&start.join(&data.path))));
-    let is_newer = path.metadata().is_ok_and(|file| {
-        i128::from(file.ctime()) * 1_000 + i128::from(file.ctime_nsec()) / 1_000_000
-            > i128::from(original.summary.submitted_at)
-    });
+    let is_newer = |path: &Path| {
+        path.metadata().is_ok_and(|file| {
+            i128::from(file.ctime()) * 1_000 + i128::from(file.ctime_nsec()) / 1_000_000
+                > i128::from(original.summary.submitted_at)
+        })
+    };
     // The code of a copy is older than the copy.
-    is_absent || is_newer || original.origin.is_some()
+    is_absent || original.origin.is_some() || find_below(path, is_newer).is_some()
 }
 
 pub(in crate::commands) async fn warn(

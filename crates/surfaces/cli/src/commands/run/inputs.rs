@@ -5,7 +5,7 @@
 mod absolute;
 mod advice;
 mod directories;
-mod earlier;
+pub(super) mod earlier;
 mod file_times;
 mod home;
 mod lines;

@@ -47,7 +47,7 @@ const LISTINGS: [&str; 7] = [
     "last_checkpoint(",
     "latest_checkpoint(",
 ];
-/// Entries of one directory tree among which a model is looked for.
+/// Entries of one directory tree that are searched.
 const MAX_ENTRIES: usize = 2_000;
 /// Around the test for a file, the lines that show what it is for.
 const NEARBY_LINES: usize = 3;
@@ -284,17 +284,25 @@ impl Scan<'_> {
 
     /// The first wanted path at or below `path` that the job lacks.
     fn absent_below(&self, path: &Path, is_wanted: impl Fn(&Path) -> bool) -> Option<PathBuf> {
-        let (mut paths, mut next) = (vec![path.to_owned()], 0);
-        while let Some(path) = paths.get(next).cloned() {
-            if is_wanted(&path) && !self.is_available(&path) {
-                return Some(path);
-            }
-            // What cannot be read is not named.
-            let entries = path.read_dir().into_iter().flatten().flatten();
-            let room = MAX_ENTRIES - paths.len();
-            paths.extend(entries.map(|entry| entry.path()).take(room));
-            next += 1;
-        }
-        None
+        find_below(path, |path| is_wanted(path) && !self.is_available(path))
     }
+}
+
+/// The first wanted path at or below `path`, breadth first.
+pub(in super::super) fn find_below(
+    path: &Path,
+    is_wanted: impl Fn(&Path) -> bool,
+) -> Option<PathBuf> {
+    let (mut paths, mut next) = (vec![path.to_owned()], 0);
+    while let Some(path) = paths.get(next).cloned() {
+        if is_wanted(&path) {
+            return Some(path);
+        }
+        // What cannot be read is not named.
+        let entries = path.read_dir().into_iter().flatten().flatten();
+        let room = MAX_ENTRIES - paths.len();
+        paths.extend(entries.map(|entry| entry.path()).take(room));
+        next += 1;
+    }
+    None
 }

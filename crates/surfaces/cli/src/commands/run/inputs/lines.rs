@@ -129,7 +129,13 @@ pub(super) fn is_loaded(path: &Path, text: &str, context: &str) -> bool {
         .any(|part| ["a", "a+", "at"].contains(&part));
     let is_table = [".csv", ".tsv", ".jsonl"]
         .iter()
-        .any(|ending| text.ends_with(ending));
+        .any(|ending| text.ends_with(ending))
+        || path.extension().is_some_and(|ending| ending == "txt")
+            && !path
+                .file_name()
+                .unwrap_or_default()
+                .to_string_lossy()
+                .contains("log");
     // Programs create the directory of their data in case they must download it.
     has(["load", "read"])
         || is_appended && is_table
