@@ -1,4 +1,7 @@
-//! Tells model files by their names.
+//! Model files.
+
+pub mod integrity;
+mod pickle;
 
 const MODEL_EXTENSIONS: [&str; 14] = [
     "bin",

@@ -158,23 +158,109 @@ time.sleep(600)";
     assert_eq!(file(&node, &job.id, "optimizer.pt"), "state");
 }
 
+/// Saves a text as a pickle, or in an archive with the layout of `torch.save`, whose storage may be missing.
+const FORMATS: &str = r"import io, os, pathlib, pickle, time, zipfile
+def archive(text, has_storage=True):
+    class Pickler(pickle.Pickler):
+        def persistent_id(self, value):
+            return ('storage', 'FloatStorage', '0', 'cpu', 1) if value is ... else None
+    content = io.BytesIO()
+    with zipfile.ZipFile(content, 'w') as members:
+        with members.open('m/data.pkl', 'w') as file:
+            Pickler(file, 2).dump([text, ...])
+        members.writestr('m/data/0' if has_storage else 'm/version', 'weights')
+    return content.getvalue()
+def wait():
+    while not os.path.exists('.go'):
+        time.sleep(0.1)
+";
+
+fn submit_python(node: &Node, script: &str) -> String {
+    let script = format!("{FORMATS}{script}");
+    node.submit(&[
+        "--checkpoint",
+        "ck",
+        "--retries",
+        "1",
+        "--",
+        "python3",
+        "-c",
+        &script,
+    ])
+}
+
 #[test]
-fn a_complete_pickle_may_shrink() {
+fn the_content_of_a_file_decides_whether_a_retry_gets_it() {
     let lab = Lab::new();
     let node = lab.one();
-    let script = "import os, pickle, time
-def save(state):
-    with open('state.pkl', 'wb') as file:
-        pickle.dump(state, file, 0)
-save('first' * 100)
-while not os.path.exists('.go'):
-    time.sleep(0.1)
-save('second')
+    for (name, second, is_complete) in [
+        ("m.pt", "archive('second')", true),
+        ("m.pkl", "pickle.dumps('second')", true),
+        ("actor", "archive('second' * 999, False)", false),
+        (
+            "m.pt",
+            "archive('second' * 999).replace(b'weights', b'damaged')",
+            false,
+        ),
+        ("m.pkl", "pickle.dumps('second' + '.' * 9999)[:-9]", false),
+    ] {
+        let script = format!(
+            "path = pathlib.Path('ck/{name}')
+if path.exists():
+    exit(print(str(b'second' in path.read_bytes()).lower()))
+path.write_bytes(archive('first' * 999))
+wait()
+path.write_bytes({second})
+exit(1)"
+        );
+        let id = submit_python(&node, &script);
+        proceed(&node, &id);
+        node.wait_end(&id);
+        assert_eq!(node.logs(&id).trim(), is_complete.to_string(), "{second}");
+    }
+}
+
+#[test]
+fn a_broken_first_save_is_no_checkpoint() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "print(os.listdir('ck'))
+pathlib.Path('ck/m.pt').write_bytes(archive('first', False))
 exit(1)";
-    let id = node.submit(&["--checkpoint", "state.pkl", "--", "python3", "-c", script]);
-    proceed(&node, &id);
+    let id = submit_python(&node, script);
     node.wait_end(&id);
-    assert!(file(&node, &id, "state.pkl").contains("second"));
+    assert_eq!(node.logs(&id).lines().last(), Some("[]"));
+    let list = node.muster(&["get", &id, "--list"]).success();
+    assert!(list.contains("@unconfirmed/ck/m.pt"), "{list}");
+}
+
+#[test]
+fn a_save_that_fails_directly_after_a_restore_leaves_the_restored_model() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "path = pathlib.Path('ck/m.pt')
+path.write_text('se' if path.exists() else 'first')
+exit(1)";
+    let id = submit_python(&node, script);
+    node.wait_end(&id);
+    assert_eq!(file(&node, &id, "ck/m.pt"), "first");
+    assert_eq!(file(&node, &id, "@unconfirmed/ck/m.pt"), "se");
+}
+
+#[test]
+fn a_stop_waits_for_a_checkpoint_without_an_extension() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "import time
+with open('state/actor', 'w') as file:
+    print('step 1: loss 9')
+    time.sleep(3)
+    file.write('weights')
+time.sleep(600)";
+    let root = checkout(&lab, &[("train.py", script)]);
+    let line = "--env-mode none --checkpoint state --stop-when loss>5 --grace 60s python3 train.py";
+    let job = ran(&node, &root, line, &[]);
+    assert_eq!(file(&node, &job.id, "state/actor"), "weights");
 }
 
 #[test]
@@ -188,5 +274,5 @@ fn a_smaller_model_becomes_the_checkpoint_if_the_job_runs_on() {
         stored.into_iter().find(|one| one.bytes == 3)
     });
     let log = node.muster(&["logs", &id]).err;
-    assert!(log.contains("ck/m.pt is truncated or smaller"), "{log}");
+    assert!(log.contains("ck/m.pt is smaller"), "{log}");
 }

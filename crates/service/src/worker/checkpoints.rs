@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use executor::{CheckpointLook, FileStamp, Restored, StopReason};
+use formats::weights::integrity::Integrity;
 use state_machine::{Command, RecordCheckpoint};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
@@ -62,6 +63,8 @@ pub(crate) struct Watched {
     news_since: Option<Instant>,
     /// Since then a file has seemed incomplete.
     damaged_since: Option<Instant>,
+    /// What the content of the current and the stored files shows.
+    checked: BTreeMap<FileStamp, Integrity>,
     /// A look is under way.
     is_busy: bool,
     rests_until: Option<Instant>,

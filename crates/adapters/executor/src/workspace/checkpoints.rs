@@ -39,6 +39,9 @@ pub struct Restored {
     pub attempt: u32,
 }
 
+/// Tells a job where to save its checkpoints.
+pub(crate) const DIRECTORY_VARIABLE: &str = "MUSTER_CHECKPOINT_DIR";
+
 /// What names a file and its content without reading it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FileStamp {
@@ -64,6 +67,12 @@ impl FileStamp {
             changed_ns: 0,
             inode: (0, 0),
         }
+    }
+
+    /// Whether the open file is still the version that was stamped.
+    #[must_use]
+    pub fn is_current(&self, file: &fs::File) -> bool {
+        stamp(file, &self.path).is_ok_and(|now| now == *self)
     }
 
     /// Whether it is of a link, which alone is no checkpoint.
@@ -249,7 +258,7 @@ pub(crate) fn variables(
         place.pop();
     }
     let mut variables = vec![
-        own("MUSTER_CHECKPOINT_DIR", text(place)),
+        own(DIRECTORY_VARIABLE, text(place)),
         own("MUSTER_CHECKPOINT_REQUEST", text(request_file(directory))),
     ];
     let restored = start.restored.as_ref();

@@ -1,118 +1,145 @@
 //! Recognizes a save that was cut short by its files. Exit codes do not show one: handlers, launchers and pipes change them.
 
-use std::collections::BTreeMap;
-use std::fs::File;
-use std::io;
-use std::os::unix::fs::FileExt as _;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use executor::{FileStamp, has_model_extension};
+use formats::weights::integrity::{self, Integrity};
 use tokio::time::Instant;
-use types::AttemptToken;
+use types::{AttemptToken, BlobHash};
 
-use super::only_grows;
+use super::{Watched, only_grows};
 use crate::handle::{Handle, lock};
 
-/// A job that runs on for this long has shrunk its model on purpose. torchrun may take 35 s to end after a worker's death.
+/// A job that runs on for this long is not dying in a save. torchrun may take 35 s to end after a worker's death.
 const DELAY: Duration = Duration::from_mins(1);
-const ZIP_START: &[u8; 4] = b"PK\x03\x04";
-/// Starts the last record of a ZIP file.
-const ZIP_END: &[u8; 4] = b"PK\x05\x06";
-/// How far from the end that record is looked for. A comment may follow it.
-const MAX_ZIP_END_BYTES: u16 = u16::MAX;
 
 /// A file that may be incomplete.
 pub(super) struct Damage {
-    path: String,
-    /// It cannot be loaded, and takes the place of a stored file.
-    pub(super) is_certain: bool,
+    pub(super) path: String,
+    /// Its content shows it. Otherwise it has only shrunk.
+    pub(super) is_broken: bool,
+    /// It takes the place of a stored file.
+    pub(super) replaces: bool,
 }
 
 impl Handle {
     /// Checks the files that have changed since the last stored checkpoint.
     pub(super) async fn damage(&self, token: &AttemptToken, files: &[FileStamp]) -> Vec<Damage> {
-        let stored = lock(&self.inner.worker.checkpoints)
-            .get(token)
-            .map_or_else(Vec::new, |one| one.kept.clone());
-        let by_path = BTreeMap::from_iter(stored.iter().map(|file| (&file.path, file)));
+        let (stored, accepted) = self.with_watched(token, |one| {
+            let stored = BTreeSet::from_iter(one.kept.iter().cloned());
+            let current = BTreeSet::from_iter(files);
+            one.checked
+                .retain(|file, _| stored.contains(file) || current.contains(file));
+            // The job ran on with these, so they may have a format of their own.
+            let broken = stored
+                .iter()
+                .filter(|file| one.checked.get(file) == Some(&Integrity::Broken));
+            let accepted = BTreeSet::from_iter(broken.map(|file| file.path.clone()));
+            (stored, accepted)
+        });
+        let mut sizes =
+            BTreeMap::from_iter(stored.iter().map(|file| (file.path.clone(), file.bytes)));
+        if sizes.is_empty()
+            && !files.is_empty()
+            && let Some(tree) = self.last_checkpoint(token).await
+        {
+            let restored = self.names_in(tree).await.unwrap_or_default(); // Then only the content is checked.
+            sizes.extend(restored.into_iter().map(|(path, (_, bytes))| (path, bytes)));
+        }
         let mut smallest = BTreeMap::new();
-        for file in &stored {
-            let bytes = smallest.entry(series(file)).or_insert(file.bytes);
-            *bytes = file.bytes.min(*bytes);
+        for (path, bytes) in &sizes {
+            let least = smallest.entry(series(path)).or_insert(*bytes);
+            *least = (*least).min(*bytes);
         }
 
         let mut found = Vec::new();
         for file in files {
-            let replaced = by_path.get(&file.path).copied();
+            let replaced = sizes.get(&file.path);
             let is_new_log = replaced.is_none() && only_grows(&file.path, true, Duration::ZERO);
-            if replaced == Some(file) || is_new_log || file.is_link() {
+            if stored.contains(file) || is_new_log || file.is_link() {
                 continue;
             }
-            let earlier = replaced
-                .map(|old| &old.bytes)
-                .or_else(|| smallest.get(&series(file)));
             // A model's size varies a little with its metadata, and that of any other file at will.
-            let is_model = has_model_extension(&file.path);
-            let has_shrunk = (is_model || file.bytes == 0)
+            let earlier = replaced.or_else(|| smallest.get(&series(&file.path)));
+            let has_shrunk = (has_model_extension(&file.path) || file.bytes == 0)
                 && earlier.is_some_and(|bytes| file.bytes < bytes - bytes / 100);
-            let is_whole = self.is_whole(token, file).await;
-            let is_broken = is_model && has_shrunk && file.bytes == 0 || is_whole == Some(false);
-            if has_shrunk && is_whole.is_none() || is_broken {
+            let integrity = self.integrity(token, file).await;
+            let is_broken = integrity == Some(Integrity::Broken) && !accepted.contains(&file.path);
+            if is_broken || has_shrunk && integrity == Some(Integrity::Unknown) {
                 found.push(Damage {
                     path: file.path.clone(),
-                    is_certain: is_broken && replaced.is_some(),
+                    is_broken,
+                    replaces: replaced.is_some(),
                 });
             }
         }
         found
     }
 
+    /// The tree of the last checkpoint that this node stored for the attempt, or else restored.
+    pub(super) async fn last_checkpoint(&self, token: &AttemptToken) -> Option<BlobHash> {
+        if let Some(tree) = self.with_watched(token, |one| one.tree) {
+            return Some(tree);
+        }
+        self.checkpoint_directory(token)?;
+        // The node may have restarted since it stored one.
+        let experiment = self.own_record(token.experiment).await.ok()?; // Then the files on disk count.
+        let attempt = experiment.attempts.iter().find(|one| one.token == *token)?;
+        let own = (experiment.checkpoints.iter()).rfind(|one| one.attempt == token.attempt);
+        Some(own.or(attempt.restored.as_ref())?.tree)
+    }
+
     /// Whether the files of a running job must not replace its stored checkpoint yet. The job's log says so.
     pub(super) async fn must_delay(&self, token: &AttemptToken, files: &[FileStamp]) -> bool {
         let damage = self.damage(token, files).await.pop();
-        let since = {
-            let mut watched = lock(&self.inner.worker.checkpoints);
-            let since = &mut watched.entry(*token).or_default().damaged_since;
-            *since = damage.as_ref().map(|_| since.unwrap_or_else(Instant::now));
-            *since
-        };
-        if let Some(Damage { path, .. }) = damage {
+        let since = self.with_watched(token, |one| {
+            one.damaged_since = damage
+                .as_ref()
+                .map(|_| one.damaged_since.unwrap_or_else(Instant::now));
+            one.damaged_since
+        });
+        if let Some(Damage {
+            path, is_broken, ..
+        }) = damage
+        {
+            let fault = if is_broken {
+                "truncated or corrupt"
+            } else {
+                "smaller than its predecessor"
+            };
             let line = format!(
-                "warning: {path} is truncated or smaller than its predecessor, so it becomes the checkpoint only if the job runs for another minute"
+                "warning: {path} is {fault}, so a later attempt resumes from it only if this one runs for another minute"
             );
             self.say_once(token, line).await;
         }
         since.is_some_and(|since| since.elapsed() < DELAY)
     }
 
-    async fn is_whole(&self, token: &AttemptToken, stamp: &FileStamp) -> Option<bool> {
+    /// `None` if the file has changed since its stamp, or is gone. Such a version is never stored.
+    async fn integrity(&self, token: &AttemptToken, stamp: &FileStamp) -> Option<Integrity> {
+        if let Some(known) = self.with_watched(token, |one| one.checked.get(stamp).copied()) {
+            return Some(known);
+        }
         let opened = self.executor().open_left(token, stamp.path.clone()).await;
-        let (file, stamp) = (opened.ok()?, stamp.clone()); // A read error is reported when the file is stored.
-        let checked = tokio::task::spawn_blocking(move || has_its_end(&file, &stamp));
-        checked.await.ok()?.ok()? // Likewise, or it is too short to have a format.
+        let (file, own) = (opened.ok()?, stamp.clone()); // A read error is reported when the file is stored.
+        let checked = tokio::task::spawn_blocking(move || {
+            let found = integrity::check(&own.path, &file);
+            own.is_current(&file).then_some(found)
+        });
+        let found = checked.await.unwrap_or(Some(Integrity::Unknown))?;
+        self.with_watched(token, |one| one.checked.insert(stamp.clone(), found));
+        Some(found)
+    }
+
+    fn with_watched<T>(&self, token: &AttemptToken, act: impl FnOnce(&mut Watched) -> T) -> T {
+        act(lock(&self.inner.worker.checkpoints)
+            .entry(*token)
+            .or_default())
     }
 }
 
 /// The same for `step_9.pt` and `step_10.pt`.
-fn series(file: &FileStamp) -> String {
-    file.path
-        .replace(|letter: char| letter.is_ascii_digit(), "")
-}
-
-/// `None` if the format does not show whether the file is complete.
-fn has_its_end(file: &File, stamp: &FileStamp) -> io::Result<Option<bool>> {
-    let mut start = [0; 4];
-    file.read_exact_at(&mut start, 0)?;
-    let length = u16::try_from(stamp.bytes).unwrap_or(MAX_ZIP_END_BYTES);
-    let mut end = vec![0; length.into()];
-    file.read_exact_at(&mut end, stamp.bytes - u64::from(length))?;
-
-    if start == *ZIP_START {
-        // `torch.save` also closes its archive after an exception, so the last record proves nothing.
-        let is_closed = end.windows(ZIP_END.len()).any(|word| word == ZIP_END);
-        return Ok((!is_closed).then_some(false));
-    }
-    // A pickle ends with its STOP opcode.
-    let is_pickle = matches!(stamp.path.rsplit('.').next(), Some("pkl" | "pickle"));
-    Ok((is_pickle && end.ends_with(b".")).then_some(true))
+fn series(path: &str) -> String {
+    path.replace(|letter: char| letter.is_ascii_digit(), "")
 }

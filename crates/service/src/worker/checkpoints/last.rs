@@ -7,7 +7,7 @@ use types::{AttemptToken, Cause, CauseKind, SourceTree, TreeEntry, TreeEntryKind
 
 use super::{internal, own_directory};
 use crate::error::ServiceError;
-use crate::handle::{Handle, lock};
+use crate::handle::Handle;
 
 /// A shell reports a signal by an exit code above this.
 const SIGNAL_BASE: i32 = 128;
@@ -15,12 +15,7 @@ const SIGNAL_BASE: i32 = 128;
 impl Handle {
     /// Stores what an attempt has saved last, if that is complete. No attempt resumes from one that succeeded.
     pub async fn keep_last_checkpoint(&self, token: &AttemptToken, cause: &Cause) {
-        let directory = {
-            let wanted = self.current_wanted();
-            let mut attempts = wanted.iter().flat_map(|(set, _)| &set.attempts);
-            let own = attempts.find(|attempt| attempt.token == *token);
-            own.and_then(own_directory)
-        };
+        let directory = self.checkpoint_directory(token);
         let Some(directory) = directory.filter(|_| !cause.is_success()) else {
             return;
         };
@@ -34,6 +29,13 @@ impl Handle {
         if let Err(error) = kept {
             tracing::warn!(%token, %error, "the last checkpoint was not kept");
         }
+    }
+
+    /// `None` if this node stores no checkpoints of the attempt.
+    pub(super) fn checkpoint_directory(&self, token: &AttemptToken) -> Option<String> {
+        let wanted = self.current_wanted();
+        let mut attempts = wanted.iter().flat_map(|(set, _)| &set.attempts);
+        own_directory(attempts.find(|attempt| attempt.token == *token)?)
     }
 
     /// The checkpoint files to list among the outputs of an ended attempt, and what is missing of them.
@@ -52,17 +54,21 @@ impl Handle {
         if found.stamps.is_empty() {
             found.left.entries.clear();
         }
-        let last = lock(&self.inner.worker.checkpoints)
-            .get(token)
-            .and_then(|one| one.tree);
         let is_complete = self.is_complete(token, cause, &found.stamps).await;
         let known = self.stored_already(token, &found.stamps);
         let (mut on_disk, mut notes) = self.store_left(token, found.left, known).await;
-        let Some(tree) = last.filter(|_| !is_complete) else {
+        if is_complete {
             return Ok((on_disk, notes));
-        };
+        }
 
-        let SourceTree::V1 { mut entries, .. } = self.source_tree(tree, &[]).await?;
+        let mut entries = if let Some(tree) = self.last_checkpoint(token).await {
+            let SourceTree::V1 { entries, .. } = self.source_tree(tree, &[]).await?;
+            entries
+        } else {
+            let damage = self.damage(token, &found.stamps).await;
+            let is_intact = |entry: &&TreeEntry| damage.iter().all(|file| file.path != entry.path);
+            on_disk.iter().filter(is_intact).cloned().collect()
+        };
         let stored = BTreeMap::from_iter(entries.iter().map(|entry| (&entry.path, &entry.kind)));
         on_disk.retain(|entry| {
             matches!(entry.kind, TreeEntryKind::File { .. })
@@ -71,8 +77,8 @@ impl Handle {
         if !on_disk.is_empty() {
             let paths = Vec::from_iter(on_disk.iter().map(|entry| entry.path.clone()));
             notes.push(format!(
-                "the latest changes as part of the checkpoint (they may be incomplete); find them under {UNCONFIRMED} with --attempt {}: {}",
- token.attempt,
+                "in the checkpoint, the files of a save that may be incomplete; they are under {UNCONFIRMED} with --attempt {}: {}",
+                token.attempt,
                 api::abridged(&paths)
             ));
         }
@@ -87,7 +93,7 @@ impl Handle {
         let damage = self.damage(token, files).await;
         // A final model is often smaller, since it has no optimizer state.
         if cause.is_success() {
-            return !damage.iter().any(|file| file.is_certain);
+            return !damage.iter().any(|file| file.is_broken && file.replaces);
         }
         damage.is_empty() && had_time_to_save(cause) && !has_interrupted_file(cause, files)
     }

@@ -3,6 +3,7 @@
 //! Most programs have no handler, and overwrite their only checkpoint directly after they print the result that a stop rule sees.
 
 use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use rustix::event::poll;
@@ -10,8 +11,10 @@ use rustix::process::Signal;
 use rustix::time::Timespec;
 
 use super::signal_order::is_shell;
+use crate::attempt::stored::OrderV1;
 use crate::os::process_tree::{self, Process};
 use crate::os::python;
+use crate::workspace::checkpoints::DIRECTORY_VARIABLE;
 use crate::workspace::outputs::has_model_extension;
 
 /// A process that takes longer to stop hangs in the kernel.
@@ -22,7 +25,8 @@ const POLL_INTERVAL: Timespec = Timespec {
 };
 /// The mode of a link in `/proc/<pid>/fd` shows how the file was opened.
 const WRITABLE: u32 = 0o200;
-const MODEL_WORDS: [&str; 4] = ["ckpt", "checkpoint", "model", "weights"];
+const MODEL_WORDS: [&str; 5] = ["ckpt", "chkpt", "checkpoint", "model", "weights"];
+const LOG_WORDS: [&str; 7] = ["log", "out", "err", "lock", "result", "metric", "(deleted)"];
 const LOG_EXTENSIONS: [&str; 10] = [
     "log", "txt", "csv", "tsv", "jsonl", "out", "err", "lock", "db", "tfevents",
 ];
@@ -78,8 +82,12 @@ impl Drop for Suspended {
 /// The name of a model that one of them is writing.
 pub(super) fn between_writes(
     processes: &[Process],
+    order: &OrderV1,
     may_suspend: bool,
 ) -> Result<Suspended, String> {
+    let checkpoints = (order.variables.iter()).rfind(|(name, _)| name == DIRECTORY_VARIABLE);
+    let open_model =
+        |process: &Process| open_model(process, checkpoints.map(|(_, path)| Path::new(path)));
     let is_exposed = |one: &&Process| !python::catches(one.pid, Signal::TERM) && !is_shell(one.pid);
     let mut exposed = Vec::from_iter(processes.iter().filter(is_exposed).cloned());
     exposed.iter().find_map(open_model).map_or(Ok(()), Err)?;
@@ -109,7 +117,7 @@ fn is_halted(process: &Process) -> bool {
 }
 
 /// It reads only `/proc`, so a slow disk cannot block it.
-fn open_model(process: &Process) -> Option<String> {
+fn open_model(process: &Process, checkpoints: Option<&Path>) -> Option<String> {
     // What cannot be read is gone.
     let descriptors = std::fs::read_dir(format!("/proc/{}/fd", process.pid));
     let mut writable = (descriptors.into_iter().flatten().flatten()).filter(|entry| {
@@ -120,16 +128,63 @@ fn open_model(process: &Process) -> Option<String> {
     writable.find_map(|entry| {
         let path = std::fs::read_link(entry.path()).unwrap_or_default();
         let name = path.file_name()?.to_string_lossy();
-        may_be_model(&name).then(|| name.into_owned())
+        may_be_model(&path, checkpoints).then(|| name.into_owned())
     })
 }
 
 /// A log stays open for the whole run, also if it is named after the model.
-fn may_be_model(name: &str) -> bool {
-    let has_word = MODEL_WORDS.iter().any(|word| name.contains(word));
-    let is_log = name
-        .split('.')
-        .skip(1)
-        .any(|part| LOG_EXTENSIONS.contains(&part));
-    has_model_extension(name) || has_word && !is_log
+fn may_be_model(path: &Path, checkpoints: Option<&Path>) -> bool {
+    let name_of = |path: &Path| {
+        path.file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .to_lowercase()
+    };
+    let has_word = |name: &str| MODEL_WORDS.iter().any(|word| name.contains(word));
+    let name = name_of(path);
+    let extensions = || name.split('.').skip(1);
+    let is_log = extensions().any(|part| LOG_EXTENSIONS.contains(&part));
+    let unnumbered = name.trim_end_matches(|letter: char| !letter.is_alphabetic());
+
+    // A name such as `actor` or `lr0.1_critic` says nothing, so its directory decides.
+    let is_plain = !extensions().any(|part| part.starts_with(char::is_alphabetic))
+        && !LOG_WORDS.iter().any(|word| name.contains(word));
+    let is_among_models = checkpoints.is_some_and(|directory| path.starts_with(directory))
+        || path
+            .parent()
+            .is_some_and(|parent| has_word(&name_of(parent)));
+
+    has_model_extension(&name)
+        || has_model_extension(unnumbered)
+        || has_word(&name) && !is_log
+        || is_plain && is_among_models
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_model_is_told_from_a_log_by_its_name_and_directory() {
+        let check = |path| may_be_model(Path::new(path), Some(Path::new("/w/state")));
+        for path in [
+            "/w/state/a/actor",
+            "/w/models/lr0.1_critic",
+            "/w/net.chkpt",
+            "/w/net.pt.3",
+            "/w/a.h5",
+        ] {
+            assert!(check(path), "{path}");
+        }
+        for path in [
+            "/w/state/stdout",
+            "/w/models/LOG",
+            "/w/models/stats.json",
+            "/w/model.log",
+            "/w/actor",
+            "pipe:[3]",
+        ] {
+            assert!(!check(path), "{path}");
+        }
+    }
 }

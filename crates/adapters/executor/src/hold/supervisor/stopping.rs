@@ -182,7 +182,12 @@ impl Supervisor {
             return self.begin_kill(now_ms);
         }
         if over(self.stopping.saves_until_ms) {
-            self.end_after_saving("it saved no complete checkpoint on this node", now_ms)?;
+            // The node reports a stored checkpoint only if it asked for it.
+            let why = match self.stopping.reason {
+                Some((StopReason::TimeLimit, _)) => "the time for its last checkpoint is over",
+                _ => "it saved no complete checkpoint on this node",
+            };
+            self.end_after_saving(why, now_ms)?;
         }
         if over(self.stopping.term_at_ms) {
             self.stopping.term_at_ms = None;
@@ -390,7 +395,8 @@ impl Supervisor {
         let save = &mut self.stopping.save;
         let mut waits = save.as_ref().is_some_and(|save| save.expects_file(now_ms));
         // A launcher such as torchrun passes the signal on to its workers.
-        let suspended = saving::between_writes(&tree, self.job.screen.is_none() && !waits);
+        let suspended =
+            saving::between_writes(&tree, &self.order, self.job.screen.is_none() && !waits);
         if suspended.is_err() {
             let save = save.get_or_insert(saving::Save::new(now_ms, at_ms));
             waits = save.continues(now_ms);

@@ -109,14 +109,11 @@ pub(crate) fn is_surely_model(path: &str) -> bool {
         || MODEL_ENDINGS.iter().any(|ending| path.ends_with(ending))
 }
 
-/// Whether `torch.save` wrote it: a ZIP file that starts with its pickle, or the older format with its magic number.
 fn is_of_pytorch(at: (&Path, &str), path: &str) -> bool {
     let mut start = Vec::new();
     let read =
         crate::os::beneath::open(at, path).and_then(|file| file.take(300).read_to_end(&mut start));
-    read.is_ok()
-        && (start.starts_with(b"PK") && start.windows(9).any(|name| name == b"/data.pkl")
-            || start.starts_with(b"\x80\x02\x8a\x0a\x6c\xfc"))
+    read.is_ok() && formats::weights::integrity::is_of_pytorch(&start)
 }
 
 fn is_named_like_result(path: &str) -> bool {
