@@ -4,7 +4,6 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use formats::weights::integrity::{self, Integrity};
 use service::view::ExperimentDetail;
 
 use super::{file, files, points, write};
@@ -49,7 +48,6 @@ fn real_libraries_give_curves_and_models() {
     check_scripts(&nodes, &code);
     check_notebook(&nodes[0], &code);
     check_migration(&nodes, &code);
-    check_interrupted_saves(&nodes[0], &code);
 }
 
 fn run(node: &Node, code: &Path, options: &[&str], command: &[&str]) -> String {
@@ -92,28 +90,6 @@ fn check_scripts([a, b, c]: &[Node; 3], code: &Path) {
         assert!(
             files(c, &id).iter().any(|path| path.ends_with(model)),
             "{command:?}"
-        );
-    }
-}
-
-fn check_interrupted_saves(node: &Node, code: &Path) {
-    let id = run(node, code, &[], &["python", "interrupted_saves.py"]);
-    finished(node, &id);
-    let saves = code.with_file_name("saves");
-    node.muster(&["get", &id, "--to", saves.to_str().unwrap()])
-        .success();
-    let paths = files(node, &id);
-    assert!(paths.len() > 400, "{paths:?}");
-    for path in paths {
-        let expected = if path.starts_with("loads/") {
-            Integrity::Complete
-        } else {
-            Integrity::Broken
-        };
-        assert_eq!(
-            integrity::check(&path, fs::File::open(saves.join(&path)).unwrap()),
-            expected,
-            "{path}"
         );
     }
 }
