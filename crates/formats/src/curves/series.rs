@@ -143,7 +143,7 @@ impl Curves {
         let is_of_next_training = !has("epoch")
             && !has("step")
             && known.zip(step).is_some_and(|(curve, step)| {
-                curve.restarts < self.restarts && step > curve.last_step
+                curve.restarts < self.restarts && step >= curve.last_step
             });
         self.restarts +=
             usize::from(goes_back && has("epoch") && !name.contains("best") && !has("best"));

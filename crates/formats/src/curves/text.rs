@@ -6,6 +6,7 @@
 mod best;
 mod filter;
 mod headings;
+mod mentions;
 mod order;
 mod position;
 mod simplify;
@@ -18,6 +19,7 @@ use regex::Regex;
 use self::filter::Part;
 pub(super) use self::filter::{Filter, KERAS_BAR, MAX_COUNTED_LINE_BYTES};
 use self::headings::Headings;
+use self::mentions::{Mention, Mentions};
 use self::position::{COUNTER, Counters, take_counters};
 use self::simplify::simplified;
 pub(super) use self::simplify::{without_other_numbers, without_remarks};
@@ -75,6 +77,7 @@ pub(super) struct TextCurves {
     evaluates_by_steps: Option<bool>,
     order: order::Order,
     best: best::Best,
+    mentions: Mentions,
     is_resumed: bool,
     pub(super) filter: Filter,
     /// The epoch of the last finished progress bar with results, and the first total of each kind in that epoch.
@@ -127,6 +130,7 @@ impl TextCurves {
             .chain(self.order.periodic_warning())
             .chain(self.unread.remarks.warning())
             .chain(self.best.warning())
+            .chain(self.mentions.warning.clone())
     }
 
     pub(super) fn read(&mut self, line: &str) -> Vec<Scalar> {
@@ -140,6 +144,9 @@ impl TextCurves {
                 }
                 Row::Complete(position, values) => {
                     self.epoch = position.epoch.or(self.epoch);
+                    if let Some(epoch) = position.epoch {
+                        self.mentions.confirm(epoch);
+                    }
                     let step = self.steps.of(position);
                     self.add(&values, &["table".to_owned()], step)
                 }
@@ -196,6 +203,11 @@ impl TextCurves {
             self.best.set(counters.own.epoch.filter(is_earlier));
         } else if has_counter {
             self.best.set(None);
+        }
+        match (scalars.first(), counters.own.epoch) {
+            (Some(point), None) => self.mentions.see_point(&point.tag),
+            (Some(_), Some(epoch)) if self.epoch == Some(epoch) => self.mentions.confirm(epoch),
+            _ => {}
         }
         self.order
             .see(self.epoch, if has_counter { &[] } else { &scalars });
@@ -349,10 +361,17 @@ impl TextCurves {
             // PyTorch's schedulers count epochs by themselves.
             let is_of_scheduler =
                 has_any("reducing adjusting") && line.contains("of group") && self.epoch.is_some();
+            let mention = Mention {
+                epoch,
+                words: &words,
+                is_start,
+                is_end,
+            };
             if (follows || !is_setting)
                 && !looks_back
                 && !is_of_scheduler
                 && (!looks_ahead || line.starts_with('|'))
+                && self.mentions.announces(&mention, self.epoch)
             {
                 self.epoch = Some(epoch);
                 self.headings.set(None);

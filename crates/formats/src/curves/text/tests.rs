@@ -1,4 +1,5 @@
 mod ignored;
+mod mentions;
 mod names;
 mod phrasings;
 mod rounds;
