@@ -205,7 +205,7 @@ impl Unread {
 }
 
 /// Whether a number has more significant digits than settings have.
-fn is_long(number: &str) -> bool {
+pub(super) fn is_long(number: &str) -> bool {
     !number.contains('e') && number.trim_matches(['-', '0', '.']).len() > 3
 }
 

@@ -6,9 +6,9 @@ use regex::{Captures, Regex};
 
 use super::{NOISE, compiled, is_noise};
 use crate::curves::names::{ends_in_result, is_among, is_result, is_setting, is_split, parts};
-use crate::curves::unread::names_no_result;
+use crate::curves::unread::{is_long, names_no_result};
 
-/// Without a counter, a line with more numbers lists settings, unless most are results.
+/// Without a counter, a line with more numbers lists settings, unless most are results or a result has many digits.
 const MAX_VALUES_WITHOUT_COUNTER: usize = 8;
 /// After one of these, a name is part of a sentence.
 const PROSE: &str = "with the to from of at and a an in for than by on is was if";
@@ -205,7 +205,15 @@ fn all_values_in(line: &str, has_counter: bool, has_curve: impl Fn(&str) -> bool
     reported.values = with_splits(&written);
     // A name without a value at the end shows that each value stands before its name.
     let is_reversed = rest.starts_with(' ') && is_among(rest.trim(), "loss acc accuracy");
-    if is_reversed || !has_counter && count > MAX_VALUES_WITHOUT_COUNTER.max(written.len() * 3 / 2)
+    let is_measured = || {
+        written
+            .iter()
+            .any(|one| is_result(&one.name) && is_long(&one.value.to_string()))
+    };
+    if is_reversed
+        || !has_counter
+            && count > MAX_VALUES_WITHOUT_COUNTER.max(written.len() * 3 / 2)
+            && !is_measured()
     {
         reported.values.clear();
     }

@@ -516,3 +516,11 @@ fn indexes_rates_and_progress_messages_are_told_apart() {
         assert_eq!(read(line), expected, "{line}");
     }
 }
+
+#[test]
+fn results_with_more_digits_than_settings_have_count_among_many_other_numbers() {
+    let others = "'TP': 4, 'TN': 9, 'FP': 3, 'FN': 0, 'cut': 0.5, 'delay': 0, 'level': 1}";
+    let points = |value| read(&format!("{{'f1': {value}, 'recall': 0.5, {others}"));
+    assert_eq!(points("0.677961"), "f1@0=0.677961 recall@0=0.5");
+    assert_eq!(points("0.00001"), "");
+}
