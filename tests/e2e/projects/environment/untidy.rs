@@ -185,3 +185,20 @@ fn the_active_environment_replaces_a_conda_file_that_no_node_can_build() {
     assert!(job.said.contains("no node has conda"), "{}", job.said);
     assert!(job.log.contains("got 1.0 1.0"), "{}", job.log);
 }
+
+#[test]
+fn a_module_on_the_search_path_of_an_option_does_not_rule_out_the_environment() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let path = environment(&index, &lab.path().join("venv"));
+    let script = format!("import sitelib\n{SHOW}");
+    let root = checkout(&lab, &[("t.py", &script), ("../far/sitelib.py", "")]);
+    let far = root.with_file_name("far");
+    let command = format!("--env PYTHONPATH={} python t.py", far.display());
+    let said = ran(&node, &root, &command, &[("PATH", &path)]).said;
+    assert!(
+        said.contains("packages:") && !said.contains("the node's own"),
+        "{said}"
+    );
+}

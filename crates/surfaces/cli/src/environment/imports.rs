@@ -23,6 +23,8 @@ pub(crate) struct Code {
     pub(crate) start: PathBuf,
     /// The Python that runs it here, if that is not the one on `PATH`.
     pub(crate) interpreter: Option<PathBuf>,
+    /// The `PYTHONPATH` that an option gives the job.
+    pub(crate) python_path: Option<String>,
     /// The environment that runs it here.
     pub(crate) active: Option<super::Active>,
 }
@@ -273,6 +275,7 @@ mod tests {
         let code = Code {
             start: root.path().to_owned(),
             interpreter: None,
+            python_path: None,
             active: None,
             scripts: vec![
                 write("train.py", train),

@@ -133,6 +133,7 @@ pub(super) fn capture(root: Option<&Path>, code: &Code) -> Result<Found, Error> 
         &ask(
             &BTreeSet::new(),
             code.active.as_ref().map(|active| active.python.as_path()),
+            code,
         )?,
         root,
     )
@@ -157,7 +158,7 @@ fn python_alone(needs: &Needs, code: &Code) -> Option<Found> {
         .active
         .as_ref()
         .filter(|active| code.interpreter.is_none() && active.is_started)?;
-    let mut live = ask(&needs.all, Some(&active.python)).ok()?; // It does not run here either.
+    let mut live = ask(&needs.all, Some(&active.python), code).ok()?; // It does not run here either.
     if live
         .missing
         .iter()
@@ -192,7 +193,7 @@ pub(super) fn needed(needs: &Needs, code: &Code) -> Result<Live, String> {
         .as_ref()
         .or(code.active.as_ref().map(|active| &active.python));
     let mut live =
-        ask(&needs.all, python.map(PathBuf::as_path)).map_err(|error| error.to_string())?;
+        ask(&needs.all, python.map(PathBuf::as_path), code).map_err(|error| error.to_string())?;
     if let Some(name) = live
         .missing
         .iter()
@@ -405,7 +406,14 @@ fn pytorch_index(version: &str) -> Option<String> {
 }
 
 /// Asks the Python that this shell would run.
-fn ask(modules: &BTreeSet<String>, interpreter: Option<&Path>) -> Result<Live, Error> {
+fn ask(modules: &BTreeSet<String>, interpreter: Option<&Path>, code: &Code) -> Result<Live, Error> {
+    let python_path = code
+        .python_path
+        .as_ref()
+        .map(|given| match std::env::var("PYTHONPATH") {
+            Ok(exported) => format!("{given}:{exported}"),
+            Err(_) => given.clone(),
+        });
     let mut last = String::new();
     for program in interpreter
         .and_then(Path::to_str)
@@ -415,6 +423,7 @@ fn ask(modules: &BTreeSet<String>, interpreter: Option<&Path>) -> Result<Live, E
         let run = Command::new(program)
             .args(["-c", QUESTION])
             .args(modules)
+            .envs(python_path.iter().map(|value| ("PYTHONPATH", value)))
             .stdin(Stdio::null())
             .output();
         let output = match run {

@@ -72,6 +72,9 @@ pub(super) async fn store_environment(
             start: (source.map(|captured| captured.root.join(&captured.working_directory)))
                 .unwrap_or_default(),
             interpreter: None,
+            python_path: (arguments.options.variables.iter())
+                .rfind(|(name, _)| name == "PYTHONPATH")
+                .map(|(_, value)| value.clone()),
             active,
         },
         job_variables: (arguments.options.variables.iter())
