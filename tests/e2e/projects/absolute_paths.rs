@@ -120,3 +120,40 @@ fn a_clone_names_the_paths_that_its_job_may_lack() {
         assert_eq!(said.contains("warning"), !expected.is_empty(), "{said}");
     }
 }
+
+#[test]
+fn an_input_in_a_directory_that_is_private_to_the_job_is_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for place in ["/tmp", "/var/tmp", "/dev/shm"] {
+        let directory = tempfile::Builder::new()
+            .prefix("scans")
+            .tempdir_in(place)
+            .unwrap();
+        std::fs::write(directory.path().join("c.json"), "{}").unwrap();
+        let whole = directory.path().to_str().unwrap();
+        let name = whole.rsplit('/').next().unwrap();
+        let joined = format!("p = os.path.join('{place}', '{name}', 'c.json')");
+        for (file, line, arguments, count) in [
+            ("a.py", "p = '@/c.json'", "", 1),
+            ("a.py", "rows = glob(f'@/{part}*.json')", "", 1),
+            ("a.py", joined.as_str(), "", 1),
+            ("a.yaml", "root: @", "", 1),
+            ("a.sh", "cat ${DATA:-@}/c.json", "", 1),
+            ("a.py", "", " --root @", 1),
+            ("a.py", "root = '@'", " --root=@", 1),
+            ("a.py", "p = '@/absent.json'", "", 0),
+            ("a.py", "open('@/c.json', 'w')", " --out @", 0),
+        ] {
+            let root = checkout(&lab, &[(file, &line.replace('@', whole))]);
+            let command = format!("true {file}{}", arguments.replace('@', whole));
+            let said = ran(&node, &root, &command, &[]).said;
+            let warning = format!("its own {place}, without {whole}");
+            assert_eq!(
+                said.matches(&warning).count(),
+                count,
+                "{line} {arguments}: {said}"
+            );
+        }
+    }
+}

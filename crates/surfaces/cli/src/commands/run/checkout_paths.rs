@@ -133,6 +133,9 @@ pub(super) fn redirect(
     {
         checkout.check_relative(values, &start);
     }
+    for path in &named.temporary {
+        checkout.check_temporary(path);
+    }
     // What the code reads is an input, even if `--output` names it too.
     for output in &request.outputs {
         if let Some(at) = checkout
@@ -193,9 +196,7 @@ fn abridged(warnings: BTreeSet<String>) -> Vec<String> {
     let mut warnings = Vec::from_iter(warnings);
     if warnings.len() > MAX_WARNINGS {
         let more = warnings.split_off(MAX_WARNINGS).len();
-        warnings.push(format!(
-            "the same holds for {more} more paths in the command"
-        ));
+        warnings.push(format!("the same holds for {more} more paths"));
     }
     warnings
 }
@@ -314,14 +315,20 @@ impl Checkout<'_> {
             self.warned.push(whole);
         } else if !path.is_empty() && !path.starts_with('/') {
             self.check_directory(&normalized(&start.join(path)), start);
-        } else if self.is_temporary_input(Path::new(path)) {
-            self.warnings.insert(format!(
-                "the job has its own /tmp, without {path}; if it reads that, store it with `muster data put` and add `--data`"
-            ));
+        } else {
+            self.check_temporary(Path::new(path));
         }
     }
 
-    fn is_temporary_input(&self, path: &Path) -> bool {
+    fn check_temporary(&mut self, path: &Path) {
+        // A link may lead there from any directory.
+        let real = path.canonicalize().unwrap_or_default();
+        let Some(place) = [path, &real]
+            .into_iter()
+            .find_map(inputs::private_directory_of)
+        else {
+            return;
+        };
         let is_elsewhere = self
             .names
             .iter()
@@ -334,7 +341,12 @@ impl Checkout<'_> {
                     .read_dir()
                     .is_ok_and(|mut entries| entries.next().is_some())
         };
-        path.starts_with("/tmp") && path != Path::new("/tmp") && is_elsewhere && has_content()
+        if is_elsewhere && has_content() {
+            self.warnings.insert(format!(
+                "the job has its own {place}, without {}; if it is an input, move it into the checkout or to a directory that the nodes share",
+                path.display()
+            ));
+        }
     }
 
     /// Warns of a submitted directory that also has ignored files, such as data beside a `.gitkeep`.

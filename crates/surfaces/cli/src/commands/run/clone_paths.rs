@@ -9,7 +9,7 @@ use api::{CloneRequest, ExperimentDetail};
 use super::checkout_paths::is_output;
 use super::included::normalized;
 use super::inputs::earlier::find_below;
-use super::inputs::{SHARED_MEMORY, SHARED_MEMORY_WARNING};
+use super::inputs::{SHARED_MEMORY, SHARED_MEMORY_WARNING, private_directory_of};
 use crate::client::{encode, parse};
 use crate::commands::Session;
 
@@ -72,7 +72,7 @@ pub(in crate::commands) async fn warn(
     let mut paths = Vec::from_iter(inputs.filter(|value| {
         let path = Path::new(value);
         // Other absolute paths are the node's.
-        (path.is_relative() || value.starts_with("/tmp/"))
+        (path.is_relative() || private_directory_of(path).is_some())
             && path.file_name().is_some()
             && path.exists()
     }));

@@ -14,6 +14,7 @@ mod python;
 mod settings;
 mod shell;
 mod source;
+mod temporary;
 mod variables;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +28,7 @@ use self::directories::OutputDirectories;
 pub(super) use self::lines::is_output_in;
 use self::lines::{context_of, has_output_word, identifier, is_loaded};
 use self::source::{extension, is_script, source_of};
+pub(super) use self::temporary::private_directory_of;
 use self::variables::{READERS, names_in_python, names_of_runtime, variable_warnings};
 use super::included::{normalized, relative};
 use crate::capture::Capture;
@@ -45,6 +47,8 @@ const SETTINGS: [&str; 8] = ["json", "yaml", "yml", "toml", "ini", "cfg", "conf"
 pub(super) struct Named {
     /// Those that exist here, whether or not they are submitted.
     pub(super) paths: BTreeSet<PathBuf>,
+    /// Absolute paths in directories for temporary files.
+    pub(super) temporary: BTreeSet<PathBuf>,
     /// About variables, file times and the home directory.
     pub(super) warnings: Vec<String>,
     /// Directories that exist here, and that the code writes into without making them.
@@ -172,6 +176,7 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture, sweep: &str) -> 
     warnings.extend(scan.shared_memory_warning(&request.command));
     Named {
         paths: &scan.read - &scan.written,
+        temporary: scan.temporary_inputs(&request.command),
         warnings,
         imported: scan.imported,
         output_directories: scan.output_directories.needed(),

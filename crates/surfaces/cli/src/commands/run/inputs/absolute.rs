@@ -21,10 +21,12 @@ fn code_lines(file: &Path) -> Vec<String> {
 }
 
 /// The line with the values of the variables that often start a path.
-fn expanded(line: &str) -> String {
+pub(super) fn expanded(line: &str) -> String {
     let mut line = line.replace("~/", "$HOME/");
     for name in ["HOME", "USER", "SCRATCH", "WORK"] {
-        if let Ok(value) = std::env::var(name) {
+        if line.contains('$')
+            && let Ok(value) = std::env::var(name)
+        {
             line = line
                 .replace(&format!("${{{name}}}"), &value)
                 .replace(&format!("${name}"), &value);
