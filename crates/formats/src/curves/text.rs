@@ -204,16 +204,37 @@ impl TextCurves {
         } else if has_counter {
             self.best.set(None);
         }
-        match (scalars.first(), counters.own.epoch) {
-            (Some(point), None) => self.mentions.see_point(&point.tag),
-            (Some(_), Some(epoch)) if self.epoch == Some(epoch) => self.mentions.confirm(epoch),
-            _ => {}
+        if let Some(point) = scalars.first() {
+            self.check_epoch(point, counters.own.epoch, current, &rest);
         }
         self.order
             .see(self.epoch, if has_counter { &[] } else { &scalars });
         let used = Vec::from_iter(scalars.iter().map(|scalar| scalar.value));
         self.unread.see(line, &used, has_counter);
         scalars
+    }
+
+    /// For a line that gave `point`. It names the epoch `own`, and follows the epoch `previous`.
+    fn check_epoch(&mut self, point: &Scalar, own: Option<i64>, previous: Option<i64>, line: &str) {
+        let Some(epoch) = own else {
+            return self.mentions.see_point(&point.tag);
+        };
+        if self.epoch != own {
+            return;
+        }
+        let mut before_counter = line.split('|').take(1).flat_map(parts);
+        let Some(word) = before_counter.find(|word| is_among(word, mentions::SAVING)) else {
+            return self.mentions.confirm(epoch);
+        };
+        let mention = Mention {
+            epoch,
+            words: &[word],
+            is_start: false,
+            is_end: true,
+        };
+        if !self.mentions.announces(&mention, previous) {
+            self.epoch = previous;
+        }
     }
 
     /// `line` is simplified, and without its counters.

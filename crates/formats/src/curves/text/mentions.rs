@@ -8,8 +8,9 @@ use crate::curves::names::{is_among, is_evaluation};
 
 /// Kinds of lines that are remembered.
 const MAX_KINDS: usize = 256;
+pub(super) const SAVING: &str = "save saved saving";
 
-/// A line that names an epoch and has no result.
+/// A line that names an epoch and has no result, or only that of a saved model.
 pub(super) struct Mention<'a> {
     pub(super) epoch: i64,
     pub(super) words: &'a [&'a str],
@@ -109,14 +110,14 @@ impl Mentions {
             return true;
         }
 
-        let is_phase = line.is_start || line.words.iter().any(|word| is_evaluation(word));
+        let has_any = |list| line.words.iter().any(|word| is_among(word, list));
+        let is_phase = line.is_start
+            || has_any("result results metrics stats summary report")
+            || line.words.iter().any(|word| is_evaluation(word));
         // A checkpoint is often numbered from another start than the printed epochs.
-        let is_of_file = line
-            .words
-            .iter()
-            .any(|word| is_among(word, "save saved saving checkpoint ckpt"));
+        let is_of_file = has_any(SAVING) || has_any("checkpoint ckpt");
         let is_plausible = match named.saturating_sub(previous) {
-            ..=0 => named <= 1 && !is_of_file,
+            ..=0 => !has_any(SAVING),
             1 => self.has_gaps || !is_of_file,
             2.. => self.has_gaps || line.is_end || is_of_file,
         };

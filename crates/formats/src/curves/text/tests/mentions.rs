@@ -30,6 +30,7 @@ fn a_remark_on_another_epoch_moves_no_result() {
         for (remark, offset) in [
             ("Saved checkpoint for epoch #", 1),
             ("Saved epoch #", -1),
+            ("Saving the model of epoch # with acc 0.5", 1),
             ("Wrote checkpoint of epoch #", 1),
             ("Early stopping in epoch # unless it improves", 10),
             ("Decay at epoch #", 3),
@@ -64,6 +65,16 @@ fn a_remark_in_any_words_gives_the_right_steps_or_a_warning() {
 #[test]
 fn a_remark_gives_the_epoch_that_no_other_line_prints() {
     for (lines, steps, warnings) in [
+        (
+            "Epoch 4 acc 0.1;Checkpoint epoch 2;@;Checkpoint epoch 3;@",
+            vec![2, 3],
+            0,
+        ),
+        (
+            "Epoch 0 acc 0.1;Results of epoch 5;@;Results of epoch 10;@",
+            vec![5, 10],
+            0,
+        ),
         ("Saved epoch 1;@;Saved epoch 2;@", vec![1, 2], 0),
         (
             "Epoch 0 acc 0.1;Running epoch 1;@;Running epoch 2;@",
