@@ -176,7 +176,10 @@ const WARNINGS: &[(&str, &str)] = &[
     ("true conf/paths.yaml", "--include ../scans`"),
     ("python3 predict.py", "--include logs`"),
     ("python3 score.py", "--include logs`"),
-    ("python3 rooted.py", "--include .env`"),
+    (
+        "python3 rooted.py",
+        "--include .env`; that stores any credentials",
+    ),
     ("python3 site_of.py", "--include .env`"),
     ("python3 suffix.py", "--include data/lab_results.csv`"),
     ("python3 launch.py", "--include ../scans`"),

@@ -67,9 +67,13 @@ pub(in super::super) fn warnings_of<'a>(
         0 => String::new(),
         count => format!(" and {count} more"),
     };
+    let caution = match names.iter().any(|name| name.contains(".env")) {
+        true => "; that stores any credentials in it with the code, so pass those with `--secret`",
+        false => "",
+    };
     let of_others = (!names.is_empty()).then(|| {
         format!(
-            "the code names {}{more}, which the job will not have; if it is an input, add `{options}`",
+            "the code names {}{more}, which the job will not have; if it is an input, add `{options}`{caution}",
             names.join(", ")
         )
     });
