@@ -122,7 +122,7 @@ fn is_measured(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     name.starts_with("eval_")
         || is_among(&name, "loss acc accuracy auc f1 mrr")
-        || is_result(&name) && name.contains('@')
+        || is_result(&name) && (name.contains('@') || name.contains("loss"))
         || is_result(&name) && parts(&name).any(is_split) && !name.contains("precision")
 }
 

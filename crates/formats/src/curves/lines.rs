@@ -4,6 +4,7 @@
 mod buffer;
 mod counting;
 mod labels;
+mod lightning;
 mod overwritten;
 mod patterns;
 mod unnamed;
@@ -82,6 +83,7 @@ pub struct LineMetrics {
     /// For each stream, the previous line if it ended in a carriage return.
     redrawn: [String; 2],
     overwritten: overwritten::Overwritten,
+    lightning: lightning::Lightning,
     unnamed: unnamed::Unnamed,
     wrapped: Option<wrapped::Message>,
     trainer: Trainer,
@@ -143,7 +145,7 @@ impl LineMetrics {
 
     /// Whether [`Self::read`] would make nothing of a line that ends in a line break. This is much faster than that.
     pub fn skips(&mut self, line: &[u8], is_stdout: bool, at_ms: u64) -> bool {
-        let has_marks = matches!(line, [] | [b'-' | b'*' | b'#', ..])
+        let has_marks = matches!(line, [] | [b'-' | b'*' | b'#', ..] | [.., 0x1b, b'[', b'A'])
             || line
                 .iter()
                 .any(|byte| matches!(byte, b':' | b'=' | b'|' | b'"' | 0x80..));
@@ -220,6 +222,7 @@ impl LineMetrics {
         if line.is_stdout && !line.is_redrawn {
             self.trainer.add_other_line(line.at_ms);
         }
+        let text = self.lightning.without_values(text, &previous);
         // Spaces erase the line, as does the control sequence.
         let overwrites = !text.is_empty() || line.text.contains(' ') || line.text.ends_with('K');
         if overwrites && self.patterns.is_empty() {

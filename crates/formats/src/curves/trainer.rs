@@ -25,6 +25,14 @@ pub(super) struct Trainer {
     others: VecDeque<u64>,
     /// The totals of evaluation bars.
     nested: BTreeSet<i64>,
+    /// The total of the training bar, if that is not in the first row.
+    lower_total: Option<i64>,
+    /// The rows below the first that were erased, and are about to be drawn again.
+    erased_rows: BTreeSet<usize>,
+    /// The total of the bar in the first row, and whether it was ever drawn partly done.
+    top: Option<(i64, bool)>,
+    /// The total of a bar that was above the training bar, and so counts something else.
+    outer_total: Option<i64>,
     last_step: Option<i64>,
     /// A line has waited in vain, and no bar has appeared since.
     lacks_bar: bool,
@@ -61,18 +69,45 @@ impl Trainer {
         if is_complete && text.len() > 10 && text.bytes().all(|byte| byte == b' ') {
             self.is_erased = true;
         }
+        if is_complete && self.is_erased && text.trim_start_matches(CURSOR_UP).is_empty() {
+            self.erased_rows.insert(text.len() / CURSOR_UP.len());
+        }
         let Some((label, step, total)) = bar(text) else {
             return;
         };
+        let is_training = label.trim().bytes().all(|byte| byte.is_ascii_digit());
         if text.contains(CURSOR_UP) && !text.starts_with(CURSOR_UP) {
             self.nested
                 .extend((self.nested.len() < MAX_WAITING).then_some(total));
+            if self.erased_rows.remove(&text.matches(CURSOR_UP).count()) && is_training {
+                self.see_lower_bar(step, total, now_ms);
+            }
+        } else if self.lower_total.is_some() || self.outer_total == Some(total) {
+            // A finished bar is drawn in the first row.
+            self.lower_total.take_if(|own| is_complete && *own == total);
         } else if is_complete || !self.nested.contains(&total) {
-            let is_training = label.trim().bytes().all(|byte| byte.is_ascii_digit());
+            let has_progress = is_training && (1..total).contains(&step);
+            self.top = Some((total, has_progress || self.top == Some((total, true))));
             self.lacks_bar &= !is_training;
             if std::mem::take(&mut self.is_erased) && is_training && step > 0 {
                 self.steps.push_back((step, now_ms));
             }
+        }
+    }
+
+    /// For a bar below the first that is drawn after a line. That of an evaluation is finished by then.
+    fn see_lower_bar(&mut self, step: i64, total: i64, now_ms: u64) {
+        if self.lower_total.is_none()
+            && (1..total).contains(&step)
+            && !matches!(self.top, Some((_, true)))
+        {
+            self.lower_total = Some(total);
+            self.outer_total = self.top.map(|(total, _)| total);
+            self.steps.clear();
+        }
+        if self.lower_total == Some(total) {
+            self.lacks_bar = false;
+            self.steps.push_back((step, now_ms));
         }
     }
 
@@ -125,6 +160,37 @@ fn bar(text: &str) -> Option<(&str, i64, i64)> {
 #[cfg(test)]
 mod tests {
     use crate::curves::lines::{Line, LineMetrics};
+
+    #[test]
+    fn a_training_bar_below_another_bar_gives_the_steps() {
+        let bar = |counts: &str| format!("\r 33%|###   | {counts} [00:01<00:02, 3it/s]");
+        let erased = format!("\r{}\r", " ".repeat(40));
+        // A loop over folds, and an evaluation that has taken the free first row.
+        for above in ["0/5", "4/4"].map(bar) {
+            let mut text = format!("{above}\n{}\u{1b}[A", bar("0/12"));
+            for step in [3, 6, 12] {
+                let own = bar(&format!("{step}/12"));
+                let result = format!("{{'loss': 2.0, 'epoch': {step}.5}}");
+                text += &format!("{erased}\n{erased}\u{1b}[A{above}\n{own}\u{1b}[A\n{result}\n");
+            }
+            let text = text.replace('\r', "\n");
+            let points = LineMetrics::points_in(&text);
+            let steps = points
+                .filter(|point| point.tag == "loss")
+                .map(|point| point.step);
+            assert_eq!(Vec::from_iter(steps), [3, 6, 12], "{above}");
+        }
+    }
+
+    #[test]
+    fn a_loss_within_a_name_makes_a_dict_with_an_epoch_one_of_results() {
+        assert!(LineMetrics::has_points(
+            "{'epoch': 0, 'aap_loss_avg': '390.7043'}"
+        ));
+        assert!(!LineMetrics::has_points(
+            "{'epoch': 9, 'aap_loss_weight': 0.2}"
+        ));
+    }
 
     #[test]
     fn a_line_that_the_script_writes_through_tqdm_shifts_no_step() {

@@ -425,7 +425,10 @@ impl Console {
         while let Ok(batch) = self.files.batches.recv() {
             self.take_batch(batch, recorder);
         }
-        let of_bars = self.sources.overwritten_warning(self.lines.overwritten());
+        let of_bars = self
+            .sources
+            .lightning_warning(self.lines.shown_by_lightning())
+            .or_else(|| self.sources.overwritten_warning(self.lines.overwritten()));
         let of_rows = self
             .lines
             .unnamed_warning()

@@ -121,6 +121,10 @@ impl RecordLines {
         self.metrics.overwritten()
     }
 
+    pub(super) fn shown_by_lightning(&self) -> Vec<&str> {
+        self.metrics.shown_by_lightning()
+    }
+
     pub(super) fn unnamed_warning(&self) -> Option<String> {
         let row = self.metrics.unnamed()?;
         Some(format!(

@@ -88,10 +88,10 @@ impl Overwritten {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::super::{Line, LineMetrics};
 
-    fn read(text: &str) -> LineMetrics {
+    pub(in crate::curves) fn read(text: &str) -> LineMetrics {
         let mut metrics = LineMetrics::default();
         for line in text.split_inclusive(['\r', '\n']) {
             metrics.read(Line {

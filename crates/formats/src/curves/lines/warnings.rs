@@ -70,6 +70,12 @@ impl LineMetrics {
         &self.overwritten.names
     }
 
+    /// The results in Lightning's progress bar, which give no points.
+    #[must_use]
+    pub fn shown_by_lightning(&self) -> Vec<&str> {
+        self.lightning.names.iter().map(String::as_str).collect()
+    }
+
     /// A row of the first series that has only numbers.
     #[must_use]
     pub fn unnamed(&self) -> Option<&str> {

@@ -124,6 +124,15 @@ impl Sources {
         ))
     }
 
+    /// Names the results of Lightning's progress bar, unless a logger has recorded them.
+    pub(super) fn lightning_warning(&self, mut names: Vec<&str>) -> Option<String> {
+        names.retain(|name| !self.by_name.keys().any(|curve| curve.contains(name)));
+        (!names.is_empty()).then(|| format!(
+            "warning: {:.400} in Lightning's progress bar give no curve, because it mixes the values of different epochs; a CSVLogger or TensorBoardLogger records them every `log_every_n_steps`",
+            names.join(", ")
+        ))
+    }
+
     /// Drops the curves of a saved history that end before their printed ones, which they would hide. Returns a warning about those.
     pub(super) fn keep_covering(&self, points: &mut Vec<Timed<MetricPoint>>) -> Option<String> {
         let mut saved: BTreeMap<String, (usize, f64)> = BTreeMap::new();
