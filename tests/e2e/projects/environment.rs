@@ -445,6 +445,69 @@ fn a_package_beside_the_checkout_has_the_files_that_it_has_here_or_is_named() {
 }
 
 #[test]
+fn the_inputs_of_an_installed_package_of_the_user_are_named() {
+    for (directory, remedy) in [
+        ("../lab", ".musterignore"),
+        ("libs/lab", "--include libs/lab/src"),
+    ] {
+        let lab = Lab::new();
+        let index = Index::new(&lab);
+        let node = builder(&lab, &index);
+        let place = lab.path().join("venv");
+        let path = environment(&index, &place);
+        let files = [
+            ("pyproject.toml", PROJECT),
+            ("backend.py", BACKEND),
+            (".gitignore", "local.yaml\nnotes.txt"),
+            ("src/lab/__init__.py", "import os\nprint('has', [os.path.exists(os.path.join(__path__[0], f)) for f in ['a.yaml', 'local.yaml']])"),
+            ("src/lab/nets/unet.py", "from ..folds import FOLD"),
+            ("src/lab/folds.py", "import os\nFOLD = os.getenv('STUDY_FOLD')"),
+            ("src/lab/a.yaml", "a: 1"),
+            ("src/lab/local.yaml", "a: 2"),
+            ("src/lab/notes.txt", "unused"),
+        ].map(|(name, text)| (format!("{directory}/{name}"), text));
+        let files = files.iter().map(|(name, text)| (name.as_str(), *text));
+        let root = checkout(
+            &lab,
+            &Vec::from_iter(files.chain([("t.py", "import lab.nets.unet")])),
+        );
+        let source = root.join(directory);
+        if remedy == ".musterignore" {
+            run(Command::new("git").arg("init").arg(&source), "git init").success();
+        }
+        install(
+            &place,
+            &["--no-index", "--editable", source.to_str().unwrap()],
+        );
+
+        let said = ran(
+            &node,
+            &root,
+            "python t.py",
+            &[("PATH", &path), ("STUDY_FOLD", "3")],
+        )
+        .said;
+        for expected in ["--env STUDY_FOLD", "lab/local.yaml", remedy] {
+            assert!(said.contains(expected), "{expected}: {said}");
+        }
+        assert!(
+            !said.contains("a.yaml") && !said.contains("notes"),
+            "{said}"
+        );
+        if remedy == ".musterignore" {
+            std::fs::write(source.join(remedy), "!src/lab/local.yaml").unwrap();
+            let job = ran(&node, &root, "python t.py", &[("PATH", &path)]);
+            assert!(
+                job.log.contains("has [True, True]") && !job.said.contains("warning"),
+                "{}{}",
+                job.said,
+                job.log
+            );
+        }
+    }
+}
+
+#[test]
 fn an_editable_installation_wins_over_what_the_requirements_name() {
     let lab = Lab::new();
     let index = Index::new(&lab);

@@ -76,6 +76,16 @@ pub(crate) struct Found {
     pub(crate) summary: String,
     /// What the user should know.
     pub(crate) warnings: Vec<String>,
+    /// The packages that the user has installed from directories.
+    pub(crate) libraries: Vec<Library>,
+}
+
+/// A package whose source is submitted.
+#[derive(Clone, Debug)]
+pub(crate) struct Library {
+    pub(crate) directory: PathBuf,
+    /// Its submitted files, if it is outside the checkout.
+    pub(crate) packed: std::collections::BTreeSet<PathBuf>,
 }
 
 /// The packages as they are submitted.
@@ -85,6 +95,7 @@ pub(crate) struct CapturedEnvironment {
     pub(crate) blob: Blob,
     /// In a line, at most as long as the cluster takes.
     pub(crate) summary: String,
+    pub(crate) libraries: Vec<Library>,
 }
 
 impl Found {
@@ -93,6 +104,7 @@ impl Found {
             spec: None,
             summary: summary.into(),
             warnings: Vec::new(),
+            libraries: Vec::new(),
         }
     }
 
@@ -127,6 +139,9 @@ impl Found {
         if let (Some(spec), Some(other)) = (&mut self.spec, other.spec) {
             append(spec, other);
         }
+        if self.libraries.is_empty() {
+            self.libraries = other.libraries;
+        }
         self
     }
 
@@ -150,6 +165,7 @@ impl Found {
             ),
             spec: Some(own),
             warnings: self.warnings.clone(),
+            libraries: self.libraries.clone(),
         })
     }
 
@@ -267,6 +283,7 @@ impl Found {
                 content: Content::Memory(encoded),
             },
             summary,
+            libraries: self.libraries.clone(),
         }))
     }
 }

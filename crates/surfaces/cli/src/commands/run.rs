@@ -82,7 +82,9 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
     pass_thread_counts(&mut request, session);
     let values = arguments.sweep.sweep.as_deref().unwrap_or_default();
     if let Some(code) = &source {
-        let lacking = checkout_paths::redirect(&mut request, code, link.as_deref(), values);
+        let libraries = environment.map(|found| found.libraries).unwrap_or_default();
+        let named = inputs::named_by(&request, code, &libraries, values);
+        let lacking = checkout_paths::redirect(&mut request, code, named, link.as_deref(), values);
         supply(lacking, code, &mut request, session).await?;
     }
     if let Some(warning) = standard_input_warning() {

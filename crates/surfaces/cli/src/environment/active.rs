@@ -282,6 +282,7 @@ fn combination(declared: &Found, own: &Found, conflicts: &[&Installed], has_all:
             declared.summary
         ),
         warnings: [declared.warnings.clone(), own.warnings.clone()].concat(),
+        libraries: own.libraries.clone(),
     }
 }
 

@@ -92,6 +92,7 @@ pub(super) fn describe(root: &Path, path: &str) -> Result<Found, Error> {
     };
     spec.files = files.finish();
     Ok(Found {
+        libraries: Vec::new(),
         spec: Some(spec),
         summary: format!("{path}, {what}"),
         warnings,

@@ -97,6 +97,7 @@ fn describe_packages(
         extras => format!(" with {}", extras.join(", ")),
     };
     Ok(Found {
+        libraries: Vec::new(),
         spec: Some(EnvironmentSpecV1 {
             kind,
             python,

@@ -10,12 +10,10 @@ use std::sync::OnceLock;
 
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
-use types::{EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1};
+use types::{EnvironmentKind, EnvironmentSpecV1};
 
-use self::pack::pack;
-use super::describe::import_path;
+use self::pack::add_local;
 use super::imports::{Code, Needs};
-use super::local::Local;
 use super::locks::extra_index;
 use super::requirements::{Files, without_credentials};
 use super::{Found, problem};
@@ -281,7 +279,7 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
     };
     let mut files = Files::default();
     let mut indexes = BTreeSet::new();
-    let mut local = 0;
+    let mut libraries = Vec::new();
     for package in &live.packages {
         if TOOLS.contains(&package.name.as_str()) {
             continue;
@@ -295,25 +293,12 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
                 lines.push(line + &substitutes::comment(live, package));
             }
             Way::Local(directory) => {
-                local += 1;
-                let inside = root
-                    .and_then(|root| Some((root, Path::new(&directory).strip_prefix(root).ok()?))); // outside: packed
-                match inside.map(|(root, path)| (root, path.to_str())) {
-                    Some((root, Some(path))) => {
-                        spec.import_paths.push(import_path(root, path));
-                        files.editable.push(Local::editable(path));
-                    }
-                    Some((_, None)) | None => {
-                        let at = format!("packages/{}", package.name);
-                        pack(&directory, &at, &mut spec)?;
-                        spec.files
-                            .extend(package.is_editable().then(|| types::EnvironmentFile {
-                                path: format!("{at}/{}", EnvironmentSpec::IN_PLACE),
-                                content: bytes::Bytes::new(),
-                            }));
-                        spec.packages.push(at);
-                    }
-                }
+                libraries.push(add_local(
+                    package,
+                    &directory,
+                    root,
+                    (&mut spec, &mut files),
+                )?);
             }
         }
     }
@@ -328,13 +313,14 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
         live.python,
         api::counted(count, "package")
     );
-    if local > 0 {
-        summary.push_str(&format!(" and the source of {local} local"));
+    if !libraries.is_empty() {
+        summary.push_str(&format!(" and the source of {} local", libraries.len()));
     }
     Ok(Found {
         spec: Some(spec),
         summary,
         warnings: warnings_of(live, root),
+        libraries,
     })
 }
 

@@ -123,6 +123,7 @@ impl Script {
             groups: Vec::new(),
         };
         let found = Found {
+            libraries: Vec::new(),
             spec: Some(spec),
             summary,
             warnings,

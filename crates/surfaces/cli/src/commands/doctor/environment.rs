@@ -41,6 +41,7 @@ pub(super) async fn store(session: &Session) -> Result<Option<EnvironmentView>, 
         }),
         summary: "uv.lock and requirements.txt".to_owned(),
         warnings: Vec::new(),
+        libraries: Vec::new(),
     };
     let Some(captured) = found.captured()? else {
         return Ok(None);

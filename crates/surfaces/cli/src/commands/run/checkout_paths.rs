@@ -102,10 +102,10 @@ pub(super) struct Lacking {
 pub(super) fn redirect(
     request: &mut SubmitRequest,
     code: &Capture,
+    named: inputs::Named,
     link: Option<&str>,
     sweep: &str,
 ) -> Lacking {
-    let named = inputs::named_by(request, code, sweep);
     let start = code.root.join(&code.working_directory);
     let (shared, provided) = declared_paths(request);
     let mut checkout = Checkout {

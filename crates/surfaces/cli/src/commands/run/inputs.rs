@@ -4,10 +4,12 @@
 
 mod absolute;
 mod advice;
+mod command;
 mod directories;
 pub(super) mod earlier;
 mod file_times;
 mod home;
+mod libraries;
 mod lines;
 mod manifests;
 mod python;
@@ -32,6 +34,7 @@ pub(super) use self::temporary::private_directory_of;
 use self::variables::{READERS, names_in_python, names_of_runtime, variable_warnings};
 use super::included::{normalized, relative};
 use crate::capture::Capture;
+use crate::environment::Library;
 
 const MAX_FILES: usize = 200;
 const MAX_FILE_BYTES: u64 = 1 << 20;
@@ -58,6 +61,7 @@ pub(super) struct Named {
 
 struct Scan<'a> {
     code: &'a Capture,
+    libraries: &'a [Library],
     start: PathBuf,
     /// Directories with submitted files, nearest to the root first.
     directories: Vec<PathBuf>,
@@ -73,6 +77,7 @@ struct Scan<'a> {
     /// The files to read, in order.
     files: Vec<PathBuf>,
     read: BTreeSet<PathBuf>,
+    read_by_libraries: BTreeSet<PathBuf>,
     written: BTreeSet<PathBuf>,
     variables: BTreeSet<String>,
     assigned: BTreeSet<String>,
@@ -92,34 +97,13 @@ fn nearest_directories(code: &Capture) -> Vec<PathBuf> {
     nearest.map(|(_, path)| code.root.join(path)).collect()
 }
 
-/// The command with its parameters filled in, and once more with each value that the sweep lists.
-fn commands(request: &SubmitRequest, sweep: &str) -> BTreeSet<Vec<String>> {
-    let lists = sweep
-        .split_whitespace()
-        .filter_map(|list| list.split_once('='));
-    let values = lists.flat_map(|(name, values)| {
-        values
-            .split(',')
-            .map(move |value| vec![(name.to_owned(), value.to_owned())])
-    });
-    let filled = |own: Vec<(String, String)>| {
-        let parameters = [own, request.parameters.clone()].concat();
-        Vec::from_iter(
-            request
-                .command
-                .iter()
-                .map(|word| types::fill_parameters(word, &parameters)),
-        )
-    };
-    [Vec::new()]
-        .into_iter()
-        .chain(values.take(MAX_NAMED))
-        .map(filled)
-        .collect()
-}
-
-pub(super) fn named_by(request: &SubmitRequest, code: &Capture, sweep: &str) -> Named {
-    let mut scan = Scan::new(request, code);
+pub(super) fn named_by(
+    request: &SubmitRequest,
+    code: &Capture,
+    libraries: &[Library],
+    sweep: &str,
+) -> Named {
+    let mut scan = Scan::new(request, code, libraries);
     let start = scan.start.clone();
     let search_path = std::env::var("PYTHONPATH").unwrap_or_default();
     let given_path = request
@@ -127,7 +111,7 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture, sweep: &str) -> 
         .iter()
         .rfind(|(name, _)| name == "PYTHONPATH");
     scan.add_search_path(given_path.map_or(&search_path, |(_, path)| path));
-    for command in commands(request, sweep) {
+    for command in command::commands(request, sweep) {
         scan.command(&command);
     }
     scan.all_files();
@@ -171,6 +155,7 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture, sweep: &str) -> 
     warnings.extend(scan.local_checkpoint_warning(request));
     warnings.extend(scan.unused_prerequisite_warning(request));
     warnings.extend(scan.home_warning());
+    warnings.extend(scan.library_warning());
     warnings.extend(scan.alias_warning());
     warnings.extend(scan.checkout_path_warning());
     warnings.extend(scan.shared_memory_warning(&request.command));
@@ -184,7 +169,7 @@ pub(super) fn named_by(request: &SubmitRequest, code: &Capture, sweep: &str) -> 
 }
 
 impl<'a> Scan<'a> {
-    fn new(request: &SubmitRequest, code: &'a Capture) -> Self {
+    fn new(request: &SubmitRequest, code: &'a Capture, libraries: &'a [Library]) -> Self {
         let start = code.root.join(&code.working_directory);
         let paths = request
             .data
@@ -192,6 +177,7 @@ impl<'a> Scan<'a> {
             .filter(|data| !["", "."].contains(&data.path.as_str()));
         Self {
             code,
+            libraries,
             directories: nearest_directories(code),
             included: Vec::from_iter(paths.map(|data| normalized(&start.join(&data.path)))),
             places: vec![start.clone()],
@@ -201,6 +187,7 @@ impl<'a> Scan<'a> {
             output_directories: OutputDirectories::default(),
             files: Vec::new(),
             read: BTreeSet::new(),
+            read_by_libraries: BTreeSet::new(),
             written: BTreeSet::new(),
             variables: BTreeSet::new(),
             assigned: BTreeSet::new(),
@@ -232,54 +219,13 @@ impl<'a> Scan<'a> {
         inside.is_ok_and(|inside| self.code.contains(&inside.to_string_lossy()))
     }
 
-    fn command(&mut self, command: &[String]) {
-        let start = self.start.clone();
-        for (at, word) in command.iter().enumerate() {
-            self.follow_words(word);
-            if at > 0 {
-                self.follow_started(&command[at - 1], word);
-                self.follow_settings(&command[at - 1], word);
-                let is_list = word.starts_with("--") && word.contains(' ');
-                let pieces = word
-                    .split(['=', ',', '[', ']'])
-                    .chain(word.split(['=', ' ']).filter(|_| is_list))
-                    .filter(|piece| piece.contains(['/', '.', '*']));
-                pieces.for_each(|piece| self.argument(&command[at - 1], piece));
-            }
-            if at > 0 && command[at - 1] == "-c" {
-                self.shell_line(&start, word);
-                if at > 1 && command[at - 2].contains("python") {
-                    word.lines().for_each(|line| self.python_line(&start, line));
-                }
-            }
-            // argparse reads more arguments from `@FILE`.
-            if let Some(file) = word
-                .strip_prefix('@')
-                .map(|name| start.join(name))
-                .filter(|file| self.is_submitted(file))
-            {
-                let text = formats::text::read(&file).unwrap_or_default(); // Then it has no arguments.
-                self.shell_line(
-                    &start,
-                    &Vec::from_iter(text.lines().take(MAX_FILES)).join(" "),
-                );
-            }
-            // Hydra's `data=big` chooses the file `data/big.yaml`.
-            if let Some((group, name)) = word.trim_start_matches('+').split_once('=') {
-                for directory in self.directories.clone() {
-                    self.follow(&directory.join(format!("{group}/{name}.yaml")));
-                }
-            }
-        }
-        if command.first().is_some_and(|program| program == "make") {
-            self.files.push(start.join("Makefile"));
-        }
-    }
-
     fn all_files(&mut self) {
         let mut next = 0;
         while let Some(file) = self.files.get(next).cloned() {
-            self.file(&file);
+            match self.is_packed(&file) {
+                true => self.within_libraries(|scan| scan.file(&file)),
+                false => self.file(&file),
+            }
             next += 1;
         }
     }
@@ -326,7 +272,10 @@ impl<'a> Scan<'a> {
     }
 
     fn add_file(&mut self, path: PathBuf) {
-        if self.files.len() < MAX_FILES && self.is_available(&path) && !self.files.contains(&path) {
+        if self.files.len() < MAX_FILES
+            && (self.is_available(&path) || self.is_packed(&path))
+            && !self.files.contains(&path)
+        {
             self.files.push(path);
         }
     }

@@ -1,16 +1,56 @@
-//! The source of a local package that is outside the checkout.
+//! The source of a local package.
 
-use types::{EnvironmentSpecV1, SourceTree, TreeEntryKind};
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 
+use types::{EnvironmentSpec, EnvironmentSpecV1, SourceTree, TreeEntryKind};
+
+use super::Installed;
 use crate::capture::{Blob, Capture, CaptureOptions, Content, capture as capture_code};
+use crate::environment::Library;
+use crate::environment::describe::import_path;
+use crate::environment::local::Local;
+use crate::environment::requirements::Files;
 use crate::error::Error;
 use crate::terminal::Terminal;
 
 /// Largest file, and most in all, of a local package.
 const MAX_PACKAGE_BYTES: u64 = 16 << 20;
 
-/// Puts the source of a local package among the files.
-pub(super) fn pack(directory: &str, at: &str, spec: &mut EnvironmentSpecV1) -> Result<(), Error> {
+/// Refers to a package inside the checkout, and packs any other.
+pub(super) fn add_local(
+    package: &Installed,
+    directory: &str,
+    root: Option<&Path>,
+    (spec, files): (&mut EnvironmentSpecV1, &mut Files),
+) -> Result<Library, Error> {
+    let inside = root.and_then(|root| Path::new(directory).strip_prefix(root).ok()?.to_str()); // It may be outside.
+    let mut packed = BTreeSet::new();
+    if let Some((root, path)) = root.zip(inside) {
+        spec.import_paths.push(import_path(root, path));
+        files.editable.push(Local::editable(path));
+    } else {
+        let at = format!("packages/{}", package.name);
+        packed = pack(directory, &at, spec)?;
+        spec.files
+            .extend(package.is_editable().then(|| types::EnvironmentFile {
+                path: format!("{at}/{}", EnvironmentSpec::IN_PLACE),
+                content: bytes::Bytes::new(),
+            }));
+        spec.packages.push(at);
+    }
+    Ok(Library {
+        directory: directory.into(),
+        packed,
+    })
+}
+
+/// Puts the source of a local package among the files, and returns their paths on this machine.
+fn pack(
+    directory: &str,
+    at: &str,
+    spec: &mut EnvironmentSpecV1,
+) -> Result<BTreeSet<PathBuf>, Error> {
     let options = CaptureOptions {
         command: Vec::new(),
         included: Vec::new(),
@@ -25,6 +65,7 @@ pub(super) fn pack(directory: &str, at: &str, spec: &mut EnvironmentSpecV1) -> R
         "" => String::new(),
         directory => format!("{directory}/"),
     };
+    let mut packed = BTreeSet::new();
     for (path, blob) in files_of(&captured) {
         let Some(inside) = path.strip_prefix(&start) else {
             continue;
@@ -43,8 +84,9 @@ pub(super) fn pack(directory: &str, at: &str, spec: &mut EnvironmentSpecV1) -> R
             path: format!("{at}/{inside}"),
             content,
         });
+        packed.insert(Path::new(directory).join(inside));
     }
-    Ok(())
+    Ok(packed)
 }
 
 /// The files of a capture with their paths; links and empty directories are no part of a package.

@@ -170,23 +170,41 @@ impl Scan<'_> {
 
     fn follow_files_of(&mut self, directory: &Path, module: &str) {
         let path = module.trim_start_matches('.').replace('.', "/");
+        let levels_up = module
+            .bytes()
+            .take_while(|byte| *byte == b'.')
+            .skip(1)
+            .count();
         let usual = [
-            directory.to_owned(),
+            directory
+                .ancestors()
+                .nth(levels_up)
+                .unwrap_or(directory)
+                .to_owned(),
             self.code.root.clone(),
             self.code.root.join("src"),
         ];
         for base in usual.into_iter().chain(self.places.clone()) {
-            let file = base.join(format!("{path}.py"));
-            if !path.is_empty() && !self.is_submitted(&file) && file.is_file() {
-                self.read.insert(file.clone());
-            }
-            for file in [
-                file,
-                base.join(&path).join("__init__.py"),
-                base.join(&path).join("__main__.py"),
-            ] {
-                self.follow(&file);
-            }
+            self.follow_files_in(&base, &path);
+        }
+        for base in self.library_places() {
+            self.within_libraries(|scan| scan.follow_files_in(&base, &path));
+        }
+    }
+
+    fn follow_files_in(&mut self, base: &Path, module: &str) {
+        let file = base.join(format!("{module}.py"));
+        let exists = !module.is_empty() && file.is_file();
+        if exists && !self.is_submitted(&file) {
+            self.read.insert(file.clone());
+        }
+        self.follow(&file);
+        let own = base.join(module);
+        self.follow(&own.join("__init__.py"));
+        self.follow(&own.join("__main__.py"));
+        // Importing it runs the packages above it.
+        for (at, _) in module.match_indices('/').filter(|_| exists || own.is_dir()) {
+            self.follow(&base.join(&module[..at]).join("__init__.py"));
         }
     }
 
@@ -201,9 +219,12 @@ impl Scan<'_> {
                 .for_each(|module| self.follow_module(directory, module)),
             ["from", package, "import", ref names @ ..] => {
                 self.follow_module(directory, package);
-                names
-                    .iter()
-                    .for_each(|name| self.follow_module(directory, &format!("{package}.{name}")));
+                names.iter().for_each(|name| {
+                    self.follow_module(
+                        directory,
+                        &format!("{}.{name}", package.strip_suffix('.').unwrap_or(package)),
+                    )
+                });
             }
             _ => {}
         }
