@@ -205,19 +205,17 @@ fn all_values_in(line: &str, has_counter: bool, has_curve: impl Fn(&str) -> bool
     reported.values = with_splits(&written);
     // A name without a value at the end shows that each value stands before its name.
     let is_reversed = rest.starts_with(' ') && is_among(rest.trim(), "loss acc accuracy");
-    let is_measured = || {
-        written
-            .iter()
-            .any(|one| is_result(&one.name) && is_long(&one.value.to_string()))
-    };
-    if is_reversed
-        || !has_counter
-            && count > MAX_VALUES_WITHOUT_COUNTER.max(written.len() * 3 / 2)
-            && !is_measured()
-    {
+    if is_reversed || !has_counter && lists_settings(&written, count) {
         reported.values.clear();
     }
     reported
+}
+
+/// For a line with `count` numbers and no counter.
+fn lists_settings(written: &[Written<'_>], count: usize) -> bool {
+    let is_measured = |one: &Written<'_>| is_result(&one.name) && is_long(&one.value.to_string());
+    count > MAX_VALUES_WITHOUT_COUNTER.max(written.len() * 3 / 2)
+        && !written.iter().any(is_measured)
 }
 
 /// The words, in any language, that tell lines apart. A single letter counts after another word, as in `site b`.
