@@ -387,6 +387,8 @@ fn a_build_that_outlasts_the_lease_keeps_it() {
     });
     assert!(process.exists());
     assert_eq!(a.show(&id).summary.state, "placed");
+    let why = a.muster(&["why", &id]).success();
+    assert!(why.contains(&format!("`muster logs {id}` shows")), "{why}");
     fs::write(lab.path().join("began.go"), "").unwrap();
     let detail = a.wait_end(&id);
     let cause = detail.cause.unwrap();

@@ -329,6 +329,11 @@ impl Handle {
         }
         if matches!(experiment.phase, ExperimentPhase::Queued { .. }) {
             self.explain_wait(&state, &experiment, &mut body);
+        } else if body.state == "placed" {
+            body.summary += &format!(
+                "; it starts once its packages, code and data are in place, and `muster logs {}` shows any build",
+                body.id
+            );
         }
         Ok(Answer {
             index: state.applied().0,
