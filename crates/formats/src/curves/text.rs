@@ -87,6 +87,8 @@ pub(super) struct TextCurves {
     pub(super) boxes: Boxes,
     /// The previous line that named a result gave a point, so an indented one is no part of a list of settings.
     follows_result: bool,
+    /// A warning about the first line that has one name twice.
+    repeated_name: Option<String>,
 }
 
 impl TextCurves {
@@ -131,6 +133,7 @@ impl TextCurves {
             .chain(self.unread.remarks.warning())
             .chain(self.best.warning())
             .chain(self.mentions.warning.clone())
+            .chain(self.repeated_name.clone())
     }
 
     pub(super) fn read(&mut self, line: &str) -> Vec<Scalar> {
@@ -331,7 +334,14 @@ impl TextCurves {
                 Vec::from_iter((repeats > 0).then(|| (repeats + 1).to_string())),
             ]
             .concat();
-            scalars.extend(self.curves.add(name, &words, step, *value));
+            let point = self.curves.add(name, &words, step, *value);
+            if let Some(point) = point.as_ref().filter(|_| repeats > 0) {
+                self.repeated_name.get_or_insert_with(|| format!(
+                    "a line has {name} several times, so {name} has the first value and {} a later one; give them different names, or use --metric-pattern",
+                    point.tag
+                ));
+            }
+            scalars.extend(point);
         }
         scalars
     }

@@ -64,15 +64,15 @@ impl Overwritten {
         if line.is_empty() || !self.names.is_empty() || self.tries == MAX_TRIES {
             return;
         }
-        // Each state of a bar has a rate, such as `1.5it/s`.
+        // A bar has a rate such as `1.5it/s`, or `?it/s` until it has measured one.
+        let has_rate = line.contains("%|") && !line.contains(", ?");
         let has_value = || {
-            has_named_fraction(line.as_bytes())
-                || line.matches('.').count() > usize::from(line.contains("%|"))
+            has_named_fraction(line.as_bytes()) || line.matches('.').count() > usize::from(has_rate)
         };
         if may_have_result(line.as_bytes()) && has_value() {
             self.tries += 1;
             let finished = line.split_once("%|").map(|(start, bar)| {
-                format!("{} 100%|{bar}", start.trim_end_matches(char::is_numeric))
+                format!("{} 100%|#{bar}", start.trim_end_matches(char::is_numeric))
             });
             // Keras prints its results after the bar.
             let of_keras = line
@@ -111,6 +111,14 @@ pub(super) mod tests {
                 "Epoch 1, loss 0.5:  50%|# | 1/2 [00:01, 1.0it/s]\r{last}: 100%|##| 2/2\nVal: 100%|##| 2/2\n"
             );
             assert_eq!(read(&text).disorder().len(), count, "{last}");
+        }
+    }
+
+    #[test]
+    fn the_result_of_a_bar_without_a_rate_is_noticed() {
+        for rate in ["?it/s", "12.50it/s"] {
+            let text = format!("Walk (Loss=56.07):   0%|   | 0/20 [00:00<?, {rate}]\r").repeat(2);
+            assert_eq!(read(&text).overwritten(), ["loss"], "{rate}");
         }
     }
 

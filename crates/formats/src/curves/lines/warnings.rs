@@ -124,6 +124,10 @@ mod tests {
                 "below the best epoch, 11, are at the last, 13",
             ),
             ("epoch N loss 0.N\n{'testN_loss': 0.5}", "numbered from 0"),
+            (
+                "epoch N test (ema): acc 0.N1 | test: acc 0.N2",
+                "test_acc has the first value and 2/test_acc a later one",
+            ),
             ("f1 0.N\nepoch N loss 0.N", "before the line of their epoch"),
         ] {
             let mut metrics = LineMetrics::default();

@@ -24,7 +24,7 @@ static VALUE: LazyLock<Regex> = LazyLock::new(|| {
 /// What shows that a number is only part of a value: an operation or a change, an exponent, a multiplier or a unit of time.
 static CONTINUATION: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"^(?:\s*(?:/|\*|\^|×|\+ |\+[\d.]|--?>|=>|→)\s*[-.]*\d|\+\d| e[-+]\d| (?:k|thousand|million|billion|m?s|secs?|seconds?|minutes?)\s*(?:$|[,;|]))",
+        r"^(?:\s*(?:/|\*|\^|×|x |\+ |\+[\d.]|--?>|=>|→)\s*[-.]*\d|\+\d| e[-+]\d| (?:k|thousand|million|billion|m?s|secs?|seconds?|minutes?)\s*(?:$|[,;|]))",
     )
 });
 /// The real value after a threshold that ends a name, as in `specificity 95%: 0.6`.
@@ -38,7 +38,7 @@ static FIELD_OR_END: LazyLock<Regex> =
 /// or the real value after a counter, as in `loss 250 0.35`.
 static AFTER_WHOLE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)^(?: \d{3}(?:[., ]|\r?$)| (?:out of|of|in) \d|-[a-z]+(?: |$)|,?\s+(?:\[-?\d*\.\d+\]|tensor\(|nan\s*$|-?\d*\.\d+(?:e[-+]?\d+)?(?:[\s,)]*$| \(|[\s,]+(?:[a-z][a-z_ ]*[ :=] *)?[-\d])))",
+        r"(?-u)^(?: \d{3}(?:[., ]|\r?$)| (?:out of|of|in) \d|-[a-z]+(?: |$)|,?\s+(?:\[-?\d*\.\d+\]|tensor\(|nan\s*$|-?\d*\.\d+(?:e[-+]?\d+)?(?:[\s,)]*$| \(|[\s,;|]+(?:[a-z][\w@ ]*[ :=] *)?[-\d])))",
     )
 });
 /// The rest of a name that has a number in it, as in `auc 30 day: 0.9` or `accuracy 5-way 1-shot: 0.9`.

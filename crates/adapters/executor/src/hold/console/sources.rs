@@ -120,7 +120,7 @@ impl Sources {
         let names =
             Vec::from_iter(names.iter().map(String::as_str).filter(has_no_curve)).join(", ");
         (!names.is_empty()).then(|| format!(
-            "warning: the values of {names:.400} in a progress bar or an overwritten line give no curve; --metric-pattern can read every state, also afterwards with `muster metrics`"
+            "warning: the values of {names:.400} in a progress bar or an overwritten line give no curve, at most their last value; --metric-pattern can read every state, also afterwards with `muster metrics`"
         ))
     }
 

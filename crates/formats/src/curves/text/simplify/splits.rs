@@ -1,5 +1,6 @@
 //! Phrasings in which one name has values of several splits.
 
+use std::borrow::Cow;
 use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
@@ -17,7 +18,7 @@ static TWO_SPLITS: LazyLock<Regex> = LazyLock::new(|| {
 static BRACKETED_SPLITS: LazyLock<Regex> = LazyLock::new(|| {
     let value = r"[-+]?(?:\d*\.?\d+(?:e[-+]?\d+)?|nan)%?";
     let labelled = format!(
-        r" ?[(\[](?<first>\w+)[)\]](?:,? (?<other>{value}) ?[(\[](?<second>\w+)[)\]]|(?<end>[ \r]*$|[,;]))"
+        r" ?[(\[](?<first>\w+)[)\]](?:,? (?<other>{value}) ?[(\[](?<second>\w+)[)\]]|(?<end>[ \r]*$|[,;]| *\|))"
     );
     compiled(&format!(
         r"(?-u)\b(?<name>[a-z][\w@/-]*) ?[:= ] *(?<value>{value})(?: ?[(\[](?<split>\w+) ?[:= ] *(?<inner>{value})[)\]]|{labelled})"
@@ -72,8 +73,24 @@ fn with_labels_first(line: &str) -> Option<String> {
     (groups.len() > 1 && line[end..].trim().is_empty()).then(|| groups.concat())
 }
 
+/// Brackets the splits that end a field, as in `acc 0.9 val | acc 0.8 test`, unless the line's first split precedes its results.
+fn with_brackets(line: &str) -> Cow<'_, str> {
+    static AFTER_VALUE: LazyLock<Regex> = LazyLock::new(|| {
+        compiled(
+            r"(?-u)(\.\d+(?:e[-+]?\d+)?|\d%|nan) (train|training|val|valid|validation|test|dev)([,;]| *\|| *\r?$)",
+        )
+    });
+    match AFTER_VALUE.find(line) {
+        Some(first) if !parts(&line[..first.start()]).any(is_split) => {
+            AFTER_VALUE.replace_all(line, "$1 ($2)$3")
+        }
+        _ => line.into(),
+    }
+}
+
 /// Gives each value a name of its own, with its split.
 pub(super) fn beside_names(line: &str) -> String {
+    let line = &*with_brackets(line);
     let moved = with_labels_first(line);
     let line = TWO_SPLITS.replace_all(moved.as_deref().unwrap_or(line), |found: &Captures<'_>| {
         let (whole, [name, first, value, second, next]) = found.extract();

@@ -98,3 +98,42 @@ fn dates_counters_and_records_make_no_ordinary_curves() {
         assert_eq!(read(lines), expected);
     }
 }
+
+#[test]
+fn a_split_after_each_value_describes_that_value() {
+    for (line, expected) in [
+        (
+            "Epoch 1 | loss 0.11 train | acc 0.12 val | acc 0.13 test",
+            "loss@1=0.11 val_acc@1=0.12 test_acc@1=0.13",
+        ),
+        (
+            "Epoch 1 loss: 1.5 train, 1.25 val, acc: 57% train, 47% val",
+            "loss@1=1.5 val_loss@1=1.25 acc@1=57 val_acc@1=47",
+        ),
+        (
+            "Epoch 1 | loss 0.5 | acc 0.25 val | lr 0.1 | f1 0.75",
+            "loss@1=0.5 val_acc@1=0.25 lr@1=0.1 f1@1=0.75",
+        ),
+        (
+            "Epoch 1 | loss 0.5 | acc 0.25 (val) | f1 0.75",
+            "loss@1=0.5 val_acc@1=0.25 f1@1=0.75",
+        ),
+        (
+            "Epoch 1 train, loss 0.5 val, loss 0.75 test, loss 0.25",
+            "loss@1=0.5 val_loss@1=0.75 test_loss@1=0.25",
+        ),
+    ] {
+        assert_eq!(read(line), expected, "{line}");
+    }
+}
+
+#[test]
+fn an_index_or_a_scaled_number_is_no_value() {
+    for (line, expected) in [
+        ("Epoch 1: Dice 1 0.679, acc 5 0.5", "acc_5@1=0.5"),
+        ("Epoch 1: Dice 1 0.679 | f1 0.5", "f1@1=0.5"),
+        ("Epoch 1: loss 1.5 x 1e-3, acc 0.5", "acc@1=0.5"),
+    ] {
+        assert_eq!(read(line), expected, "{line}");
+    }
+}
