@@ -398,7 +398,7 @@ impl Cells<'_> {
         let wrong = || {
             let problem = match self.dates.is_ambiguous(text) {
                 true => "and no row shows which number is the month; write",
-                false => "not a number, seconds or",
+                false => "not a number, seconds, HH:MM:SS or",
             };
             invalid(format!(
                 "line {}: {} is {text:?}, {problem} a date such as 2026-03-01 10:00",
