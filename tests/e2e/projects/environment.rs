@@ -219,6 +219,16 @@ fn a_command_or_script_may_name_the_checkouts_own_environment() {
         assert_eq!(node.show(&job.id).attempts[0].outputs, []);
     }
 
+    for (script, is_warned) in [
+        (". .venv/bin/activate; python show.py; deactivate", false),
+        (". .venv/bin/activate; deactivate; python3 show.py", true),
+        (".venv/bin/python show.py; python3 show.py", true),
+    ] {
+        std::fs::write(root.join("two.sh"), script).unwrap();
+        let said = ran(&node, &root, "bash two.sh", &[]).said;
+        assert_eq!(said.contains("outside .venv"), is_warned, "{said}");
+    }
+
     std::fs::write(root.join("outer.sh"), ". ./path.sh\n").unwrap();
     let said = ran(&node, &root, "bash outer.sh", &[]).said;
     assert!(said.contains(".venv, which is not active"), "{said}");

@@ -186,6 +186,13 @@ fn inputs_that_a_program_silently_does_without_are_named() {
             Some("--env FOLD"),
         ),
         ("Path('data').rglob('*.*')", Some("--include data/a")),
+        ("glob('da*/*')", Some("--include data/z.db")),
+        ("glob(f'{name}ta/*/*')", Some("--include data/a/y.db")),
+        ("glob(f'{root}/a/*.db')", Some("--include data/a/y.db")),
+        (
+            "[key for key in os.environ if key.lower().startswith('max_')]",
+            Some("--env MAX_TOKENS"),
+        ),
         ("results = glob('outputs/*.db')", Some("--include outputs")),
         ("getenv('MAX_TOKENS')", Some("--env MAX_TOKENS")),
         ("getenv('NUM_KEYPOINTS')", Some("--env NUM_KEYPOINTS")),

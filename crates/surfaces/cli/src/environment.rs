@@ -28,7 +28,9 @@ use types::{
 use crate::capture::{Blob, Content};
 use crate::error::Error;
 
-pub(crate) use active::{Active, activation_warning, inactive_warning, outside_warning};
+pub(crate) use active::{
+    Active, activation_warning, inactive_warning, outside_warning, second_python_warning,
+};
 pub(crate) use describe::python_for;
 pub(crate) use imports::Code;
 pub(crate) use live::active_python;

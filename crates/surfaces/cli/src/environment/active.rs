@@ -9,7 +9,9 @@ use std::path::{Path, PathBuf};
 use types::{EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, python_fits};
 
 pub(super) use self::builds::is_other_build;
-pub(crate) use self::warnings::{activation_warning, inactive_warning, outside_warning};
+pub(crate) use self::warnings::{
+    activation_warning, inactive_warning, outside_warning, second_python_warning,
+};
 use super::declared::{fits, requirements_of, split_requirement};
 use super::describe::UNLOCKED_POETRY;
 use super::imports::{Code, Needs};

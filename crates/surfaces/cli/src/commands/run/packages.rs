@@ -10,7 +10,7 @@ use crate::client::parse;
 use crate::commands::Session;
 use crate::environment::{
     Active, CapturedEnvironment, Code, EnvironmentOptions, Found, Mode, activation_warning,
-    active_python, find, inactive_warning, outside_warning,
+    active_python, find, inactive_warning, outside_warning, second_python_warning,
 };
 use crate::error::Error;
 use crate::output::amounts::plain;
@@ -31,7 +31,8 @@ fn environment_warnings(
             let (root, directory) = (&code.root, &code.working_directory);
             let inactive =
                 || inactive_warning(root, directory, command, active).filter(|_| is_detected);
-            outside_warning(root, directory, command).or_else(inactive)
+            let second = || second_python_warning(root, directory, command, active?);
+            (outside_warning(root, directory, command).or_else(inactive)).or_else(second)
         });
     Vec::from_iter(
         unused

@@ -17,6 +17,35 @@ pub(crate) fn activation_warning(active: &Active) -> Option<String> {
     (!names.is_empty()).then(|| format!("your environment's activation script exports {names}, and the job's does not; use --env"))
 }
 
+/// For a command that names an environment in the checkout, and also starts the shell's Python, which is another.
+pub(crate) fn second_python_warning(
+    root: &Path,
+    working_directory: &str,
+    command: &[String],
+    active: &Active,
+) -> Option<String> {
+    let link = active.link.as_ref()?;
+    let search_path = std::env::var_os("PATH").unwrap_or_default();
+    let own = root.join(link).join("bin").canonicalize().ok()?; // Then nothing runs in it.
+    let mut directories =
+        std::env::split_paths(&search_path).flat_map(|place| place.canonicalize());
+    if directories.any(|place| place == own) {
+        return None;
+    }
+
+    let code = shell_code(&root.join(working_directory), command);
+    let mut is_activated = false;
+    let starts_other = shell_words(&code).any(|word| {
+        if word.ends_with("/bin/activate") || word.ends_with("/bin") || word == "deactivate" {
+            is_activated = word != "deactivate";
+        }
+        !is_activated && ["python", "python3"].contains(&word)
+    });
+    starts_other.then(|| format!(
+        "the command also starts Python outside {link}, but a job has one environment and uses {link} there too; to keep both, submit two jobs with --after"
+    ))
+}
+
 /// Names an environment outside the checkout that the command or its script uses. The job then bypasses the one that its node builds.
 pub(crate) fn outside_warning(
     root: &Path,

@@ -91,6 +91,17 @@ fn pattern_of_template(name: &str) -> Option<String> {
     end.contains('.').then(|| format!("{start}*{end}"))
 }
 
+/// The glob for an f-string that is itself a pattern. `None` if it names no directory, since `{root}/*.png` could be anywhere.
+fn with_wildcards(template: &str) -> Option<String> {
+    let fixed = template
+        .split('{')
+        .map(|piece| piece.split_once('}').map_or(piece, |(_, rest)| rest));
+    let pattern = Vec::from_iter(fixed).join("*");
+    let (directories, _) = pattern.rsplit_once('/')?;
+    let is_specific = directories.contains(char::is_alphanumeric);
+    is_specific.then_some(pattern)
+}
+
 impl Scan<'_> {
     /// An ignored module, such as `local_settings.py`, is an input too.
     pub(super) fn follow_module(&mut self, directory: &Path, module: &str) {
@@ -237,8 +248,8 @@ impl Scan<'_> {
         let parts = Vec::from_iter(below.split('/'));
         // The pattern shows that the code reads from a directory that is named like an output. Other directories are named anyway.
         let is_fixed = !parts[0].contains(['*', '?']);
-        // A bare `*` also finds environments and results.
-        if is_fixed && !has_output_word(below) || !is_fixed && parts.last() == Some(&"*") {
+        // Wildcards alone also find environments and results.
+        if is_fixed && !has_output_word(below) || !below.contains(char::is_alphanumeric) {
             return;
         }
         let mut budget = MAX_GLOB_ENTRIES;
@@ -366,6 +377,13 @@ impl Scan<'_> {
                 (true, false) => literal.to_owned(),
                 (false, _) => literal.trim_start_matches("**/").to_owned(),
             };
+            self.glob(directory, &pattern);
+        }
+        if before.ends_with("glob(f")
+            && !deletes()
+            && !has_output_word(literal)
+            && let Some(pattern) = with_wildcards(literal)
+        {
             self.glob(directory, &pattern);
         }
         // The node cannot notice a missing database, which SQLite creates, nor one of many similar files.

@@ -137,8 +137,22 @@ pub(super) fn names_in_python(text: &str) -> Vec<String> {
 
     // As in `f"APP_{name}"`, and in the options of pydantic, Dynaconf and Click.
     let starts = literals.filter_map(|text| text.split('{').next());
-    let starts = starts
-        .filter(|start| is_upper_case(start) && start.ends_with('_') && !start.starts_with('_'));
+    // Code that goes through all variables may compare their names in any case.
+    let lists_variables = [
+        "in os.environ",
+        "in environ",
+        "environ.items(",
+        "environ.keys(",
+    ]
+    .iter()
+    .any(|form| text.contains(form));
+    let ignores_case = lists_variables
+        && [".lower()", ".casefold()"]
+            .iter()
+            .any(|call| text.contains(call));
+    let starts = starts.filter(|start| {
+        (is_upper_case(start) || ignores_case) && start.ends_with('_') && !start.starts_with('_')
+    });
     let options = ["env_prefix", "envvar_prefix"]
         .into_iter()
         .flat_map(|option| text.split(option).skip(1));
