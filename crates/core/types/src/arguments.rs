@@ -38,7 +38,18 @@ fn takes_as_text(option: &str, word: &str) -> bool {
     let endings = "name tag tags comment note notes desc description message label title prefix suffix prompt query filter where \
         ckpt checkpoint dir path file";
     let is_text = endings.split(' ').any(|ending| option.ends_with(ending));
-    !is_switch(option) && (is_text || word.ends_with(".ckpt") && word.matches('=').count() > 1)
+    let is_model = word.ends_with(".ckpt") && word.matches('=').count() > 1;
+    !is_switch(option) && (is_text || is_model || has_several_settings(word))
+}
+
+/// As `model=a,dtype=f16` has. Taking all that follows `model=` as its value would drop the others when it changes.
+fn has_several_settings(word: &str) -> bool {
+    let mut pieces = word.split([',', ';', '&', ' ']);
+    let is_setting = |piece: &str| piece.split_once('=').is_some_and(|(name, _)| is_name(name));
+    // In `args=a=1,b=2` and `args="a b=2"`, they are the value of the first name.
+    let is_plain =
+        |first: &str| first.matches('=').count() == 1 && !first.contains(['"', '\'', '[', '{']);
+    !word.starts_with('-') && pieces.next().is_some_and(is_plain) && pieces.any(is_setting)
 }
 
 fn is_path(word: &str) -> bool {
@@ -120,7 +131,12 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
         // In `--lr 0.1 --name lr=0.1`, the last word is a value.
         let is_value =
             option.is_none() && command[at - 2].starts_with("--") && options.contains(&name);
-        if is_name(name) && !words.is_empty() && !is_code && !is_value {
+        if is_name(name)
+            && !words.is_empty()
+            && !is_code
+            && !is_value
+            && !has_several_settings(word)
+        {
             at = words.end;
             // Of a repeated number or setting the last one counts. Any other repeated option may collect its values.
             let repeats = found
@@ -285,6 +301,10 @@ mod tests {
             ),
             ("python a.py -k gt -c a.json -e 4", "k=gt c=a.json e=4"),
             ("python a.py --multirun +lr=1,2", "lr=1,2"),
+            (
+                "python a.py --model_args pretrained=a,dtype=f16 --amp x=1;y=2 z=3 w=a=1,b=2",
+                "model_args=pretrained=a,dtype=f16 z=3 w=a=1,b=2",
+            ),
             ("bert -hs 32 -e 3", "hs=32 e=3"),
             ("sh -euc train", ""),
             ("yolo train imgsz=64", "imgsz=64"),
