@@ -102,26 +102,50 @@ impl Request {
 }
 
 impl Client {
-    /// Finds the node that `globals` mean.
+    /// Finds the node that `globals` mean. Inside a job, the default is a node of that job's cluster.
     ///
     /// # Errors
     /// There is none, or several.
-    pub(crate) fn locate(globals: &Globals, surroundings: &Surroundings) -> Result<Self, Error> {
-        let found = locate::locate(globals.node.as_deref(), surroundings);
-        let is_own = |address: &Address| matches!(address, Address::Socket(path) if path.metadata().is_ok_and(|socket| socket.uid() == surroundings.uid));
-        let of_job = surroundings
-            .job_node
-            .as_ref()
-            .filter(|_| globals.node.is_none() && !found.as_ref().is_ok_and(is_own));
-        let (address, pin) = match of_job {
-            Some((url, pin)) => (locate::locate(Some(url), surroundings)?, pin.as_deref()),
-            None => (found?, globals.pin.as_deref()),
+    pub(crate) async fn locate(
+        globals: &Globals,
+        surroundings: &Surroundings,
+    ) -> Result<Self, Error> {
+        let client = |address, pin: Option<&str>| {
+            Ok(Self {
+                address,
+                trust: Trust::read(pin, globals.ca.as_deref())?,
+                stale: globals.stale,
+            })
         };
-        Ok(Self {
-            address,
-            trust: Trust::read(pin, globals.ca.as_deref())?,
-            stale: globals.stale,
-        })
+        let found = locate::locate(globals.node.as_deref(), surroundings)
+            .and_then(|address| client(address, globals.pin.as_deref()));
+        let Some(job) = surroundings.job.as_ref().filter(|_| globals.node.is_none()) else {
+            return found;
+        };
+        // The account's own socket permits more than the job's token does.
+        if let Ok(found) = found
+            && found.is_socket_of(surroundings.uid)
+            && !found.lacks(&job.experiment_id).await
+        {
+            return Ok(found);
+        }
+        client(
+            locate::locate(Some(&job.url), surroundings)?,
+            job.pin.as_deref(),
+        )
+    }
+
+    fn is_socket_of(&self, uid: u32) -> bool {
+        matches!(&self.address, Address::Socket(path) if path.metadata().is_ok_and(|socket| socket.uid() == uid))
+    }
+
+    /// Whether the node says that its cluster has no such experiment.
+    async fn lacks(&self, experiment_id: &str) -> bool {
+        let path = format!("/experiments/{}?consistency=stale", encode(experiment_id));
+        let answer = self
+            .ask(Request::new(Method::GET, path, Payload::empty()))
+            .await;
+        answer.is_err_and(|error| error.is_unknown())
     }
 
     /// A client of a known address.

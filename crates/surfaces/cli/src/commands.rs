@@ -221,7 +221,7 @@ pub async fn execute(command: Command, globals: Globals) -> ExitCode {
         let done = plan::simulate(arguments, &terminal);
         return code_of(done.map(|()| ExitCode::SUCCESS), &terminal);
     }
-    let done = match Client::locate(&globals, &surroundings) {
+    let done = match Client::locate(&globals, &surroundings).await {
         Ok(client) => {
             let session = Session {
                 client,

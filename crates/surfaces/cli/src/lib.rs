@@ -30,4 +30,4 @@ pub use commands::{Command, execute, plan_worker};
 pub use error::Error;
 pub use globals::Globals;
 pub use secret_file::read_secret_file;
-pub use surroundings::{Surroundings, default_data_directory};
+pub use surroundings::{Job, Surroundings, default_data_directory};

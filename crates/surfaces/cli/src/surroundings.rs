@@ -18,12 +18,36 @@ pub struct Surroundings {
     pub cache_directory: Option<PathBuf>,
     /// `MUSTER_TOKEN`, sent over TCP; `@FILE` reads it from a file.
     pub token: Option<String>,
-    /// Inside a job, the URL of its node and the fingerprint of that node's certificate.
-    pub job_node: Option<(String, Option<String>)>,
+    /// The job in which the process runs.
+    pub job: Option<Job>,
     /// `NO_COLOR` is set and not empty (<https://no-color.org>).
     pub no_color: bool,
     /// The program that opens links: `BROWSER`, or `xdg-open` on a desktop.
     pub browser: Option<OsString>,
+}
+
+/// What a job's variables say about it.
+#[derive(Clone, Debug)]
+pub struct Job {
+    pub(crate) experiment_id: String,
+    /// The address of its node.
+    pub(crate) url: String,
+    /// The fingerprint of that node's certificate.
+    pub(crate) pin: Option<String>,
+}
+
+impl Job {
+    fn read() -> Option<Self> {
+        let text = |name| Some(set(name)?.to_string_lossy().into_owned());
+        let url = text("MUSTER_API")?
+            .replace("//0.0.0.0:", "//127.0.0.1:")
+            .replace("//[::]:", "//[::1]:");
+        Some(Self {
+            experiment_id: text("MUSTER_EXPERIMENT_ID")?,
+            url: url.trim_end_matches("/api/v1").to_owned(),
+            pin: text("MUSTER_API_PIN"),
+        })
+    }
 }
 
 impl Surroundings {
@@ -41,18 +65,7 @@ impl Surroundings {
             cache_directory: directory("XDG_CACHE_HOME")
                 .or_else(|| directory("HOME").map(|home| home.join(".cache"))),
             token: set("MUSTER_TOKEN").map(|token| token.to_string_lossy().trim().to_owned()),
-            job_node: set("MUSTER_API")
-                .filter(|_| set("MUSTER_EXPERIMENT_ID").is_some())
-                .map(|url| {
-                    let url = url
-                        .to_string_lossy()
-                        .replace("//0.0.0.0:", "//127.0.0.1:")
-                        .replace("//[::]:", "//[::1]:");
-                    (
-                        url.trim_end_matches("/api/v1").to_owned(),
-                        set("MUSTER_API_PIN").map(|pin| pin.to_string_lossy().into_owned()),
-                    )
-                }),
+            job: Job::read(),
             no_color: set("NO_COLOR").is_some(),
             browser: set("BROWSER").or_else(|| {
                 set("DISPLAY")
@@ -118,7 +131,7 @@ mod tests {
             cache_directory: None,
             token: None,
             no_color: false,
-            job_node: None,
+            job: None,
             browser: None,
         }
     }

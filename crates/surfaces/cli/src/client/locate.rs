@@ -284,7 +284,7 @@ mod tests {
             cache_directory: None,
             token: Some("mt1.a.b".into()),
             no_color: false,
-            job_node: None,
+            job: None,
             browser: None,
         };
         let locate = |text| locate(Some(text), &surroundings);

@@ -148,3 +148,15 @@ async fn a_rejection_is_read_although_the_upload_was_cut_off() {
     let (response, ()) = tokio::join!(client.exchange(own, request.unwrap()), reject);
     assert_eq!(response.unwrap().status(), StatusCode::CONFLICT);
 }
+
+#[tokio::test]
+async fn only_a_node_that_does_not_know_a_job_is_of_another_cluster() {
+    for (status, is_other) in [(404, true), (200, false), (503, false)] {
+        let node = TestNode::serve(move |_, _| Answer::error(status, "an answer"));
+        assert_eq!(node.client().lacks("a1").await, is_other, "{status}");
+        assert_eq!(
+            node.seen()[0].line,
+            "GET /api/v1/experiments/a1?consistency=stale"
+        );
+    }
+}

@@ -144,7 +144,7 @@ async fn run_against(node: &TestNode, line: &[&str]) -> Result<ExitCode, Error> 
             cache_directory: None,
             token: None,
             no_color: true,
-            job_node: None,
+            job: None,
             browser: None,
         },
     };
