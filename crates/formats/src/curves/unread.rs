@@ -226,6 +226,16 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
                 last_word = text;
             }
             name = after_token(name, text, has_counter, unused.len());
+            // In `accuracy for class: plane is 49.6`, the verb refers to the start of the sentence.
+            if name.is_none()
+                && is_among(text, "is was")
+                && starts_with_result(&line[..whole.start()])
+            {
+                name = Some(OpenName {
+                    first: unused.len(),
+                    ..OpenName::default()
+                });
+            }
             continue;
         }
 
@@ -286,6 +296,14 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
         }
     }
     (shape, unused)
+}
+
+/// Whether the last field of this text has a result among its first words.
+fn starts_with_result(text: &str) -> bool {
+    let field = text.rsplit([',', ';', '|']).next().unwrap_or_default();
+    parts(field)
+        .take(3)
+        .any(|word| is_result(word) && !is_among(word, AMBIGUOUS))
 }
 
 /// Whether the number between these texts is a field such as `valid: 51%`, unlike the progress in `[50%]` or `epoch 1: 50%`.
@@ -419,6 +437,8 @@ mod tests {
             ("k-nn: 0.N", "0.2"),
             ("C-index: 0.N", "0.2"),
             ("purity = 0.N", "0.2"),
+            ("Accuracy for class: plane is 49.6 %", "49.6"),
+            ("Recall for label: dog was 0.75", "0.75"),
             ("dropout: 0.25\nloss 0.5\nTest MASE: 0.41", "0.41"),
             ("mse:0.0678, mase:0.267, dropout:0.25", "0.267"),
             ("Iteration N, inertia 54.2N.", "54.22"),

@@ -112,9 +112,11 @@ static PLACE_OF_BEST: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)(\b(?:epoch|step|iter\w*)[ :=\[]+\d(?u:.)*?\b(?:best|last|prev|peak|lowest|highest|saved)[\w :=.%/@-]{0,40}?)(?: at | from | in | ?@ ?| ?\((?:at )?)(?:step|iter|iteration|epoch|batch)[ :=]+\d+\b",
     )
 });
-/// The same as a field after a result, as in `best loss 0.3, best epoch 5`.
+/// The same without that counter, as in `best loss 0.3, best epoch 5` and `acc 0.3, best acc 0.5 at epoch 1`.
 static BEST_EPOCH: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(r"(?-u)(\bbest[a-z _]+[ :=]+\d*\.\d+%?)[\s,;|]+best[ _]epoch[ :=]+\d+")
+    compiled(
+        r"(?-u)(\bbest[a-z _]+[ :=]+\d*\.\d+%?)[\s,;|]+best[ _]epoch[ :=]+\d+|(\.\d+%? *[,;|] *best[a-z _]+[ :=]+\d*\.\d+%?) at epoch \d+",
+    )
 });
 /// `time per step 12` and `loss per epoch: 0.5`.
 static PER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
@@ -270,7 +272,7 @@ pub(super) fn simplified(line: &str) -> String {
     });
     let line = PER_UNIT.replace_all(&line, "${1}_per_$2");
     let line = PLACE_OF_BEST.replace(&line, "$1 |");
-    let line = BEST_EPOCH.replace(&line, "$1 |");
+    let line = BEST_EPOCH.replace(&line, "$1$2 |");
     let line = DURATION.replace_all(&line, "|$1");
     let line = OTHER_COUNTER.replace_all(&line, "|$1");
     let line = ON_SPLIT.replace_all(&line, "$1 ($2)$3");

@@ -128,6 +128,13 @@ fn a_split_after_each_value_describes_that_value() {
 }
 
 #[test]
+fn the_epoch_of_a_record_is_not_that_of_the_result_before_it() {
+    let points = read("epoch 3\nacc 0.25, best acc 0.5 at epoch 1");
+    assert_eq!(points, "acc@3=0.25 best_acc@3=0.5");
+    assert_eq!(read("loss 0.25, saved the model at step 9"), "loss@9=0.25");
+}
+
+#[test]
 fn an_index_or_a_scaled_number_is_no_value() {
     for (line, expected) in [
         ("Epoch 1: Dice 1 0.679, acc 5 0.5", "acc_5@1=0.5"),
