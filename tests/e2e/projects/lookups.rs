@@ -243,6 +243,22 @@ fn inputs_that_a_program_silently_does_without_are_named() {
 }
 
 #[test]
+fn variables_that_a_shell_script_reads_without_their_dollar_sign_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for script in [
+        "echo $(printenv FOLD)",
+        "awk 'BEGIN { print ENVIRON[\"FOLD\"] }'",
+        "name=FOLD\necho ${!name}",
+        "echo $((2 * FOLD))",
+    ] {
+        let root = checkout(&lab, &[("t.sh", script)]);
+        let said = ran(&node, &root, "bash t.sh", &[("FOLD", "2")]).said;
+        assert!(said.contains("--env FOLD"), "{script}: {said}");
+    }
+}
+
+#[test]
 fn own_files_in_the_directory_of_an_untracked_environment_are_submitted() {
     let lab = Lab::new();
     let node = lab.one();

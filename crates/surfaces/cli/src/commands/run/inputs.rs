@@ -291,12 +291,10 @@ impl<'a> Scan<'a> {
         let (kind, text) = source_of(path);
         if kind == "py" {
             self.follow_named_modules(directory, &text);
-        } else {
-            self.embedded_python(&text);
-        }
-        if kind == "py" {
             self.variables.extend(names_in_python(&text));
             self.variables.extend(variables::time_zone(&text));
+        } else {
+            self.embedded_python(&text);
         }
         for line in text
             .lines()
@@ -331,6 +329,10 @@ impl<'a> Scan<'a> {
         if kind == "py" {
             self.add_read_constants(&text);
             self.add_filtered_listings(directory, &text);
+        } else {
+            let bare = variables::bare_names_in_shell(&text);
+            self.variables
+                .extend(bare.filter(|name| !self.assigned.contains(name)));
         }
     }
 

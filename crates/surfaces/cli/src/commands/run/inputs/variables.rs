@@ -189,6 +189,21 @@ pub(super) fn names_in_python(text: &str) -> Vec<String> {
     )
 }
 
+/// The words of a shell script that may name a variable without `$`: in arithmetic, after `printenv`, in awk, or through `${!name}`.
+pub(super) fn bare_names_in_shell(text: &str) -> impl Iterator<Item = String> {
+    let is_indirect = text.contains("${!");
+    let lines = text.lines().filter(move |line| {
+        let reads = ["printenv", "ENVIRON[", "(("]
+            .iter()
+            .any(|form| line.contains(form));
+        (is_indirect || reads) && !line.trim_start().starts_with('#')
+    });
+    let words = lines.flat_map(|line| {
+        line.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_')
+    });
+    words.filter(|word| is_upper_case(word)).map(str::to_owned)
+}
+
 /// The fields of pydantic's settings classes without a prefix. Each is read from the variable of its name.
 fn settings_fields(text: &str) -> Vec<&str> {
     let mut fields = Vec::new();
