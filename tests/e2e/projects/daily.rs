@@ -34,6 +34,10 @@ fn arguments_are_parameters_that_clones_and_sweeps_change() {
     let other: SubmitReply = node.ask(&["clone", &clone.id, "--", "sh", "train.sh"]);
     assert!(other.warnings[0].contains("MUSTER_PARAM_LR"), "{other:?}");
 
+    let lists: GroupReply = node.ask(&["clone", &job.id, "--sweep", "lr='1 2','3 4'"]);
+    assert!(lists.warnings[0].contains("one argument"), "{lists:?}");
+    node.muster(&["wait", &lists.id]).success();
+
     let sweep = [
         "clone",
         &clone.id,

@@ -6,7 +6,7 @@ use types::{Author, ExperimentSpec, RequestId, Role};
 
 use crate::error::{ErrorKind, ServiceError, invalid};
 use crate::experiments::again::is_read_from;
-use crate::experiments::places::{surprises, useless_parameters};
+use crate::experiments::places::{surprises, unsplit_list, useless_parameters};
 use crate::experiments::spec_request::check_filled_paths;
 use crate::experiments::sweep::{Choice, Choices, choose, parse};
 use crate::experiments::sweeps::unknown_group;
@@ -207,6 +207,7 @@ impl Handle {
             },
             &spec,
         ));
+        warnings.extend(unsplit_list(&spec, &chosen.names, &chosen.rows));
         spec.parameters.truncate(common);
         let command = SubmitGroup {
             spec,

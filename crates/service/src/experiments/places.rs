@@ -96,11 +96,44 @@ pub(crate) fn useless_parameters(
                 "the parameter {name} does not change {option}, which may be a switch or take a list: give the whole command. It is passed only as the variable {variable}"
             );
         }
+        if clone.variables.iter().any(|(known, _)| known == name) {
+            return format!(
+                "the parameter {name} does not change the variable {name}: use `--env {name}={{{name}}}`. It is passed only as the variable {variable}"
+            );
+        }
+        // Hydra and similar programs take `name=value`.
+        let arguments = clone.command.iter().skip(1);
+        let has_settings = arguments
+            .clone()
+            .any(|word| word.contains('=') && !word.contains(' '))
+            && !arguments.clone().any(|word| word.starts_with("--"));
+        let option = if has_settings {
+            format!("{name}=")
+        } else {
+            format!("--{name} ")
+        };
         format!(
-            "the parameter {name} does not appear in the command: it is passed only as the variable {variable}. To pass an option, give the command with `--{name} {{{name}}}`"
+            "the parameter {name} does not appear in the command: it is passed only as the variable {variable}. To pass an option, give the command with `{option}{{{name}}}`"
         )
     };
     useless.take(MAX_WARNINGS).map(warning).collect()
+}
+
+/// The members of a sweep share the words of their command, so a value cannot become several words as in a clone.
+pub(crate) fn unsplit_list(
+    spec: &ExperimentSpec,
+    names: &[String],
+    rows: &[Vec<String>],
+) -> Option<String> {
+    let is_list = |value: &str| {
+        value.contains(' ') && value.split(' ').all(|word| word.parse::<f64>().is_ok())
+    };
+    let (name, value) = (rows.iter().flat_map(|row| names.iter().zip(row)))
+        .find(|(name, value)| is_list(value) && spec.command.contains(&format!("{{{name}}}")))?;
+    Some(format!(
+        "the command gets `{value}` as one argument; for several, run it through a shell, as in `sh -c 'python train.py --{name} ${}'`",
+        parameter_variable(name)
+    ))
 }
 
 #[cfg(test)]
@@ -114,6 +147,24 @@ mod tests {
             .extend(["t.py", "--id", "7"].map(str::to_owned));
         spec.outputs.paths.push("runs/{id}".to_owned());
         assert!(surprises(&spec)[0].contains("`--param id=7`"));
+    }
+
+    #[test]
+    fn the_advice_for_an_unused_parameter_has_the_syntax_of_the_command() {
+        for (command, name, advice) in [
+            ("t.py --lr=1 a=1", "wd", "`--wd {wd}`"),
+            ("t.py lr=1", "wd", "`wd={wd}`"),
+            ("t.py", "LR", "`--env LR={LR}`"),
+        ] {
+            let spec = ExperimentSpec {
+                command: command.split(' ').map(str::to_owned).collect(),
+                parameters: vec![(name.to_owned(), "0.5".to_owned())],
+                variables: vec![("LR".to_owned(), "0.1".to_owned())],
+                ..ExperimentSpec::default()
+            };
+            let warnings = useless_parameters(|_| false, &spec);
+            assert!(warnings[0].contains(advice), "{warnings:?}");
+        }
     }
 
     #[test]
