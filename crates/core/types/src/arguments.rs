@@ -73,8 +73,8 @@ fn option_of<'a>(word: &'a str, next: Option<&String>, has_script: bool) -> Opti
         .or(word.strip_prefix('-').filter(is_short))
 }
 
-/// What follows the script or module, because the options of an interpreter or launcher come before it.
-fn arguments(command: &[String]) -> Vec<Argument<'_>> {
+/// The word that names the script or module.
+fn script_position(command: &[String]) -> Option<usize> {
     let is_script = |at: &usize| {
         let word = &command[*at];
         let is_file = [".py", ".sh", ".ipynb"]
@@ -83,7 +83,12 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
         is_file && !word.contains('=')
             || *at > 1 && command[at - 1] == "-m" && !word.contains('=') && !word.starts_with('-')
     };
-    let script = (0..command.len()).find(is_script);
+    (0..command.len()).find(is_script)
+}
+
+/// What follows the script or module, because the options of an interpreter or launcher come before it.
+fn arguments(command: &[String]) -> Vec<Argument<'_>> {
+    let script = script_position(command);
     let mut at = script.unwrap_or(0) + 1;
     let (mut found, mut lists) = (Vec::new(), Vec::new());
     let options = command[at.min(command.len())..]

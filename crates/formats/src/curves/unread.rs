@@ -225,17 +225,8 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
                     text == "steps" && before.ends_with(|letter: char| letter.is_ascii_digit());
                 last_word = text;
             }
-            name = after_token(name, text, has_counter, unused.len());
-            // In `accuracy for class: plane is 49.6`, the verb refers to the start of the sentence.
-            if name.is_none()
-                && is_among(text, "is was")
-                && starts_with_result(&line[..whole.start()])
-            {
-                name = Some(OpenName {
-                    first: unused.len(),
-                    ..OpenName::default()
-                });
-            }
+            name = after_token(name, text, has_counter, unused.len())
+                .or_else(|| after_verb(text, &line[..whole.start()], unused.len()));
             continue;
         }
 
@@ -264,7 +255,6 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
         let may_count =
             !has_counter && !used.is_empty() && !is_in_ratio && !is_among(last_word, GROUPS);
         let is_other = names_no_result(last_word, is_unit, before);
-        let is_counter = |part: &str| part.ends_with("step") || is_among(part, COUNTERS);
         let is_count = may_count
             && !is_fraction
             && parts(last_word).any(|part| is_counter(part.trim_end_matches('s')));
@@ -280,12 +270,9 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
             && !after.starts_with("%|")
             && (name.is_some() || is_count || !is_other && (is_fraction || may_count))
         {
-            let is_negative = before
-                .strip_suffix('-')
-                .is_some_and(|rest| rest.ends_with([' ', ':', '=', '(', '[']));
             unused.push(Unused {
                 slot,
-                text: &line[whole.start() - usize::from(is_negative)..whole.end()],
+                text: &line[whole.start() - usize::from(ends_with_minus(before))..whole.end()],
                 is_named: name.is_some(),
                 is_in_ratio,
             });
@@ -298,12 +285,27 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
     (shape, unused)
 }
 
-/// Whether the last field of this text has a result among its first words.
-fn starts_with_result(text: &str) -> bool {
-    let field = text.rsplit([',', ';', '|']).next().unwrap_or_default();
-    parts(field)
-        .take(3)
-        .any(|word| is_result(word) && !is_among(word, AMBIGUOUS))
+/// Whether the text ends with the sign of a number, unlike a hyphen.
+fn ends_with_minus(text: &str) -> bool {
+    text.strip_suffix('-')
+        .is_some_and(|rest| rest.ends_with([' ', ':', '=', '(', '[']))
+}
+
+fn is_counter(word: &str) -> bool {
+    word.ends_with("step") || is_among(word, COUNTERS)
+}
+
+/// In `accuracy for class: plane is 49.6`, the verb refers to the result at the start of the field.
+fn after_verb(token: &str, before: &str, unused: usize) -> Option<OpenName> {
+    let starts_with_result = || {
+        let field = before.rsplit([',', ';', '|']).next().unwrap_or_default();
+        let mut words = parts(field).take(3);
+        words.any(|word| is_result(word) && !is_among(word, AMBIGUOUS))
+    };
+    (is_among(token, "is was") && starts_with_result()).then(|| OpenName {
+        first: unused,
+        ..OpenName::default()
+    })
 }
 
 /// Whether the number between these texts is a field such as `valid: 51%`, unlike the progress in `[50%]` or `epoch 1: 50%`.
