@@ -30,6 +30,11 @@ fn git_answers_as_in_the_checkout_without_the_contents_of_excluded_files() {
     );
     let secret = "! test -e private.env && ! git show HEAD:private.env";
     follow(&node, &code, &["--", "sh", "-c", secret]).success();
+
+    // dulwich, which DVC uses, fails on an empty `packed-refs`.
+    shell(&code, "git tag -d v1.2");
+    let empty = ["--", "find", ".git", "-type", "f", "-empty"];
+    assert_eq!(follow(&node, &code, &empty).success(), "");
 }
 
 #[test]

@@ -172,9 +172,11 @@ impl Repository {
             name => (format!("ref: {name}\n"), name),
         };
         let files = [("HEAD", head), (reference, commit), ("packed-refs", packed)];
-        Ok(files
-            .map(|(name, text)| (name.to_owned(), text.into_bytes()))
-            .into())
+        // git never leaves an empty file, and dulwich fails on one.
+        let files = files.into_iter().filter(|(_, text)| !text.is_empty());
+        Ok(Vec::from_iter(
+            files.map(|(name, text)| (name.to_owned(), text.into_bytes())),
+        ))
     }
 
     fn config(&self, head: &str, short: &str) -> Result<String, Error> {
