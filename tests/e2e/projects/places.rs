@@ -301,6 +301,8 @@ fn variables_are_named_also_if_a_prefix_or_a_settings_class_selects_them() {
             "STUDY_FOLD",
         ),
         ("Dynaconf(envvar_prefix=\"STUDY\")", "STUDY_FOLD"),
+        ("command({'auto_envvar_prefix': 'STUDY'})", "STUDY_FOLD"),
+        ("options['auto_envvar_prefix'] = 'STUDY'", "STUDY_FOLD"),
         ("os.getenv(f'STUDY_{name.upper()}')", "STUDY_FOLD"),
         (
             "[name for name in os.environ if name.startswith('STUDY_')]",

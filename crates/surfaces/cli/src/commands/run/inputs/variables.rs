@@ -156,8 +156,11 @@ pub(super) fn names_in_python(text: &str) -> Vec<String> {
     let options = ["env_prefix", "envvar_prefix"]
         .into_iter()
         .flat_map(|option| text.split(option).skip(1));
+    // The option may be an argument, a key, or an annotated attribute.
     let options = options.filter_map(|rest| {
-        rest.trim_start_matches([' ', '='])
+        let rest = rest.trim_start_matches(['"', '\'', ']']).trim_start();
+        let rest = rest.strip_prefix(": str").unwrap_or(rest);
+        rest.trim_start_matches([' ', '\n', '=', ':'])
             .strip_prefix(['"', '\''])
     });
     let prefixes = starts
