@@ -340,6 +340,8 @@ fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
     let own = [
         "$TMPDIR/.app/1/answers.json",
         ".cache/clip.mp4",
+        ".cache/clf.joblib",
+        "study/.cache/tuned.safetensors",
         "$TMPDIR/.local/share/t/emb.vec",
         "$TMPDIR/.config/exp/best.yaml",
         "$TMPDIR/.keras/models/mine.h5",
@@ -347,6 +349,7 @@ fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
     ];
     let of_tools = [
         ".cache/matplotlib/fonts.json",
+        "bert/.cache/huggingface/download/model.bin.metadata",
         "$TMPDIR/.nv/ComputeCache/kernel1",
         "$TMPDIR/tmpa1_b2c3d/blob1",
     ];
@@ -360,7 +363,7 @@ fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
     let is_named = |path: &str| page.contains(path.trim_start_matches("$TMPDIR/"));
     assert_eq!(
         (own.map(is_named), of_tools.map(is_named)),
-        ([true; 6], [false; 3]),
+        ([true; 8], [false; 4]),
         "{page}"
     );
 }

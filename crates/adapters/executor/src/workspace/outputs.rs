@@ -181,14 +181,14 @@ pub(crate) fn find_with(
         }
         let of_home = elsewhere.home.map(|(home, ..)| home.join(".cache"));
         let of_home = plan.cache.as_ref().map(PathBuf::from).or(of_home);
-        let of_tree = open_start(work, below)
-            .is_ok()
-            .then(|| work.join(below).join(".cache"));
-        for (cache, name) in [(of_tree, ".cache"), (of_home, "~/.cache")] {
-            if let Some((cache, start)) = cache.zip(plan.written)
-                && !is_within(&plan.checkpoint, name)
+        let of_tree = std::mem::take(&mut selection.caches).into_iter();
+        let of_tree = of_tree.map(|path| (work.join(&path), output_path(below, &path)));
+        for (cache, name) in of_tree.chain(of_home.map(|cache| (cache, "~/.cache".to_owned()))) {
+            if let Some(start) = plan.written
+                && !is_within(&plan.checkpoint, &name)
+                && !is_within(&name, &plan.checkpoint)
             {
-                selection.name_models_in_cache(&cache, name, start);
+                selection.name_models_in_cache(&cache, &name, start);
             }
         }
         if let Some(((home, node_directory), start)) = elsewhere.home.zip(plan.written) {
@@ -209,6 +209,8 @@ struct Selection {
     lacks_files: bool,
     /// Names of the directory in which the command started: absolute links begin with one.
     starts: Vec<PathBuf>,
+    /// The directories named `.cache`, from the root of the tree.
+    caches: Vec<String>,
 }
 
 impl Selection {
@@ -238,7 +240,10 @@ impl Selection {
                 self.add(&path, seen);
             }
         };
-        Walk::without_caches(visit).tree(&open_start(work, "")?)
+        let mut walk = Walk::without_caches(visit);
+        walk.tree(&open_start(work, "")?)?;
+        self.caches = walk.caches;
+        Ok(())
     }
 
     /// A path that exists is taken literally, even if it looks like a glob.

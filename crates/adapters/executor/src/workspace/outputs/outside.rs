@@ -171,6 +171,7 @@ fn is_saved_among_downloads(path: &str) -> bool {
 fn is_download(path: &str) -> bool {
     [
         "/hub/",
+        "/huggingface/download/",
         "cache",
         ".keras/datasets",
         "_tf_kernels",
@@ -362,7 +363,8 @@ impl Selection {
             is_trained_model(path)
                 || is_saved_among_downloads(path)
                 || may_be_own_model(path) && path.contains("/model.")
-                || is_named_like_result(path) && path.matches('/').count() <= MAX_OWN_CACHE_DEPTH
+                || (is_named_like_result(path) || may_be_own_model(path) && !is_of_tool(path))
+                    && path.matches('/').count() <= MAX_OWN_CACHE_DEPTH
         };
         let mut models = Vec::from_iter(
             inside

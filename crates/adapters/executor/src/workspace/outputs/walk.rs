@@ -15,6 +15,8 @@ use crate::os::beneath::open_directory;
 const MAX_DEPTH: usize = 64;
 /// Bounds the time and memory of one walk; `ImageNet` has 1.3 million files.
 const MAX_ENTRIES: usize = 2_000_000;
+/// Each is searched on its own.
+const MAX_CACHES: usize = 100;
 const CACHE_DIRECTORIES: [&str; 9] = [
     ".git",
     ".cache",
@@ -95,6 +97,8 @@ pub(crate) struct Walk<F> {
     /// Regular files that fail this test on their name are skipped without a system call.
     wants_file: fn(&str) -> bool,
     entries_left: usize,
+    /// The first of the skipped directories named `.cache`, where people save results too.
+    pub(super) caches: Vec<String>,
 }
 
 impl<F: FnMut(&str, Seen)> Walk<F> {
@@ -104,6 +108,7 @@ impl<F: FnMut(&str, Seen)> Walk<F> {
             skips_caches: false,
             wants_file: |_| true,
             entries_left: MAX_ENTRIES,
+            caches: Vec::new(),
         }
     }
 
@@ -128,6 +133,9 @@ impl<F: FnMut(&str, Seen)> Walk<F> {
         let stat = statat(parent, name, AtFlags::SYMLINK_NOFOLLOW)?;
         let kind = match FileType::from_raw_mode(stat.st_mode) {
             FileType::Directory if self.skips_caches && CACHE_DIRECTORIES.contains(&name) => {
+                if name == ".cache" && self.caches.len() < MAX_CACHES {
+                    self.caches.push(path.to_owned());
+                }
                 return Ok(());
             }
             FileType::Directory if path.matches('/').count() >= MAX_DEPTH => {
