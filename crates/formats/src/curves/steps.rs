@@ -190,6 +190,19 @@ impl Steps {
         !self.preceding.is_empty()
     }
 
+    /// Steps that precede the line of their epoch, and have none after them, may be those of another model.
+    pub(super) fn trailing_warning(&self, last_epoch: Option<i64>) -> Option<String> {
+        let mut counters = self
+            .preceding
+            .iter()
+            .flat_map(|total| self.counters.get(total));
+        let last = counters.find(|last| Some(last.epoch) > last_epoch && last.offset > 0)?;
+        Some(format!(
+            "the steps after the last line of an epoch count as a further epoch, which follows step {}; if they are of another model, print its name beside them",
+            last.offset
+        ))
+    }
+
     pub(super) fn estimate_warning(&self) -> Option<String> {
         if self.has_late_restart {
             let warning = "steps are printed before the line of their epoch, so the first epoch of each further training is at the end of the previous training's curve; print the epoch beside the step";

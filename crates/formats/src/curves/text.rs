@@ -64,6 +64,12 @@ pub(super) fn normalized(line: &str) -> String {
     String::from_iter(line.replace('，', ", ").chars().map(narrow)).to_ascii_lowercase()
 }
 
+/// Whether the counter of a line, which is replaced by `|`, is that of the best epoch rather than the current one.
+fn calls_best(line: &str) -> bool {
+    let mut before_counter = line.split('|').take(1).flat_map(parts);
+    before_counter.any(|word| word == "best") && !line.contains("new best")
+}
+
 /// Reads the lines of one program.
 #[derive(Debug, Default)]
 pub(super) struct TextCurves {
@@ -128,6 +134,7 @@ impl TextCurves {
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
         self.curves
             .warnings()
+            .chain(self.steps.trailing_warning(self.epoch))
             .chain(self.order.warning())
             .chain(self.order.periodic_warning())
             .chain(self.unread.remarks.warning())
@@ -199,8 +206,7 @@ impl TextCurves {
         let scalars = self.read_results(&counters, &rest);
         self.follows_result = !scalars.is_empty();
         // The lines after `Best so far: epoch 1, acc 0.9` are still of the current epoch.
-        let mut before_counter = rest.split('|').take(1).flat_map(parts);
-        if before_counter.any(|word| word == "best") && !rest.contains("new best") {
+        if calls_best(&rest) {
             self.epoch = self.epoch.max(current);
             let is_earlier = |best: &i64| Some(*best) < current && !rest.contains("so far");
             self.best.set(counters.own.epoch.filter(is_earlier));
@@ -262,7 +268,9 @@ impl TextCurves {
             self.read_announcement(own, is_setting, line);
             return Vec::new();
         }
-        self.note_end_of_epoch(own);
+        if !calls_best(line) {
+            self.note_end_of_epoch(own);
+        }
         // Otherwise steps that start over may be those of the next epoch.
         let is_in_epoch = self.epoch.is_some()
             && own.epoch.is_none_or(|epoch| Some(epoch) == self.epoch)

@@ -107,6 +107,10 @@ mod tests {
                 "iter 0 loss 0.N\nepoch 1 acc 0.N\niter 0 loss 0.N\nepoch 2 acc 0.N",
                 "previous training's curve",
             ),
+            (
+                "iter 1 loss 0.N\nepoch N acc 0.N\niter 1 loss 0.N5",
+                "after the last line of an epoch",
+            ),
             ("epoch 3 step N/9 loss 0.N", "count from 0"),
             ("[N, 0] loss: 0.N", "are estimates"),
             ("{'loss': 0.N, 'epoch': 0.N}", "numbered from 0"),

@@ -1,4 +1,4 @@
-//! Finds the part of a line that may report new results, unlike source code, data, a progress bar or a repetition.
+//! Finds the part of a line that may report new results, unlike source code, data, a progress bar or a loaded checkpoint.
 
 use std::borrow::Cow;
 use std::sync::LazyLock;
@@ -45,8 +45,8 @@ pub(in crate::curves) enum Filter {
     #[default]
     Any,
     Source,
-    /// The best iteration is printed once more.
-    Repetition,
+    /// The results of the best iteration, as LightGBM prints them.
+    Best,
     /// The value of this name.
     ValueOf(String),
 }
@@ -65,7 +65,7 @@ impl Filter {
         if PLACE.is_match(line) {
             Self::Source
         } else if line.ends_with("est iteration is:") || line.ends_with("est iteration:") {
-            Self::Repetition
+            Self::Best
         } else if line.ends_with(':') && line.len() <= MAX_START_BYTES && is_name() {
             Self::ValueOf(line.to_owned())
         } else {
@@ -76,7 +76,9 @@ impl Filter {
     pub(super) fn part_of<'a>(&mut self, line: &'a str) -> Part<'a> {
         match std::mem::replace(self, Self::after(line)) {
             Self::Source if line.starts_with(' ') => Part::Nothing,
-            Self::Repetition if line.starts_with('[') => Part::Nothing,
+            Self::Best if line.starts_with('[') => {
+                Part::Readable(format!("best iteration {line}").into())
+            }
             Self::ValueOf(name) if line.trim().parse::<f64>().is_ok() => {
                 Part::Readable(format!("{name} {line}").into())
             }

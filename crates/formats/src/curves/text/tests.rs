@@ -544,7 +544,15 @@ fn a_curve_loses_no_value_to_what_stands_around_it() {
         ),
         (
             "[9]\tauc: 0.5\nEarly stopping, best iteration is:\n[2]\tauc: 0.7\n[10]\tauc: 0.6",
-            "auc@9=0.5 auc@10=0.6",
+            "auc@9=0.5 best/auc@2=0.7 auc@10=0.6",
+        ),
+        (
+            "Did not meet early stopping. Best iteration is:\n[5]\tvalid_0's rmse: 1.5\tvalid_0's l2: 2.25",
+            "best/valid_0_rmse@5=1.5 best/valid_0_l2_loss@5=2.25",
+        ),
+        (
+            "iter 1 loss 0.5\niter 2 loss 0.25\nBest epoch 2, test acc 0.5\niter 1 loss 0.75",
+            "loss@1=0.5 loss@2=0.25 best/test_acc@2=0.5 loss/2@1=0.75",
         ),
         (
             "best epoch 1 | epoch 3 | loss 0.5 (next eval at step 500)",

@@ -185,8 +185,12 @@ impl Names {
     /// `None` if a logger of the other format reports the same curve.
     pub(super) fn point(&mut self, path: &str, scalar: &Scalar) -> Option<MetricPoint> {
         let directory = directory_of(path);
-        let run = directory.rsplit('/').next().unwrap_or_default();
         let tag = &scalar.tag;
+        // DVCLive writes `val/acc` to the column `acc` of `val/acc.tsv`.
+        let mut above = directory.rsplit('/');
+        let run = above
+            .find(|part| part != tag || is_event_file(path))
+            .unwrap_or_default();
         let series = self
             .series_of(directory, tag)
             .filter(|_| is_event_file(path));
@@ -355,6 +359,19 @@ mod tests {
             given,
             ["val/value_loss", "val_acc", "validation/f1", "valDice"]
         );
+    }
+
+    #[test]
+    fn a_table_of_one_metric_gets_the_split_of_its_directory() {
+        let mut names = Names::default();
+        let scalar = Scalar::new("loss".to_owned(), 0, 0.0);
+        let given = ["runs/train/results", "live/train/loss", "live/val/loss"].map(|table| {
+            names
+                .point(&format!("{table}/table"), &scalar)
+                .unwrap()
+                .name
+        });
+        assert_eq!(given, ["loss", "train/loss", "val/loss"]);
     }
 
     #[test]
