@@ -110,6 +110,13 @@ fn the_job_gets_the_active_versions_unless_the_files_rule_them_out() {
         let job = ran(&node, &root, "python show.py", &[("PATH", &path)]);
         let all = job.said + &job.log + &node.muster(&["logs", &job.id]).err;
         assert!(all.contains(expected) && all.contains(note), "{all}");
+        if std::env::var_os("E2E_UV").is_some() {
+            let failures = node.muster(&["logs", &job.id]).err;
+            assert!(
+                failures.matches("cannot be installed").count() <= 1,
+                "{failures}"
+            );
+        }
         for (command, text) in [
             ("show", "a fallback: "),
             ("why", "not installed as submitted"),
@@ -640,7 +647,8 @@ fn a_module_that_belongs_to_no_package_is_named() {
             ("../lib/fast.py", ""),
         ],
     );
-    let add = "import os, site, sys; os.chdir(site.getsitepackages()[0]); open('own.pth', 'w').write(sys.argv[1]); open('copied.py', 'w'); open('usercustomize.py', 'w')";
+    let add = "import os, site, sys; os.chdir(site.getsitepackages()[0]); open('own.pth', 'w').write(sys.argv[1]); open('copied.py', 'w'); open('usercustomize.py', 'w'); \
+        open('seed.pth', 'w').write('import random'); os.makedirs(sys.prefix + '/nltk_data'); open(sys.prefix + '/nltk_data/stop.txt', 'w')";
     run(
         Command::new(place.join("bin/python"))
             .args(["-c", add])
@@ -654,6 +662,10 @@ fn a_module_that_belongs_to_no_package_is_named() {
         "{said}"
     );
     assert_eq!(said.matches("no installed package").count(), 3, "{said}");
+    assert!(
+        said.contains("/seed.pth") && said.contains("/nltk_data"),
+        "{said}"
+    );
 }
 
 #[test]

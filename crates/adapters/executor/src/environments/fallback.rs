@@ -68,7 +68,20 @@ impl Environments {
                     Err(Failure::Lacking(lines)) => summarize(&lines),
                     Err(Failure::Build(lines)) => {
                         let why = summarize(&lines);
-                        lock(&self.failures).insert(keys[0], (Instant::now(), why.clone()));
+                        let mut failed = vec![keys[0]];
+                        let blamed = blamed_lines(&spec, &lines);
+                        while fails_likewise(&spec, &blamed, &next) && failed.len() < MAX_FALLBACKS
+                        {
+                            let mut skipped = next.clone();
+                            let Some(later) = take_fallback(&mut skipped) else {
+                                break;
+                            };
+                            failed.push(failure_keys(&skipped, confinement)[0]);
+                            next = later;
+                        }
+                        let failed = failed.into_iter();
+                        lock(&self.failures)
+                            .extend(failed.map(|key| (key, (Instant::now(), why.clone()))));
                         why
                     }
                     result => return result.map(labelled(fallback)),
@@ -116,20 +129,52 @@ fn summarize(lines: &[String]) -> String {
     format!("{:.400}", Vec::from_iter(words).join(" "))
 }
 
+fn lines_of(spec: &EnvironmentSpecV1) -> BTreeSet<String> {
+    let lists = (spec.files.iter()).filter(|file| spec.requirements.contains(&file.path));
+    let texts = Vec::from_iter(lists.map(|file| String::from_utf8_lossy(&file.content)));
+    let lines = texts.iter().flat_map(|text| text.lines());
+    BTreeSet::from_iter(lines.filter(|line| !line.is_empty()).map(str::to_owned))
+}
+
+/// The requirements that by themselves cause this error of uv. Empty if that is not certain.
+fn blamed_lines(spec: &EnvironmentSpecV1, error: &[String]) -> BTreeSet<String> {
+    let plain = |text: &str| text.to_lowercase().replace(['_', '.'], "-");
+    let error = plain(&error.join(" "));
+    let mut lines = lines_of(spec);
+    if let Some((_, proof)) = error.split_once("no solution found when resolving dependencies")
+        && !error.contains("failed to ")
+    {
+        let is_gap = |letter: char| !letter.is_ascii_alphanumeric() && letter != '-';
+        let words = BTreeSet::from_iter(proof.split(is_gap).filter(|word| !word.is_empty()));
+        lines.retain(|line| {
+            plain(line)
+                .split(is_gap)
+                .take(1)
+                .any(|name| words.contains(name))
+        });
+    } else {
+        // Another set of packages might get another version of one that is not pinned.
+        let pin = |line: &str| String::from_iter(line.split([' ', '#']).take(1));
+        lines.retain(|line| {
+            error.contains(&format!("build `{}`", plain(&pin(line)))) && pin(line).contains("==")
+        });
+    }
+    lines
+}
+
+/// A build that fails takes minutes, so one that keeps the cause of the last failure is not tried.
+fn fails_likewise(
+    failed: &EnvironmentSpecV1,
+    blamed: &BTreeSet<String>,
+    next: &EnvironmentSpecV1,
+) -> bool {
+    !blamed.is_empty()
+        && (failed.kind, &failed.python) == (next.kind, &next.python)
+        && blamed.is_subset(&lines_of(next))
+}
+
 fn describe_change(failed: &EnvironmentSpecV1, next: &EnvironmentSpecV1) -> String {
-    let lines = |spec: &EnvironmentSpecV1| {
-        let lists = spec
-            .files
-            .iter()
-            .filter(|file| spec.requirements.contains(&file.path));
-        let texts = Vec::from_iter(lists.map(|file| String::from_utf8_lossy(&file.content)));
-        let lines = texts
-            .iter()
-            .flat_map(|text| text.lines())
-            .filter(|line| !line.is_empty());
-        BTreeSet::from_iter(lines.map(str::to_owned))
-    };
-    let (before, after) = (lines(failed), lines(next));
+    let (before, after) = (lines_of(failed), lines_of(next));
     let dropped = Vec::from_iter(&before - &after).join(", ");
     let is_same_form = (failed.kind, &failed.requirements) == (next.kind, &next.requirements);
     if is_same_form && after.is_subset(&before) && !dropped.is_empty() {

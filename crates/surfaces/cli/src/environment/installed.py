@@ -182,6 +182,25 @@ def unpackaged(wanted: dict[str, str], packages: list[dict[str, Any]]) -> list[s
     return [str(file) for file in files if file.parents[file.stem == "__init__"] in added]
 
 
+def added_by_hand() -> list[str]:
+    """What a virtual environment has from no package, and uses without an import: startup code and data."""
+    if sys.prefix == sys.base_prefix:
+        return []
+    prefix, home = Path(sys.prefix), Path(sysconfig.get_path("purelib"))
+    # Installers write the others.
+    hooks = [file for file in home.glob("*.pth") if file.stem not in ("_virtualenv", "easy-install")]
+    hooks = [file for file in hooks if re.search(rb"(?m)^import[ \t]", file.read_bytes())]
+    data = [*prefix.glob("nltk_data"), *prefix.glob("lib/nltk_data"), *prefix.glob("share/*"), *prefix.glob("etc/*")]
+    # Kernels and settings of the editor.
+    data = [place for place in data if place.name not in ("jupyter", "python-wheels") and not is_empty(place)]
+    records = "".join("\n" + (package.read_text("RECORD") or "") for package in distributions())
+    return [str(path) for path in hooks + data if not re.search(f"\n{re.escape(os.path.relpath(path, home))}[/,]", records)]
+
+
+def is_empty(place: Path) -> bool:
+    return not place.is_file() and not any(files for _, _, files in os.walk(place))
+
+
 def main() -> None:
     asked = sys.argv[1:]
     standard = {"__main__", *getattr(sys, "stdlib_module_names", ())}
@@ -197,6 +216,7 @@ def main() -> None:
         "missing": [name for name, origin in origins.items() if origin is None],
         "packages": packages,
         "unpackaged": unpackaged(wanted, packages),
+        "added": added_by_hand(),
     }
     print("\n" + json.dumps(facts))
 

@@ -41,6 +41,9 @@ pub(super) struct Live {
     /// The files of those that are there, but in no package.
     #[serde(default)]
     unpackaged: Vec<String>,
+    /// Startup code and data that are in no package.
+    #[serde(default)]
+    added: Vec<String>,
     pub(super) packages: Vec<Installed>,
 }
 
@@ -341,6 +344,7 @@ fn warnings_of(live: &Live, root: Option<&Path>) -> Vec<String> {
         Some(format!("{file} is edited in your environment, but the job gets the published {name}; a copy that you install with `pip install -e` is submitted"))
     }));
     warnings.extend(live.unpackaged.iter().map(|file| format!("{file} is part of no installed package, so the job may not find it; move it to a directory of the checkout that is on PYTHONPATH, or install it with `pip install -e`")));
+    warnings.extend((!live.added.is_empty()).then(|| format!("the job does not get what no package has installed into your environment: {}; if the code needs it, move it into the checkout", api::abridged(&live.added))));
     let used = live.packages.iter().filter(|package| package.used);
     warnings.extend(used.filter_map(|package| wheel_warning(package, root?)));
     warnings
