@@ -34,6 +34,8 @@ pub(crate) struct State {
     api_pin: std::sync::OnceLock<String>,
     owners: Mutex<owners::Answers>,
     journals: journal::Journals,
+    /// When a client last got the points of a metric from this node, in milliseconds since 1970.
+    pub(crate) history_read_ms: std::sync::atomic::AtomicU64,
     /// Held while the metrics of many ended experiments are indexed.
     summarizing: Arc<tokio::sync::Mutex<()>>,
     /// Runs whose last read failed in whole or in part. Waiting does not complete their metrics.

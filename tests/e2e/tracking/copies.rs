@@ -33,6 +33,10 @@ fn logging_a_model_leaves_a_printed_curve_whole() {
     let job = finished_job(&node, &[], &script);
     assert_eq!(steps(&node, &job, "loss"), [0, 1]);
     assert_eq!(model_values(&node), [[2.0]]);
+
+    // Autologging has created the model, and given it points, before the training.
+    let job = finished_job(&node, &[], &json!([[["autolog"]]]));
+    assert_eq!(steps(&node, &job, "loss"), [0, 1]);
 }
 
 #[test]

@@ -29,13 +29,17 @@ def mlflow(endpoint, **body):
     return post("/api/2.0/mlflow/runs/" + endpoint, body)
 
 
-def log_model(run, key):
+def new_model():
+    return post("/api/2.0/mlflow/logged-models", {"experiment_id": "0", "name": "m"})["model"]["info"]["model_id"]
+
+
+def log_model(run, key, model=None):
     """As the SDK does, once the run has the metric: its points of step 0 are logged again, for the new model."""
     history = []
     while not history:
         time.sleep(0.1)
         history = post(f"/api/2.0/mlflow/metrics/get-history?run_id={run}&metric_key={key}", None, "GET").get("metrics")
-    model = post("/api/2.0/mlflow/logged-models", {"experiment_id": "0", "name": "m"})["model"]["info"]["model_id"]
+    model = model or new_model()
     mlflow("log-batch", run_id=run, metrics=[{**point, "model_id": model} for point in history if point["step"] == 0])
 
 
@@ -76,6 +80,12 @@ for kind, *given in attempts[number - 1]:
         post("/api/2.0/mlflow/model-versions/create", {"name": given[0], "source": given[1]})
     elif kind == "log_model":
         log_model(run, *given)
+    elif kind == "autolog":
+        model = new_model()
+        for step in range(3):
+            mlflow("log-metric", run_id=run, model_id=model, key="auc", value=1, step=step, timestamp=int(time.time() * 1000))
+        print("metric: loss=2 step=0\nmetric: loss=1 step=1", flush=True)
+        log_model(run, "loss", model)
     elif kind == "evaluate":
         model, name, step, value = given
         mlflow("log-metric", run_id=run, model_id=model, key=name, value=value, step=step, timestamp=int(time.time() * 1000))

@@ -323,6 +323,7 @@ impl Tracker {
         let mut page = page.ok_or_else(|| invalid("this is not the token of a page of points"))?;
         let (_, run) = self.open(Kind::Run, text).await?;
         run.fill(name, &mut page).await?;
+        self.note_history_read();
         let (points, cursor) = page.finish();
         let mut samples: Vec<_> = points
             .into_iter()

@@ -11,9 +11,6 @@ use crate::evaluations::Evaluation;
 use crate::input::{Input, missing};
 use crate::{Error, logged_models, search};
 
-/// A point that is older than this when it arrives may be one that the client has read back.
-const FRESH_MS: u64 = 1_000;
-
 /// The points of a call, some of which name a logged model.
 #[derive(Default)]
 pub(crate) struct Points {
@@ -53,9 +50,8 @@ impl Points {
     /// `log_model` reads the run's points of one step, and logs them again for its model. If the run took them as new, they would
     /// hide its printed curves and count as a restart.
     async fn copies(&self, tracker: &Tracker, run: Id) -> Result<Vec<PointCopy>, Error> {
-        let oldest = service::now().0.saturating_sub(FRESH_MS);
         let is_new = |point: &Linked| {
-            point.sample.at.0 > oldest
+            tracker.is_too_recent_for_copy(&point.sample)
                 && logged_models::parse_id(&point.model).is_some_and(|id| tracker.is_receiving(id))
         };
         if self.linked.iter().all(is_new) {

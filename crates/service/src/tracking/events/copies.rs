@@ -1,6 +1,7 @@
 //! Recognizes points that a client has read from a run and sends back, as MLflow's `log_model` does to link them to a model.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 
 use ::tracking::{Id, Kind, Part, Sample};
 
@@ -8,6 +9,9 @@ use crate::error::ServiceError;
 use crate::records::earlier_outputs::resumes;
 use crate::rpc::call::ReadOptions;
 use crate::tracking::client::Tracker;
+
+/// A point that is older than this when it arrives may have been read from another node.
+const FRESH_MS: u64 = 1_000;
 
 /// What a point repeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +25,19 @@ pub enum PointCopy {
 }
 
 impl Tracker {
+    pub(super) fn note_history_read(&self) {
+        let read_ms = &self.handle.inner.records.history_read_ms;
+        read_ms.store(crate::now().0, Ordering::Relaxed);
+    }
+
+    /// Whether its time rules out that a client has read this point back. This is much faster than [`Self::find_copies`].
+    #[must_use]
+    pub fn is_too_recent_for_copy(&self, sample: &Sample) -> bool {
+        let read_ms = &self.handle.inner.records.history_read_ms;
+        let oldest = crate::now().0.saturating_sub(FRESH_MS);
+        sample.at.0 > oldest.max(read_ms.load(Ordering::Relaxed))
+    }
+
     /// For each point, whether the run has one with its name, step, time and value.
     ///
     /// # Errors
