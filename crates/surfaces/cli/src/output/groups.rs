@@ -166,10 +166,10 @@ pub(super) fn number(value: f64) -> String {
             .parse::<f64>()
             .unwrap_or(value)
     };
-    // A score just below 1 must not look perfect.
+    // A fraction must not look like a count, or like a perfect score.
     let mut closer = (DIGITS..=17).map(rounded);
     let short = closer
-        .find(|short| short.abs().to_bits() != 1_f64.to_bits())
+        .find(|short| short.fract() != 0.0 || value.abs() >= 1e15)
         .unwrap_or(value);
     match short.abs() {
         0.0 => "0".to_owned(),
@@ -183,6 +183,12 @@ mod tests {
     use api::{MetricView, NodeRefView};
 
     use super::*;
+
+    #[test]
+    fn a_fraction_is_not_rounded_to_a_whole_number() {
+        let shown = [1_781_085.38, 99.999_999, 0.123_456_789].map(number);
+        assert_eq!(shown, ["1781085.4", "99.999999", "0.123457"]);
+    }
 
     fn metric(name: &str, step: i64, value: f64) -> MetricView {
         MetricView {
