@@ -23,7 +23,10 @@ pub(super) fn stem_and_extension(path: &str) -> (&str, &str) {
 }
 
 pub(super) fn is_named_like_log(path: &str) -> bool {
-    parts(&stem_and_extension(path).0.to_ascii_lowercase()).any(|part| is_among(part, LOG_NAMES))
+    // DVCLive names each table after its metric.
+    path.contains("plots/metrics/") && path.ends_with(".tsv")
+        || parts(&stem_and_extension(path).0.to_ascii_lowercase())
+            .any(|part| is_among(part, LOG_NAMES))
 }
 
 fn is_named_like_result(path: &str) -> bool {
@@ -126,10 +129,11 @@ fn column_series(path: &str, text: &str) -> Vec<String> {
     let Some((header, rows)) = rows.split_first().filter(|(_, rows)| rows.len() > 1) else {
         return Vec::new();
     };
-    // pandas' unnamed index may also number models or classes, which rarely have a loss.
+    // pandas' unnamed index may also number models or classes, which rarely have a loss or a result of training.
     let has_loss = header
         .cells()
-        .any(|name| name.to_ascii_lowercase().contains("loss"));
+        .map(str::to_ascii_lowercase)
+        .any(|name| name.contains("loss") || name.starts_with("train") && is_result(&name));
     let has_counter = header.cells().enumerate().any(|(column, name)| {
         let is_first_of_log =
             column == 0 && (has_loss || !name.is_empty()) && is_named_like_log(path);

@@ -80,10 +80,17 @@ impl Format {
         let has_groups = has("split phase fold") || has(NAME_COLUMNS) && has("value");
         let is_step_log =
             stem_and_extension(path) == ("metrics", "csv") && has("step") && !has_groups;
-        let has_epoch_index = stem_and_extension(path)
-            .0
-            .to_ascii_lowercase()
-            .contains("history")
+        // XGBoost and LightGBM cross-validate with a row for each round.
+        let is_of_rounds = header.as_ref().is_some_and(|header| {
+            let mut names = header.cells().skip(1);
+            names.all(|name| {
+                ["-mean", "-std", "-stdv"]
+                    .iter()
+                    .any(|end| name.ends_with(end))
+            })
+        });
+        let stem = stem_and_extension(path).0.to_ascii_lowercase();
+        let has_epoch_index = (stem.contains("history") || is_of_rounds)
             && !header.iter().flat_map(table::Row::cells).any(is_counter);
         let is_object = |line: &str| line.starts_with('{') && json::read(line).is_some();
         match !is_step_log && text.lines().any(is_object) {
@@ -242,6 +249,8 @@ fn csv_rows(text: &str, delimiter: u8, has_epoch_index: bool) -> impl Iterator<I
         let (line, count) = (cells.line, cells.cells().count());
         if header.is_empty() || (0..count).all(|column| cells.number(column).is_none()) && cells.cells().any(is_counter) {
             header = Vec::from_iter(cells.cells().map(str::to_owned));
+            // pandas gives this name to an index that it has read back.
+            header.iter_mut().filter(|name| name.starts_with("Unnamed: ")).for_each(String::clear);
             // NumPy's `savetxt` writes the header as a comment.
             if let Some(name) = header.first().and_then(|name| name.strip_prefix("# ")).filter(|name| is_counter(name)) {
                 header[0] = name.to_owned();

@@ -49,6 +49,17 @@ fn each_column_is_a_curve_over_steps_or_epochs() {
             "loss@0=2 val_loss@0=3 loss@1=1 val_loss@1=4",
         ),
         ("history.csv", ",step,loss\n0,10,2\n", "loss@10=2"),
+        (
+            "cv.csv",
+            ",test-rmse-mean,test-rmse-std\n0,2,1\n",
+            "test-rmse-mean@0=2 test-rmse-std@0=1",
+        ),
+        ("log.csv", "Unnamed: 0,step,loss\n0,10,2\n", "loss@10=2"),
+        (
+            "live/plots/metrics/val/hd95.tsv",
+            "step\thd95\n0\t4.5\n",
+            "hd95@0=4.5",
+        ),
         ("results.csv", ",depth,loss\n0,2,3\n1,4,1\n", ""),
         (
             "a.csv",

@@ -186,11 +186,10 @@ impl Names {
     pub(super) fn point(&mut self, path: &str, scalar: &Scalar) -> Option<MetricPoint> {
         let directory = directory_of(path);
         let tag = &scalar.tag;
-        // DVCLive writes `val/acc` to the column `acc` of `val/acc.tsv`.
-        let mut above = directory.rsplit('/');
-        let run = above
-            .find(|part| part != tag || is_event_file(path))
-            .unwrap_or_default();
+        let run = match path.ends_with("/table") {
+            true => split_of_table(directory, tag),
+            false => directory.rsplit('/').next().unwrap_or_default(),
+        };
         let series = self
             .series_of(directory, tag)
             .filter(|_| is_event_file(path));
@@ -251,6 +250,30 @@ impl Names {
             step: scalar.step,
             value_bits: scalar.value.to_bits(),
         })
+    }
+}
+
+/// The word in a table's path, which has no extension, that may name the split of its column `tag`.
+fn split_of_table<'a>(table: &'a str, tag: &str) -> &'a str {
+    const CONTENTS: [&str; 7] = [
+        "log", "logs", "metrics", "results", "history", "scores", "error",
+    ];
+    // DVCLive writes `val/acc` to the column `acc` of `val/acc.tsv`.
+    let name = table
+        .rsplit('/')
+        .find(|part| *part != tag)
+        .unwrap_or_default();
+    let is_plain = SPLITS
+        .iter()
+        .all(|split| !tag.to_lowercase().contains(split));
+    match name.split_once(['_', '-']) {
+        // A plain name means training, and `train_log.csv` often has both splits.
+        Some((split, rest))
+            if is_plain && split != "train" && (rest == tag || CONTENTS.contains(&rest)) =>
+        {
+            split
+        }
+        _ => name,
     }
 }
 
@@ -362,16 +385,22 @@ mod tests {
     }
 
     #[test]
-    fn a_table_of_one_metric_gets_the_split_of_its_directory() {
+    fn a_table_gets_the_split_that_its_path_names() {
         let mut names = Names::default();
         let scalar = Scalar::new("loss".to_owned(), 0, 0.0);
-        let given = ["runs/train/results", "live/train/loss", "live/val/loss"].map(|table| {
+        let given = [
+            "runs/train/results",
+            "live/train/loss",
+            "live/val/loss",
+            "test_error",
+        ]
+        .map(|table| {
             names
                 .point(&format!("{table}/table"), &scalar)
                 .unwrap()
                 .name
         });
-        assert_eq!(given, ["loss", "train/loss", "val/loss"]);
+        assert_eq!(given, ["loss", "train/loss", "val/loss", "test/loss"]);
     }
 
     #[test]
