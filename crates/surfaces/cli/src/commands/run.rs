@@ -80,6 +80,7 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
         checkout_paths::pass_search_path(&mut request, code);
     }
     pass_thread_counts(&mut request, session);
+    pass_from_shell(&TELEMETRY_SWITCHES, &mut request);
     let values = arguments.sweep.sweep.as_deref().unwrap_or_default();
     if let Some(code) = &source {
         let libraries = environment.map(|found| found.libraries).unwrap_or_default();
@@ -100,14 +101,34 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
     }
 }
 
+/// A job must not send usage reports that its user has switched off.
+const TELEMETRY_SWITCHES: [&str; 6] = [
+    "DO_NOT_TRACK",
+    "DVC_NO_ANALYTICS",
+    "GRADIO_ANALYTICS_ENABLED",
+    "HF_HUB_DISABLE_TELEMETRY",
+    "MLFLOW_DISABLE_TELEMETRY",
+    "RAY_USAGE_STATS_ENABLED",
+];
+
 /// Floating-point sums depend on the number of threads, so the shell's choice holds unless an option sets the cores.
 fn pass_thread_counts(request: &mut SubmitRequest, session: &Session) {
     // Inside a job, the value is its node's.
     if request.resources.cpu_milli.is_some() || std::env::var_os("MUSTER_EXPERIMENT_ID").is_some() {
         return;
     }
+    let names = ["OMP_NUM_THREADS", "MKL_NUM_THREADS", "OPENBLAS_NUM_THREADS"];
+    let passed = pass_from_shell(&names, request);
+    if !passed.is_empty() {
+        let note = format!("{}, as in your shell", passed.join(" "));
+        session.terminal.note(&plain(&note));
+    }
+}
+
+/// Gives the job those of the variables that the shell has and no option sets. Returns their assignments.
+fn pass_from_shell(names: &[&str], request: &mut SubmitRequest) -> Vec<String> {
     let mut passed = Vec::new();
-    for name in ["OMP_NUM_THREADS", "MKL_NUM_THREADS", "OPENBLAS_NUM_THREADS"] {
+    for &name in names {
         if let Ok(value) = std::env::var(name)
             && request.variables.iter().all(|(given, _)| given != name)
         {
@@ -115,10 +136,7 @@ fn pass_thread_counts(request: &mut SubmitRequest, session: &Session) {
             request.variables.push((name.to_owned(), value));
         }
     }
-    if !passed.is_empty() {
-        let note = format!("{}, as in your shell", passed.join(" "));
-        session.terminal.note(&plain(&note));
-    }
+    passed
 }
 
 /// Turns `SEED=1 python train.py` into a variable and a command, as a shell does.
