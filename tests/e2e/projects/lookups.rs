@@ -341,6 +341,7 @@ fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
         "$TMPDIR/.app/1/answers.json",
         ".cache/clip.mp4",
         ".cache/clf.joblib",
+        ".ipynb_checkpoints/net.pt",
         "study/.cache/tuned.safetensors",
         "$TMPDIR/.local/share/t/emb.vec",
         "$TMPDIR/.config/exp/best.yaml",
@@ -349,6 +350,8 @@ fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
     ];
     let of_tools = [
         ".cache/matplotlib/fonts.json",
+        ".mypy_cache/3.11/os.data.json",
+        "$TMPDIR/.config/mlflow/telemetry.json",
         "bert/.cache/huggingface/download/model.bin.metadata",
         "$TMPDIR/.nv/ComputeCache/kernel1",
         "$TMPDIR/tmpa1_b2c3d/blob1",
@@ -363,7 +366,7 @@ fn data_in_hidden_directories_is_named_unless_a_tool_wrote_it() {
     let is_named = |path: &str| page.contains(path.trim_start_matches("$TMPDIR/"));
     assert_eq!(
         (own.map(is_named), of_tools.map(is_named)),
-        ([true; 8], [false; 4]),
+        ([true; 9], [false; 6]),
         "{page}"
     );
 }

@@ -401,11 +401,19 @@ fn a_submitted_link_to_an_ignored_file_is_named_and_can_be_included() {
 }
 
 #[test]
+fn telemetry_that_the_shell_switches_off_is_off_in_the_job() {
+    let lab = Lab::new();
+    let (node, root) = (lab.one(), checkout(&lab, &[("notes.txt", "")]));
+    let job = ran(&node, &root, "env", &[("DO_NOT_TRACK", "yes")]);
+    assert!(job.log.contains("DO_NOT_TRACK=yes"), "{}", job.log);
+}
+
+#[test]
 fn a_results_directory_is_kept_and_a_model_in_a_cache_is_named() {
     let lab = Lab::new();
     let node = lab.one();
     let script = "for file in .cache/best.pt .cache/emb.npy ~/.cache/study/last.pt ~/.cache/torch/hub/checkpoints/resnet-f37072fd.pth ~/.cache/torch/hub/checkpoints/finetuned.pth $TMPDIR/results/trees.json \
-$TMPDIR/flow/m.pt $TMPDIR/flow/figures/1.jpg
+$TMPDIR/lgb_model.txt $TMPDIR/flow/m.pt $TMPDIR/flow/figures/1.jpg
 do mkdir -p $(dirname $file); echo w >$file; done; stat -Lc %a data/labels.csv";
     let files = [
         ("train.sh", script),
@@ -425,6 +433,7 @@ do mkdir -p $(dirname $file); echo w >$file; done; stat -Lc %a data/labels.csv";
         "not kept: ~/.cache/study/last.pt, ~/.cache/torch/hub/checkpoints/finetuned.pth (",
         "@tmp/results/trees.json",
         "@tmp/flow/figures/1.jpg",
+        "@tmp/lgb_model.txt",
     ] {
         assert!(listed.contains(text), "{listed}");
     }

@@ -209,7 +209,7 @@ struct Selection {
     lacks_files: bool,
     /// Names of the directory in which the command started: absolute links begin with one.
     starts: Vec<PathBuf>,
-    /// The directories named `.cache`, from the root of the tree.
+    /// The skipped cache directories, from the root of the tree.
     caches: Vec<String>,
 }
 

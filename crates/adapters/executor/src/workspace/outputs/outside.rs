@@ -27,7 +27,11 @@ pub(crate) const TEMPORARY_PLACES: [(&str, &str); 2] =
 /// Prefix of outputs that the job added to its data sets through a variable or a symlink.
 pub(crate) const ADDED: &str = "@data/";
 /// Beside those that [`is_model`] knows.
-const MODEL_ENDINGS: [&str; 17] = [
+const MODEL_ENDINGS: [&str; 21] = [
+    "model.txt",
+    "model.json",
+    "booster.txt",
+    "booster.json",
     ".skops",
     ".dill",
     ".eqx",
@@ -78,7 +82,7 @@ const RESULT_WORDS: &str = "result model weights checkpoint ckpt score metric tr
 /// Files of these formats may be results too, unless a path has one of [`TOOLS`].
 const DATA_EXTENSIONS: &str = "json yaml yml xml html md npz pkl pickle mat h5 feather dat out gif jpeg tif tiff mp4 wav nii gz zip";
 const TOOLS: &str = "matplotlib triton torchinductor torchelastic torch_extensions jupyter ipython huggingface wandb clearml conda mamba \
-    poetry virtualenv Ultralytics keras.json /uv/ /pip/ pip- uv- joblib_ .git/ .nv/ .cupy/ .ssh/ .aws/ .pki/ .local/bin/ .npm/ .cargo/ pymp- pytest- hsperf";
+    poetry virtualenv Ultralytics keras.json mlflow/telemetry /uv/ /pip/ pip- uv- joblib_ .git/ .nv/ .cupy/ .ssh/ .aws/ .pki/ .local/bin/ .npm/ .cargo/ pymp- pytest- hsperf";
 const RESULT_DIRECTORIES: [&str; 7] = [
     "logs",
     "results",
@@ -360,6 +364,10 @@ impl Selection {
         let found = super::home::files_since(cache, start, Path::new(""), |_| true);
         let inside = found.iter().map(|path| &path[cache.as_os_str().len()..]);
         let is_trained = |path: &&str| {
+            // The directories of tools are full of files that are named like results.
+            if !name.ends_with(".cache") {
+                return may_be_own_model(path);
+            }
             is_trained_model(path)
                 || is_saved_among_downloads(path)
                 || may_be_own_model(path) && path.contains("/model.")

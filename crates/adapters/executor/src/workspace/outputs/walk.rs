@@ -97,7 +97,7 @@ pub(crate) struct Walk<F> {
     /// Regular files that fail this test on their name are skipped without a system call.
     wants_file: fn(&str) -> bool,
     entries_left: usize,
-    /// The first of the skipped directories named `.cache`, where people save results too.
+    /// The first of the skipped directories in which people may save results too.
     pub(super) caches: Vec<String>,
 }
 
@@ -133,7 +133,7 @@ impl<F: FnMut(&str, Seen)> Walk<F> {
         let stat = statat(parent, name, AtFlags::SYMLINK_NOFOLLOW)?;
         let kind = match FileType::from_raw_mode(stat.st_mode) {
             FileType::Directory if self.skips_caches && CACHE_DIRECTORIES.contains(&name) => {
-                if name == ".cache" && self.caches.len() < MAX_CACHES {
+                if ![".git", "__pycache__"].contains(&name) && self.caches.len() < MAX_CACHES {
                     self.caches.push(path.to_owned());
                 }
                 return Ok(());
