@@ -278,8 +278,10 @@ impl TextCurves {
         self.epoch = own.epoch.or(self.epoch);
         let heading =
             (self.headings.above(own, &values, is_in_epoch)).filter(|_| !parts(line).any(is_split));
+        // Before any counter, an indented line belongs to a list of settings, unless a heading names its split.
+        let is_indented =
+            line.starts_with([' ', '\t']) && !self.follows_result && heading.is_none();
         words.extend(heading.or_else(|| split_field(line).map(str::to_owned)));
-        let is_indented = line.starts_with([' ', '\t']) && !self.follows_result;
         if is_indented && !has_counter && self.epoch.or(self.step).is_none() {
             return Vec::new();
         }

@@ -49,17 +49,6 @@ fn each_column_is_a_curve_over_steps_or_epochs() {
             "loss@0=2 val_loss@0=3 loss@1=1 val_loss@1=4",
         ),
         ("history.csv", ",step,loss\n0,10,2\n", "loss@10=2"),
-        (
-            "cv.csv",
-            ",test-rmse-mean,test-rmse-std\n0,2,1\n",
-            "test-rmse-mean@0=2 test-rmse-std@0=1",
-        ),
-        ("log.csv", "Unnamed: 0,step,loss\n0,10,2\n", "loss@10=2"),
-        (
-            "live/plots/metrics/val/hd95.tsv",
-            "step\thd95\n0\t4.5\n",
-            "hd95@0=4.5",
-        ),
         ("results.csv", ",depth,loss\n0,2,3\n1,4,1\n", ""),
         (
             "a.csv",
@@ -603,4 +592,23 @@ fn unread_losses_are_noticed_by_their_file_name_or_beside_an_index() {
     assert!(may_hold_curves("model_losses.json") && !may_hold_curves("loss_weights.json"));
     let names = series_in("results.csv", ",Loss/Train\n0,2.5\n1,1.5\n2,0.5\n");
     assert_eq!(Vec::from_iter(names), ["Loss/Train"]);
+}
+
+#[test]
+fn the_tables_of_libraries_give_their_curves() {
+    for (path, text, expected) in [
+        (
+            "cv.csv",
+            ",test-rmse-mean,test-rmse-std\n0,2,1\n",
+            "test-rmse-mean@0=2 test-rmse-std@0=1",
+        ),
+        ("log.csv", "Unnamed: 0,step,loss\n0,10,2\n", "loss@10=2"),
+        (
+            "live/plots/metrics/val/hd95.tsv",
+            "step\thd95\n0\t4.5\n",
+            "hd95@0=4.5",
+        ),
+    ] {
+        assert_eq!(points(path, text, 0), expected);
+    }
 }

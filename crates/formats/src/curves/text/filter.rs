@@ -45,7 +45,7 @@ pub(in crate::curves) enum Filter {
     #[default]
     Any,
     Source,
-    /// The results of the best iteration, as LightGBM prints them.
+    /// The results of the best iteration, as `LightGBM` prints them.
     Best,
     /// The value of this name.
     ValueOf(String),

@@ -172,6 +172,10 @@ static QUALIFIED: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)\b([a-z][\w@/-]*) ?[(\[](%|(?:\d+[ -])?[a-z][\w =@-]{0,24})[)\]]( ?[:=]| +\d*\.\d)",
     )
 });
+/// `1 - dice`, where the number is no counter.
+static COMPLEMENT: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)([,;|] +|\.\d+ +)1 - (dice|m?iou|acc|accuracy|ssim|auc|f1|r2|specificity)\b")
+});
 /// `LightGBM`'s `valid_0's l2:`. Elsewhere `l2` is a setting.
 static NORM: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)('s l[12]):"));
 
@@ -296,6 +300,7 @@ pub(super) fn simplified(line: &str) -> String {
             _ => found[0].to_owned(),
         }
     });
+    let line = COMPLEMENT.replace_all(&line, "${1}one_minus_$2");
     let line = splits::beside_names(&line);
     let line = WINDOW.replace_all(&line, "${1}_last$2$3");
     let line = QUALIFIED.replace_all(&line, qualified);
