@@ -413,7 +413,7 @@ fn a_results_directory_is_kept_and_a_model_in_a_cache_is_named() {
     let lab = Lab::new();
     let node = lab.one();
     let script = "for file in .cache/best.pt .cache/emb.npy ~/.cache/study/last.pt ~/.cache/torch/hub/checkpoints/resnet-f37072fd.pth ~/.cache/torch/hub/checkpoints/finetuned.pth $TMPDIR/results/trees.json \
-$TMPDIR/lgb_model.txt $TMPDIR/flow/m.pt $TMPDIR/flow/figures/1.jpg
+$TMPDIR/results/0/.hydra/config.yaml $TMPDIR/lgb_model.txt $TMPDIR/flow/m.pt $TMPDIR/flow/figures/1.jpg
 do mkdir -p $(dirname $file); echo w >$file; done; stat -Lc %a data/labels.csv";
     let files = [
         ("train.sh", script),
@@ -434,6 +434,7 @@ do mkdir -p $(dirname $file); echo w >$file; done; stat -Lc %a data/labels.csv";
         "@tmp/results/trees.json",
         "@tmp/flow/figures/1.jpg",
         "@tmp/lgb_model.txt",
+        "@tmp/results/0/.hydra/config.yaml",
     ] {
         assert!(listed.contains(text), "{listed}");
     }

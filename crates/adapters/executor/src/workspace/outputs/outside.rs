@@ -190,7 +190,7 @@ fn is_download(path: &str) -> bool {
 
 pub(crate) fn is_scratch(path: &str) -> bool {
     SCRATCH.iter().any(|start| path.starts_with(start))
-        || path.contains("/.")
+        || path.replace("/.hydra/", "/").contains("/.")
         || path.ends_with(".cache")
         || path.ends_with("/cache.db")
 }
