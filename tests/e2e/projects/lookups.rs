@@ -186,6 +186,10 @@ fn inputs_that_a_program_silently_does_without_are_named() {
             Some("--env FOLD"),
         ),
         ("Path('data').rglob('*.*')", Some("--include data/a")),
+        (
+            "R = Path(__file__).parent\nR.rglob('*.db')",
+            Some("--include data/a/y.db"),
+        ),
         ("glob('da*/*')", Some("--include data/z.db")),
         ("glob(f'{name}ta/*/*')", Some("--include data/a/y.db")),
         ("glob(f'{root}/a/*.db')", Some("--include data/a/y.db")),

@@ -284,3 +284,34 @@ fn prerequisites_whose_files_cannot_all_be_in_place_get_a_warning() {
         );
     }
 }
+
+#[test]
+fn a_submitted_target_that_is_out_of_date_is_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let files = [
+        ("Makefile", "OUT := model.dat\n$(OUT): train.py\n\ttrue\n"),
+        (
+            "Snakefile",
+            "rule a:\n  input: 'train.py'\n  output:\n    '{name}.dat'\n",
+        ),
+        ("t.sh", "[ train.py -nt model.dat ]"),
+        ("train.py", ""),
+        ("model.dat", "1"),
+    ];
+    let root = checkout(&lab, &files);
+    let said = |line| ran(&node, &root, line, &[]).said;
+    assert!(said("sh t.sh").contains("compare files by time"));
+    for (older, is_outdated) in [("model.dat", true), ("train.py", false)] {
+        let file = std::fs::File::open(root.join(older)).unwrap();
+        file.set_modified(std::time::UNIX_EPOCH).unwrap();
+        for line in ["true make", "true snakemake -c1"] {
+            let said = said(line);
+            assert_eq!(
+                said.contains("model.dat is older than train.py"),
+                is_outdated,
+                "{said}"
+            );
+        }
+    }
+}

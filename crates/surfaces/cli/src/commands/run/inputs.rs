@@ -4,6 +4,7 @@
 
 mod absolute;
 mod advice;
+mod build_rules;
 mod command;
 mod directories;
 pub(super) mod earlier;
@@ -152,6 +153,7 @@ pub(super) fn named_by(
     );
     let mut warnings = variable_warnings(&(&scan.variables - &scan.assigned));
     warnings.extend(scan.file_time_warning(request));
+    warnings.extend(scan.outdated_target_warning(&request.command));
     warnings.extend(scan.local_checkpoint_warning(request));
     warnings.extend(scan.unused_prerequisite_warning(request));
     warnings.extend(scan.home_warning());
@@ -193,6 +195,12 @@ impl<'a> Scan<'a> {
             assigned: BTreeSet::new(),
             imported: BTreeSet::new(),
         }
+    }
+
+    /// Whether code such as `ROOT.rglob(` ends in a call on a variable that holds the start directory.
+    fn is_method_of_start(&self, code: &str) -> bool {
+        let mut words = code.rsplit(|letter: char| !letter.is_alphanumeric() && letter != '_');
+        words.nth(2).and_then(|name| self.anchors.get(name)) == Some(&self.start)
     }
 
     /// Whether the job has it, with its code or in an included directory.

@@ -28,9 +28,15 @@ impl Scan<'_> {
                 .read
                 .iter()
                 .any(|path| path.is_dir() && self.is_submitted(path));
-        if !has_candidates && request.checkpoint_directory.is_empty() && request.after.is_empty() {
-            return None;
-        }
+        let has_inputs =
+            has_candidates || !request.checkpoint_directory.is_empty() || !request.after.is_empty();
+        // A comparison of two files decides whether a step is up to date.
+        let orders_by_time = |line: &str| {
+            let compares = line.contains(" -nt ")
+                || line.contains(" -ot ")
+                || line.matches("mtime").count() > 1;
+            (has_inputs || compares) && orders_by_time(line)
+        };
         let mut files = self.files.iter();
         let place = files.find_map(|file| {
             let is_found = source_of(file).1.lines().any(orders_by_time);

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::lines::is_output_in;
+use super::source::{extension, source_of};
 use super::{MAX_FILES, Scan, relative};
 
 impl Scan<'_> {
@@ -60,6 +61,24 @@ impl Scan<'_> {
                     .map(|entry| entry.path())
                     .filter(|entry| !is_output_in(directory, entry)),
             );
+        }
+        // A module may compute the name of a file beside it, but rarely its extension.
+        for module in self.files.iter().filter(|file| self.is_in_library(file)) {
+            let text = source_of(module).1.replace('"', "'");
+            let entries = module
+                .with_file_name("")
+                .read_dir()
+                .into_iter()
+                .flatten()
+                .flatten();
+            let beside = entries.take(MAX_FILES).map(|entry| entry.path());
+            paths.extend(beside.filter(|path| {
+                let end = format!(".{}'", extension(path));
+                end != ".'"
+                    && ["*", "}", "'"]
+                        .iter()
+                        .any(|before| text.contains(&format!("{before}{end}")))
+            }));
         }
         let absent = paths.iter().filter(|path| !self.is_packed(path));
         let names = BTreeSet::from_iter(absent.map(|path| relative(&self.start, path)));

@@ -370,7 +370,8 @@ impl Scan<'_> {
                 "cwd()",
             ]
             .iter()
-            .any(|base| line.contains(base));
+            .any(|base| line.contains(base))
+                || self.is_method_of_start(before);
             let is_method = before.ends_with(".glob(") || before.ends_with(".rglob(");
             let pattern = match (is_known || !is_method, before.ends_with("rglob(")) {
                 (true, true) => format!("**/{literal}"),

@@ -14,7 +14,9 @@ pub(super) const READERS: [&str; 6] = [
     "oc.env:",
 ];
 /// Python or its libraries read these, and they change results.
-const OF_RUNTIME: [&str; 9] = [
+const OF_RUNTIME: [&str; 11] = [
+    "PYTHONCOERCECLOCALE",
+    "PYTHONUTF8",
     "PYTHONHASHSEED",
     "PYTHONOPTIMIZE",
     "CUBLAS_WORKSPACE_CONFIG",
