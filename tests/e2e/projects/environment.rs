@@ -98,6 +98,11 @@ fn the_job_gets_the_active_versions_unless_the_files_rule_them_out() {
             "your environment has tiny 1.0",
         ),
         (
+            "tiny==2.0 ; sys_platform == 'linux'\nextra==2.0; python_version < '3'\n",
+            "got 2.0 1.0",
+            "your environment has tiny 1.0, but",
+        ),
+        (
             "tiny==0.1\n",
             "got 1.0 1.0",
             "cannot be installed as submitted",
@@ -110,13 +115,11 @@ fn the_job_gets_the_active_versions_unless_the_files_rule_them_out() {
         let job = ran(&node, &root, "python show.py", &[("PATH", &path)]);
         let all = job.said + &job.log + &node.muster(&["logs", &job.id]).err;
         assert!(all.contains(expected) && all.contains(note), "{all}");
-        if std::env::var_os("E2E_UV").is_some() {
-            let failures = node.muster(&["logs", &job.id]).err;
-            assert!(
-                failures.matches("cannot be installed").count() <= 1,
-                "{failures}"
-            );
-        }
+        let failures = all.matches("trying ").count();
+        assert!(
+            failures <= 1 || std::env::var_os("E2E_UV").is_none(),
+            "{all}"
+        );
         for (command, text) in [
             ("show", "a fallback: "),
             ("why", "not installed as submitted"),
@@ -475,10 +478,11 @@ fn the_inputs_of_an_installed_package_of_the_user_are_named() {
         let files = [
             ("pyproject.toml", PROJECT),
             ("backend.py", BACKEND),
-            (".gitignore", "local.yaml\nnotes.txt"),
+            (".gitignore", "local.yaml\nnotes.txt\n*.dat"),
             ("src/lab/__init__.py", "import os\nprint('has', [os.path.exists(os.path.join(__path__[0], f)) for f in ['a.yaml', 'local.yaml']])"),
             ("src/lab/nets/unet.py", "from ..folds import FOLD"),
-            ("src/lab/folds.py", "import os\nFOLD = os.getenv('STUDY_FOLD')"),
+            ("src/lab/folds.py", "import os\nFOLD = os.getenv('STUDY_FOLD')\nNAME = f'{FOLD}.dat'"),
+            ("src/lab/3.dat", "1"),
             ("src/lab/a.yaml", "a: 1"),
             ("src/lab/local.yaml", "a: 2"),
             ("src/lab/notes.txt", "unused"),
@@ -512,7 +516,8 @@ fn the_inputs_of_an_installed_package_of_the_user_are_named() {
             "{said}"
         );
         if remedy == ".musterignore" {
-            std::fs::write(source.join(remedy), "!src/lab/local.yaml").unwrap();
+            assert!(said.contains("lab/3.dat"), "{said}");
+            std::fs::write(source.join(remedy), "!src/lab/local.yaml\n!src/lab/*.dat").unwrap();
             let job = ran(&node, &root, "python t.py", &[("PATH", &path)]);
             assert!(
                 job.log.contains("has [True, True]") && !job.said.contains("warning"),

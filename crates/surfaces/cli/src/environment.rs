@@ -10,6 +10,7 @@ mod imports;
 mod live;
 mod local;
 mod locks;
+mod markers;
 mod poetry;
 mod requirements;
 mod script;

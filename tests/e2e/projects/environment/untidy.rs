@@ -6,6 +6,20 @@ use crate::harness::Lab;
 use crate::harness::skip::say_skipped;
 
 #[test]
+fn a_package_that_only_a_pickle_names_is_installed() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let (node, path) = (
+        builder(&lab, &index),
+        environment(&index, &lab.path().join("venv")),
+    );
+    let script = "import pickle\nprint('got', pickle.loads(b'ctiny\\nversion\\n.'))";
+    let root = checkout(&lab, &[("show.py", script)]);
+    let job = ran(&node, &root, "python show.py", &[("PATH", &path)]);
+    assert!(job.log.contains("got 1.0"), "{}", job.log);
+}
+
+#[test]
 fn an_unused_package_that_cannot_be_installed_changes_no_version() {
     let lab = Lab::new();
     let (index, private) = (Index::new(&lab), Index::at(&lab.path().join("private")));

@@ -68,20 +68,12 @@ impl Environments {
                     Err(Failure::Lacking(lines)) => summarize(&lines),
                     Err(Failure::Build(lines)) => {
                         let why = summarize(&lines);
-                        let mut failed = vec![keys[0]];
-                        let blamed = blamed_lines(&spec, &lines);
-                        while fails_likewise(&spec, &blamed, &next) && failed.len() < MAX_FALLBACKS
-                        {
-                            let mut skipped = next.clone();
-                            let Some(later) = take_fallback(&mut skipped) else {
-                                break;
-                            };
-                            failed.push(failure_keys(&skipped, confinement)[0]);
-                            next = later;
-                        }
-                        let failed = failed.into_iter();
-                        lock(&self.failures)
-                            .extend(failed.map(|key| (key, (Instant::now(), why.clone()))));
+                        let skipped = skip_alike(&spec, &lines, &mut next);
+                        let failed = skipped
+                            .iter()
+                            .map(|spec| failure_keys(spec, confinement)[0]);
+                        let remember = |key| (key, (Instant::now(), why.clone()));
+                        lock(&self.failures).extend(failed.chain([keys[0]]).map(remember));
                         why
                     }
                     result => return result.map(labelled(fallback)),
@@ -162,15 +154,22 @@ fn blamed_lines(spec: &EnvironmentSpecV1, error: &[String]) -> BTreeSet<String> 
     lines
 }
 
-/// A build that fails takes minutes, so one that keeps the cause of the last failure is not tried.
-fn fails_likewise(
+/// Moves `next` past the fallbacks that keep the cause of `error`, since a build that fails takes minutes. Returns those.
+fn skip_alike(
     failed: &EnvironmentSpecV1,
-    blamed: &BTreeSet<String>,
-    next: &EnvironmentSpecV1,
-) -> bool {
-    !blamed.is_empty()
+    error: &[String],
+    next: &mut EnvironmentSpecV1,
+) -> Vec<EnvironmentSpecV1> {
+    let (blamed, mut skipped) = (blamed_lines(failed, error), Vec::new());
+    while !blamed.is_empty()
+        && skipped.len() < MAX_FALLBACKS
         && (failed.kind, &failed.python) == (next.kind, &next.python)
         && blamed.is_subset(&lines_of(next))
+        && let Some(later) = take_fallback(next)
+    {
+        skipped.push(std::mem::replace(next, later));
+    }
+    skipped
 }
 
 fn describe_change(failed: &EnvironmentSpecV1, next: &EnvironmentSpecV1) -> String {

@@ -207,7 +207,7 @@ fn choose(
     let Some(spec) = &declared.spec else {
         return declared;
     };
-    let requirements = requirements_of(spec);
+    let requirements = requirements_of(spec, &live.python);
     let conflicts = conflicts(live, needs, &requirements);
     let mut imported = left_out(live, needs, &requirements);
     let is_open = [EnvironmentKind::Requirements, EnvironmentKind::Project].contains(&spec.kind)

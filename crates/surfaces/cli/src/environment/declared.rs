@@ -24,8 +24,8 @@ pub(super) fn split_requirement(line: &str) -> Option<(String, &str)> {
     is_name.then(|| (normalized(&line[..end]), rest.trim()))
 }
 
-/// The declared packages, with the versions that they ask for.
-pub(super) fn requirements_of(spec: &EnvironmentSpecV1) -> BTreeMap<String, String> {
+/// The declared packages, with the versions that they ask for on this minor version of Python.
+pub(super) fn requirements_of(spec: &EnvironmentSpecV1, python: &str) -> BTreeMap<String, String> {
     let mut lines = Vec::new();
     for file in spec
         .files
@@ -63,9 +63,15 @@ pub(super) fn requirements_of(spec: &EnvironmentSpecV1) -> BTreeMap<String, Stri
     }
     let (mut requirements, mut first_pins) = (BTreeMap::new(), BTreeMap::new());
     for (name, wanted) in lines.iter().filter_map(|line| split_requirement(line)) {
+        let (version, marker) = wanted.split_once(';').unwrap_or_default();
+        let wanted = match super::markers::holds(marker, python) {
+            Some(true) => version.trim(),
+            Some(false) => continue,
+            None => wanted,
+        };
         let is_repeated =
             wanted.starts_with("==") && *first_pins.entry(name.clone()).or_insert(wanted) != wanted;
-        // Markers, or the several versions of a lock, may be for other machines.
+        // Other markers, or the several versions of a lock, may be for other machines.
         let wanted = if wanted.contains(';') || is_repeated {
             ""
         } else {

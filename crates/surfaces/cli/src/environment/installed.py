@@ -207,7 +207,7 @@ def main() -> None:
     origins = {name: origin_of(name) for name in asked if name[0] != "!" and name not in standard}
     wanted = {name: origin for name, origin in origins.items() if origin is not None}
     wanted.update((name, "") for name in asked if name[0] == "!" and has_program(name[1:]))
-    packages = installed(wanted) if wanted or not asked else []
+    packages = installed(wanted) if wanted or not asked or sys.prefix != sys.base_prefix else []
     facts = {
         "python": f"{sys.version_info[0]}.{sys.version_info[1]}",
         "executable": sys.executable,

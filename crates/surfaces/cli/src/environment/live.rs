@@ -202,8 +202,13 @@ pub(super) fn needed(needs: &Needs, code: &Code) -> Result<Live, String> {
     {
         return Err(lacks(name));
     }
-    if !live.packages.iter().any(|package| package.used) && live.unpackaged.is_empty() && !is_named
-    {
+    // These load packages that no import names.
+    let loaders = ["pickle", "importlib", "subprocess"];
+    let may_load = live.apart
+        && !live.packages.is_empty()
+        && loaders.iter().any(|name| needs.all.contains(*name));
+    let is_used = live.packages.iter().any(|package| package.used) || !live.unpackaged.is_empty();
+    if !is_used && !is_named && !may_load {
         let missing = live.missing.iter().find(|name| !needs.own.contains(*name));
         return Err(missing.map_or_else(
             || "the code imports only the standard library".to_owned(),
