@@ -13,6 +13,7 @@ mod home;
 mod libraries;
 mod lines;
 mod manifests;
+mod patterns;
 mod python;
 mod settings;
 mod shell;
@@ -195,12 +196,6 @@ impl<'a> Scan<'a> {
             assigned: BTreeSet::new(),
             imported: BTreeSet::new(),
         }
-    }
-
-    /// Whether code such as `ROOT.rglob(` ends in a call on a variable that holds the start directory.
-    fn is_method_of_start(&self, code: &str) -> bool {
-        let mut words = code.rsplit(|letter: char| !letter.is_alphanumeric() && letter != '_');
-        words.nth(2).and_then(|name| self.anchors.get(name)) == Some(&self.start)
     }
 
     /// Whether the job has it, with its code or in an included directory.

@@ -2,15 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use super::lines::{
-    has_output_word, identifier, joined_paths, levels_above, with_literal_separators,
-};
-use super::{MAX_FILES, Scan};
-use crate::capture::glob_matches;
+use super::Scan;
+use super::lines::{identifier, joined_paths, levels_above, with_literal_separators};
 use crate::commands::run::included::{normalized, relative};
 
-/// Directory entries that are compared with one pattern.
-const MAX_GLOB_ENTRIES: usize = 20_000;
 const DOTENV_READERS: [&str; 5] = [
     "load_dotenv(",
     "find_dotenv(",
@@ -21,38 +16,6 @@ const DOTENV_READERS: [&str; 5] = [
 
 /// Packages that load `.env` by themselves.
 const DOTENV_PACKAGES: [&str; 5] = ["dotenv", "rootutils", "pyrootutils", "dynaconf", "environs"];
-
-/// The paths below `directory` that the parts of a pattern match. As in the shell, hidden files do not; nor do environments.
-fn matches(directory: &Path, parts: &[&str], budget: &mut usize) -> Vec<PathBuf> {
-    let [part, rest @ ..] = parts else {
-        return vec![directory.to_owned()];
-    };
-    let is_recursive = *part == "**";
-    let mut found = match is_recursive {
-        true => matches(directory, rest, budget),
-        false => Vec::new(),
-    };
-    if directory.join("pyvenv.cfg").exists() {
-        return Vec::new();
-    }
-    for entry in directory.read_dir().into_iter().flatten().flatten() {
-        let Some(left) = budget.checked_sub(1) else {
-            break;
-        };
-        *budget = left;
-        let name = entry.file_name();
-        let name = name.as_encoded_bytes();
-        let is_skipped = is_recursive && !entry.file_type().is_ok_and(|kind| kind.is_dir());
-        if !name.starts_with(b".") && !is_skipped && glob_matches(part.as_bytes(), name) {
-            found.extend(matches(
-                &entry.path(),
-                if is_recursive { parts } else { rest },
-                budget,
-            ));
-        }
-    }
-    found
-}
 
 /// Whether a string in this line is a command for a shell, rather than advice that names a script.
 fn is_command(literal: &str, line: &str) -> bool {
@@ -73,33 +36,6 @@ fn is_command(literal: &str, line: &str) -> bool {
         .any(|call| line.contains(call))
         || program.is_some_and(|program| PROGRAMS.contains(&program)) && !line.contains("print(");
     literal.contains(' ') && starts_program
-}
-
-/// Calls that list a directory, and the start of the pattern for what they find.
-const LISTINGS: [(&str, &str); 3] = [("listdir(", "*"), ("scandir(", "*"), ("os.walk(", "**/*")];
-const START_DIRECTORY: [&str; 6] = [")", "'.'", "'./'", "os.getcwd()", "os.curdir", "Path.cwd()"];
-/// From a listing on, the lines that may filter its names.
-const FILTER_LINES: usize = 5;
-
-/// The glob for a file name with placeholders, such as `w{fold}.csv` or `w%d.csv`.
-fn pattern_of_template(name: &str) -> Option<String> {
-    let start = &name[..name.find(['{', '%'])?];
-    let end = name
-        .rsplit_once('}')
-        .map(|(_, end)| end)
-        .or_else(|| name.get(name.rfind('.')?..))?;
-    end.contains('.').then(|| format!("{start}*{end}"))
-}
-
-/// The glob for an f-string that is itself a pattern. `None` if it names no directory, since `{root}/*.png` could be anywhere.
-fn with_wildcards(template: &str) -> Option<String> {
-    let fixed = template
-        .split('{')
-        .map(|piece| piece.split_once('}').map_or(piece, |(_, rest)| rest));
-    let pattern = Vec::from_iter(fixed).join("*");
-    let (directories, _) = pattern.rsplit_once('/')?;
-    let is_specific = directories.contains(char::is_alphanumeric);
-    is_specific.then_some(pattern)
 }
 
 impl Scan<'_> {
@@ -241,62 +177,6 @@ impl Scan<'_> {
         }
     }
 
-    /// Notes the files that a pattern without a fixed directory finds, such as `*.csv`, and that are not submitted.
-    pub(super) fn glob(&mut self, directory: &Path, pattern: &str) {
-        let below = pattern.trim_start_matches("./").trim_start_matches("../");
-        let base = normalized(&self.start.join(&pattern[..pattern.len() - below.len()]));
-        let parts = Vec::from_iter(below.split('/'));
-        // The pattern shows that the code reads from a directory that is named like an output. Other directories are named anyway.
-        let is_fixed = !parts[0].contains(['*', '?']);
-        // Wildcards alone also find environments and results.
-        if is_fixed && !has_output_word(below) || !below.contains(char::is_alphanumeric) {
-            return;
-        }
-        let mut budget = MAX_GLOB_ENTRIES;
-        let found = matches(&base, &parts, &mut budget).into_iter();
-        let found = found.filter(|path| !self.is_submitted(path));
-        if is_fixed {
-            let found = Vec::from_iter(found.take(MAX_FILES));
-            return self.read.extend(found);
-        }
-        let names = found.map(|path| relative(&self.start, &path));
-        let names = names.filter(|name| {
-            !name
-                .rsplit_once('/')
-                .is_some_and(|(above, _)| has_output_word(above))
-        });
-        for name in Vec::from_iter(names.take(MAX_FILES)) {
-            self.path(directory, &name, "read");
-        }
-    }
-
-    /// Notes the files that a module selects by their extension from a listing of the start directory.
-    pub(super) fn add_filtered_listings(&mut self, directory: &Path, text: &str) {
-        let text = text.replace('"', "'");
-        for (call, pattern) in LISTINGS {
-            let calls = text.split(call).skip(1);
-            for rest in
-                calls.filter(|rest| START_DIRECTORY.iter().any(|start| rest.starts_with(start)))
-            {
-                let filters = rest
-                    .lines()
-                    .take(FILTER_LINES)
-                    .filter(|line| line.contains("if ") || line.contains("filter("));
-                let literals = filters.flat_map(|line| line.split('\'').skip(1).step_by(2));
-                for end in literals.filter(|text| {
-                    Path::new(&format!("a{text}"))
-                        .extension()
-                        .is_some_and(|end| !end.is_empty())
-                }) {
-                    self.glob(
-                        directory,
-                        &format!("{pattern}{}", end.trim_start_matches('*')),
-                    );
-                }
-            }
-        }
-    }
-
     fn note_dotenv_call(&mut self, directory: &Path, line: &str) {
         if DOTENV_READERS.iter().any(|call| line.contains(call)) {
             // They search from the script upwards.
@@ -343,62 +223,6 @@ impl Scan<'_> {
                 &format!("{}{}", levels_above(own), literals.join("/")),
                 line,
             );
-        }
-    }
-
-    /// Notes the files that a literal selects. `before` is the code between it and the previous one.
-    fn add_matches(&mut self, directory: &Path, line: &str, before: &str, literal: &str) {
-        let deletes = || {
-            ["remove(", "unlink(", "rmtree("]
-                .iter()
-                .any(|call| line.contains(call))
-        };
-        // Before a bare pattern, a variable such as `save_dir` tells which directory it is for.
-        let is_of_outputs = || {
-            !literal.contains('/')
-                && has_output_word(before.rsplit(['=', ' ']).next().unwrap_or_default())
-        };
-        if before.ends_with("glob(") && !deletes() && !is_of_outputs() {
-            // The directory in a variable is unknown, and a search of the whole checkout would find too much.
-            let is_known = [
-                "glob.glob(",
-                "glob.iglob(",
-                "__file__",
-                "Path(\".\")",
-                "Path('.')",
-                "Path()",
-                "cwd()",
-            ]
-            .iter()
-            .any(|base| line.contains(base))
-                || self.is_method_of_start(before);
-            let is_method = before.ends_with(".glob(") || before.ends_with(".rglob(");
-            let pattern = match (is_known || !is_method, before.ends_with("rglob(")) {
-                (true, true) => format!("**/{literal}"),
-                (true, false) => literal.to_owned(),
-                (false, _) => literal.trim_start_matches("**/").to_owned(),
-            };
-            self.glob(directory, &pattern);
-        }
-        if before.ends_with("glob(f")
-            && !deletes()
-            && !has_output_word(literal)
-            && let Some(pattern) = with_wildcards(literal)
-        {
-            self.glob(directory, &pattern);
-        }
-        // The node cannot notice a missing database, which SQLite creates, nor one of many similar files.
-        let database = literal
-            .strip_prefix("sqlite:///")
-            .filter(|_| !line.to_lowercase().contains("tracking"));
-        let is_optional = ["connect(", "exists(", "isfile("]
-            .iter()
-            .any(|call| before.trim_end_matches('f').ends_with(call));
-        if let Some(pattern) = database
-            .or(is_optional.then_some(literal))
-            .and_then(pattern_of_template)
-        {
-            self.glob(directory, &pattern);
         }
     }
 
