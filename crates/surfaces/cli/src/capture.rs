@@ -462,11 +462,8 @@ fn ignore_rules(root: &Path, included: &[PathBuf]) -> Result<IgnoreRules, Error>
             .strip_prefix(root)
             .map_err(|_outside| Error::Environment {
                 problem: format!("{} is outside the checkout", file.display()),
-                hint: match file.parent().is_some_and(|above| root.starts_with(above)) {
-                    true => "move it into the checkout, or into a directory beside it, and give --include that",
-                    false => "give --include its directory",
-                }
-                .to_owned(),
+                hint: "move it into the checkout, or give --include a directory beside that"
+                    .to_owned(),
             })?;
         // No pattern can have these characters, and the file is listed anyway.
         if !inside.to_string_lossy().contains(['[', '\\']) {
