@@ -348,6 +348,7 @@ impl LineMetrics {
         } in found
         {
             self.gaps.see(&values, &blanks);
+            self.text.see_stated_step(step);
             self.add(values, step, Form::Stated);
         }
         Some(!is_odd || !text.starts_with(PREFIX))
@@ -426,6 +427,7 @@ impl LineMetrics {
                 }
             }
         }
+        self.text.see_stated_step(Some(step));
         self.add_at(named, step, Form::Stated);
     }
 
@@ -436,6 +438,7 @@ impl LineMetrics {
         (own, step): (Position, i64),
         form: Form,
     ) {
+        self.text.see_stated_step(Some(step));
         for (name, value) in values {
             let is_by_epoch = own.step.is_none() && !name.eq_ignore_ascii_case("epoch");
             let point = is_by_epoch.then(|| self.by_epoch.add(&name, &[], Some(step), value));

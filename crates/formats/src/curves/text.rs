@@ -3,6 +3,7 @@
 //! Only a number that directly follows the name of a result counts. The other words of a line tell its kind, so that the
 //! losses of a batch, an epoch and a test do not end up in one curve.
 
+mod announcements;
 mod best;
 mod filter;
 mod headings;
@@ -79,6 +80,8 @@ pub(super) struct TextCurves {
     /// The last epoch and step that were printed. They apply to lines that have none.
     epoch: Option<i64>,
     step: Option<i64>,
+    /// The last step of a dict, a table row or a `metric:` line. It applies while there is neither of those.
+    stated_step: Option<i64>,
     /// Whether lines without a counter take the step although there is an epoch. It is decided once, so that no curve has both.
     evaluates_by_steps: Option<bool>,
     order: order::Order,
@@ -123,7 +126,14 @@ impl TextCurves {
 
     /// Whether a line has had an epoch or a step.
     pub(super) const fn has_counters(&self) -> bool {
-        self.epoch.is_some() || self.step.is_some()
+        self.epoch.is_some() || self.step.is_some() || self.stated_step.is_some()
+    }
+
+    pub(super) fn see_stated_step(&mut self, step: Option<i64>) {
+        if self.epoch.or(self.step).is_none() && step.is_some() {
+            self.stated_step = step;
+            self.order.see(step, &[]);
+        }
     }
 
     pub(super) const fn is_full(&self) -> bool {
@@ -158,11 +168,13 @@ impl TextCurves {
                         self.mentions.confirm(epoch);
                     }
                     let step = self.steps.of(position);
+                    self.see_stated_step(step);
                     self.add(&values, &["table".to_owned()], step)
                 }
             },
             Read::Part => Vec::new(),
             Read::Complete(step, values) => {
+                self.see_stated_step(Some(step));
                 let words = ["table".to_owned()];
                 let add = |(name, value): (String, f64)| {
                     self.curves.add(&name, &words, Some(step), value)
@@ -216,8 +228,10 @@ impl TextCurves {
         if let Some(point) = scalars.first() {
             self.check_epoch(point, counters.own.epoch, current, &rest);
         }
-        self.order
-            .see(self.epoch, if has_counter { &[] } else { &scalars });
+        self.order.see(
+            self.epoch.or(self.stated_step),
+            if has_counter { &[] } else { &scalars },
+        );
         let used = Vec::from_iter(scalars.iter().map(|scalar| scalar.value));
         self.unread.see(line, &used, has_counter);
         scalars
@@ -375,62 +389,6 @@ impl TextCurves {
         false
     }
 
-    /// A line without results, and without its counters. It may say where the next ones belong.
-    fn read_announcement(&mut self, own: Position, is_setting: bool, line: &str) {
-        let words = Vec::from_iter(
-            parts(line).filter(|word| word.starts_with(char::is_alphabetic) && !is_noise(word)),
-        );
-        let has_any = |list| words.iter().any(|word| is_among(word, list));
-        let has_number = line.contains(|letter: char| letter.is_ascii_digit());
-        let is_retrospect =
-            has_number && has_any("time took elapsed duration") || has_any("saved saving");
-        let is_of_training = line.contains("train") && !is_retrospect;
-        let is_start = line.contains("start") || line.contains("begin") || is_of_training;
-        let is_end = is_retrospect || has_any("done finished complete completed ended end");
-        if is_end && !is_start {
-            self.note_end_of_epoch(own);
-        } else if own.epoch > self.epoch && (is_start || words.is_empty()) {
-            self.steps.forget_preceding();
-        }
-        if let Some(epoch) = own.epoch {
-            let follows = epoch <= 1 || self.is_resumed || self.epoch == Some(epoch - 1);
-            // As in `No improvement since epoch 1`.
-            let looks_back = Some(epoch) < self.epoch && words.len() >= 3 && !is_start;
-            // As in `Warmup ends at epoch 5`.
-            let looks_ahead = has_any("will until next scheduled")
-                || has_any("ends starts begins") && has_any("at after from") && !follows;
-            // PyTorch's schedulers count epochs by themselves.
-            let is_of_scheduler =
-                has_any("reducing adjusting") && line.contains("of group") && self.epoch.is_some();
-            let mention = Mention {
-                epoch,
-                words: &words,
-                is_start,
-                is_end,
-            };
-            if (follows || !is_setting)
-                && !looks_back
-                && !is_of_scheduler
-                && (!looks_ahead || line.starts_with('|'))
-                && self.mentions.announces(&mention, self.epoch)
-            {
-                self.epoch = Some(epoch);
-                self.headings.set(None);
-            }
-        }
-        let Some(split) = words.iter().rfind(|word| is_evaluation(word)) else {
-            if line.contains("train") {
-                self.headings.set(None);
-            }
-            return;
-        };
-        if own.total.is_none() && self.epoch.is_none() && !has_any("saved saving") {
-            self.step = self.step.max(own.step);
-        }
-        let is_heading = words.len() <= 5 && !is_of_training && !is_end && !has_number;
-        self.headings.set(is_heading.then_some(split));
-    }
-
     fn step_of(&mut self, own: Position, phase: Phase, is_global: bool) -> Option<i64> {
         if own.epoch.is_some() && own.step.is_some() && self.steps.precedes_epoch(own.total) {
             self.steps.forget_preceding();
@@ -470,7 +428,7 @@ impl TextCurves {
         let step = self.steps.of_phase(position, phase);
         let step = if is_global { own.step } else { step };
         self.step = step.filter(|_| own.step.is_some()).or(self.step);
-        step.or(self.step)
+        step.or(self.step).or(self.stated_step)
     }
 }
 

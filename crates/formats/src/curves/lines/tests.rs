@@ -289,3 +289,33 @@ fn a_block_of_unread_results_does_not_hide_a_later_one() {
     read(&mut metrics, &(block + "FWD: 2.5787\nFWD: 1.0021"));
     assert!(metrics.take_warnings().concat().contains("FWD"));
 }
+
+#[test]
+fn a_result_without_a_counter_takes_the_last_step_of_any_form_of_line() {
+    for form in [
+        "{'epoch': N, 'loss': 0.5}",
+        "{'step': N, 'loss': 0.5}",
+        r#"{"epoch": N, "loss": 0.5}"#,
+        r#"{"step": N, "loss": 0.5}"#,
+        "metric: loss=0.5 step=N",
+        "step loss\nN 0.5",
+    ] {
+        let [first, second] = ["3", "6"].map(|step| form.replace('N', step));
+        let lines = format!("{first}\nval acc 0.25\n{second}\nval acc 0.75");
+        let points = read(&mut LineMetrics::default(), &lines);
+        assert!(
+            points.contains("val_acc@3=0.25") && points.ends_with("val_acc@6=0.75"),
+            "{form}: {points}"
+        );
+
+        let mut metrics = LineMetrics::default();
+        read(
+            &mut metrics,
+            &format!("val acc 0.25\n{first}\nval acc 0.75\n{second}"),
+        );
+        assert!(
+            metrics.disorder().concat().contains("before the line"),
+            "{form}"
+        );
+    }
+}

@@ -1,0 +1,64 @@
+//! Lines without results that announce an epoch or an evaluation.
+
+use super::mentions::Mention;
+use super::{TextCurves, is_noise};
+use crate::curves::names::{is_among, is_evaluation, parts};
+use crate::curves::steps::Position;
+
+impl TextCurves {
+    /// A line without results, and without its counters. It may say where the next ones belong.
+    pub(super) fn read_announcement(&mut self, own: Position, is_setting: bool, line: &str) {
+        let words = Vec::from_iter(
+            parts(line).filter(|word| word.starts_with(char::is_alphabetic) && !is_noise(word)),
+        );
+        let has_any = |list| words.iter().any(|word| is_among(word, list));
+        let has_number = line.contains(|letter: char| letter.is_ascii_digit());
+        let is_retrospect =
+            has_number && has_any("time took elapsed duration") || has_any("saved saving");
+        let is_of_training = line.contains("train") && !is_retrospect;
+        let is_start = line.contains("start") || line.contains("begin") || is_of_training;
+        let is_end = is_retrospect || has_any("done finished complete completed ended end");
+        if is_end && !is_start {
+            self.note_end_of_epoch(own);
+        } else if own.epoch > self.epoch && (is_start || words.is_empty()) {
+            self.steps.forget_preceding();
+        }
+        if let Some(epoch) = own.epoch {
+            let follows = epoch <= 1 || self.is_resumed || self.epoch == Some(epoch - 1);
+            // As in `No improvement since epoch 1`.
+            let looks_back = Some(epoch) < self.epoch && words.len() >= 3 && !is_start;
+            // As in `Warmup ends at epoch 5`.
+            let looks_ahead = has_any("will until next scheduled")
+                || has_any("ends starts begins") && has_any("at after from") && !follows;
+            // PyTorch's schedulers count epochs by themselves.
+            let is_of_scheduler =
+                has_any("reducing adjusting") && line.contains("of group") && self.epoch.is_some();
+            let mention = Mention {
+                epoch,
+                words: &words,
+                is_start,
+                is_end,
+            };
+            if (follows || !is_setting)
+                && !looks_back
+                && !is_of_scheduler
+                && (!looks_ahead || line.starts_with('|'))
+                && self.mentions.announces(&mention, self.epoch)
+            {
+                self.epoch = Some(epoch);
+                self.headings.set(None);
+            }
+        }
+        let Some(split) = words.iter().rfind(|word| is_evaluation(word)) else {
+            if line.contains("train") {
+                self.headings.set(None);
+            }
+            return;
+        };
+        if own.total.is_none() && self.epoch.is_none() && !has_any("saved saving") {
+            self.step = self.step.max(own.step);
+        }
+        let is_heading = words.len() <= 5 && !is_of_training && !is_end && !has_number;
+        self.headings.set(is_heading.then_some(split));
+    }
+}
