@@ -75,7 +75,7 @@ pub fn resembles_log(path: &str, text: &str) -> bool {
 #[must_use]
 pub fn series_in(path: &str, text: &str) -> BTreeSet<String> {
     let names = match stem_and_extension(path).1 {
-        "json" | "jsonl" | "ndjson" => json_series(text),
+        "json" | "jsonl" | "ndjson" => json_series(path, text),
         "csv" | "tsv" => column_series(path, text),
         _ => repeated(LineMetrics::points_in(text).map(|point| point.tag)),
     };
@@ -104,26 +104,41 @@ fn repeated(names: impl Iterator<Item = String>) -> Vec<String> {
     names.filter(|name| !seen.insert(name.clone())).collect()
 }
 
+fn is_history(path: &str) -> bool {
+    parts(&stem_and_extension(path).0.to_ascii_lowercase())
+        .any(|part| is_among(part, "history curve curves"))
+}
+
 /// The text may be only the start of the file, which no JSON parser takes.
-fn json_series(text: &str) -> Vec<String> {
+fn json_series(path: &str, text: &str) -> Vec<String> {
+    /// A name, and the start of its list or of its numbered values, if it has several.
     static FIELD: LazyLock<Regex> =
-        LazyLock::new(|| compiled(r#""([^"]+)" *: *(\[?)[\r\n\t ]*-?[0-9]"#));
-    let names = |bracket: &'static str| {
+        LazyLock::new(|| compiled(r#""([^"]+)" *: *(?-u:(\[[\s\[]*|\{\s*"\d+" *: *))?-?[0-9]"#));
+    let names = |has_several: bool| {
         let fields = FIELD
             .captures_iter(text)
-            .filter(move |found| found[2] == *bracket);
+            .filter(move |found| found.get(2).is_some() == has_several);
         fields.map(|found| found[1].to_owned())
     };
-    let mut series = repeated(names(""));
-    // Without a counter, the objects describe classes or models.
-    if !series.iter().any(|name| may_count(name)) {
+    let mut series = repeated(names(false));
+    // Other objects without a counter describe classes, splits or models.
+    let is_list = text.contains('[') || text.contains("}\n{");
+    if !is_history(path)
+        && !series
+            .iter()
+            .any(|name| may_count(name) || is_list && name.contains("loss"))
+    {
         series.clear();
     }
-    series.extend(names("["));
+    series.extend(names(true));
+    // The names may stand apart from their values, as a header does.
+    if is_history(path) && !series.iter().any(|name| is_result(name)) {
+        series.extend(text.split('"').skip(1).step_by(2).map(str::to_owned));
+    }
     series
 }
 
-/// All columns, if one may be a counter and rises from row to row.
+/// All columns, if one may be a counter and rises from row to row, or if the rows of a log need none.
 fn column_series(path: &str, text: &str) -> Vec<String> {
     let rows = Vec::from_iter(table::rows(text, table::delimiter_of(text)));
     let Some((header, rows)) = rows.split_first().filter(|(_, rows)| rows.len() > 1) else {
@@ -140,5 +155,9 @@ fn column_series(path: &str, text: &str) -> Vec<String> {
         (may_count(name) || is_first_of_log)
             && rows.is_sorted_by(|a, b| a.number(column) < b.number(column))
     });
-    Vec::from_iter(header.cells().filter(|_| has_counter).map(str::to_owned))
+    let has_only_numbers =
+        (0..header.cells().count()).all(|column| rows[0].number(column).is_some());
+    let is_series =
+        has_counter || is_history(path) || has_loss && has_only_numbers && is_named_like_log(path);
+    Vec::from_iter(header.cells().filter(|_| is_series).map(str::to_owned))
 }

@@ -612,3 +612,41 @@ fn the_tables_of_libraries_give_their_curves() {
         assert_eq!(points(path, text, 0), expected);
     }
 }
+
+#[test]
+fn an_unread_history_is_noticed_in_each_layout_of_pandas() {
+    for (path, text, expected) in [
+        ("results.json", r#"{"auc":{"0":0.5,"1":0.75}}"#, "auc"),
+        ("results.json", r#"[{"loss":0.5},{"loss":0.25}]"#, "loss"),
+        ("results.json", r#"{"loss":[[0,0.5],[1,0.25]]}"#, "loss"),
+        (
+            "history.json",
+            r#"{"0":{"auc":0.5},"1":{"auc":0.75}}"#,
+            "auc",
+        ),
+        (
+            "history.json",
+            r#"{"columns":["auc"],"data":[[0.5],[0.75]]}"#,
+            "auc",
+        ),
+        ("history.csv", "auc\n0.75\n0.5\n", "auc"),
+        ("log.csv", "loss,auc\n0.5,0.5\n0.25,0.75\n", "auc loss"),
+        (
+            "results.json",
+            r#"{"0":{"recall":0.5},"1":{"recall":0.75}}"#,
+            "",
+        ),
+        (
+            "results.json",
+            r#"{"train":{"loss":0.5},"test":{"loss":0.75}}"#,
+            "",
+        ),
+        ("results.csv", "model,loss\na,0.5\nb,0.25\n", ""),
+    ] {
+        assert_eq!(
+            Vec::from_iter(series_in(path, text)).join(" "),
+            expected,
+            "{text}"
+        );
+    }
+}

@@ -176,6 +176,9 @@ impl Tables {
             .seen
             .keys()
             .filter(|path| !self.followed.contains_key(*path));
+        // Numbered files of samples must not crowd out the log.
+        let mut kinds = BTreeSet::new();
+        let unread = unread.filter(|path| kinds.insert(path.replace(char::is_numeric, "")));
         let logs = unread.take(MAX_CANDIDATES).filter_map(|path| {
             let text = self.text_of(path, START_BYTES, Job::Exited);
             let text = text.lines + &text.rest;
