@@ -42,6 +42,24 @@ pub fn is_of_pytorch(start: &[u8]) -> bool {
         || start.starts_with(&[PROTO]) && has(LEGACY_MAGIC, 12)
 }
 
+/// Whether a file that starts with these bytes has a format in which libraries save models or arrays.
+#[must_use]
+pub fn is_serialized(start: &[u8]) -> bool {
+    // The last two are gzip and zlib, with which joblib compresses.
+    const MAGIC: [&[u8]; 6] = [
+        ZIP_MAGIC,
+        b"\x89HDF",
+        b"\x93NUMPY",
+        b"GGUF",
+        b"\x1f\x8b",
+        b"\x78\x5e",
+    ];
+    matches!(
+        start,
+        [PROTO, 2..=5, ..] | [_, _, _, 0, 0, 0, 0, 0, b'{', b'"', ..]
+    ) || MAGIC.iter().any(|magic| start.starts_with(magic))
+}
+
 /// Checks a file of `torch.save`, a pickle, or a ZIP, safetensors or JSON file. It may read all of it.
 pub fn check(path: &str, file: impl Read + Seek) -> Integrity {
     let mut input = BufReader::with_capacity(BUFFER_BYTES, file);

@@ -10,15 +10,10 @@ const MAX_ENTRIES: usize = 100_000;
 /// Of one unchanged directory, so that a data set does not use up the budget.
 const MAX_UNCHANGED_ENTRIES: usize = 200;
 
-/// The wanted files that were modified since `start`.
+/// The files that were modified since `start`.
 ///
 /// Changed directories come first. The others follow by depth, because overwriting a file does not change its directory.
-pub(super) fn files_since(
-    home: &Path,
-    start: SystemTime,
-    node_directory: &Path,
-    is_wanted: fn(&str) -> bool,
-) -> Vec<String> {
+pub(super) fn files_since(home: &Path, start: SystemTime, node_directory: &Path) -> Vec<String> {
     let seconds = usize::try_from(start.elapsed().unwrap_or_default().as_secs()).unwrap_or(0);
     let mut budget = (seconds + 1)
         .saturating_mul(ENTRIES_PER_SECOND)
@@ -44,7 +39,7 @@ pub(super) fn files_since(
             let Ok(kind) = entry.file_type() else {
                 continue;
             };
-            if kind.is_file() && is_wanted(&path.to_string_lossy()) && is_new() {
+            if kind.is_file() && is_new() {
                 models.push(path.to_string_lossy().into_owned());
             } else if kind.is_dir() && is_new() {
                 waiting.push_front((path, MAX_ENTRIES));
@@ -88,7 +83,6 @@ mod tests {
             home.path(),
             UNIX_EPOCH + Duration::from_secs(1),
             &at("node"),
-            |_| true,
         );
         assert_eq!(found, [at("study/fold/1/new.pt").to_str().unwrap()]);
     }

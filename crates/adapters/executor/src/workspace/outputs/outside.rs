@@ -9,6 +9,8 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::SystemTime;
 
+use formats::weights::integrity::{is_of_pytorch, is_serialized};
+
 use super::is_model;
 use super::walk::{Found, Seen, Walk};
 use super::{LeftKind, Selection};
@@ -50,7 +52,7 @@ const MODEL_ENDINGS: [&str; 21] = [
     ".pdparams",
     ".weights",
 ];
-/// In a directory from `tempfile`, a file with one of these extensions or none is scratch data.
+/// In a directory from `tempfile`, a file with one of these extensions or none is scratch data, unless its content is serialized.
 const SCRATCH_EXTENSIONS: [&str; 9] = ["", "lock", "pid", "tmp", "log", "sh", "py", "so", "o"];
 /// The names that `tempfile`, compilers and libraries give to their scratch directories start like this.
 const SCRATCH: [&str; 12] = [
@@ -113,11 +115,23 @@ pub(crate) fn is_surely_model(path: &str) -> bool {
         || MODEL_ENDINGS.iter().any(|ending| path.ends_with(ending))
 }
 
-fn is_of_pytorch(at: (&Path, &str), path: &str) -> bool {
-    let mut start = Vec::new();
-    let read =
-        crate::os::beneath::open(at, path).and_then(|file| file.take(300).read_to_end(&mut start));
-    read.is_ok() && formats::weights::integrity::is_of_pytorch(&start)
+/// Tests the first bytes of files below `at`, and fails all after [`MAX_OPENED`].
+fn content_test(at: (&Path, &str), test: fn(&[u8]) -> bool) -> impl FnMut(&str) -> bool {
+    let mut budget = 0..MAX_OPENED;
+    move |path| {
+        let mut start = Vec::new();
+        let read = |file: std::fs::File| file.take(300).read_to_end(&mut start);
+        budget.next().is_some()
+            && crate::os::beneath::open(at, path.trim_start_matches('/'))
+                .and_then(read)
+                .is_ok()
+            && test(&start)
+    }
+}
+
+/// Whether neither a tool nor a download is known to put a file there.
+fn may_be_own(path: &str) -> bool {
+    !is_of_tool(path) && !is_download(path)
 }
 
 fn is_named_like_result(path: &str) -> bool {
@@ -269,17 +283,19 @@ impl Selection {
                 .contains(&found.fingerprint(&format!("{prefix}{path}")))
         })
         .partition(|(path, _)| is_scratch(path) && !is_trained_model(path));
-        let models = files.iter().enumerate().filter(|(index, (path, _))| {
-            is_surely_model(path) || *index < MAX_OPENED && is_of_pytorch((temporary, below), path)
-        });
-        let models = BTreeSet::from_iter(models.map(|(_, (path, _))| path.clone()));
+        let mut is_saved_by_pytorch = content_test((temporary, below), is_of_pytorch);
+        let paths = files.iter().map(|(path, _)| path.clone());
+        let models = BTreeSet::from_iter(
+            paths.filter(|path| is_surely_model(path) || is_saved_by_pytorch(path)),
+        );
         let beside: BTreeSet<_> = models
             .iter()
             .map(|path| directory_of(path))
             .filter(|directory| !directory.is_empty())
             .collect();
         let mut others = Vec::from_iter(scratch.into_iter().map(|(path, _)| path));
-        others.retain(|path| is_worth_naming(path));
+        let mut has_model_format = content_test((temporary, below), is_serialized);
+        others.retain(|path| is_worth_naming(path) || may_be_own(path) && has_model_format(path));
         for (path, found) in files {
             let is_among_results = path
                 .split_once('/')
@@ -347,7 +363,12 @@ impl Selection {
                     .iter()
                     .any(|ending| path.ends_with(ending))
         };
-        let models = super::home::files_since(home, start, node_directory, is_result);
+        let mut has_model_format = content_test((home, ""), is_serialized);
+        let mut models = super::home::files_since(home, start, node_directory);
+        models.retain(|path| {
+            let inside = path.get(home.as_os_str().len()..).unwrap_or_default();
+            is_result(path) || may_be_own(inside) && has_model_format(inside)
+        });
         self.name_outside(
             &models,
             "written to the home directory while it ran, and still on its node",
@@ -361,7 +382,8 @@ impl Selection {
         if cache.is_symlink() {
             return;
         }
-        let found = super::home::files_since(cache, start, Path::new(""), |_| true);
+        let found = super::home::files_since(cache, start, Path::new(""));
+        let mut has_model_format = content_test((cache, ""), is_serialized);
         let inside = found.iter().map(|path| &path[cache.as_os_str().len()..]);
         let is_trained = |path: &&str| {
             // The directories of tools are full of files that are named like results.
@@ -371,8 +393,9 @@ impl Selection {
             is_trained_model(path)
                 || is_saved_among_downloads(path)
                 || may_be_own_model(path) && path.contains("/model.")
-                || (is_named_like_result(path) || may_be_own_model(path) && !is_of_tool(path))
-                    && path.matches('/').count() <= MAX_OWN_CACHE_DEPTH
+                || path.matches('/').count() <= MAX_OWN_CACHE_DEPTH
+                    && (is_named_like_result(path)
+                        || may_be_own(path) && (is_surely_model(path) || has_model_format(path)))
         };
         let mut models = Vec::from_iter(
             inside
