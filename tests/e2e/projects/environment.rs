@@ -213,7 +213,14 @@ fn a_command_or_script_may_name_the_checkouts_own_environment() {
     ];
     let root = checkout(&lab, &files);
     environment(&index, &root.join(".venv"));
+    std::fs::write(root.join("tool.py"), format!("#!.venv/bin/python\n{SHOW}")).unwrap();
+    run(
+        Command::new("chmod").arg("+x").arg(root.join("tool.py")),
+        "chmod",
+    )
+    .success();
     for line in [
+        "./tool.py",
         ".venv/bin/python show.py",
         "bash launch.sh",
         "bash path.sh",

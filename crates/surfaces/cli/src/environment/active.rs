@@ -124,7 +124,7 @@ fn before_bin(word: &str) -> Option<&str> {
     word.strip_suffix("/bin").or(inner)
 }
 
-/// The command, and the scripts or the Makefile that it names, without comments.
+/// The command, the interpreter of its program, and the scripts or the Makefile that it names, without comments.
 pub(super) fn shell_code(start: &Path, command: &[String]) -> String {
     let makefile = command
         .first()
@@ -143,12 +143,35 @@ pub(super) fn shell_code(start: &Path, command: &[String]) -> String {
             .is_ok_and(|file| file.is_file() && file.len() <= MAX_SCRIPT_BYTES)
     });
     let texts = scripts.flat_map(|path| formats::text::read(&path)); // Others are no scripts.
-    let text = Vec::from_iter([command.join(" ")].into_iter().chain(texts)).join("\n");
+    let interpreter = command.first().map(|program| shebang(&start.join(program)));
+    let text = Vec::from_iter(
+        [command.join(" ")]
+            .into_iter()
+            .chain(interpreter)
+            .chain(texts),
+    )
+    .join("\n");
     Vec::from_iter(
         text.lines()
             .filter(|line| !line.trim_start().starts_with('#')),
     )
     .join("\n")
+}
+
+/// The interpreter of a script. Empty for any other program.
+fn shebang(program: &Path) -> String {
+    let is_small = program
+        .metadata()
+        .is_ok_and(|file| file.is_file() && file.len() <= MAX_SCRIPT_BYTES);
+    if !is_small {
+        return String::new();
+    }
+    let text = formats::text::read(program).unwrap_or_default();
+    text.lines()
+        .next()
+        .and_then(|line| line.strip_prefix("#!"))
+        .unwrap_or_default()
+        .to_owned()
 }
 
 /// The version of Python that runs the code here, such as `3.11`.

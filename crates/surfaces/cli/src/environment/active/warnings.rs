@@ -54,7 +54,7 @@ pub(crate) fn outside_warning(
 ) -> Option<String> {
     let start = root.join(working_directory);
     let home = std::env::var("HOME").unwrap_or_default();
-    let code = (shell_code(&start, command) + "\n" + &shebang(&start.join(command.first()?)))
+    let code = shell_code(&start, command)
         .replace("${HOME}", &home)
         .replace("$HOME", &home)
         .replace("~/", &format!("{home}/"));
@@ -75,22 +75,6 @@ pub(crate) fn outside_warning(
         "the command uses the environment {name}, which is outside the checkout: the job takes whatever its node has there, and muster neither records nor pins those packages; \
         activate it before `muster run`, and leave it out of the command and its script"
     ))
-}
-
-/// The interpreter of a script. Empty for any other program.
-fn shebang(program: &Path) -> String {
-    let is_small = program
-        .metadata()
-        .is_ok_and(|file| file.is_file() && file.len() <= super::MAX_SCRIPT_BYTES);
-    if !is_small {
-        return String::new();
-    }
-    let text = formats::text::read(program).unwrap_or_default();
-    text.lines()
-        .next()
-        .and_then(|line| line.strip_prefix("#!"))
-        .unwrap_or_default()
-        .to_owned()
 }
 
 /// Names an environment in the checkout that was not chosen, since a script can select one in more ways than are recognized.
