@@ -483,3 +483,68 @@ fn the_advice_for_an_input_behind_a_link_or_beside_the_checkout_works() {
         "{said}"
     );
 }
+
+#[test]
+fn a_variable_is_named_whichever_alias_or_library_reads_it() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let shell = [
+        "FOLD",
+        "rate",
+        "MATPLOTLIBRC",
+        "NLTK_DATA",
+        "STUDY_ROOT",
+        "SSL_CERT_FILE",
+    ]
+    .map(|name| (name, "3"));
+    for (script, expected) in [
+        ("from study import E\nE.get('FOLD')", "FOLD"),
+        ("import os\nE = os.environ\nE['rate']", "rate"),
+        ("Namespace(**os.environ).FOLD", "FOLD"),
+        ("'runs/{FOLD}'.format(**os.environ)", "FOLD"),
+        (
+            "import matplotlib.pyplot, nltk",
+            "MATPLOTLIBRC --env NLTK_DATA",
+        ),
+        ("import ssl, study\nFOLD = rate = 1\nf'{FOLD} {rate}'", ""),
+        ("print('FOLD')", ""),
+    ] {
+        let files = [
+            ("train.py", script),
+            ("study.py", "from os import environ as E"),
+        ];
+        let said = ran(
+            &node,
+            &checkout(&lab, &files),
+            "--env-mode none true train.py",
+            &shell,
+        )
+        .said;
+        let options = said.split("`--env ").nth(1).unwrap_or_default();
+        assert_eq!(options.split('`').next(), Some(expected), "{script}");
+    }
+}
+
+#[test]
+fn a_pickle_in_a_scratch_or_cache_directory_is_named_whatever_its_name() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "import os, pickle, tempfile
+for directory in (tempfile.mkdtemp(), '.cache', os.path.expanduser('~/.cache/study'), os.path.expanduser('~/study')):
+    os.makedirs(directory, exist_ok=True)
+    pickle.dump([0.5], open(directory + '/lda', 'wb'))
+pickle.dump([0.5], open(os.environ['TMPDIR'] + '/tmpx7k2m9qa', 'wb'))
+open('.cache/stamp', 'w').write('1')";
+    let job = ran(
+        &node,
+        &checkout(&lab, &[("t.py", script)]),
+        "--env-mode none python3 t.py",
+        &[],
+    );
+    let listed = node.muster(&["get", &job.id, "--list"]).success();
+    assert_eq!(listed.matches("/lda").count(), 4, "{listed}");
+    assert!(
+        listed.contains("tmpx7k2m9qa") && !listed.contains("stamp"),
+        "{listed}"
+    );
+}

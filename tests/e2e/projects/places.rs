@@ -139,6 +139,11 @@ const PLACES: &[(&str, &str)] = &[
         "OUT = 'logs'\ntorch.load(newest(OUT))\nmodel.fit()",
     ),
     (".env", "SITE=a"),
+    ("sites/a.yaml", "texts: corpus"),
+    ("every.py", "glob.glob('sites/*.yaml')"),
+    ("each.py", "Path('sites').glob('*.yaml')"),
+    ("all.py", "os.listdir('sites')"),
+    ("every.sh", "for site in sites/*.yaml; do true $site; done"),
     ("rooted.py", "import rootutils"),
     ("site_of.py", "import os\nos.getenv('SITE')"),
     ("suffix.py", "load('data/lab_' + kind + '.csv')"),
@@ -152,6 +157,10 @@ const PLACES: &[(&str, &str)] = &[
 /// Commands, and a part of the warning that each gets.
 const WARNINGS: &[(&str, &str)] = &[
     ("python3 anchor.py", "--include ../scans`"),
+    ("python3 every.py", "--include corpus`"),
+    ("python3 each.py", "--include corpus`"),
+    ("python3 all.py", "--include corpus`"),
+    ("sh every.sh", "--include corpus`"),
     ("python3 search.py", "--env STUDY_FOLD`"),
     ("python3 by_name.py", "--env STUDY_FOLD`"),
     ("python3 option.py", "--env STUDY_FOLD`"),

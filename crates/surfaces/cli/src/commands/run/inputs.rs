@@ -33,7 +33,7 @@ pub(super) use self::lines::is_output_in;
 use self::lines::{context_of, has_output_word, identifier, is_loaded};
 use self::source::{extension, is_script, source_of};
 pub(super) use self::temporary::private_directory_of;
-use self::variables::{READERS, names_in_python, names_of_runtime, variable_warnings};
+use self::variables::{READERS, names_in_python, variable_warnings};
 use super::included::{normalized, relative};
 use crate::capture::Capture;
 use crate::environment::Library;
@@ -136,13 +136,7 @@ pub(super) fn named_by(
             .cloned()
             .chain(request.secrets.iter().map(|secret| secret.name.clone())),
     );
-    if scan
-        .files
-        .iter()
-        .any(|file| ["py", "ipynb"].contains(&extension(file)))
-    {
-        scan.variables.extend(names_of_runtime(&scan.imported));
-    }
+    scan.add_python_variables();
     let leads_to_code = |path: PathBuf| {
         !path.as_os_str().is_empty() && normalized(&start.join(path)).starts_with(&code.root)
     };
@@ -349,6 +343,7 @@ impl<'a> Scan<'a> {
             .unwrap_or(text);
         self.add_listed_paths(directory, text, context);
         self.output_directories.see_path(&self.start, text, context);
+        let is_listed = text.contains('*') || patterns::lists_directory(context);
         // The part before a placeholder or wildcard may name a directory.
         let text = match text.find(['{', '*', '?', '[', '%', '$']) {
             Some(at) => text[..at].rsplit_once('/').map_or("", |(fixed, _)| fixed),
@@ -390,6 +385,9 @@ impl<'a> Scan<'a> {
             self.written.insert(path);
         } else if self.is_submitted(&path) {
             self.follow(&path);
+            if is_listed {
+                self.follow_settings_in(&path);
+            }
             self.add_samples_of(&path);
             self.add_ignored_entries(&path);
             // The caller checks whether its target is submitted.

@@ -48,6 +48,13 @@ const START_DIRECTORY: [&str; 6] = [")", "'.'", "'./'", "os.getcwd()", "os.curdi
 /// From a listing on, the lines that may filter its names.
 const FILTER_LINES: usize = 5;
 
+pub(super) fn lists_directory(line: &str) -> bool {
+    let calls = LISTINGS.into_iter().map(|(call, _)| call);
+    calls
+        .chain(["glob(", "iterdir("])
+        .any(|call| line.contains(call))
+}
+
 /// The glob for a file name with placeholders, such as `w{fold}.csv` or `w%d.csv`.
 fn pattern_of_template(name: &str) -> Option<String> {
     let start = &name[..name.find(['{', '%'])?];
@@ -83,7 +90,9 @@ impl Scan<'_> {
         }
         let mut budget = MAX_GLOB_ENTRIES;
         let found = matches(&base, &parts, &mut budget).into_iter();
-        let found = found.filter(|path| !self.is_submitted(path));
+        let (submitted, found): (Vec<_>, Vec<_>) = found.partition(|path| self.is_submitted(path));
+        self.follow_settings_among(submitted.into_iter());
+        let found = found.into_iter();
         if is_fixed {
             let found = Vec::from_iter(found.take(MAX_FILES));
             return self.read.extend(found);

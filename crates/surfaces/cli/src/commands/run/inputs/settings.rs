@@ -1,9 +1,13 @@
 //! The paths and variables in a line of YAML, or of settings that were rewritten to look like it.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use super::Scan;
 use super::lines::{has_output_word, identifier};
+use super::source::extension;
+use super::{MAX_FILES, SETTINGS, Scan};
+
+/// Of one directory. More are annotations, which must not crowd out the code.
+const MAX_LISTED: usize = 30;
 
 impl Scan<'_> {
     /// The file of an option such as `--config` holds settings, whatever its extension.
@@ -16,6 +20,22 @@ impl Scan<'_> {
             && path.is_file()
         {
             self.add_file(path);
+        }
+    }
+
+    /// For a directory whose files the code goes through.
+    pub(super) fn follow_settings_in(&mut self, directory: &Path) {
+        // A file has no entries.
+        let entries = directory.read_dir().into_iter().flatten().flatten();
+        self.follow_settings_among(entries.take(MAX_FILES).map(|entry| entry.path()));
+    }
+
+    pub(super) fn follow_settings_among(&mut self, paths: impl Iterator<Item = PathBuf>) {
+        for path in paths
+            .filter(|path| SETTINGS.contains(&extension(path)))
+            .take(MAX_LISTED)
+        {
+            self.follow(&path);
         }
     }
 

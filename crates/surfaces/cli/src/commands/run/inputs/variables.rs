@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::lines::identifier;
+use super::source::source_of;
+use super::{MAX_FILE_BYTES, Scan};
 
 /// What precedes the name of a variable that Python or Hydra reads.
 pub(super) const READERS: [&str; 6] = [
@@ -27,26 +29,20 @@ const OF_RUNTIME: [&str; 11] = [
     "KERAS_BACKEND",
     "JAX_ENABLE_X64",
 ];
-/// Packages, and the first words of the variables that configure them.
-const OF_LIBRARIES: [(&str, &str); 15] = [
-    ("accelerate", "ACCELERATE"),
+/// The variables that configure a package start with its name, or with one of these words.
+const OF_LIBRARIES: [(&str, &str); 8] = [
     ("cv2", "OPENCV"),
-    ("jax", "JAX XLA"),
-    ("keras", "KERAS TF"),
+    ("jax", "XLA"),
+    ("keras", "TF"),
     ("lightning", "PL"),
-    ("mlflow", "MLFLOW"),
-    ("numba", "NUMBA"),
     ("numpy", "NPY"),
-    ("pandas", "PANDAS"),
-    ("polars", "POLARS"),
     ("pytorch_lightning", "PL"),
-    ("sklearn", "SKLEARN"),
     ("tensorflow", "TF XLA"),
-    ("torch", "TORCH PYTORCH TORCHDYNAMO ATEN"),
-    ("wandb", "WANDB"),
+    ("torch", "PYTORCH TORCHDYNAMO ATEN"),
 ];
 /// With one of these words, such a variable describes the installation or the diagnostics, and changes no result.
-const INCIDENTAL: &str = "HOME DIR PATH CACHE VERSION BUILD ARCH LOG LOGS TELEMETRY VAR CLI";
+const INCIDENTAL: &str =
+    "HOME DIR PATH CACHE VERSION BUILD ARCH LOG LOGS TELEMETRY VAR CLI CERT CA GIT PIP";
 /// Jobs get these from their node, or they describe the user's terminal.
 const PROVIDED: &str = "PATH HOME USER LOGNAME LANG PWD OLDPWD SHELL SHLVL TERM TMPDIR TMP TEMP HOSTNAME DISPLAY COLUMNS LINES EDITOR \
     NO_COLOR VIRTUAL_ENV PYTHONUNBUFFERED OMP_NUM_THREADS CUDA_VISIBLE_DEVICES CUDA_HOME LD_LIBRARY_PATH HF_HOME TORCH_HOME \
@@ -88,14 +84,20 @@ const READER_WORDS: [&str; 9] = [
 ];
 
 /// The variables that Python and the imported libraries may read.
-pub(super) fn names_of_runtime(imported: &BTreeSet<String>) -> Vec<String> {
+fn names_of_runtime(imported: &BTreeSet<String>) -> Vec<String> {
     let libraries = OF_LIBRARIES
         .iter()
         .filter(|(name, _)| imported.contains(*name));
-    let starts = Vec::from_iter(libraries.flat_map(|(_, starts)| starts.split(' ')));
+    let aliases = libraries.flat_map(|(_, starts)| starts.split(' '));
+    let starts = Vec::from_iter(
+        aliases
+            .chain(imported.iter().map(String::as_str))
+            .filter(|start| !start.is_empty())
+            .map(str::to_ascii_uppercase),
+    );
     let is_setting = |name: &String| {
-        name.split_once('_')
-            .is_some_and(|(start, _)| starts.contains(&start))
+        let mut rests = starts.iter().filter_map(|start| name.strip_prefix(start));
+        rests.any(|rest| rest.starts_with('_') || rest == "RC")
             && !name
                 .split('_')
                 .any(|word| INCIDENTAL.split(' ').any(|known| known == word))
@@ -124,18 +126,66 @@ fn is_upper_case(word: &str) -> bool {
     word.len() > 1 && !word.contains(|letter: char| letter.is_ascii_lowercase())
 }
 
-/// The variables that a module may read. A name may be in a constant, on another line than the call, or only begin with a literal.
+impl Scan<'_> {
+    /// Notes the variables that the Python code may read. One module may read them for all others, under any alias.
+    pub(super) fn add_python_variables(&mut self) {
+        let small = self.files.iter().filter(|file| {
+            file.metadata()
+                .is_ok_and(|file| file.len() <= MAX_FILE_BYTES)
+        });
+        let sources = small.map(|file| source_of(file));
+        let modules = Vec::from_iter(
+            sources
+                .filter(|(kind, _)| *kind == "py")
+                .map(|(_, text)| text),
+        );
+        if modules.is_empty() {
+            return;
+        }
+        if modules.iter().any(|text| reads_variables(text)) {
+            let is_used = |name: &String| modules.iter().any(|text| is_mentioned(name, text));
+            self.variables.extend(exported().filter(is_used));
+        }
+
+        // The user's own modules are read, so their names say nothing more.
+        let own = self
+            .files
+            .iter()
+            .flat_map(|file| file.strip_prefix(&self.code.root));
+        let own = BTreeSet::from_iter(
+            own.flatten()
+                .map(|part| part.to_string_lossy().trim_end_matches(".py").to_owned()),
+        );
+        self.variables
+            .extend(names_of_runtime(&(&self.imported - &own)));
+    }
+}
+
+fn reads_variables(text: &str) -> bool {
+    READER_WORDS.iter().any(|word| text.contains(word))
+}
+
+/// Whether a module has the name as a string, or as a placeholder or attribute that it does not define.
+fn is_mentioned(name: &str, text: &str) -> bool {
+    let is_foreign = || is_upper_case(name) && !text.contains(&format!("{name} ="));
+    let mut words = text
+        .match_indices(name)
+        .filter(|(at, _)| identifier(&text[*at..]) == name);
+    name.len() > 1
+        && words.any(|(at, _)| {
+            let (before, after) = (&text[..at], &text[at + name.len()..]);
+            before.ends_with(['"', '\'']) && after.starts_with(['"', '\''])
+                || before.trim_end_matches('{').ends_with('$')
+                || before.ends_with(['.', '{']) && !before.ends_with("logging.") && is_foreign()
+        })
+}
+
+/// The variables that a module selects by a prefix or a computed name.
 pub(super) fn names_in_python(text: &str) -> Vec<String> {
-    if !READER_WORDS.iter().any(|word| text.contains(word)) {
+    if !reads_variables(text) {
         return Vec::new();
     }
     let literals = text.split(['"', '\'']);
-    let whole = literals.clone().filter(|text| identifier(text) == *text);
-    let expanded = text
-        .split('$')
-        .skip(1)
-        .map(|rest| identifier(rest.trim_start_matches('{')));
-    let named = whole.chain(expanded).filter(|word| is_upper_case(word));
 
     // As in `f"APP_{name}"`, and in the options of pydantic, Dynaconf and Click.
     let starts = literals.filter_map(|text| text.split('{').next());
@@ -187,11 +237,7 @@ pub(super) fn names_in_python(text: &str) -> Vec<String> {
             || name.contains("DYNACONF") && text.contains("dynaconf")
             || fields.iter().any(|known| known.eq_ignore_ascii_case(field))
     };
-    Vec::from_iter(
-        named
-            .map(str::to_owned)
-            .chain(exported().filter(is_selected)),
-    )
+    Vec::from_iter(exported().filter(is_selected))
 }
 
 /// The words of a shell script that may name a variable without `$`: in arithmetic, after `printenv`, in awk, or through `${!name}`.
