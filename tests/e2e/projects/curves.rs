@@ -595,3 +595,17 @@ printf '[HYDRA] \t#%s : lr=%s\n' $n $n; echo - lr=$n >.hydra/overrides.yaml; ech
         "{page}"
     );
 }
+
+#[test]
+fn a_printed_number_that_a_log_file_has_gets_no_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = r#"printf '0:\ttest: 0.7614\tremaining: 9ms\n1:\ttest: 0.7931\tremaining: 0us\n'
+printf "iter,auc\n0,$1\n1,0.793068\n" >log.csv"#;
+    let root = checkout(&lab, &[("t.sh", script)]);
+    for (first, warnings) in [("0.761418", 0), ("0.5", 1)] {
+        let job = ran(&node, &root, &format!("sh t.sh {first}"), &[]);
+        let log = node.muster(&["logs", &job.id]).err;
+        assert_eq!(log.matches("no curve has").count(), warnings, "{log}");
+    }
+}

@@ -214,11 +214,8 @@ fn a_command_or_script_may_name_the_checkouts_own_environment() {
     let root = checkout(&lab, &files);
     environment(&index, &root.join(".venv"));
     std::fs::write(root.join("tool.py"), format!("#!.venv/bin/python\n{SHOW}")).unwrap();
-    run(
-        Command::new("chmod").arg("+x").arg(root.join("tool.py")),
-        "chmod",
-    )
-    .success();
+    let executable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
+    std::fs::set_permissions(root.join("tool.py"), executable).unwrap();
     for line in [
         "./tool.py",
         ".venv/bin/python show.py",

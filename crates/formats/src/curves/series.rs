@@ -96,7 +96,7 @@ impl Curves {
         });
         let counted = Vec::from_iter(self.counted.iter().map(String::as_str)).join(", ");
         let counted = (!counted.is_empty()).then(|| {
-            format!("no step was found for the printed {counted:.400}, so the points are numbered from 0, also if they are of different models or splits; print `step N` beside them, or use --metric-pattern")
+            format!("no step was found for the printed {counted:.400}, so the points are numbered from 0 or from their last step, also if they are of different models or splits; print `step N` beside them, or use --metric-pattern")
         });
         disorder
             .into_iter()
@@ -165,7 +165,7 @@ impl Curves {
         }
         let is_counted = step.is_none() && !self.has_fraction;
         let (curve, step) = self.curves.get_mut(&key).zip(next)?;
-        if is_counted && step == 1 {
+        if is_counted && step > curve.first_step {
             self.counted.insert(curve.tag.clone());
         }
         if step < curve.last_step {

@@ -11,6 +11,7 @@ mod mentions;
 mod order;
 mod position;
 mod simplify;
+mod stated;
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,6 +72,14 @@ fn calls_best(line: &str) -> bool {
     before_counter.any(|word| word == "best") && !line.contains("new best")
 }
 
+fn phase_of(words: &[String], values: &[(String, f64)]) -> Phase {
+    let mut names = words.iter().chain(values.first().map(|(name, _)| name));
+    match names.any(|name| parts(name).any(is_evaluation)) {
+        true => Phase::Evaluation,
+        false => Phase::Training,
+    }
+}
+
 /// Reads the lines of one program.
 #[derive(Debug, Default)]
 pub(super) struct TextCurves {
@@ -80,8 +89,8 @@ pub(super) struct TextCurves {
     /// The last epoch and step that were printed. They apply to lines that have none.
     epoch: Option<i64>,
     step: Option<i64>,
-    /// The last step of a dict, a table row or a `metric:` line. It applies while there is neither of those.
-    stated_step: Option<i64>,
+    /// It applies while there is neither of those.
+    stated: stated::StatedStep,
     /// Whether lines without a counter take the step although there is an epoch. It is decided once, so that no curve has both.
     evaluates_by_steps: Option<bool>,
     order: order::Order,
@@ -126,12 +135,12 @@ impl TextCurves {
 
     /// Whether a line has had an epoch or a step.
     pub(super) const fn has_counters(&self) -> bool {
-        self.epoch.is_some() || self.step.is_some() || self.stated_step.is_some()
+        self.epoch.is_some() || self.step.is_some() || self.stated.step.is_some()
     }
 
     pub(super) fn see_stated_step(&mut self, step: Option<i64>) {
         if self.epoch.or(self.step).is_none() && step.is_some() {
-            self.stated_step = step;
+            self.stated.step = step;
             self.order.see(step, &[]);
         }
     }
@@ -229,7 +238,7 @@ impl TextCurves {
             self.check_epoch(point, counters.own.epoch, current, &rest);
         }
         self.order.see(
-            self.epoch.or(self.stated_step),
+            self.epoch.or(self.stated.step),
             if has_counter { &[] } else { &scalars },
         );
         let used = Vec::from_iter(scalars.iter().map(|scalar| scalar.value));
@@ -305,16 +314,7 @@ impl TextCurves {
             return self.add(&values, &words, Some(epoch));
         }
 
-        let is_of_evaluation = |name: &String| parts(name).any(is_evaluation);
-        let phase = match words.iter().any(is_of_evaluation)
-            || values
-                .iter()
-                .take(1)
-                .any(|(name, _)| is_of_evaluation(name))
-        {
-            true => Phase::Evaluation,
-            false => Phase::Training,
-        };
+        let phase = phase_of(&words, &values);
         let step = self
             .step_of(own, phase, counters.is_global)
             .filter(|_| fraction.is_none());
@@ -324,9 +324,11 @@ impl TextCurves {
             (None, epoch) => epoch.map(|_| "epoch".to_owned()),
         });
         let first_name = values.iter().map(|(name, _)| name.clone()).take(1);
-        if self.is_second_summary(own, &Vec::from_iter(first_name.chain(words.clone()))) {
+        let kind = Vec::from_iter(first_name.chain(words.clone()));
+        if self.is_second_summary(own, &kind) {
             words.push("after_epoch".to_owned());
         }
+        let step = step.or_else(|| self.stated.take(kind).filter(|_| fraction.is_none()));
         self.add(&values, &words, step)
     }
 
@@ -428,7 +430,7 @@ impl TextCurves {
         let step = self.steps.of_phase(position, phase);
         let step = if is_global { own.step } else { step };
         self.step = step.filter(|_| own.step.is_some()).or(self.step);
-        step.or(self.step).or(self.stated_step)
+        step.or(self.step)
     }
 }
 

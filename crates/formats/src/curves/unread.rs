@@ -3,6 +3,7 @@
 //! It compares each line with the values that were taken from it, and shares no grammar with the readers. So it also notices a
 //! phrasing that they misread, since the real value is then left over.
 
+mod pending;
 mod remarks;
 
 use std::collections::{BTreeSet, HashMap};
@@ -80,6 +81,7 @@ pub(super) struct Unread {
     has_rounded: bool,
     has_unclear_row: bool,
     pub(super) remarks: remarks::Remarks,
+    pub(super) pending: pending::Pending,
     pub(super) warnings: Vec<String>,
 }
 
@@ -187,19 +189,30 @@ impl Unread {
             if has_counter && !used.is_empty() {
                 numbers = Vec::from_iter(unused.iter().map(|one| one.text));
             }
-            if numbers.len() > MAX_QUOTED {
-                numbers.splice(MAX_QUOTED.., ["and more"]);
-            }
-            self.reported.insert(shape);
-            self.warnings.push(format!(
-                "no curve has {:.200} from `{:.160}` and lines like it; --metric-pattern can read them",
-                numbers.join(", "),
-                line.trim()
-            ));
-            if self.reported.len() == MAX_WARNINGS {
-                let last = "further kinds of lines are not checked for numbers that no curve has";
-                self.warnings.push(last.to_owned());
-            }
+            self.report(shape, line, &numbers);
+        }
+    }
+
+    fn report(&mut self, shape: String, line: &str, numbers: &[&str]) {
+        let more = if numbers.len() > MAX_QUOTED {
+            ", and more"
+        } else {
+            ""
+        };
+        let warning = format!(
+            "no curve has {:.200}{more} from `{:.160}` and lines like it; --metric-pattern can read them",
+            numbers[..numbers.len().min(MAX_QUOTED)].join(", "),
+            line.trim()
+        );
+        // A short number equals some logged value too easily.
+        match numbers.iter().all(|number| is_long(number)) {
+            true => self.pending.add(warning, numbers),
+            false => self.warnings.push(warning),
+        }
+        self.reported.insert(shape);
+        if self.reported.len() == MAX_WARNINGS {
+            let last = "further kinds of lines are not checked for numbers that no curve has";
+            self.warnings.push(last.to_owned());
         }
     }
 }
@@ -218,7 +231,9 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
         let whole = token.get(0).expect("a match has group 0");
         let text = whole.as_str();
         if token.name("number").is_none() {
-            shape.extend(text.chars().filter(|letter| !letter.is_ascii_digit()));
+            // The unit of a duration changes with its value.
+            let kind = if is_among(text, "us ms") { "s" } else { text };
+            shape.extend(kind.chars().filter(|letter| !letter.is_ascii_digit()));
             if !matches!(text, ":" | "=") {
                 let before = line[..whole.start()].trim_end();
                 is_unit =

@@ -252,6 +252,7 @@ impl Console {
             say(recorder, &line);
         }
         for (point, at) in points {
+            self.lines.see_logged(&point);
             if let Some(scalar) = self.scalar_of(point, recorder) {
                 self.take_scalar(batch.source, (scalar, at), recorder);
             }
@@ -310,6 +311,7 @@ impl Console {
             if self.of_clients.len() < points::MAX_NAMES {
                 self.of_clients.insert(point.name.clone());
             }
+            self.lines.see_logged(&point);
             self.judge(&point.name, point.step, point.value_bits);
         }
     }
@@ -425,6 +427,8 @@ impl Console {
         while let Ok(batch) = self.files.batches.recv() {
             self.take_batch(batch, recorder);
         }
+        let held = self.lines.warnings(u64::MAX);
+        self.take_told(held, recorder);
         let of_bars = self
             .sources
             .lightning_warning(self.lines.shown_by_lightning())

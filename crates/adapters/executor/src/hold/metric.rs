@@ -112,9 +112,19 @@ impl RecordLines {
         if self.metrics.is_full() && !std::mem::replace(&mut self.was_full, true) {
             told.push(Told::Warning("warning: too many different lines look like metrics, so further kinds give none; --metric-pattern selects them".into()));
         }
-        let warnings = self.metrics.take_warnings().into_iter();
-        told.extend(warnings.map(|text| Told::Warning(format!("warning: {text}").into())));
+        told.extend(self.warnings(boottime_ms()));
         told
+    }
+
+    /// `u64::MAX` also takes those that wait for points from other sources.
+    pub(super) fn warnings(&mut self, now_ms: u64) -> Vec<Told> {
+        let warnings = self.metrics.take_due_warnings(now_ms).into_iter();
+        Vec::from_iter(warnings.map(|text| Told::Warning(format!("warning: {text}").into())))
+    }
+
+    pub(super) fn see_logged(&mut self, point: &MetricPoint) {
+        self.metrics
+            .see_logged(&point.name, f64::from_bits(point.value_bits));
     }
 
     pub(super) fn overwritten(&self) -> &[String] {

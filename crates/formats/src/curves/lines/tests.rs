@@ -319,3 +319,15 @@ fn a_result_without_a_counter_takes_the_last_step_of_any_form_of_line() {
         );
     }
 }
+
+#[test]
+fn results_that_are_more_frequent_than_stated_steps_are_counted() {
+    let mut metrics = LineMetrics::default();
+    let lines =
+        "metric: size=9 step=0\nloss 0.5\nloss 0.4\nloss 0.3\nmetric: size=9 step=1\nloss 0.2";
+    assert_eq!(
+        read(&mut metrics, lines),
+        "size@0=9 loss@0=0.5 loss@1=0.4 loss@2=0.3 size@1=9 loss@3=0.2"
+    );
+    assert!(metrics.disorder().concat().contains("no step was found"));
+}

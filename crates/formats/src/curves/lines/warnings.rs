@@ -16,7 +16,22 @@ impl LineMetrics {
 
     /// The new warnings about numbers that look like results and are in no curve.
     pub fn take_warnings(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.text.unread.warnings)
+        self.take_due_warnings(u64::MAX)
+    }
+
+    /// The same, without those that still wait for [`Self::see_logged`].
+    pub fn take_due_warnings(&mut self, now_ms: u64) -> Vec<String> {
+        let unread = &mut self.text.unread;
+        [
+            unread.pending.take(now_ms),
+            std::mem::take(&mut unread.warnings),
+        ]
+        .concat()
+    }
+
+    /// Notes a point from another source than the console, which the program may print too.
+    pub fn see_logged(&mut self, name: &str, value: f64) {
+        self.text.unread.pending.see_logged(name, value);
     }
 
     /// Warnings if some points are not in the order in which they were printed, or belong to different curves.
