@@ -120,6 +120,7 @@ impl Workload {
         };
         let (mut recorded, mut warnings) = parsed.map_err(|error| error.in_file(path))?;
         warnings.extend(start_at_bulk(&mut recorded));
+        warnings.extend(gap_warning(&recorded));
         let (Some(first), Some(last)) = (recorded.first(), recorded.last()) else {
             return Err(invalid("it has no job that started").in_file(path));
         };
@@ -237,6 +238,21 @@ fn start_at_bulk(jobs: &mut Vec<Job>) -> Option<String> {
     ))
 }
 
+/// A long gap lowers every yearly figure. It may be real, so it stays in the period.
+fn gap_warning(jobs: &[Job]) -> Option<String> {
+    let span = jobs.last()?.arrival.since(jobs.first()?.arrival).0;
+    let gaps = (1..jobs.len()).map(|at| (jobs[at].arrival.since(jobs[at - 1].arrival).0, at));
+    let (gap, at) = gaps
+        .max()
+        .filter(|(gap, _)| *gap >= 7 * DAY_MS && *gap > span / 4)?;
+    Some(format!(
+        "No job arrives for {} of the trace's {} days, before its last {}. That lowers the yearly demand; if it is not typical, cut the trace there.",
+        gap / DAY_MS,
+        span / DAY_MS,
+        crate::study::text::count((jobs.len() - at) as u64, "job")
+    ))
+}
+
 pub(crate) fn is_one(growth: f64) -> bool {
     (growth - 1.0).abs() < 1e-9
 }
@@ -244,6 +260,20 @@ pub(crate) fn is_one(growth: f64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_late_job_that_stretches_the_period_gets_a_warning() {
+        for (last, is_named) in [(23, false), (175, true)] {
+            let rows = (0..20)
+                .chain([last])
+                .map(|day| format!("{},3600,1\n", day * 86_400));
+            let trace = format!("arrival_s,duration_s,num_gpu\n{}", String::from_iter(rows));
+            assert_eq!(
+                gap_warning(&read_trace(&trace).unwrap()).is_some(),
+                is_named
+            );
+        }
+    }
 
     #[test]
     fn one_old_job_does_not_stretch_the_period() {
