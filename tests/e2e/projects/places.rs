@@ -139,6 +139,11 @@ const PLACES: &[(&str, &str)] = &[
         "OUT = 'logs'\ntorch.load(newest(OUT))\nmodel.fit()",
     ),
     (".env", "SITE=a"),
+    ("../dataset/a.csv", "1"),
+    (
+        "cached.py",
+        "R = Path(__file__).parents[1]\n(R / 'dataset').glob('*')\n(R / 'dataset' / 'c.cache').write_text('')",
+    ),
     ("sites/a.yaml", "texts: corpus"),
     ("every.py", "glob.glob('sites/*.yaml')"),
     ("each.py", "Path('sites').glob('*.yaml')"),
@@ -157,6 +162,7 @@ const PLACES: &[(&str, &str)] = &[
 /// Commands, and a part of the warning that each gets.
 const WARNINGS: &[(&str, &str)] = &[
     ("python3 anchor.py", "--include ../scans`"),
+    ("python3 cached.py", "--include ../dataset`"),
     ("python3 every.py", "--include corpus`"),
     ("python3 each.py", "--include corpus`"),
     ("python3 all.py", "--include corpus`"),

@@ -101,6 +101,15 @@ pub(crate) fn useless_parameters(
                 "the parameter {name} does not change the variable {name}: use `--env {name}={{{name}}}`. It is passed only as the variable {variable}"
             );
         }
+        if clone
+            .command
+            .iter()
+            .any(|word| word.split('=').next() == Some(name))
+        {
+            return format!(
+                "the parameter {name} does not change the word {name} of the command: give the command with `{{{name}}}` in place of its value. It is passed only as the variable {variable}"
+            );
+        }
         // Hydra and similar programs take `name=value`.
         let arguments = clone.command.iter().skip(1);
         let has_settings = arguments

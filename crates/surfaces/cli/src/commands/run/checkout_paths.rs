@@ -390,7 +390,7 @@ impl Checkout<'_> {
             // The job has the directories above it, whose other files are checked one by one.
             let is_above = provided.starts_with(path) && path.starts_with(&self.code.root);
             is_above
-                || path.starts_with(provided)
+                || normalized(path).starts_with(normalized(provided))
                 || provided
                     .canonicalize()
                     .is_ok_and(|real| path.starts_with(real))

@@ -136,14 +136,16 @@ pub(super) fn is_loaded(path: &Path, text: &str, context: &str) -> bool {
                 .unwrap_or_default()
                 .to_string_lossy()
                 .contains("log");
-    // Programs create the directory of their data in case they must download it.
+    // Programs create the directory of their data in case they must download it, and keep caches in it.
     has(["load", "read"])
         || is_appended && is_table
         || has(["listdir(", "iterdir("])
         || context.contains(").glob(")
         || text.contains("pretrain") && path.is_file() && !has(["save", "dump"])
         || has(["exists", "isfile"]) && text.contains('.') && path.is_file()
-        || has(["makedirs", "mkdir"]) && text.contains("data")
+        || (has(["makedirs", "mkdir"])
+            || context.contains("cache") && !text.contains("cache") && path.is_dir())
+            && text.contains("data")
 }
 
 #[cfg(test)]
