@@ -7,6 +7,7 @@ mod gaps;
 pub mod hydra;
 pub mod json;
 mod kinds;
+mod labels;
 pub mod lines;
 mod mixtures;
 mod names;

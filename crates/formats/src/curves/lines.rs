@@ -3,7 +3,6 @@
 
 mod buffer;
 mod counting;
-mod labels;
 mod lightning;
 mod overwritten;
 mod patterns;
@@ -22,7 +21,7 @@ use super::mixtures::Mixtures;
 use super::steps::{Position, Steps};
 use super::text::{Filter, TextCurves, position_in};
 use super::trainer::Trainer;
-use super::{json, names, tables};
+use super::{json, labels, names, tables};
 use crate::events::Scalar;
 use crate::metric_pattern::MetricPattern;
 

@@ -256,6 +256,7 @@ struct Reader {
     /// The first row without a step that had each column.
     stepless: BTreeMap<String, u64>,
     repeats: Repeats,
+    labels: super::labels::Labels,
     rivals: counters::Rivals,
     /// Only for a file that will not grow.
     gaps: Option<Gaps>,
@@ -279,6 +280,7 @@ impl Reader {
         }
         if let Some(gaps) = &mut self.gaps {
             gaps.add(&row);
+            groups::see_labels(&row, &mut self.labels);
         }
 
         // Release 0.2 named these curves after their columns alone, so the first group of each column keeps that name.
@@ -456,6 +458,10 @@ impl Reader {
                 )
             };
             self.content.note_fault("ended", fault);
+        }
+        if let Some(fault) = self.labels.warning.take() {
+            self.content
+                .note_fault("mixed", || format!("{fault}, or name that column `subset`"));
         }
         if let Some(fault) = self.steps.estimate_warning() {
             self.content.note_fault("estimate", || fault);

@@ -127,8 +127,11 @@ impl RecordLines {
             .see_logged(&point.name, f64::from_bits(point.value_bits));
     }
 
-    pub(super) fn overwritten(&self) -> &[String] {
-        self.metrics.overwritten()
+    pub(super) fn overwritten(&self) -> (&[String], usize) {
+        (
+            self.metrics.overwritten(),
+            self.metrics.overwritten_points(),
+        )
     }
 
     pub(super) fn shown_by_lightning(&self) -> Vec<&str> {

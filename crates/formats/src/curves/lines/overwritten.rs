@@ -1,10 +1,14 @@
 //! Results in lines that a carriage return overwrites. Those of a progress bar give no points, because which states are drawn depends on timing.
 
 use crate::curves::names::{has_named_fraction, may_have_result};
+use crate::curves::steps::Position;
 use crate::curves::text::{KERAS_BAR, TextCurves, position_in};
 
 /// Lines that are parsed in search of the first with results.
 const MAX_TRIES: usize = 200;
+
+/// States whose counters are compared.
+const MAX_STATES: usize = 2_000;
 
 /// Parts of the bars of tqdm, Keras, Rich and others.
 const BAR_PARTS: [&str; 10] = [
@@ -28,17 +32,40 @@ pub(super) struct Overwritten {
     is_pending: bool,
     /// A bar has ended without it.
     has_lost: bool,
+    /// The counters that the program wrote into the last state of the current bar.
+    position: Option<Position>,
+    states: usize,
+    /// How often those changed within a bar, which loses a point.
+    pub(super) lost_points: usize,
 }
 
 impl Overwritten {
     pub(super) fn see(&mut self, line: &str) {
         self.find_names(line);
         self.is_pending = self.is_pending && !line.contains(" 0%|") || self.has_result(line);
+        if self.states < MAX_STATES && self.has_result(line) {
+            self.states += 1;
+            // The bar's own count lies between its description and its statistics.
+            let own = line.split_once("%|").map(|(start, rest)| {
+                format!("{start}% {}", rest.split_once(", ").unwrap_or_default().1)
+            });
+            let position = position_in(own.as_deref().unwrap_or(line));
+            let position = Position {
+                step: position.step.filter(|_| own.is_some()),
+                ..position
+            };
+            self.lost_points += usize::from(
+                self.position
+                    .replace(position)
+                    .is_some_and(|last| last != position),
+            );
+        }
     }
 
     /// Takes the state of a line that stays on the screen.
     pub(super) fn see_last(&mut self, line: &str) {
         if line.contains("100%|") {
+            self.position = None;
             self.has_lost |= std::mem::take(&mut self.is_pending) && !self.has_result(line);
         } else if line.contains("%|")
             && let Some((bar, _)) = line.rsplit_once(']')
@@ -111,6 +138,22 @@ pub(super) mod tests {
                 "Epoch 1, loss 0.5:  50%|# | 1/2 [00:01, 1.0it/s]\r{last}: 100%|##| 2/2\nVal: 100%|##| 2/2\n"
             );
             assert_eq!(read(&text).disorder().len(), count, "{last}");
+        }
+    }
+
+    #[test]
+    fn only_a_bar_whose_own_counter_changes_loses_points() {
+        for (start, end, lost) in [
+            ("Epoch N loss 0.N", "", 4),
+            ("Training", ", epoch=N, loss=0.N", 4),
+            ("Epoch 1", ", loss=0.N", 0),
+        ] {
+            let state = format!("{start}:  N0%|# | N/9 [00:01, 1.0it/s{end}]\r");
+            let bar = ["1", "2", "3"]
+                .map(|count| state.replace('N', count))
+                .concat()
+                + "100%|##| 9/9\n";
+            assert_eq!(read(&bar.repeat(2)).overwritten_points(), lost, "{start}");
         }
     }
 

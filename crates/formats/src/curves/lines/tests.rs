@@ -189,6 +189,9 @@ fn a_curve_whose_lines_alternate_between_labels_gets_a_warning() {
             true,
         ),
         ("{'step': N, 'site': 'L', 'loss': 0.N}", "a b a", true),
+        ("step N loss 0.N L", " (EMA) ", true),
+        ("step N loss 0.N L", " (saved) ", false),
+        ("step N loss 0.N 12 L", "ms sec ms", false),
         ("step N site=L, loss=0.N", "a b a", true),
         ("== Task L ==\nstep N loss 0.N", "A B A", true),
         (
@@ -330,4 +333,19 @@ fn results_that_are_more_frequent_than_stated_steps_are_counted() {
         "size@0=9 loss@0=0.5 loss@1=0.4 loss@2=0.3 size@1=9 loss@3=0.2"
     );
     assert!(metrics.disorder().concat().contains("no step was found"));
+}
+
+#[test]
+fn marks_and_remarks_neither_merge_curves_nor_move_their_steps() {
+    for (lines, expected) in [
+        (
+            "[T] step 4 loss 0.5\n[V] step 7 loss 0.9",
+            "loss@4=0.5 v/loss@7=0.9",
+        ),
+        ("step 1 000 loss 0.5", "loss@1000=0.5"),
+        ("epoch 2 loss 0.5 (warmup until step 500)", "loss@2=0.5"),
+        ("Hits @1: 0.25", "hits@1@0=0.25"),
+    ] {
+        assert_eq!(read(&mut LineMetrics::default(), lines), expected);
+    }
 }

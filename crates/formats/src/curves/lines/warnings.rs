@@ -65,7 +65,7 @@ impl LineMetrics {
             .or(self.text.steps.estimate_warning());
         Vec::from_iter(
             mixed
-                .or_else(|| self.labels.warning.clone())
+                .or_else(|| Some(self.labels.warning.clone()? + ", or use --metric-pattern"))
                 .into_iter()
                 .chain(self.text.warnings())
                 .chain(self.by_epoch.warnings())
@@ -83,6 +83,12 @@ impl LineMetrics {
     #[must_use]
     pub fn overwritten(&self) -> &[String] {
         &self.overwritten.names
+    }
+
+    /// How many epochs or steps were shown only in overwritten lines, at least.
+    #[must_use]
+    pub const fn overwritten_points(&self) -> usize {
+        self.overwritten.lost_points
     }
 
     /// The results in Lightning's progress bar, which give no points.

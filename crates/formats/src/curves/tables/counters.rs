@@ -6,7 +6,7 @@ use crate::curves::json;
 use crate::curves::steps::Position;
 
 /// In order of preference. The first seven count through all epochs.
-pub(super) const STEP_COLUMNS: [&str; 14] = [
+pub(super) const STEP_COLUMNS: [&str; 15] = [
     "global_step",
     "_step",
     "current_steps",
@@ -17,6 +17,7 @@ pub(super) const STEP_COLUMNS: [&str; 14] = [
     "step",
     "iteration",
     "iter",
+    "training_iteration",
     "batch_idx",
     "update",
     "episode",

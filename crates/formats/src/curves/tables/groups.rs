@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use super::Content;
 use super::rows::Row;
+use crate::curves::labels::Labels;
 use crate::curves::names::{is_among, is_evaluation, is_result, is_split};
 use crate::curves::series::continues;
 use crate::curves::steps::Phase;
@@ -69,6 +70,22 @@ pub(super) fn grouped_values(row: Row) -> (String, Vec<(String, f64)>) {
         numbers[0].0.clone_from(given);
     }
     (group, numbers)
+}
+
+/// Any other column of words may tell results apart too.
+pub(super) fn see_labels(row: &Row, labels: &mut Labels) {
+    let is_label =
+        |text: &str| text.starts_with(char::is_alphabetic) && !super::rows::is_missing(text);
+    for (column, label) in row.texts.iter().filter(|(_, text)| is_label(text)) {
+        let group = group_of(row);
+        for (name, _) in row
+            .numbers
+            .iter()
+            .filter(|(name, _)| is_result(&name.to_ascii_lowercase()))
+        {
+            labels.add(&format!("{group}{name}"), column, label);
+        }
+    }
 }
 
 /// A result that has different values at one step, as when a column such as `site` tells its rows apart.

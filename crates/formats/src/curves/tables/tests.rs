@@ -650,3 +650,21 @@ fn an_unread_history_is_noticed_in_each_layout_of_pandas() {
         );
     }
 }
+
+#[test]
+fn rows_that_alternate_between_labels_within_one_curve_get_a_warning() {
+    for (column, last, warns) in [
+        ("loader", "train", true),
+        ("loader", "test", false),
+        ("split", "train", false),
+    ] {
+        let text =
+            format!("training_iteration,{column},loss\n40,train,0.5\n47,val,5.5\n50,{last},0.25\n");
+        let content = read("log.csv", &text, &Earlier::default(), true).unwrap();
+        assert_eq!(
+            (content.points.len(), content.faults.contains_key("mixed")),
+            (3, warns),
+            "{text}"
+        );
+    }
+}

@@ -87,9 +87,9 @@ static CUT_OFF: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)\b(recall|precision|ndcg|map|mrr|acc|accuracy) (\d+) (\d{0,2}\.\d+(?:[ ,\r]|$))",
     )
 });
-/// `precision at k = 5: 0.9`.
+/// `precision at k = 5: 0.9` and `hits @5: 0.9`.
 static AT_K: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)([a-z])(?: at | ?@ ?)k ?= ?(\d+) ?:"));
+    LazyLock::new(|| compiled(r"(?-u)([a-z])(?:(?: at | ?@ ?)k ?= ?| @ ?)(\d+) ?:"));
 /// `loss at step 100: 0.5`.
 static AT_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
@@ -103,7 +103,7 @@ static ON_SPLIT: LazyLock<Regex> = LazyLock::new(|| {
 /// Counters that are not the line's own: `avg step 120`, `max iter 100`, `next eval at step 500`, and `best so far: epoch 1` before another epoch.
 static OTHER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b(?:avg|average|mean|max)\.? (?:step|iter|iteration|epoch)[ :=]+[\d.]+|\bnext (?:\w+ ){0,2}(?:at|in) (?:step|epoch|iter\w*) \d+|\bbest[a-z _:(]{0,12}(?:[\d.]+%? (?:at|in))?[ _(]epoch[ :=]+\d+((?u:.)*\bepoch[ :=]+\d)",
+        r"(?-u)\b(?:avg|average|mean|max)\.? (?:step|iter|iteration|epoch)[ :=]+[\d.]+|\b(?:until|since) (?:step|iter\w*) \d+|\bnext (?:\w+ ){0,2}(?:at|in) (?:step|epoch|iter\w*) \d+|\bbest[a-z _:(]{0,12}(?:[\d.]+%? (?:at|in))?[ _(]epoch[ :=]+\d+((?u:.)*\bepoch[ :=]+\d)",
     )
 });
 /// The place of a record after the line's own counter, as in `epoch 6 … best acc 0.9 at step 400`.

@@ -218,7 +218,7 @@ fn lists_settings(written: &[Written<'_>], count: usize) -> bool {
         && !written.iter().any(is_measured)
 }
 
-/// The words, in any language, that tell lines apart. A single letter counts after another word, as in `site b`.
+/// The words, in any language, that tell lines apart. A single letter counts in brackets or after another word, as in `site b`.
 fn telling_words(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|letter: char| !letter.is_alphanumeric());
     let previous = std::iter::once("").chain(words.clone());
@@ -226,7 +226,10 @@ fn telling_words(text: &str) -> impl Iterator<Item = &str> {
         |word: &str| word.starts_with(char::is_alphabetic) && word.len() > 1 && !is_noise(word);
     let is_letter = |word: &str| word.len() == 1 && word.starts_with(char::is_alphabetic);
     (words.zip(previous))
-        .filter(move |(word, previous)| is_word(word) || is_letter(word) && is_word(previous))
+        .filter(move |(word, previous)| {
+            is_word(word)
+                || is_letter(word) && (is_word(previous) || text.contains(&format!("[{word}]")))
+        })
         .map(|(word, _)| word)
 }
 

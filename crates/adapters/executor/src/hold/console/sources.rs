@@ -6,7 +6,7 @@ use types::{MetricPoint, Source};
 
 use crate::hold::metric::files::Timed;
 
-/// Values of each metric among which a hidden one is looked for.
+/// Values at each end of a metric among which a hidden one is looked for.
 const MAX_RECENT: usize = 512;
 
 #[derive(Debug, Default)]
@@ -14,31 +14,32 @@ struct Best {
     source: Source,
     count: usize,
     last: f64,
+    first: Vec<f64>,
     recent: VecDeque<f64>,
     /// The points of lesser sources.
     hidden: usize,
+    first_hidden: Option<f64>,
     last_hidden: f64,
 }
 
 impl Best {
     fn add(&mut self, value: f64) {
         (self.count, self.last) = (self.count + 1, value);
+        self.first
+            .extend((self.first.len() < MAX_RECENT).then_some(value));
         self.recent.truncate(MAX_RECENT - 1);
         self.recent.push_front(value);
     }
 
-    /// Whether a lesser source ended with a value that this one lacks, also as a percentage or in fewer digits.
-    fn hides_other_values(&self) -> bool {
-        let is_shown = |value: f64| {
-            let unit = last_digit(self.last_hidden).max(last_digit(value));
-            (value - self.last_hidden).abs() <= unit / 2.0 + value.abs() * 1e-6
-        };
-        let mut values = self
-            .recent
-            .iter()
-            .flat_map(|value| [*value, value * 100.0, value / 100.0]);
-        let is_recent = self.count <= self.hidden * MAX_RECENT / 2;
-        is_recent && self.last_hidden.is_finite() && !values.any(is_shown)
+    /// Whether it has this value near one of its ends, also as a percentage or in fewer digits.
+    fn shows(&self, hidden: f64) -> bool {
+        let values = self.first.iter().chain(&self.recent);
+        values
+            .flat_map(|value| [*value, value * 100.0, value / 100.0])
+            .any(|value| {
+                let unit = last_digit(hidden).max(last_digit(value));
+                (value - hidden).abs() <= unit / 2.0 + value.abs() * 1e-6
+            })
     }
 }
 
@@ -86,10 +87,13 @@ impl Sources {
         };
         if best.source.precedence() > source.precedence() {
             (best.hidden, best.last_hidden) = (best.hidden + 1, value);
+            best.first_hidden.get_or_insert(value);
             return false;
         }
         if best.source.precedence() < source.precedence() {
             (best.hidden, best.last_hidden) = (best.hidden.max(best.count), best.last);
+            best.first_hidden = best.first_hidden.or(best.first.first().copied());
+            best.first.clear();
             best.recent.clear();
         }
         if best.source != source {
@@ -99,10 +103,27 @@ impl Sources {
         true
     }
 
+    /// Whether a lesser source began or ended with a value that the metric lacks, also under a split such as `val/`.
+    fn hides_other_values(&self, name: &str, best: &Best) -> bool {
+        let ending = format!("/{name}");
+        let is_shown = |value: f64| {
+            let mut related = self
+                .by_name
+                .iter()
+                .filter(|(other, _)| other.ends_with(&ending));
+            best.shows(value)
+                || related
+                    .any(|(_, other)| other.first.contains(&value) || other.recent.contains(&value))
+        };
+        let mut ends = best.first_hidden.into_iter().chain([best.last_hidden]);
+        best.count <= best.hidden * MAX_RECENT / 2
+            && ends.any(|value| value.is_finite() && !is_shown(value))
+    }
+
     /// Names the metrics whose best source may hold something else than a lesser one.
     pub(super) fn warning(&self) -> Option<String> {
         let short = self.by_name.iter().filter(|(name, best)| {
-            best.hidden > 2 * best.count || *name != "epoch" && best.hides_other_values()
+            best.hidden > 2 * best.count || *name != "epoch" && self.hides_other_values(name, best)
         });
         let names = Vec::from_iter(short.map(|(name, _)| name.as_str())).join(", ");
         (!names.is_empty()).then(|| format!(
@@ -110,17 +131,19 @@ impl Sources {
         ))
     }
 
-    /// Names the results of overwritten lines that have no curve. Any other source may have them under other names.
-    pub(super) fn overwritten_warning(&self, names: &[String]) -> Option<String> {
+    /// Names the results of overwritten lines that have no curve, or one of no more points than were `lost`. Any other source may have them under other names.
+    pub(super) fn overwritten_warning(&self, (names, lost): (&[String], usize)) -> Option<String> {
         let has_no_curve = |name: &&str| {
             let last_word = name.rsplit(['_', '/']).next().unwrap_or_default();
             let mut curves = self.by_name.iter().filter(|(_, best)| best.count > 1);
-            !curves.any(|(other, best)| other.contains(last_word) || best.source != Source::Text)
+            !curves.any(|(other, best)| {
+                other.contains(last_word) && best.count > lost || best.source != Source::Text
+            })
         };
         let names =
             Vec::from_iter(names.iter().map(String::as_str).filter(has_no_curve)).join(", ");
         (!names.is_empty()).then(|| format!(
-            "warning: the values of {names:.400} in a progress bar or an overwritten line give no curve, at most their last value; --metric-pattern can read every state, also afterwards with `muster metrics`"
+            "warning: the values of {names:.400} in a progress bar or an overwritten line give no curve, at most the last value of each bar; --metric-pattern can read every state, also afterwards with `muster metrics`"
         ))
     }
 
@@ -163,6 +186,21 @@ impl Sources {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_source_that_starts_late_gets_a_warning_unless_a_split_has_the_hidden_value() {
+        let mut sources = Sources::new(true);
+        for (source, value) in [
+            (Source::Text, 0.878),
+            (Source::Text, 0.512),
+            (Source::Table, 0.512),
+        ] {
+            sources.admits("loss", source, f64::to_bits(value));
+        }
+        assert!(sources.warning().is_some());
+        sources.admits("val/loss", Source::Printed, f64::to_bits(0.878));
+        assert_eq!(sources.warning(), None);
+    }
 
     #[test]
     fn a_hidden_value_gets_a_warning_unless_the_curve_has_it() {

@@ -11,9 +11,12 @@ static THOUSANDS: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)([ \t:=]-?[1-9]\d{0,2}(?:,\d{3})+)(\.\d|,? |[\t|]|\r?$)"));
 /// It shows that the other commas of its line may be decimal too.
 static DECIMAL_COMMA: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)[ \t:=]-?0,\d\d"));
-/// The separator of `2'934`, or a narrow space in its place.
-static DIGIT_SEPARATOR: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"([0-9])['\x{a0}\x{2009}\x{202f}]([0-9]{3})"));
+/// The separator of `2'934`, or a narrow space in its place. A plain space is certain only as in `step 1 000`.
+static DIGIT_SEPARATOR: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"([0-9])['\x{a0}\x{2009}\x{202f}]([0-9]{3})|((?:step|iter)[ :=]+[0-9]+) (0[0-9]{2})(?-u:\b)",
+    )
+});
 /// `1.5 x 10^-3`.
 static POWER: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)(\d) ?(?:x|\*|(?u:\x{d7})) ?10(?:\^|\*\*)\(?([-+]?\d+)\)?"));
@@ -22,7 +25,7 @@ static POWER: LazyLock<Regex> =
 pub(in crate::curves::text) fn plain(line: &str) -> String {
     let mut line = line.to_owned();
     while DIGIT_SEPARATOR.is_match(&line) {
-        line = DIGIT_SEPARATOR.replace_all(&line, "$1$2").into_owned();
+        line = DIGIT_SEPARATOR.replace_all(&line, "$1$2$3$4").into_owned();
     }
     if DECIMAL_COMMA.is_match(&line) {
         return line;

@@ -5,15 +5,16 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use crate::curves::names::is_among;
-use crate::curves::text::{MAX_COUNTED_LINE_BYTES, compiled};
+use crate::curves::names::{is_among, parts};
+use crate::curves::text::{MAX_COUNTED_LINE_BYTES, compiled, is_noise};
 
 /// Pairs of a curve and a field that are tracked.
 const MAX_FIELDS: usize = 1_000;
 /// A field with more values holds ids or samples.
 const MAX_LABELS: usize = 32;
 /// Fields with one of these in their name comment on a result.
-const COMMENTS: [&str; 5] = ["best", "improv", "save", "skip", "overflow"];
+const COMMENTS: &str = "best better improv sav skip overflow checkpoint stop patience done";
+const BLANKS: &str = "nan inf infinity none null";
 
 /// `'site': 'a'`, `"train": false` or `site=a`.
 static FIELD: LazyLock<Regex> = LazyLock::new(|| {
@@ -45,10 +46,8 @@ impl Labels {
         let fields = FIELD
             .captures_iter(line)
             .map(|found| found.extract().1.map(str::to_owned));
-        let fields = fields.chain(self.heading.clone()).filter(|[field, label]| {
-            !COMMENTS.iter().any(|word| field.contains(word))
-                && !is_among(&label.to_ascii_lowercase(), "nan inf infinity none null")
-        });
+        let ending = ["ending".to_owned(), format!("`{}`", ending_of(line))];
+        let fields = fields.chain(self.heading.clone()).chain([ending]);
         for (field, label) in BTreeMap::from_iter(fields.map(<(_, _)>::from)) {
             for curve in curves {
                 self.add(curve, &field, &label);
@@ -56,8 +55,12 @@ impl Labels {
         }
     }
 
-    fn add(&mut self, curve: &str, field: &str, label: &str) {
-        if self.seen.len() == MAX_FIELDS {
+    pub(super) fn add(&mut self, curve: &str, field: &str, label: &str) {
+        if self.seen.len() == MAX_FIELDS
+            || self.warning.is_some()
+            || is_comment(field)
+            || is_among(&label.to_ascii_lowercase(), BLANKS)
+        {
             return;
         }
         let labels = self
@@ -69,10 +72,32 @@ impl Labels {
         }
         if labels.iter().any(|known| known == label) {
             self.warning = Some(format!(
-                "{curve} has the values of lines whose `{field}` alternates between {:.200}; if they are different results, give them different names, or use --metric-pattern",
+                "{curve} has the values of lines whose `{field}` alternates between {:.200}; if they are different results, give them different names",
                 labels.join(", ")
             ));
         }
         labels.push(label.to_owned());
     }
+}
+
+fn is_comment(text: &str) -> bool {
+    let text = text.to_ascii_lowercase();
+    COMMENTS.split(' ').any(|word| text.contains(word))
+}
+
+/// The words after the last number and its unit, as in `loss 0.5 (EMA)`, unless they are a field or a comment.
+fn ending_of(line: &str) -> String {
+    let rest = line
+        .rsplit(char::is_numeric)
+        .next()
+        .unwrap_or_default()
+        .to_ascii_lowercase();
+    let rest = rest.split_once(' ').unwrap_or_default().1;
+    if rest.contains([':', '=', '/'])
+        || is_comment(line)
+        || parts(rest).any(|word| is_among(word, BLANKS))
+    {
+        return String::new();
+    }
+    Vec::from_iter(parts(rest).filter(|word| word.len() > 2 && !is_noise(word))).join(" ")
 }
