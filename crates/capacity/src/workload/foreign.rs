@@ -412,11 +412,16 @@ impl Cells<'_> {
 fn job_of(cells: &Cells<'_>, kinds: &mut Kinds, spread: &mut Spread) -> Result<Option<Job>, Error> {
     let [arrival, duration, start, end, gpus, cpus, memory, nodes] =
         [0, 1, 2, 3, 4, 5, 6, 7].map(|field| cells.total(field));
-    let (start, end) = (start?, end?);
+    let (arrival, end) = (arrival?, end?);
+    // Exports write 0 or 1970 for a job that never started. A time zone explains less than a day.
+    let is_placeholder = |start: f64| {
+        end >= arrival && Some(start + if start > 0.0 { 86_400.0 } else { 0.0 }) < arrival
+    };
+    let start = start?.filter(|start| !is_placeholder(*start));
     let duration = duration?
         .or(start.zip(end).map(|(start, end)| end - start))
         .filter(|seconds| *seconds >= 0.0);
-    let Some((arrival, duration)) = arrival?.zip(duration) else {
+    let Some((arrival, duration)) = arrival.zip(duration) else {
         return Ok(None);
     };
     let (gpu_milli, cpu_milli) = (

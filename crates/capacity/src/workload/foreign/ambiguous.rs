@@ -103,6 +103,14 @@ pub(super) fn repetition(jobs: &[super::Job]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     #[test]
+    fn a_placeholder_for_the_start_gives_no_run_time() {
+        let text = "submit,start,end,gpus\n1772341200,0,1772343000,8\n1772341200,1772341190,1772343000,8\n";
+        let (jobs, warnings) = read_table(text, &[]).unwrap();
+        assert_eq!(jobs.len(), 1);
+        assert!(warnings.concat().contains("Left out 1 job"));
+    }
+
+    #[test]
     fn a_duration_that_contradicts_start_and_end_gets_a_warning() {
         for (name, is_warned) in [("duration", true), ("duration_min", false)] {
             let text = format!("submit,start,end,{name},gpus\n0,0,7200,120,8\n9,7200,10810,60,8\n");
