@@ -609,3 +609,19 @@ printf "iter,auc\n0,$1\n1,0.793068\n" >log.csv"#;
         assert_eq!(log.matches("no curve has").count(), warnings, "{log}");
     }
 }
+
+#[test]
+fn a_warning_that_quotes_a_line_gives_a_trial_no_point() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = r"mkdir -p multirun/0/.hydra; touch multirun/multirun.yaml; echo '- lr=1' >multirun/0/.hydra/overrides.yaml
+printf '[HYDRA] Launching 1 jobs locally\n[HYDRA] \t#0 : lr=1\nepoch 1 loss 1.125 n100 0.0625\n'";
+    ran(
+        &node,
+        &checkout(&lab, &[("t.sh", script)]),
+        "sh t.sh -m",
+        &[],
+    );
+    let page = node.muster(&["metrics", "t.sh#0"]).success();
+    assert_eq!(page.matches("loss").count(), 1, "{page}");
+}

@@ -295,6 +295,7 @@ impl Handle {
             if let LogItem::Console {
                 at, stream, text, ..
             } = item?
+                && ["stdout", "stderr"].contains(&stream.as_str())
             {
                 let is_stdout = stream == "stdout";
                 buffers[usize::from(is_stdout)].add(text.as_bytes(), |line, is_redrawn| {
