@@ -699,3 +699,35 @@ fn live_mode_shares_the_build_of_detection() {
     });
     assert_eq!(explicit, detected);
 }
+
+#[test]
+fn a_conda_environment_adds_the_packages_that_no_import_names() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let place = lab.path().join("conda");
+    let path = environment(&index, &place);
+    // These two marks tell it from a virtual environment.
+    std::fs::create_dir(place.join("conda-meta")).unwrap();
+    let library = place
+        .join("lib")
+        .read_dir()
+        .unwrap()
+        .next()
+        .unwrap()
+        .unwrap()
+        .path();
+    std::fs::write(
+        library.join("site-packages/base.pth"),
+        "import sys; sys.base_prefix = sys.prefix",
+    )
+    .unwrap();
+
+    let root = checkout(
+        &lab,
+        &[("requirements.txt", "tiny"), ("t.py", "import tiny")],
+    );
+    let job = ran(&node, &root, "python t.py", &[("PATH", &path)]);
+    let packages = node.muster(&["show", &job.id, "--packages"]).success();
+    assert!(packages.contains("extra"), "{}{packages}", job.said);
+}

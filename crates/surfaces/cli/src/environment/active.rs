@@ -66,10 +66,7 @@ impl Active {
                 let path = inside
                     .map(str::to_owned)
                     .or_else(|| joined(working_directory, relative.trim_start_matches('/')).ok())?; // It is outside the code.
-                root.join(&path)
-                    .join("pyvenv.cfg")
-                    .is_file()
-                    .then_some(path)
+                is_environment(&root.join(&path)).then_some(path)
             });
         if let Some(path) = named.filter(|path| !path.is_empty()) {
             return Some(Self {

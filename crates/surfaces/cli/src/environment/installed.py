@@ -207,12 +207,13 @@ def main() -> None:
     origins = {name: origin_of(name) for name in asked if name[0] != "!" and name not in standard}
     wanted = {name: origin for name, origin in origins.items() if origin is not None}
     wanted.update((name, "") for name in asked if name[0] == "!" and has_program(name[1:]))
-    packages = installed(wanted) if wanted or not asked or sys.prefix != sys.base_prefix else []
+    is_conda = os.path.isdir(os.path.join(sys.prefix, "conda-meta"))
+    packages = installed(wanted) if wanted or is_conda or not asked or sys.prefix != sys.base_prefix else []
     facts = {
         "python": f"{sys.version_info[0]}.{sys.version_info[1]}",
         "executable": sys.executable,
         "apart": sys.prefix != sys.base_prefix,
-        "conda": os.path.isdir(os.path.join(sys.prefix, "conda-meta")),
+        "conda": is_conda,
         "missing": [name for name, origin in origins.items() if origin is None],
         "packages": packages,
         "unpackaged": unpackaged(wanted, packages),

@@ -2,6 +2,7 @@
 
 mod pack;
 mod substitutes;
+mod warnings;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -13,6 +14,7 @@ use serde::Deserialize;
 use types::{EnvironmentKind, EnvironmentSpecV1};
 
 use self::pack::add_local;
+use self::warnings::warnings_of;
 use super::imports::{Code, Needs};
 use super::locks::extra_index;
 use super::requirements::{Files, without_credentials};
@@ -45,6 +47,16 @@ pub(super) struct Live {
     #[serde(default)]
     added: Vec<String>,
     pub(super) packages: Vec<Installed>,
+    /// Those are only the imported ones, with their dependencies.
+    #[serde(default)]
+    is_partial: bool,
+}
+
+impl Live {
+    /// Whether it was made for a project, unlike the system's Python or conda's base environment.
+    fn is_dedicated(&self) -> bool {
+        self.apart || self.conda && self.packages.iter().all(|package| package.name != "conda")
+    }
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -176,7 +188,7 @@ fn python_alone(needs: &Needs, code: &Code) -> Option<Found> {
     Some(found.or_else(any))
 }
 
-/// All of a virtual environment, which is made for the code; of another Python the packages that the code imports, with theirs.
+/// All of a dedicated environment; of another Python the packages that the code imports, with theirs.
 ///
 /// # Errors
 /// Why this Python says nothing about the code: it imports nothing, or does not run here either.
@@ -204,7 +216,7 @@ pub(super) fn needed(needs: &Needs, code: &Code) -> Result<Live, String> {
     }
     // These load packages that no import names.
     let loaders = ["pickle", "importlib", "subprocess"];
-    let may_load = live.apart
+    let may_load = live.is_dedicated()
         && !live.packages.is_empty()
         && loaders.iter().any(|name| needs.all.contains(*name));
     let is_used = live.packages.iter().any(|package| package.used) || !live.unpackaged.is_empty();
@@ -216,9 +228,11 @@ pub(super) fn needed(needs: &Needs, code: &Code) -> Result<Live, String> {
         ));
     }
     substitutes::mark_used(&mut live);
-    if !live.apart {
-        live.packages.retain(|package| package.used);
-    }
+    live.is_partial = !live.is_dedicated();
+    // Anaconda's NumPy brings bindings to MKL, which that of an index does not use.
+    let is_wanted = |name: &str| !(live.is_partial || live.conda && name.starts_with("mkl-"));
+    live.packages
+        .retain(|package| package.used || is_wanted(&package.name));
     Ok(live)
 }
 
@@ -324,43 +338,15 @@ fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
     if !libraries.is_empty() {
         summary.push_str(&format!(" and the source of {} local", libraries.len()));
     }
+    if live.is_partial {
+        summary.push_str(" (those that the code imports; --env-mode live takes all)");
+    }
     Ok(Found {
         spec: Some(spec),
         summary,
         warnings: warnings_of(live, root),
         libraries,
     })
-}
-
-/// How the job's packages will differ from these.
-fn warnings_of(live: &Live, root: Option<&Path>) -> Vec<String> {
-    let mut warnings = match live.conda {
-        true => vec![format!(
-            "{} is a conda environment: only its Python packages are used",
-            live.executable
-        )],
-        false => Vec::new(),
-    };
-    warnings.extend(live.packages.iter().filter_map(|package| {
-        let (name, file) = (&package.name, package.edited.as_ref()?);
-        if package.direct.is_some() {
-            return Some(format!("your installed {file} differs from its source, and the job gets the source; install {name} again"));
-        }
-        Some(format!("{file} is edited in your environment, but the job gets the published {name}; a copy that you install with `pip install -e` is submitted"))
-    }));
-    warnings.extend(live.unpackaged.iter().map(|file| format!("{file} is part of no installed package, so the job may not find it; move it to a directory of the checkout that is on PYTHONPATH, or install it with `pip install -e`")));
-    warnings.extend((!live.added.is_empty()).then(|| format!("the job does not get what no package has installed into your environment: {}; if the code needs it, move it into the checkout", api::abridged(&live.added))));
-    let used = live.packages.iter().filter(|package| package.used);
-    warnings.extend(used.filter_map(|package| wheel_warning(package, root?)));
-    warnings
-}
-
-/// Names a package that was installed from a wheel outside the code.
-fn wheel_warning(package: &Installed, root: &Path) -> Option<String> {
-    let Installed { name, version, .. } = package;
-    let path = package.direct.as_ref()?.url.strip_prefix("file://")?;
-    let path = PathBuf::from(&*percent_decode_str(path).decode_utf8_lossy());
-    (path.is_file() && !path.starts_with(root)).then(|| format!("you installed {name} from {}, but the job gets {version} from the index; put that file into the code and its requirements", path.display()))
 }
 
 /// Minor version of the Python that this shell would run, `3.11`; none: there is none that answers.
