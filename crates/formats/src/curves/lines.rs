@@ -397,6 +397,7 @@ impl LineMetrics {
             self.add_at_position(values, (own, step), Form::Counted);
         } else {
             self.has_counted_dicts |= self.text.has_counters();
+            self.trainer.see_uncounted(&values);
             self.add(values, None, Form::Counted);
         }
         Some(true)

@@ -36,6 +36,8 @@ pub(super) struct Trainer {
     last_step: Option<i64>,
     /// A line has waited in vain, and no bar has appeared since.
     lacks_bar: bool,
+    /// An evaluation before the training. It is at step 0 once later lines have steps.
+    baseline: Option<Values>,
 }
 
 impl Trainer {
@@ -53,6 +55,16 @@ impl Trainer {
         self.steps.append(&mut later);
         self.others.clear();
         self.lines.push_back((values, now_ms));
+    }
+
+    /// For a dict without any counter.
+    pub(super) fn see_uncounted(&mut self, values: &Values) {
+        if self.last_step.is_none()
+            && self.lines.is_empty()
+            && values.iter().any(|(name, _)| name == "eval_runtime")
+        {
+            self.baseline.get_or_insert_with(|| values.clone());
+        }
     }
 
     pub(super) fn add_other_line(&mut self, now_ms: u64) {
@@ -136,6 +148,12 @@ impl Trainer {
                 None => break,
             };
             self.last_step = step;
+            ready.extend(
+                self.baseline
+                    .take()
+                    .filter(|_| step > Some(0))
+                    .map(|values| (values, Some(0))),
+            );
             ready.extend(self.lines.pop_front().map(|(values, _)| (values, step)));
         }
         self.steps

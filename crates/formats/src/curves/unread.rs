@@ -31,7 +31,7 @@ const GROUPS: &str = "top fold trial seed class rank run split task client";
 const UNITS: &str = "s ms us ns sec secs second seconds min mins minutes m h hours it iter batch batches step steps samples \
     examples img imgs image images tok tokens fps x b kb mb gb g mib gib";
 /// Beside those of settings, these words name numbers that are no results.
-const OTHER_NUMBERS: &str = "lr learning epsilon elapsed eta took dur duration runtime remaining speed throughput fps data mem memory \
+const OTHER_NUMBERS: &str = "lr learning epsilon elapsed eta took spent taken dur duration runtime remaining speed throughput fps data mem memory \
     progress pid ms sec gpu cpu util usage wps wpb ups bsz gb wall";
 /// Without a counter, these may be part of a message or of source code.
 const AMBIGUOUS: &str = "error err return cost map ap ar precision score";
@@ -137,8 +137,8 @@ impl Unread {
         let plain = PAIR.replace_all(&plain, "$1:");
         // In a later column, a split is the mode of a layer, as in Lightning's summary of a model.
         let has_split = plain.split('|').take(3).flat_map(parts).any(is_split);
-        let is_of_results =
-            has_counter || !used.is_empty() || has_split || parts(&plain).any(is_result);
+        let has_result = parts(&plain).any(|part| is_result(part) || part == "correct");
+        let is_of_results = has_counter || !used.is_empty() || has_split || has_result;
         if !is_of_results && !has_named_fraction(plain.as_bytes()) {
             return;
         }
@@ -168,6 +168,7 @@ impl Unread {
             && has_named_fraction(plain.as_bytes());
         let is_of_evaluation =
             has_split && parts(&plain).any(is_evaluation) && !parts(&plain).any(is_setting);
+        let is_late_result = self.has_results && has_result;
         let first = self.shapes.entry(shape.clone()).or_default();
         let is_suspect = |number: &&Unused<'_>| {
             let earlier = first.entry(number.slot);
@@ -177,7 +178,9 @@ impl Unread {
             let is_round = digits < 2;
             // Final results are printed only once.
             let is_beside_result =
-                (!used.is_empty() || is_of_evaluation) && digits > 2 && number.text.contains('.');
+                (!used.is_empty() || is_of_evaluation || is_late_result && is_long(number.text))
+                    && digits > 2
+                    && number.text.contains('.');
             has_changed
                 || is_beside_result
                 || is_late_field
@@ -428,6 +431,11 @@ mod tests {
                 r#"{"step": N, "dice": [0.5, 0.25], "shape": [2, 3]}"#,
                 "the numbers in dice",
             ),
+            (
+                "loss 0.5\nThe error of ['low', 'high'] is [0.006785 0.008396]",
+                "0.006785, 0.008396",
+            ),
+            ("Got 91N / 1000 correct (91.N0)", "91.20"),
             ("Epoch N loss-0.9", "0.9"),
             ("epoch N acc 0.5, current_norm_ed : 0.3N", "0.32"),
             ("epoch N residual norm: 0.3N", "0.32"),
@@ -510,6 +518,8 @@ mod tests {
             "  box_loss: 0.5",
             "{'loss': 'mse', 'dropout': 0.25}",
             "HTTP error 404",
+            "Hits @3: 0.41N",
+            "Total time spent: 0.978N",
             "Epoch N [N0%] loss 0.5, gpu 9N%",
             "epoch N learning rate: 0.0N",
             "Time: 1.N, elapsed=2.N, size: 3.N MB",

@@ -342,10 +342,47 @@ fn marks_and_remarks_neither_merge_curves_nor_move_their_steps() {
             "[T] step 4 loss 0.5\n[V] step 7 loss 0.9",
             "loss@4=0.5 v/loss@7=0.9",
         ),
+        ("Iteration 2 000, loss 0.5", "loss@2000=0.5"),
+        ("Epoch 2 loss---0.724 acc:-0.535", ""),
+        (
+            "epoch 1 -ELBO: 9.5, -log likelihood: 9.0",
+            "neg_elbo@1=9.5 neg_log_likelihood@1=9",
+        ),
+        (
+            "[3]\ttrain-error@0.7:0.01055+0.00987",
+            "train-error@0.7@3=0.01055",
+        ),
+        ("[HYDRA] \t#0 : +kl=0.5 loss=mse lr=0.1", ""),
+        ("+ KL=0.5\n+ python -u train.py kl=0.5", ""),
         ("step 1 000 loss 0.5", "loss@1000=0.5"),
         ("epoch 2 loss 0.5 (warmup until step 500)", "loss@2=0.5"),
         ("Hits @1: 0.25", "hits@1@0=0.25"),
     ] {
         assert_eq!(read(&mut LineMetrics::default(), lines), expected);
     }
+}
+
+#[test]
+fn an_evaluation_before_the_trainer_starts_is_its_step_zero() {
+    let text = "{'eval_loss': 2.5, 'eval_runtime': 0.1}\n{'eval_loss': 1.5, 'epoch': 0.5}";
+    let mut metrics = LineMetrics::default();
+    for text in text
+        .lines()
+        .chain([&" ".repeat(20), " 50%|## | 5/10 [00:01<00:01]"])
+    {
+        metrics.read(Line {
+            text,
+            is_stdout: true,
+            is_redrawn: false,
+            at_ms: 0,
+        });
+    }
+    let points = metrics
+        .take(u64::MAX)
+        .into_iter()
+        .filter(|(point, form)| point.tag == "eval_loss" && *form == Form::Stated);
+    assert_eq!(
+        Vec::from_iter(points.map(|(point, _)| (point.step, point.value))),
+        [(0, 2.5), (5, 1.5)]
+    );
 }

@@ -25,6 +25,12 @@ static MESSAGE_AFTER_BAR: LazyLock<Regex> = LazyLock::new(|| {
 });
 /// It names a place in the code, which the next line quotes.
 static PLACE: LazyLock<Regex> = LazyLock::new(|| compiled(r#"(?-u)^\s*File "|:\d+: \w*Warning: "#));
+/// The arguments of a program, as argparse, Hydra's launcher or a script prints them.
+static ARGUMENTS: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)Namespace\(|\[HYDRA\]\s+#\d+ :|\b(?:python[\d.]*|torchrun)(?: -[\w=-]+)* (?:-m |[\w./-]+\.py )|^\++ (?:export )?\w+=",
+    )
+});
 /// What follows repeats the results of an earlier run or epoch.
 static RESTORED: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
@@ -82,7 +88,7 @@ impl Filter {
             Self::ValueOf(name) if line.trim().parse::<f64>().is_ok() => {
                 Part::Readable(format!("{name} {line}").into())
             }
-            _ if line.contains("Namespace(") => Part::Nothing,
+            _ if ARGUMENTS.is_match(line) => Part::Nothing,
             _ => without_bar(line).map_or(Part::Nothing, own_results),
         }
     }

@@ -147,7 +147,7 @@ static TERMS: LazyLock<Regex> = LazyLock::new(|| {
 /// The deviation over folds, which `XGBoost` and `LightGBM` write as `mean + deviation`.
 static DEVIATION: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b((?:\w+'s [\w @-]+|(?:train|test)-[\w@-]+): ?-?[\d.]+(?:e[-+]\d+)?) ?\+ ?[\d.]+(?:e[-+]\d+)?",
+        r"(?-u)\b((?:\w+'s [\w @-]+|(?:train|test)-[\w@.-]+): ?-?[\d.]+(?:e[-+]\d+)?) ?\+ ?[\d.]+(?:e[-+]\d+)?",
     )
 });
 /// `iter-100`, unless it is part of a longer name.
@@ -176,6 +176,9 @@ static QUALIFIED: LazyLock<Regex> = LazyLock::new(|| {
 static COMPLEMENT: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)([,;|] +|\.\d+ +)1 - (dice|m?iou|acc|accuracy|ssim|auc|f1|r2|specificity)\b")
 });
+/// `-elbo`. Before other names, a hyphen mostly separates fields.
+static NEGATED: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)(^|[ \t|,])-(elbo|log|likelihood|reward|entropy)"));
 /// `LightGBM`'s `valid_0's l2:`. Elsewhere `l2` is a setting.
 static NORM: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)('s l[12]):"));
 
@@ -251,6 +254,7 @@ pub(in crate::curves) fn without_other_numbers(line: &str) -> String {
         .replace_all(&line, "|")
         .replace("time cost", "time")
         .replace("totally cost", "time");
+    let line = AT_K.replace_all(&line, "$1@$2:");
     let line = AFTER.replace(&line, "at $2 $1:");
     let line = numbers::plain(&TIME.replace_all(&line, "|"));
     DEVIATION.replace_all(&line, "$1 |").into_owned()
@@ -287,7 +291,6 @@ pub(super) fn simplified(line: &str) -> String {
     let line = without_other_numbers(&line);
     let line = INTERVAL.replace_all(&line, "| interval");
     let line = OPERATING_POINT.replace_all(&line, "$1@${2}_$3$4");
-    let line = AT_K.replace_all(&line, "$1@$2:");
     let line = CONDITION.replace_all(&line, with_condition);
     let line = lists::paired(&line);
     let line = PHRASE.replace_all(&line, |found: &Captures<'_>| {
@@ -301,6 +304,7 @@ pub(super) fn simplified(line: &str) -> String {
         }
     });
     let line = COMPLEMENT.replace_all(&line, "${1}one_minus_$2");
+    let line = NEGATED.replace_all(&line, "${1}neg_$2");
     let line = splits::beside_names(&line);
     let line = WINDOW.replace_all(&line, "${1}_last$2$3");
     let line = QUALIFIED.replace_all(&line, qualified);

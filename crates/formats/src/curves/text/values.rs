@@ -366,7 +366,7 @@ fn name_of(written: &str, has_counter: bool) -> Option<String> {
         }
         _ => false,
     };
-    let is_whole = name.matches('(').count() == name.matches(')').count();
+    let is_whole = name.matches('(').count() == name.matches(')').count() && !name.contains("--");
     (has_result && is_whole && words.len() <= 4 && is_result(&name)
         || OF_OPTIMIZER.contains(&name.as_str()))
     .then_some(name)

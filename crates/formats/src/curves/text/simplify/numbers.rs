@@ -14,7 +14,7 @@ static DECIMAL_COMMA: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)[ \t:=]
 /// The separator of `2'934`, or a narrow space in its place. A plain space is certain only as in `step 1 000`.
 static DIGIT_SEPARATOR: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"([0-9])['\x{a0}\x{2009}\x{202f}]([0-9]{3})|((?:step|iter)[ :=]+[0-9]+) (0[0-9]{2})(?-u:\b)",
+        r"([0-9])['\x{a0}\x{2009}\x{202f}]([0-9]{3})|((?:step|iter|iteration|batch|update|episode|epoch)[ :=]+[0-9]+) (0[0-9]{2})(?-u:\b)",
     )
 });
 /// `1.5 x 10^-3`.
