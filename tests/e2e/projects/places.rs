@@ -144,6 +144,8 @@ const PLACES: &[(&str, &str)] = &[
         "cached.py",
         "R = Path(__file__).parents[1]\n(R / 'dataset').glob('*')\n(R / 'dataset' / 'c.cache').write_text('')",
     ),
+    ("back.py", "glob('../code/sites/*')"),
+    ("named.py", "name = Path.cwd().name"),
     ("sites/a.yaml", "texts: corpus"),
     ("every.py", "glob.glob('sites/*.yaml')"),
     ("each.py", "Path('sites').glob('*.yaml')"),
@@ -163,6 +165,8 @@ const PLACES: &[(&str, &str)] = &[
 const WARNINGS: &[(&str, &str)] = &[
     ("python3 anchor.py", "--include ../scans`"),
     ("python3 cached.py", "--include ../dataset`"),
+    ("python3 back.py", "the name of the checkout"),
+    ("python3 named.py", "the name of the checkout"),
     ("python3 every.py", "--include corpus`"),
     ("python3 each.py", "--include corpus`"),
     ("python3 all.py", "--include corpus`"),

@@ -37,13 +37,19 @@ pub(crate) fn explain((work, below): (&Path, &str), console: &[&str]) -> Option<
         let from_start = path.strip_prefix(below).map_or_else(|_| Path::new(&up).join(&path), Path::to_owned);
         let is_in_ignored = path.parent().and_then(|parent| ignoring_rule(work, parent)).is_some();
         let directory = from_start.parent().filter(|parent| is_in_ignored && parent.file_name().is_some());
-        let whole = directory.map_or(String::new(), |parent| format!(" (`--include {}` for its directory)", parent.display()));
+        let whole = directory.map_or(String::new(), |parent| format!(" (`--include {}` for its directory)", quoted(parent)));
         Some(format!(
             "{0} is git-ignored (by `{rule}`), so it was not submitted. If it is an input, add `--include {1}`{whole}, or `!{0}` to .musterignore",
             path.display(),
-            from_start.display()
+            quoted(&from_start)
         ))
     })
+}
+
+fn quoted(path: &Path) -> String {
+    shlex::try_quote(&path.to_string_lossy())
+        .unwrap_or_default()
+        .into_owned()
 }
 
 /// The last line of a traceback that the job wrote to a file, as after `> log.txt 2>&1`.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use api::SubmitRequest;
 use types::WORKSPACE_PATH;
 
-use super::included::{normalized, relative};
+use super::included::{normalized, quoted, relative};
 use super::inputs;
 use crate::capture::Capture;
 
@@ -216,7 +216,7 @@ fn search_path_warning(
         let mut entries = directory.read_dir().into_iter().flatten().flatten();
         let is_installed = entries.any(|entry| entry.file_name().as_encoded_bytes().ends_with(b"-info"));
         let path = relative(start, &directory);
-        (!is_installed).then(|| format!("the code imports {module} from {path}, which the job will not have: add `--include {path} --env PYTHONPATH={path}`"))
+        (!is_installed).then(|| format!("the code imports {module} from {path}, which the job will not have: add `--include {0} --env PYTHONPATH={0}`", quoted(&path)))
     })
 }
 
@@ -309,7 +309,7 @@ impl Checkout<'_> {
             let (root, whole) = (&self.code.root, normalized(&start.join(path)));
             let included = relative(start, inputs::includable(root, &whole));
             self.warnings.insert(inputs::too_far((root, start), &whole).unwrap_or_else(|| format!(
-                "{path} is not submitted, because it is ignored or outside the checkout; if the job reads it, add `--include {included}`"
+                "{path} is not submitted, because it is ignored or outside the checkout; if the job reads it, add `--include {}`", quoted(&included)
             )));
             self.warned.extend(start.join(path).canonicalize());
             self.warned.push(whole);
@@ -375,7 +375,7 @@ impl Checkout<'_> {
                 } else if self.is_left_out(&entry.path()) {
                     let (path, file) = (relative(start, directory), relative(start, &entry.path()));
                     self.warnings.insert(format!(
-                        "{path} has files that are not submitted, such as {file}; if the job reads them, add `--include {path}`"
+                        "{path} has files that are not submitted, such as {file}; if the job reads them, add `--include {}`", quoted(&path)
                     ));
                     self.warned.push(directory.to_owned());
                     return;

@@ -126,3 +126,8 @@ pub(super) fn relative(start: &Path, path: &Path) -> String {
         .display()
         .to_string()
 }
+
+/// As one word for a shell.
+pub(super) fn quoted(path: &str) -> std::borrow::Cow<'_, str> {
+    shlex::try_quote(path).unwrap_or_default()
+}

@@ -5,6 +5,7 @@
 mod absolute;
 mod advice;
 mod build_rules;
+mod checkout_name;
 mod command;
 mod directories;
 pub(super) mod earlier;
@@ -81,6 +82,8 @@ struct Scan<'a> {
     read: BTreeSet<PathBuf>,
     read_by_libraries: BTreeSet<PathBuf>,
     written: BTreeSet<PathBuf>,
+    /// The first path or expression that depends on the name of the checkout.
+    use_of_name: Option<String>,
     variables: BTreeSet<String>,
     assigned: BTreeSet<String>,
     /// The first names of the imported modules.
@@ -153,6 +156,7 @@ pub(super) fn named_by(
     warnings.extend(scan.unused_prerequisite_warning(request));
     warnings.extend(scan.home_warning());
     warnings.extend(scan.library_warning());
+    warnings.extend(scan.checkout_name_warning());
     warnings.extend(scan.alias_warning());
     warnings.extend(scan.checkout_path_warning());
     warnings.extend(scan.shared_memory_warning(&request.command));
@@ -186,6 +190,7 @@ impl<'a> Scan<'a> {
             read: BTreeSet::new(),
             read_by_libraries: BTreeSet::new(),
             written: BTreeSet::new(),
+            use_of_name: None,
             variables: BTreeSet::new(),
             assigned: BTreeSet::new(),
             imported: BTreeSet::new(),
@@ -342,6 +347,7 @@ impl<'a> Scan<'a> {
             .and_then(|url| url.split('?').next())
             .unwrap_or(text);
         self.add_listed_paths(directory, text, context);
+        self.see_path_through_name(directory, text);
         self.output_directories.see_path(&self.start, text, context);
         let is_listed = text.contains('*') || patterns::lists_directory(context);
         // The part before a placeholder or wildcard may name a directory.
@@ -373,9 +379,12 @@ impl<'a> Scan<'a> {
         else {
             return;
         };
-        let is_environment = path
-            .ancestors()
-            .any(|above| above.join("pyvenv.cfg").exists() || above.ends_with(".git"));
+        let is_environment = path.ancestors().any(|above| {
+            ["pyvenv.cfg", "conda-meta"]
+                .iter()
+                .any(|mark| above.join(mark).exists())
+                || above.ends_with(".git")
+        });
         if is_environment {
             return;
         }

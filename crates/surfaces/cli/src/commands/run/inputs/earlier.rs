@@ -249,7 +249,7 @@ impl Scan<'_> {
             .map(|entry| entry.path());
         let mut files = entries.chain(path.is_file().then_some(path));
         files.any(|file| !self.is_available(&file)).then(|| {
-            format!("the job starts without your checkpoint in {name}, which is ignored; to continue from it, add `--include {name}`")
+            format!("the job starts without your checkpoint in {name}, which is ignored; to continue from it, add `--include {}`", crate::commands::run::included::quoted(name))
         })
     }
 
