@@ -90,7 +90,8 @@ export function Curves({ detail }: { detail: Detail }): ReactNode {
             </div>
           ) : (
             <Empty title={all.metrics.length > 0 ? "No metrics match" : "No metrics"}>
-              muster reads TensorBoard files, CSV logs, tracking clients, and lines such as <code>step 4 loss 0.3</code>.
+              muster reads TensorBoard files, CSV logs, tracking clients, and lines such as <code>step 4 loss 0.3</code>
+              .
             </Empty>
           )
         }
