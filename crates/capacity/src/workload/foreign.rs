@@ -313,6 +313,7 @@ fn jobs_of(
     }));
     if names_columns {
         warnings.extend(ambiguous::warnings(table, &places));
+        warnings.extend(ambiguous::early_starts(rows.clone()));
         warnings.extend(ambiguous::contradiction(rows));
     }
     warnings.extend(

@@ -74,6 +74,19 @@ pub(super) fn contradiction<'a>(rows: impl Iterator<Item = Cells<'a>>) -> Option
     ))
 }
 
+/// Names the rows that start before their submission, by more than clocks differ.
+pub(super) fn early_starts<'a>(rows: impl Iterator<Item = Cells<'a>>) -> Option<String> {
+    let mut early = rows.filter(|cells| {
+        let times = [super::ARRIVAL, START].map(|field| cells.number(field));
+        matches!(times, [Ok(Some(arrival)), Ok(Some(start))] if start + 60.0 < arrival)
+    });
+    let line = early.next()?.row.line;
+    Some(format!(
+        "The start is before the submission in {}, first in line {line}; check their times.",
+        super::count(early.count() as u64 + 1, "row")
+    ))
+}
+
 /// A sentence about the columns that no field has, if there are any.
 pub(super) fn unused(table: &Table, places: &[Option<usize>]) -> String {
     let columns = table
@@ -108,6 +121,7 @@ mod tests {
         let (jobs, warnings) = read_table(text, &[]).unwrap();
         assert_eq!(jobs.len(), 1);
         assert!(warnings.concat().contains("Left out 1 job"));
+        assert!(warnings.concat().contains("1 row, first in line 2"));
     }
 
     #[test]
