@@ -3,6 +3,7 @@
 
 mod buffer;
 mod counting;
+mod keras;
 mod lightning;
 mod overwritten;
 mod patterns;
@@ -82,6 +83,7 @@ pub struct LineMetrics {
     /// For each stream, the previous line if it ended in a carriage return.
     redrawn: [String; 2],
     overwritten: overwritten::Overwritten,
+    keras: keras::Keras,
     lightning: lightning::Lightning,
     unnamed: unnamed::Unnamed,
     wrapped: Option<wrapped::Message>,
@@ -222,6 +224,9 @@ impl LineMetrics {
             self.trainer.add_other_line(line.at_ms);
         }
         let text = self.lightning.without_values(text, &previous);
+        if self.keras.see_continuation(&text) {
+            self.text.forget_summaries();
+        }
         // Spaces erase the line, as does the control sequence.
         let overwrites = !text.is_empty() || line.text.contains(' ') || line.text.ends_with('K');
         if overwrites && self.patterns.is_empty() {
@@ -240,12 +245,9 @@ impl LineMetrics {
                 &*text
             };
             self.overwritten.see_last(shown);
-            let scalars = self.text.read(
-                shown
-                    .rsplit('\u{8}')
-                    .find(|text| !text.is_empty())
-                    .unwrap_or_default(),
-            );
+            let shown = shown.rsplit('\u{8}').find(|text| !text.is_empty());
+            let shown = shown.unwrap_or_default();
+            let scalars = self.keras.settle(shown, self.text.read(shown));
             self.found
                 .extend(scalars.into_iter().map(|scalar| (scalar, Form::Text)));
         } else if !self.has_only_patterns {
@@ -281,6 +283,8 @@ impl LineMetrics {
         for (values, step) in self.trainer.ready(now_ms) {
             self.add(values, step, Form::Counted);
         }
+        let held = self.keras.held.extract_if(.., |_| now_ms == u64::MAX);
+        self.found.extend(held.map(|scalar| (scalar, Form::Text)));
         for (point, form) in &self.found {
             self.mixtures.see(point, *form);
         }
@@ -396,7 +400,7 @@ impl LineMetrics {
         } else if let Some(step) = self.steps.of(own) {
             self.add_at_position(values, (own, step), Form::Counted);
         } else {
-            self.has_counted_dicts |= self.text.has_counters();
+            self.has_counted_dicts |= self.text.has_counters() || self.trainer.has_started();
             self.trainer.see_uncounted(&values);
             self.add(values, None, Form::Counted);
         }

@@ -23,7 +23,7 @@ use self::gaps::Gaps;
 use self::groups::{Repeats, grouped_values};
 use self::rows::{Format, Row};
 use super::json;
-use super::names::is_result;
+use super::names::{is_result, is_setting};
 use super::series::continues;
 use super::steps::{INVERTED, Position, Steps};
 use crate::events::Scalar;
@@ -380,6 +380,19 @@ impl Reader {
             {
                 curve.number += 1;
             }
+        }
+        let is_setting = ["lr", "learning_rate"].contains(&&*name) || is_setting(&name);
+        if is_setting
+            && step < curve.last_step
+            && step != curve.first_step
+            && self.earlier.is_empty()
+        {
+            let fault = || {
+                format!(
+                    "its steps go back in line {line}; if its rows are different models, their curves mean nothing"
+                )
+            };
+            self.content.note_fault("order", fault);
         }
         curve.last_step = step;
         if curve.number == 1 {

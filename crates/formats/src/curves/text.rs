@@ -372,6 +372,11 @@ impl TextCurves {
         scalars
     }
 
+    /// The last progress bar was not finished after all.
+    pub(super) fn forget_summaries(&mut self) {
+        self.summaries.1.clear();
+    }
+
     /// Whether it is a finished progress bar like an earlier one of this epoch. Keras prints an evaluation as it prints an epoch.
     fn is_second_summary(&mut self, own: Position, words: &[String]) -> bool {
         if own.total.is_none() || own.total != own.step || self.epoch.is_none() {

@@ -57,12 +57,13 @@ impl Trainer {
         self.lines.push_back((values, now_ms));
     }
 
+    pub(super) fn has_started(&self) -> bool {
+        self.last_step.is_some() || !self.lines.is_empty()
+    }
+
     /// For a dict without any counter.
     pub(super) fn see_uncounted(&mut self, values: &Values) {
-        if self.last_step.is_none()
-            && self.lines.is_empty()
-            && values.iter().any(|(name, _)| name == "eval_runtime")
-        {
+        if !self.has_started() && values.iter().any(|(name, _)| name == "eval_runtime") {
             self.baseline.get_or_insert_with(|| values.clone());
         }
     }

@@ -29,7 +29,7 @@ const COUNTERS: &str = "epoch ep iter iteration itr batch episode round fold tri
 /// Their numbers become part of a name.
 const GROUPS: &str = "top fold trial seed class rank run split task client";
 const UNITS: &str = "s ms us ns sec secs second seconds min mins minutes m h hours it iter batch batches step steps samples \
-    examples img imgs image images tok tokens fps x b kb mb gb g mib gib";
+    examples im img imgs image images tok tokens fps x b kb mb gb g mib gib";
 /// Beside those of settings, these words name numbers that are no results.
 const OTHER_NUMBERS: &str = "lr learning epsilon elapsed eta took spent taken dur duration runtime remaining speed throughput fps data mem memory \
     progress pid ms sec gpu cpu util usage wps wpb ups bsz gb wall";

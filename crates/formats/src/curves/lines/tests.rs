@@ -354,6 +354,14 @@ fn marks_and_remarks_neither_merge_curves_nor_move_their_steps() {
         ),
         ("[HYDRA] \t#0 : +kl=0.5 loss=mse lr=0.1", ""),
         ("+ KL=0.5\n+ python -u train.py kl=0.5", ""),
+        (
+            "Epoch 1 loss 0.5\nEvaluation after 3 epochs\nval acc 0.25",
+            "loss@1=0.5 val_acc@3=0.25",
+        ),
+        (
+            "Epoch 4 loss 0.5\nEpoch 5 [saved] loss 0.4",
+            "loss@4=0.5 loss@5=0.4",
+        ),
         ("step 1 000 loss 0.5", "loss@1000=0.5"),
         ("epoch 2 loss 0.5 (warmup until step 500)", "loss@2=0.5"),
         ("Hits @1: 0.25", "hits@1@0=0.25"),
@@ -385,4 +393,7 @@ fn an_evaluation_before_the_trainer_starts_is_its_step_zero() {
         Vec::from_iter(points.map(|(point, _)| (point.step, point.value))),
         [(0, 2.5), (5, 1.5)]
     );
+    assert!(metrics.disorder().is_empty());
+    read(&mut metrics, "{'test_loss': 1.25, 'test_runtime': 0.1}");
+    assert!(metrics.disorder().concat().contains("numbered from 0"));
 }

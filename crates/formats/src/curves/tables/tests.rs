@@ -668,3 +668,10 @@ fn rows_that_alternate_between_labels_within_one_curve_get_a_warning() {
         );
     }
 }
+
+#[test]
+fn rows_out_of_order_get_a_warning_because_they_may_be_different_models() {
+    let text = "lr,epoch,val_acc\n0.1,12,0.5\n0.01,30,0.6\n0.001,21,0.7\n";
+    let content = read("results.csv", text, &Earlier::default(), true).unwrap();
+    assert!(content.faults["order"].contains("line 4"));
+}

@@ -163,6 +163,12 @@ static COUNTER_IN_LIST: LazyLock<Regex> = LazyLock::new(|| {
 static AFTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)\bafter (\d+) (?:training )?(epoch|step|iteration|episode)s? ?[:,]")
 });
+/// The same as a heading. In other sentences, the number may be a setting.
+static EVALUATION_AFTER: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)\b((?:eval|valid|test|result)\w*) after (\d+) (epoch|step|iteration|episode)s?[ .=*-]*$",
+    )
+});
 /// `reward (last 100 episodes):`.
 static WINDOW: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)(\w) ?\(last (\d+)(?: [a-z]+)?\)( ?[:=])"));
@@ -242,8 +248,11 @@ fn without_ratio(found: &Captures<'_>) -> String {
 
 /// Removes the marks that some lines of a kind have and others lack.
 pub(in crate::curves) fn without_remarks(line: &str) -> String {
-    static REMARK: LazyLock<Regex> =
-        LazyLock::new(|| compiled(r"(?-u)new best!|(\d:?) *[(\[](?:new )?best[)\]]"));
+    static REMARK: LazyLock<Regex> = LazyLock::new(|| {
+        compiled(
+            r"(?-u)new best!|(\d:?) *[(\[](?:new |no |not |model )?(?:best|saved|saving|improved|improvement|checkpoint|ckpt)[)\]]",
+        )
+    });
     REMARK.replace_all(line, "$1 |").into_owned()
 }
 
@@ -255,6 +264,7 @@ pub(in crate::curves) fn without_other_numbers(line: &str) -> String {
         .replace("time cost", "time")
         .replace("totally cost", "time");
     let line = AT_K.replace_all(&line, "$1@$2:");
+    let line = EVALUATION_AFTER.replace(&line, "$1 at $3 $2");
     let line = AFTER.replace(&line, "at $2 $1:");
     let line = numbers::plain(&TIME.replace_all(&line, "|"));
     DEVIATION.replace_all(&line, "$1 |").into_owned()
