@@ -107,7 +107,10 @@ fn the_memory_in_the_name_of_a_gpu_is_requested() {
     let node = lab.one();
     let root = checkout(
         &lab,
-        &[("job.sh", "#SBATCH -J big --gres=gpu:a100_80gb:2\n")],
+        &[(
+            "job.sh",
+            "#SBATCH -J big --gres=lscratch:10,gpu:a100_80gb:2\n",
+        )],
     );
     let said = node
         .muster(&["run", "--source", root.to_str().unwrap(), "bash", "job.sh"])

@@ -89,6 +89,10 @@ fn ignored_parts(name: &str, value: &str) -> Vec<String> {
                 .split_once('%')
                 .map(|(_, limit)| format!("the limit %{limit}")),
         ),
+        "--gres" => {
+            let others = value.split(',').filter(|item| !item.starts_with("gpu"));
+            Vec::from_iter(others.map(|item| format!("the resource {item}")))
+        }
         "--export" => {
             let bare = value
                 .split(',')
@@ -244,7 +248,8 @@ fn set(options: &mut Options, name: &str, value: &str) -> Option<()> {
         ),
         "--gres" | "--gpus" | "-G" | "--gpus-per-node" | "--gpus-per-task" => {
             let request = if name == "--gres" {
-                value.strip_prefix("gpu")?
+                let mut gpus = value.split(',').filter_map(|item| item.strip_prefix("gpu"));
+                gpus.next().filter(|_| gpus.next().is_none())?
             } else {
                 value
             };
