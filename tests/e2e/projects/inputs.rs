@@ -548,3 +548,24 @@ open('.cache/stamp', 'w').write('1')";
         "{listed}"
     );
 }
+
+#[test]
+fn a_url_with_a_password_is_a_secret_and_a_listing_of_pathlib_names_ignored_files() {
+    let lab = Lab::new();
+    let script = "getenv('DB')\n[p for p in Path().iterdir() if p.suffix == '.json']";
+    let root = checkout(
+        &lab,
+        &[("t.py", script), (".gitignore", "*.json"), ("a.json", "1")],
+    );
+    let said = ran(
+        &lab.one(),
+        &root,
+        "true t.py",
+        &[("DB", "postgres://u:p@x/y")],
+    )
+    .said;
+    assert!(
+        said.contains("--secret DB") && said.contains("--include a.json"),
+        "{said}"
+    );
+}

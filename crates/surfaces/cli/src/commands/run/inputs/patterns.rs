@@ -110,7 +110,11 @@ impl Scan<'_> {
 
     /// Notes the files that a module selects by their extension from a listing of the start directory.
     pub(super) fn add_filtered_listings(&mut self, directory: &Path, text: &str) {
-        let text = text.replace('"', "'");
+        let text = ["Path()", "Path('.')", "Path.cwd()"]
+            .iter()
+            .fold(text.replace('"', "'"), |text, here| {
+                text.replace(&format!("{here}.iterdir()"), "listdir()")
+            });
         for (call, pattern) in LISTINGS {
             let calls = text.split(call).skip(1);
             for rest in

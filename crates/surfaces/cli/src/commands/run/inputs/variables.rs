@@ -272,6 +272,13 @@ fn settings_fields(text: &str) -> Vec<&str> {
     fields
 }
 
+fn has_password(url: &str) -> bool {
+    let login = url
+        .split_once("://")
+        .and_then(|(_, rest)| rest.split('/').next()?.rsplit_once('@'));
+    login.is_some_and(|(login, _)| login.contains(':'))
+}
+
 pub(super) fn variable_warnings(names: &BTreeSet<String>) -> Vec<String> {
     let is_provided = |name: &str| {
         let is_listed = PROVIDED.split_ascii_whitespace().any(|known| known == name);
@@ -287,6 +294,7 @@ pub(super) fn variable_warnings(names: &BTreeSet<String>) -> Vec<String> {
     let (credentials, settings): (Vec<_>, Vec<_>) = exported.partition(|name| {
         let mut parts = name.split(|letter: char| !letter.is_ascii_alphabetic());
         parts.any(|part| CREDENTIAL_WORDS.iter().any(|word| part.ends_with(word)))
+            || std::env::var(name).is_ok_and(|value| has_password(&value))
     });
     let warning = |(names, option, first): (Vec<&String>, &str, &str)| {
         let options = Vec::from_iter(names.iter().map(|name| format!("{option} {name}"))).join(" ");
