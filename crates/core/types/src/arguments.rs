@@ -160,6 +160,14 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
     found
 }
 
+/// Whether an argument says where results go or what the run is called. A placeholder in it passes no setting to the program.
+fn is_label(name: &str) -> bool {
+    let labels = "o out outdir output outputs save savedir log logs logdir result results run exp experiment work workdir tag tags \
+        comment suffix prefix";
+    let is_listed = |part: &str| labels.split(' ').any(|label| label == part);
+    name == "name" || name.split(['-', '_', '.']).any(is_listed)
+}
+
 fn is_same_name(one: &str, other: &str) -> bool {
     one.replace('-', "_") == other.replace('-', "_")
 }
@@ -213,16 +221,19 @@ impl ExperimentSpec {
         Some(self.command[found.words].join(" ").split_off(found.start))
     }
 
-    /// Makes the argument of this name take the parameter's value, unless the command has a placeholder for it. A `value` of several
-    /// numbers becomes several words. Returns whether there is such an argument.
+    /// Makes the argument of this name take the parameter's value, unless a placeholder passes it otherwise than in the name of the
+    /// run or its outputs. A `value` of several numbers becomes several words. Returns whether there is such an argument.
     pub fn bind_argument(&mut self, name: &str, value: Option<&str>) -> bool {
-        let has_placeholder = self
-            .command
-            .iter()
-            .any(|word| parameter_places(word).contains(&name));
-        let found = arguments(&self.command)
+        let all = arguments(&self.command);
+        let is_in_label = |at: usize| {
+            let mut others = all.iter().filter(|one| !is_same_name(one.name, name));
+            others.any(|one| one.words.contains(&at) && is_label(one.name))
+        };
+        let is_passed = (self.command.iter().enumerate())
+            .any(|(at, word)| parameter_places(word).contains(&name) && !is_in_label(at));
+        let found = all
             .into_iter()
-            .find(|one| is_same_name(one.name, name) && !has_placeholder);
+            .find(|one| is_same_name(one.name, name) && !is_passed);
         let Some(Argument { words, start, .. }) = found else {
             return false;
         };
@@ -320,6 +331,24 @@ mod tests {
                 .into_iter()
                 .map(|(name, value)| format!("{name}={value}"));
             assert_eq!(Vec::from_iter(found).join(" "), expected);
+        }
+    }
+
+    #[test]
+    fn a_placeholder_that_only_names_the_run_does_not_keep_the_argument_fixed() {
+        for (command, expected) in [
+            ("a.py --lr 0.1 --out runs/{lr}", "--lr 2 --out runs/2"),
+            ("a.py --run-name={lr} --lr=0.1", "--run-name=2 --lr=2"),
+            ("a.py lr=0.1 hydra.run.dir=r{lr}", "lr=2 hydra.run.dir=r2"),
+            ("a.py --lr 0.1 --head-lr {lr}", "--lr 0.1 --head-lr 2"),
+            ("a.py --lr 0.1 --data d/{lr}", "--lr 0.1 --data d/2"),
+            ("a.py {lr} --lr 0.1 --out r{lr}", "2 --lr 0.1 --out r2"),
+            ("a.py --lr {lr}e-3 --out r{lr}", "--lr 2e-3 --out r2"),
+        ] {
+            let mut spec = spec(command);
+            spec.bind_argument("lr", Some("2"));
+            spec.parameters.push(("lr".to_owned(), "2".to_owned()));
+            assert_eq!(spec.filled_command()[1..].join(" "), expected);
         }
     }
 
