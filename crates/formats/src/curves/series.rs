@@ -12,6 +12,8 @@ const MAX_CURVES_OF_NAME: usize = 64;
 const MAX_CURVES: usize = 1_000;
 /// Describes a bare result whose name the lines of steps or groups have too.
 const SUMMARY: &str = "summary";
+/// The heading of results that are not those of the model.
+pub(super) const BASELINE: &str = "baseline";
 /// A plain name is expected to be that of lines with these words.
 const ORDINARY: &str = "step epoch table train training";
 
@@ -191,14 +193,14 @@ impl Curves {
             return Some(tag);
         }
         // The plain name would be taken for the current value.
-        if words
+        if let Some(word) = words
             .iter()
             .find(|word| !is_among(word, "new save saved saving"))
-            .is_some_and(|word| word == "best")
-            && !name.contains("best")
+            .filter(|word| *word == "best" || *word == BASELINE)
+            && !name.contains(word.as_str())
             && !self.has(name)
         {
-            return self.new_tag(&format!("best/{name}"), words);
+            return self.new_tag(&format!("{word}/{name}"), words);
         }
         let (first, count) = self
             .names

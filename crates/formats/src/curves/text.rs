@@ -12,6 +12,7 @@ mod order;
 mod position;
 mod simplify;
 mod stated;
+mod units;
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,6 +96,7 @@ pub(super) struct TextCurves {
     evaluates_by_steps: Option<bool>,
     order: order::Order,
     best: best::Best,
+    units: units::Units,
     mentions: Mentions,
     is_resumed: bool,
     pub(super) filter: Filter,
@@ -160,6 +162,7 @@ impl TextCurves {
             .chain(self.best.warning())
             .chain(self.mentions.warning.clone())
             .chain(self.repeated_name.clone())
+            .chain(self.units.warning.clone())
     }
 
     pub(super) fn read(&mut self, line: &str) -> Vec<Scalar> {
@@ -236,6 +239,7 @@ impl TextCurves {
         }
         if let Some(point) = scalars.first() {
             self.check_epoch(point, counters.own.epoch, current, &rest);
+            self.units.see(&lower, &scalars);
         }
         self.order.see(
             self.epoch.or(self.stated.step),

@@ -43,6 +43,9 @@ static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
 });
 /// As in `loss-0.5`, which would otherwise be one word.
 static JOINED: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)([a-z])-(\d+\.\d+(?:[ ,;|]|$))"));
+/// As in `acc0.535` and `f10.535`. Shorter fractions are thresholds, as in `ap0.75`.
+static GLUED: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)((?:^|[ ,;|])(?:f1|[a-z_]+))(\d+\.\d{3,})\b((?u:[^._])|$)"));
 /// As in `('loss', 0.5)`.
 static PAIR: LazyLock<Regex> = LazyLock::new(|| compiled(r"(\('[^']+'),"));
 /// It repeats results that other lines report, or is a layer of a printed model.
@@ -134,6 +137,7 @@ impl Unread {
         self.has_results |= !used.is_empty();
         let plain = without_other_numbers(&normalized(line).replace('│', "|"));
         let plain = JOINED.replace_all(&plain, "$1 $2");
+        let plain = GLUED.replace_all(&plain, "$1 $2$3");
         let plain = PAIR.replace_all(&plain, "$1:");
         // In a later column, a split is the mode of a layer, as in Lightning's summary of a model.
         let has_split = plain.split('|').take(3).flat_map(parts).any(is_split);
@@ -436,6 +440,9 @@ mod tests {
         ),
         ("Got 91N / 1000 correct (91.N0)", "91.20"),
         ("Epoch N loss-0.9", "0.9"),
+        ("Epoch N loss 0.5 F10.535", "0.535"),
+        ("Epoch N loss 0.5 tau0.535, ap0.75 0.5", "0.535"),
+        ("python eval.py --kl 0.5 seed=1 gave acc 0.9375", "0.9375"),
         ("epoch N acc 0.5, current_norm_ed : 0.3N", "0.32"),
         ("epoch N residual norm: 0.3N", "0.32"),
         ("Epoch N, Loss: 0.5, Train: 6N%, Valid: 5N%", "62, 52"),
@@ -521,6 +528,7 @@ mod tests {
             "  box_loss: 0.5",
             "{'loss': 'mse', 'dropout': 0.25}",
             "HTTP error 404",
+            "python train.py --dice 0.N25 --top1 -1 'kl=0.N25' data/x loss=0.N",
             "Hits @3: 0.41N",
             "Total time spent: 0.978N",
             "Epoch N [N0%] loss 0.5, gpu 9N%",

@@ -365,6 +365,14 @@ fn marks_and_remarks_neither_merge_curves_nor_move_their_steps() {
         ("step 1 000 loss 0.5", "loss@1000=0.5"),
         ("epoch 2 loss 0.5 (warmup until step 500)", "loss@2=0.5"),
         ("Hits @1: 0.25", "hits@1@0=0.25"),
+        (
+            "Majority baseline:\naccuracy: 0.11\nepoch 1 loss 0.5\naccuracy: 0.75",
+            "baseline/accuracy@0=0.11 loss@1=0.5 accuracy@1=0.75",
+        ),
+        (
+            "Training the baseline\nloss: 0.75\nloss: 0.5",
+            "loss@0=0.75 loss@1=0.5",
+        ),
     ] {
         assert_eq!(read(&mut LineMetrics::default(), lines), expected);
     }

@@ -154,6 +154,7 @@ mod tests {
                 "test_acc has the first value and 2/test_acc a later one",
             ),
             ("f1 0.N\nepoch N loss 0.N", "before the line of their epoch"),
+            ("epoch N1 MAE: 1.N m\nepoch N2 MAE: 9N cm", "in m and in cm"),
         ] {
             let mut metrics = LineMetrics::default();
             for text in ["1", "2", "3"]

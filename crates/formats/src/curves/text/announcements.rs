@@ -3,6 +3,7 @@
 use super::mentions::Mention;
 use super::{TextCurves, is_noise};
 use crate::curves::names::{is_among, is_evaluation, parts};
+use crate::curves::series::BASELINE;
 use crate::curves::steps::Position;
 
 impl TextCurves {
@@ -52,6 +53,8 @@ impl TextCurves {
         let Some(split) = words.iter().rfind(|word| is_evaluation(word)) else {
             if line.contains("train") {
                 self.headings.set(None);
+            } else if has_any(BASELINE) && words.len() <= 5 && line.trim_end().ends_with(':') {
+                self.headings.set(Some(BASELINE));
             }
             return;
         };

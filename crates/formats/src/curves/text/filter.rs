@@ -31,6 +31,12 @@ static ARGUMENTS: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)Namespace\(|\[HYDRA\]\s+#\d+ :|\b(?:python[\d.]*|torchrun)(?: -[\w=-]+)* (?:-m |[\w./-]+\.py )|^\++ (?:export )?\w+=",
     )
 });
+/// An echoed command up to its last option or setting, and the rest of the line.
+static COMMAND: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u:\b)(?:python[0-9.]*|torchrun) (?:.* (?:--?[a-zA-Z][^ ]*(?: +[^ ]+)?|[^ ]+=[^ ]*))?(.*)",
+    )
+});
 /// What follows repeats the results of an earlier run or epoch.
 static RESTORED: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
@@ -88,7 +94,12 @@ impl Filter {
             Self::ValueOf(name) if line.trim().parse::<f64>().is_ok() => {
                 Part::Readable(format!("{name} {line}").into())
             }
-            _ if ARGUMENTS.is_match(line) => Part::Nothing,
+            _ if ARGUMENTS.is_match(line) => {
+                let rest = COMMAND
+                    .captures(line)
+                    .map(|found| found.extract::<1>().1[0]);
+                rest.map_or(Part::Nothing, Part::Doubtful)
+            }
             _ => without_bar(line).map_or(Part::Nothing, own_results),
         }
     }

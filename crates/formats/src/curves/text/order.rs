@@ -52,15 +52,24 @@ impl Order {
             let is_even = *first == 1 && self.first_epoch == Some(0);
             // There may be a final evaluation.
             let is_regular = (last + 1) % (first + 1) == 0;
-            *first > 0
-                && *second == 2 * first + 1
-                && !is_even
-                && is_regular == (*last < self.epochs_seen)
+            let is_periodic =
+                *second == 2 * first + 1 && !is_even && is_regular == (*last < self.epochs_seen);
+            *first > 0 && is_periodic || first == last && self.fits_next_epoch(*first)
         });
         let names = Vec::from_iter(leading.map(|(name, _)| name.as_str())).join(", ");
         (!names.is_empty()).then(|| {
             format!("the values of {names:.400} seem to come before the line of their epoch; if so, their steps are one too low: print the epoch first, or in the same line")
         })
+    }
+
+    /// Whether the only evaluation, which follows this many epochs, is directly above the last epoch or a round one.
+    fn fits_next_epoch(&self, epochs: usize) -> bool {
+        const ROUND: usize = 5;
+        let next = epochs + 1;
+        self.first_epoch == Some(1)
+            && (2..self.epochs_seen).contains(&epochs)
+            && !epochs.is_multiple_of(ROUND)
+            && (next == self.epochs_seen || next.is_multiple_of(ROUND))
     }
 
     pub(super) fn warning(&self) -> Option<String> {
@@ -79,6 +88,26 @@ impl Order {
 #[cfg(test)]
 mod tests {
     use crate::curves::text::TextCurves;
+
+    #[test]
+    fn a_single_evaluation_gets_a_warning_if_it_fits_the_next_epoch() {
+        for (epochs, after, is_warned) in [
+            (1..=8, 7, true),
+            (1..=16, 9, true),
+            (1..=8, 8, false),
+            (1..=11, 10, false),
+            (1..=16, 6, false),
+            (0..=16, 9, false),
+        ] {
+            let mut curves = TextCurves::new(false);
+            for epoch in epochs.clone() {
+                curves.read(&format!("epoch {epoch} loss 0.5"));
+                curves.read(if epoch == after { "val acc 0.5" } else { "" });
+            }
+            let count = curves.warnings().count();
+            assert_eq!(count, usize::from(is_warned), "{epochs:?} {after}");
+        }
+    }
 
     #[test]
     fn only_a_periodic_evaluation_before_its_epoch_gets_a_warning() {
