@@ -100,6 +100,11 @@ const PLACES: &[(&str, &str)] = &[
     ("up4.py", "H = dirname(__file__)\njoin(dirname(H), 'scans')"),
     ("up5.py", "H = dirname(__file__)\nf'{H}/../scans/{n}.csv'"),
     ("up6.py", "open(os.getcwd() + '/exp/local.yaml')"),
+    ("above.py", "Path.cwd().parent.glob('sc*/*.csv')"),
+    (
+        "top.py",
+        "UP = Path(__file__).parents[1]\nUP.glob('*/a.csv')",
+    ),
     ("call.py", "train('exp/local.yaml', log_every=10)"),
     ("default.sh", "CFG=\"${1:-exp/local.yaml}\""),
     (
@@ -239,6 +244,8 @@ const WARNINGS: &[(&str, &str)] = &[
     ("python3 up3.py", "--include ../scans`"),
     ("python3 up4.py", "--include ../scans`"),
     ("python3 up5.py", "--include ../scans`"),
+    ("python3 above.py", "--include ../scans"),
+    ("python3 top.py", "--include ../dataset"),
     ("python3 up6.py", "--include exp/local.yaml`"),
     ("python3 call.py", "--include exp/local.yaml`"),
     ("sh default.sh", "--include exp/local.yaml`"),

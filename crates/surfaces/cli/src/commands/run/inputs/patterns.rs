@@ -145,10 +145,11 @@ impl Scan<'_> {
         words.nth(2).and_then(|name| self.anchors.get(name)) == Some(&self.start)
     }
 
-    /// Notes the files that a literal selects. `before` is the code between it and the previous one.
+    /// Notes the files that a literal selects. `before` is the code between it and the previous one, and may name the directory `root`.
     pub(super) fn add_matches(
         &mut self,
         directory: &Path,
+        root: Option<&Path>,
         line: &str,
         before: &str,
         literal: &str,
@@ -177,13 +178,15 @@ impl Scan<'_> {
             .iter()
             .any(|base| line.contains(base))
                 || self.is_method_of_start(before);
+            let is_above = root.is_some() && root == self.start.parent();
+            let up = if is_above { "../" } else { "" };
             let is_method = before.ends_with(".glob(") || before.ends_with(".rglob(");
             let pattern = match (is_known || !is_method, before.ends_with("rglob(")) {
                 (true, true) => format!("**/{literal}"),
                 (true, false) => literal.to_owned(),
                 (false, _) => literal.trim_start_matches("**/").to_owned(),
             };
-            self.glob(directory, &pattern);
+            self.glob(directory, &format!("{up}{pattern}"));
         }
         if before.ends_with("glob(f")
             && !deletes()

@@ -255,7 +255,10 @@ impl Scan<'_> {
             {
                 self.path(&base, &format!("{up}{rest}"), line);
             }
-            self.add_matches(directory, line, before, literal);
+            // An earlier literal may lead further, as in `(ROOT / "data").glob("*")`.
+            let root = up.as_ref().filter(|_| line.starts_with(before));
+            let root = root.map(|up| normalized(&base.join(up)));
+            self.add_matches(directory, root.as_deref(), line, before, literal);
             if is_command(literal, line) {
                 self.shell_line(directory, literal);
             }
