@@ -172,6 +172,37 @@ fn options_that_would_change_what_runs_are_named() {
     }
 }
 
+/// Slurm 22.05 gives these files and values.
+#[test]
+fn steps_write_the_files_and_get_the_variables_that_they_do_under_slurm() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = r#"#SBATCH -J x -c 2 --mem-per-cpu=100 --array=1,3-7:2,3
+set -eu
+both='echo out; echo err >&2'
+srun -o 'o-%x-%3a-%s-%t-%%.txt' sh -c "$both" >/dev/null
+srun -o out.txt -e err.txt sh -c "$both" >/dev/null 2>&1
+srun --open-mode append -uoout.txt sh -c 'echo more; exit 3' >/dev/null || status=$?
+echo files $(cat o-x-003-0-0-%.txt) / $(cat out.txt) / $(cat err.txt) / $status
+echo array $SLURM_ARRAY_TASK_COUNT $SLURM_ARRAY_TASK_STEP $SLURM_MEM_PER_CPU $SLURM_GTIDS
+test $SLURMD_NODENAME = $(srun --hint nomultithread -m block printenv SLURM_STEP_NODELIST)
+srun -un1 -c1 -o step.txt sh -c 'echo step $SLURM_CPUS_PER_TASK $SLURM_STEP_NUM_TASKS $SLURM_LAUNCH_NODE_IPADDR'
+test -n "$SLURM_JOB_USER"
+name=a value=b step=c mode=d srun -n 1 sh -c 'echo own $name $value $step $mode'
+! srun -un4 true
+"#;
+    let root = checkout(&lab, &[("job.sh", script)]);
+    let log = ran(&node, &root, "--param array_task=3 bash job.sh", &[]).log;
+    for line in [
+        "files out err / out more / err / 3\n",
+        "array 4 2 100 0\n",
+        "own a b c d\n",
+        "step 1 1 127.0.0.1\n",
+    ] {
+        assert!(log.contains(line), "{log}");
+    }
+}
+
 #[test]
 fn a_script_that_ends_before_its_background_work_is_told_to_wait() {
     let lab = Lab::new();

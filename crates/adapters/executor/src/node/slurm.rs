@@ -90,7 +90,9 @@ pub(super) fn add_to(
         .rfind(|(name, _)| name == "CUDA_VISIBLE_DEVICES");
     let devices = devices.map(|(_, value)| value.clone()).unwrap_or_default();
     let directory = directory.to_string_lossy();
-    let all: [(&str, &str); 14] = [
+    let user = wanted.submitted_by.split('@').next().unwrap_or_default();
+    let all: [(&str, &str); 15] = [
+        ("JOB_USER", user),
         ("JOB_ID JOBID", &id),
         ("JOB_NAME", job_name(spec)),
         ("SUBMIT_DIR", directory.trim_end_matches('/')),
@@ -103,7 +105,7 @@ pub(super) fn add_to(
         (if gpus > 0 { "JOB_GPUS" } else { "" }, &devices),
         ("JOB_NODELIST NODELIST SUBMIT_HOST", "localhost"),
         ("JOB_NUM_NODES NNODES TASKS_PER_NODE", "1"),
-        ("PROCID LOCALID NODEID", "0"),
+        ("PROCID LOCALID NODEID GTIDS", "0"),
         (
             if wanted.token.attempt > 1 {
                 "RESTART_COUNT"
@@ -117,6 +119,7 @@ pub(super) fn add_to(
         let names = names.split_whitespace().map(|name| format!("SLURM_{name}"));
         variables.splice(..0, names.map(|name| (name, value.to_owned())));
     }
+    variables.insert(0, ("SLURMD_NODENAME".to_owned(), "localhost".to_owned()));
     // They come first, so that a node's real `srun` starts nothing on its Slurm cluster.
     login_shell::prepend(variables, temporary, &temporary.join(DIRECTORY));
 }

@@ -145,6 +145,11 @@ pub(in crate::commands) fn warning_for_clone(command: &[String]) -> Option<Strin
     })
 }
 
+/// `SLURM_MEM_PER_CPU` for `--mem-per-cpu`.
+fn variable_of(option: &str) -> String {
+    format!("SLURM{}", option[1..].replace('-', "_").to_uppercase())
+}
+
 fn add_task_variables(options: &mut Options, directives: &[(String, String)]) {
     let tasks = directives
         .iter()
@@ -154,9 +159,16 @@ fn add_task_variables(options: &mut Options, directives: &[(String, String)]) {
         count == "1"
     });
     add_variable(options, "MUSTER_SLURM", "1");
-    // These have no effect, but scripts build paths from them.
+    // Scripts build paths and options from these.
     for (name, value) in directives {
         match name.as_str() {
+            "--gpus-per-node" | "--gpus-per-task" | "--cpus-per-gpu" => {
+                add_variable(options, &variable_of(name), value);
+            }
+            "--mem-per-cpu" | "--mem-per-gpu" => {
+                let mebibytes = memory(value).unwrap_or(0) >> 20;
+                add_variable(options, &variable_of(name), &mebibytes.to_string());
+            }
             "--account" | "-A" => add_variable(options, "SLURM_JOB_ACCOUNT", value),
             "--qos" | "-q" => add_variable(options, "SLURM_JOB_QOS", value),
             _ => {}
@@ -307,7 +319,9 @@ fn set_array(arguments: &mut Arguments, value: &str) -> Option<()> {
                 .take(1 << 16),
         );
     }
-    let (min, max) = (indexes.iter().min()?, indexes.iter().max()?);
+    indexes.sort_unstable();
+    indexes.dedup();
+    let (min, max) = (indexes.first()?, indexes.last()?);
     let has_task = arguments
         .options
         .variables
@@ -340,11 +354,9 @@ fn set_array(arguments: &mut Arguments, value: &str) -> Option<()> {
                 .to_owned(),
         );
     }
-    let stride = value
-        .split(['%', ','])
-        .next()?
-        .split_once(':')
-        .map_or("1", |(_, step)| step);
+    let stride = indexes.get(1).map(|second| second - min);
+    let is_even = |gap: &usize| indexes.windows(2).all(|pair| pair[1] - pair[0] == *gap);
+    let stride = stride.filter(is_even).unwrap_or(1);
     let (id, ..) = uuid::Uuid::new_v4().as_fields();
     for (name, value) in [
         ("TASK_ID", format!("{{{ARRAY_TASK}}}")),
