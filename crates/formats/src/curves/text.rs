@@ -19,8 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use regex::Regex;
 
-use self::filter::Part;
 pub(super) use self::filter::{Filter, KERAS_BAR, MAX_COUNTED_LINE_BYTES};
+use self::filter::{Part, is_of_keras};
 use self::headings::Headings;
 use self::mentions::{Mention, Mentions};
 use self::position::{COUNTER, Counters, take_counters};
@@ -227,7 +227,7 @@ impl TextCurves {
             self.steps.compare_progress(counters.own, epochs);
         }
         let current = self.epoch;
-        let scalars = self.read_results(&counters, &rest);
+        let scalars = self.read_results(&counters, &rest, is_of_keras(&lower));
         self.follows_result = !scalars.is_empty();
         // The lines after `Best so far: epoch 1, acc 0.9` are still of the current epoch.
         if calls_best(&rest) {
@@ -274,7 +274,12 @@ impl TextCurves {
     }
 
     /// `line` is simplified, and without its counters.
-    fn read_results(&mut self, counters: &Counters, line: &str) -> Vec<Scalar> {
+    fn read_results(
+        &mut self,
+        counters: &Counters,
+        line: &str,
+        has_only_metrics: bool,
+    ) -> Vec<Scalar> {
         let &Counters {
             own,
             is_setting,
@@ -285,9 +290,13 @@ impl TextCurves {
         let Reported {
             mut values,
             mut words,
-        } = values_in(line, has_counter, self.epoch.is_some(), |name| {
-            self.curves.has(name)
-        });
+        } = values_in(
+            line,
+            has_counter,
+            self.epoch.is_some(),
+            has_only_metrics,
+            |name| self.curves.has(name),
+        );
         // Steps are whole, so a curve of epochs shows where these points are.
         let fraction = fraction.filter(|_| !has_counter && !values.is_empty());
         values.extend(fraction.map(|epoch| ("epoch".to_owned(), epoch)));

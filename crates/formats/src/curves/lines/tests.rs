@@ -366,6 +366,22 @@ fn marks_and_remarks_neither_merge_curves_nor_move_their_steps() {
         ("epoch 2 loss 0.5 (warmup until step 500)", "loss@2=0.5"),
         ("Hits @1: 0.25", "hits@1@0=0.25"),
         (
+            "Epoch 3 loss 0.5\nval loss 0.25, best epoch: 1",
+            "loss@3=0.5 val_loss@3=0.25",
+        ),
+        (
+            "Epoch 2/9\n6/6 - 0s - 14ms/step - hinge: 0.7500 - loss: 0.5000 - tp: 10.0000 - val_tp: 10.0000",
+            "hinge@2=0.75 loss@2=0.5 tp@2=10 val_tp@2=10",
+        ),
+        (
+            "Epoch 2/9\n6/6 [======] - 1s 14ms/step - loss: 0.5000 - prc: 0.2500",
+            "loss@2=0.5 prc@2=0.25",
+        ),
+        (
+            "epoch 2 hd95: 3.5 val_hd95: 3.5 time: 1.5 val_time: 0.5",
+            "hd95@2=3.5 val_hd95@2=3.5",
+        ),
+        (
             "Majority baseline:\naccuracy: 0.11\nepoch 1 loss 0.5\naccuracy: 0.75",
             "baseline/accuracy@0=0.11 loss@1=0.5 accuracy@1=0.75",
         ),

@@ -63,6 +63,13 @@ pub(in crate::curves) enum Filter {
     ValueOf(String),
 }
 
+/// Whether it is the line that Keras prints for an epoch or an evaluation.
+pub(super) fn is_of_keras(line: &str) -> bool {
+    static START: LazyLock<Regex> =
+        LazyLock::new(|| compiled(r"^ *[0-9]+/[0-9]+ [^:]*[0-9][mu]?s/(?:step|sample) - [a-z_]"));
+    START.is_match(line)
+}
+
 fn start_of(line: &str, bytes: usize) -> &str {
     &line[..line.floor_char_boundary(bytes)]
 }

@@ -106,18 +106,15 @@ static OTHER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)\b(?:avg|average|mean|max)\.? (?:step|iter|iteration|epoch)[ :=]+[\d.]+|\b(?:until|since) (?:step|iter\w*) \d+|\bnext (?:\w+ ){0,2}(?:at|in) (?:step|epoch|iter\w*) \d+|\bbest[a-z _:(]{0,12}(?:[\d.]+%? (?:at|in))?[ _(]epoch[ :=]+\d+((?u:.)*\bepoch[ :=]+\d)",
     )
 });
-/// The place of a record after the line's own counter, as in `epoch 6 … best acc 0.9 at step 400`.
+/// The place of a record after the line's own counter or result, as in `epoch 6 … best acc 0.9 at step 400`.
 static PLACE_OF_BEST: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)(\b(?:epoch|step|iter\w*)[ :=\[]+\d(?u:.)*?\b(?:best|last|prev|peak|lowest|highest|saved)[\w :=.%/@-]{0,40}?)(?: at | from | in | ?@ ?| ?\((?:at )?)(?:step|iter|iteration|epoch|batch)[ :=]+\d+\b",
+        r"(?-u)((?:\b(?:epoch|step|iter\w*)[ :=\[]+\d(?u:.)*?\b(?:best|last|prev|peak|lowest|highest|saved)|\.\d+%?[\s,;|(]+(?:best|last improv|peak|lowest|highest))[\w :=.%/@-]{0,40}?)(?: at | from | in | ?@ ?| ?\((?:at )?)(?:step|iter|iteration|epoch|batch)[ :=]+\d+\b",
     )
 });
-/// The same without that counter, as in `best loss 0.3, best epoch 5` and `acc 0.3, best acc 0.5 at epoch 1`.
-static BEST_EPOCH: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(
-        r"(?-u)(\bbest[a-z _]+[ :=]+\d*\.\d+%?)[\s,;|]+best[ _]epoch[ :=]+\d+|(\.\d+%? *[,;|] *best[a-z _]+[ :=]+\d*\.\d+%?) at epoch \d+",
-    )
-});
+/// The same as a field, as in `loss 0.3, best epoch 5`.
+static BEST_EPOCH: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)(\.\d+%?)[\s,;|(]+best[ _]epoch[ :=]+\d+"));
 /// `time per step 12` and `loss per epoch: 0.5`.
 static PER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)([\w/@]*) ?\bper (step|iter|iteration|batch|update|epoch|episode|round)\b")
@@ -290,7 +287,7 @@ pub(super) fn simplified(line: &str) -> String {
     });
     let line = PER_UNIT.replace_all(&line, "${1}_per_$2");
     let line = PLACE_OF_BEST.replace(&line, "$1 |");
-    let line = BEST_EPOCH.replace(&line, "$1$2 |");
+    let line = BEST_EPOCH.replace(&line, "$1 |");
     let line = DURATION.replace_all(&line, "|$1");
     let line = OTHER_COUNTER.replace_all(&line, "|$1");
     let line = ON_SPLIT.replace_all(&line, "$1 ($2)$3");

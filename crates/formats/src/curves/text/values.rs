@@ -99,10 +99,12 @@ pub(super) struct Reported {
     pub(super) words: Vec<String>,
 }
 
+/// `has_only_metrics`: every field is one, whatever its name.
 pub(super) fn values_in(
     line: &str,
     has_counter: bool,
     has_epoch: bool,
+    has_only_metrics: bool,
     has_curve: impl Fn(&str) -> bool,
 ) -> Reported {
     let line = &*PLACEHOLDER.replace_all(line, |found: &Captures<'_>| {
@@ -126,7 +128,7 @@ pub(super) fn values_in(
             false => whole.to_owned(),
         }
     });
-    let mut reported = all_values_in(line, has_counter, has_curve);
+    let mut reported = all_values_in(line, has_counter, has_only_metrics, has_curve);
     (reported.values).retain(|(_, value)| value.to_bits() != ABSENT.to_bits());
     let is_of_optimizer = |(name, _): &(String, f64)| OF_OPTIMIZER.contains(&name.as_str());
     if !has_counter && !has_epoch || reported.values.iter().all(is_of_optimizer) {
@@ -135,7 +137,12 @@ pub(super) fn values_in(
     reported
 }
 
-fn all_values_in(line: &str, has_counter: bool, has_curve: impl Fn(&str) -> bool) -> Reported {
+fn all_values_in(
+    line: &str,
+    has_counter: bool,
+    has_only_metrics: bool,
+    has_curve: impl Fn(&str) -> bool,
+) -> Reported {
     let (mut written, mut reported, mut split) = (Vec::new(), Reported::default(), None);
     let (mut end, mut result_end, mut count) = (0, 0, 0);
     for found in VALUE.captures_iter(line) {
@@ -171,9 +178,9 @@ fn all_values_in(line: &str, has_counter: bool, has_curve: impl Fn(&str) -> bool
 
         let text = &found["value"];
         let has_sign = whole.as_str().contains([':', '=']);
-        let name = name_of(words, has_counter).or_else(|| {
-            name_with_split(words, text, &has_curve).filter(|_| has_counter && has_sign)
-        });
+        let is_metric = || has_only_metrics || is_measured_on_split(line, words, text, &has_curve);
+        let name = name_of(words, has_counter)
+            .or_else(|| (has_counter && has_sign && is_metric()).then(|| words.to_owned()));
         let Some(name) = name.filter(|_| !changes_name(before)) else {
             continue;
         };
@@ -312,12 +319,27 @@ fn changes_name(before: &str) -> bool {
         || before.strip_suffix('*').is_some_and(ends_with_digit)
 }
 
-/// What is measured on a part of the data is a result whatever its name, as in `val_hd95: 3.5`. A whole number starts no such curve.
-fn name_with_split(name: &str, value: &str, has_curve: impl Fn(&str) -> bool) -> Option<String> {
-    let is_measured =
-        parts(name).any(is_split) && !is_setting(name) && !names_no_result(name, false, "");
+/// What is measured on a part of the data is a result whatever its name, as in `val_hd95: 3.5`, and so is `hd95` in the same line.
+/// A whole number starts no such curve.
+fn is_measured_on_split(
+    line: &str,
+    name: &str,
+    value: &str,
+    has_curve: impl Fn(&str) -> bool,
+) -> bool {
+    let has_counterpart = || {
+        let mut words = line.split([' ', ',', ':', '=', '|']);
+        words.any(|word| {
+            word.strip_suffix(name)
+                .and_then(|start| start.strip_suffix(['_', '/']))
+                .is_some_and(is_split)
+        })
+    };
+    let is_measured = (parts(name).any(is_split) || has_counterpart())
+        && !is_setting(name)
+        && !names_no_result(name, false, "");
     let is_count = value.bytes().all(|byte| byte.is_ascii_digit()) && !has_curve(name);
-    (is_measured && !is_count && !name.contains([' ', '(', ')', '.'])).then(|| name.to_owned())
+    is_measured && !is_count && !name.contains([' ', '(', ')', '.'])
 }
 
 /// The name of a result among the words before a number.

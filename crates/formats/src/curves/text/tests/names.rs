@@ -131,6 +131,16 @@ fn a_split_after_each_value_describes_that_value() {
 fn the_epoch_of_a_record_is_not_that_of_the_result_before_it() {
     let points = read("epoch 3\nacc 0.25, best acc 0.5 at epoch 1");
     assert_eq!(points, "acc@3=0.25 best_acc@3=0.5");
+    for remark in [
+        " (best epoch 1)",
+        " | best 0.5 @ epoch 1",
+        ", best: 0.5 (epoch 1)",
+        ", last improvement at epoch 1",
+        "; lowest 0.125 at step 40",
+    ] {
+        let points = read(&format!("epoch 3\nacc 0.25{remark}"));
+        assert_eq!(points, "acc@3=0.25", "{remark}");
+    }
     assert_eq!(read("loss 0.25, saved the model at step 9"), "loss@9=0.25");
 }
 
