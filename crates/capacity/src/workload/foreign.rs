@@ -31,7 +31,7 @@ const FIELDS: [(&str, &str); 12] = [
     ("num_gpu", "gpu_num num_gpus n_gpus ngpus gpus gpu_count"),
     ("cpus", "cpu_num num_cpus num_cpu ncpus cores cpu_milli"),
     ("mem_mib", "memory_mib"),
-    ("nodes", "node_num num_nodes"),
+    ("nodes", "node_num num_nodes n_nodes nnodes node_count"),
     ("job", "job_id jobid"),
     ("user", "username"),
     // A column named `queue` may hold the wait.
