@@ -58,6 +58,9 @@ fn arguments_are_parameters_that_clones_and_sweeps_change() {
         unused.warnings[0].contains("MUSTER_PARAM_DEPTH"),
         "{unused:?}"
     );
+    let job = ran(&node, &root, "--param lr=0.1 sh train.sh", &[]);
+    let clone: SubmitReply = node.ask(&["clone", &job.id, "--param", "lr=0.5"]);
+    assert!(clone.warnings[0].contains("MUSTER_PARAM_LR"), "{clone:?}");
     let job = ran(&node, &root, "sh train.sh --lr 0.1 3", &[]);
     let clone: SubmitReply = node.ask(&["clone", &job.id, "--param", "lr=0.5"]);
     assert!(clone.warnings[0].contains("all of `0.1 3`"), "{clone:?}");

@@ -11,6 +11,8 @@ struct Argument<'a> {
     words: Range<usize>,
     /// Where the value starts in the first of them.
     start: usize,
+    /// It is an option that the command also has earlier.
+    is_repeated: bool,
 }
 
 /// Options that usually take no value, so a path after one is a positional argument.
@@ -153,7 +155,12 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
             if repeats && option.is_some() && !is_number(&command[words.start][start..]) {
                 lists.push(name);
             }
-            found.push(Argument { name, words, start });
+            found.push(Argument {
+                name,
+                words,
+                start,
+                is_repeated: repeats && option.is_some(),
+            });
         }
     }
     found.retain(|one| !lists.iter().any(|list| is_same_name(list, one.name)));
@@ -191,6 +198,15 @@ impl ExperimentSpec {
             !is_declared(name) && !parameter_places(value).into_iter().any(is_declared)
         });
         own.map(|(name, value)| (name.to_owned(), value)).collect()
+    }
+
+    /// The options that its command gives several times, each with a number.
+    #[must_use]
+    pub fn repeated_options(&self) -> Vec<&str> {
+        let repeated = arguments(&self.command)
+            .into_iter()
+            .filter(|one| one.is_repeated);
+        repeated.map(|one| one.name).collect()
     }
 
     /// Its parameters, and then its [`Self::arguments`].

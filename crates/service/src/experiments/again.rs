@@ -270,12 +270,10 @@ impl Handle {
         let task = self.parameter_source(id).await?;
         let is_known = |name: &str| {
             // A new command may have dropped the placeholder through which the script got it.
-            // If the original is a copy, its script may never have read it.
-            let is_trusted = |pair| original.origin.is_none() || clone.parameters.contains(pair);
             original
                 .parameters
                 .iter()
-                .any(|pair| pair.0 == name && is_trusted(pair))
+                .any(|pair| pair.0 == name && clone.parameters.contains(pair))
                 && !original.has_placeholder(name)
                 || is_read_from(task.as_ref(), name)
         };

@@ -17,6 +17,9 @@ pub(crate) fn surprises(spec: &ExperimentSpec) -> Vec<String> {
         let other = spec.argument(name).filter(is_fixed);
         warnings.extend(other.map(|other| format!("the parameter {name} is {value}, but the command passes {other}: write {{{name}}} there")));
     }
+    warnings.extend(spec.repeated_options().into_iter().map(|name| {
+        format!("the command has the option {name} several times; only the last is its parameter")
+    }));
     let paths = spec
         .outputs
         .paths
@@ -79,14 +82,16 @@ fn unknown_places(spec: &ExperimentSpec) -> Vec<String> {
     unknown.iter().take(MAX_WARNINGS).map(warning).collect()
 }
 
-/// Parameters that a clone or sweep gives, of which neither the original nor the command knows.
+/// Warns of the parameters that a clone or sweep changes, and that the command does not pass on.
 pub(crate) fn useless_parameters(
     known: impl Fn(&str) -> bool,
     clone: &ExperimentSpec,
 ) -> Vec<String> {
     let names = clone.parameters.iter().map(|(name, _)| name);
     let useless = names.filter(|name| {
-        !known(name) && !clone.has_placeholder(name) && clone.argument(name).is_none()
+        let variable = parameter_variable(name);
+        let is_read = clone.command.iter().any(|word| word.contains(&variable));
+        !known(name) && !is_read && !clone.has_placeholder(name) && clone.argument(name).is_none()
     });
     let warning = |name: &String| {
         let variable = parameter_variable(name);
@@ -173,6 +178,17 @@ mod tests {
             };
             let warnings = useless_parameters(|_| false, &spec);
             assert!(warnings[0].contains(advice), "{warnings:?}");
+        }
+    }
+
+    #[test]
+    fn a_repeated_option_is_named_since_a_program_may_collect_its_values() {
+        for (command, count) in [("t.py --seed 1 --seed 2", 1), ("t.py seed=1 seed=2", 0)] {
+            let spec = ExperimentSpec {
+                command: command.split(' ').map(str::to_owned).collect(),
+                ..ExperimentSpec::default()
+            };
+            assert_eq!(surprises(&spec).len(), count, "{command}");
         }
     }
 
