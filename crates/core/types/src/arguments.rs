@@ -88,6 +88,28 @@ fn script_position(command: &[String]) -> Option<usize> {
     (0..command.len()).find(is_script)
 }
 
+/// How many of the words after an option are its value, and whether further ones may be.
+fn value_length(option: Option<&str>, rest: &[String]) -> (usize, bool) {
+    let numbers = rest.iter().take_while(|word| is_number(word)).count();
+    let is_value = |word: &String| {
+        let is_positional = option.is_some_and(is_switch) && is_path(word);
+        let is_named = word
+            .split_once('=')
+            .is_some_and(|(name, _)| is_name(name.trim_start_matches('+')));
+        !(word.starts_with('-') || is_positional || is_named)
+    };
+    let is_text = |word: &String| {
+        let is_taken = option.is_some_and(|option| takes_as_text(option, word));
+        is_value(word) || is_taken && !word.starts_with('-')
+    };
+    let count = numbers.max(usize::from(rest.first().is_some_and(is_text)));
+
+    // In `--sites bern oslo`, the second word may be a value or a positional argument. A path after a name is the latter.
+    let may_be_list = matches!(rest, [first, second, ..]
+        if numbers == 0 && is_value(first) && is_value(second) && (is_path(first) || !is_path(second)));
+    (count, may_be_list)
+}
+
 /// What follows the script or module, because the options of an interpreter or launcher come before it.
 fn arguments(command: &[String]) -> Vec<Argument<'_>> {
     let script = script_position(command);
@@ -107,29 +129,8 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
                 name.len() + 1,
             ),
             None => {
-                let rest = &command[at + 1..];
-                let numbers = rest.iter().take_while(|word| is_number(word)).count();
-                let is_value = |word: &String| {
-                    let is_positional = option.is_some_and(is_switch) && is_path(word);
-                    let is_named = word
-                        .split_once('=')
-                        .is_some_and(|(name, _)| is_name(name.trim_start_matches('+')));
-                    !(word.starts_with('-') || is_positional || is_named)
-                };
-                let is_text = |word: &String| {
-                    let is_taken = option.is_some_and(|option| takes_as_text(option, word));
-                    is_value(word) || is_taken && !word.starts_with('-')
-                };
-                let count = numbers.max(usize::from(rest.first().is_some_and(is_text)));
-                // In `--sites bern oslo`, the second word may be a value or a positional argument. A path after a name is the latter.
-                if let [first, second, ..] = rest
-                    && numbers == 0
-                    && is_value(first)
-                    && is_value(second)
-                    && (is_path(first) || !is_path(second))
-                {
-                    lists.extend(option);
-                }
+                let (count, may_be_list) = value_length(option, &command[at + 1..]);
+                lists.extend(option.filter(|_| may_be_list));
                 (option.unwrap_or_default(), at + 1..at + 1 + count, 0)
             }
         };
