@@ -30,7 +30,8 @@ fn show_gives_back_the_changes_that_an_experiment_ran_with() {
     }
     fs::write(code.join("train.py"), "print(1)\nprint(3)\n").unwrap();
     fs::write(code.join("model.bin"), [0_u8, 1, 2, 255]).unwrap();
-    git(&code, &["add", "model.bin"]);
+    fs::write(code.join("latin.csv"), b"K\xf6ln\n").unwrap();
+    git(&code, &["add", "model.bin", "latin.csv"]);
     fs::write(code.join("new.py"), "x = 1\n").unwrap();
 
     let id = node.submit_code(&code, &["--", "true"]);
@@ -38,11 +39,12 @@ fn show_gives_back_the_changes_that_an_experiment_ran_with() {
     let shown = node.muster(&["show", &id, "--diff"]);
     println!("{}{}", shown.err, shown.out);
     assert!(shown.err.contains("of branch main"), "{}", shown.err);
+    assert!(shown.out.contains("+print(3)"), "{}", shown.out);
     // What it prints is all that is needed to have the same code.
     let patch = lab.path().join("patch");
     fs::write(&patch, shown.success()).unwrap();
     git(&copy, &["apply", patch.to_str().unwrap()]);
-    for name in ["train.py", "model.bin", "new.py"] {
+    for name in ["train.py", "model.bin", "latin.csv", "new.py"] {
         assert_eq!(
             fs::read(copy.join(name)).unwrap(),
             fs::read(code.join(name)).unwrap()

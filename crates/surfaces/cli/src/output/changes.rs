@@ -60,6 +60,10 @@ pub(crate) fn changes(view: &SourceChanges, look: &Look) -> (String, String) {
             "the last {cut} bytes of the differences are left out"
         ));
     }
+    if view.diff.contains(char::REPLACEMENT_CHARACTER) {
+        let warning = "the patch has U+FFFD, which may stand for bytes that are not UTF-8; such a file is not restored exactly";
+        lines.push(warning.to_owned());
+    }
     if view.diff.is_empty() && view.untracked.is_empty() {
         lines.push("nothing was changed".to_owned());
     }

@@ -57,6 +57,20 @@ pub(super) fn of(
     .concat())
 }
 
+/// The part of a patch for each file.
+fn sections(patch: &[u8]) -> Vec<&[u8]> {
+    let (mut sections, mut start, mut end) = (Vec::new(), 0, 0);
+    for line in patch.split_inclusive(|byte| *byte == b'\n') {
+        if line.starts_with(b"diff --git ") && end > start {
+            sections.push(&patch[start..end]);
+            start = end;
+        }
+        end += line.len();
+    }
+    sections.push(&patch[start..]);
+    sections
+}
+
 impl Diff<'_> {
     fn git(&self, words: &str, more: &[Vec<u8>], limit: u64) -> Result<Vec<u8>, Error> {
         let more = more.iter().map(|argument| OsStr::from_bytes(argument));
@@ -84,7 +98,28 @@ impl Diff<'_> {
         let prefixes = [b"--src-prefix=a/", b"--dst-prefix=b/"]
             .map(|flag| [flag, self.prefix, inside].concat());
         let words = "diff HEAD --binary --no-color --no-ext-diff --no-textconv --submodule=short";
-        self.git(words, &[prefixes.to_vec(), paths].concat(), self.limit)
+        let more = [prefixes.to_vec(), paths].concat();
+        let patch = self.git(words, &more, self.limit)?;
+        if std::str::from_utf8(&patch).is_ok() {
+            return Ok(patch);
+        }
+
+        // The API returns the patch as UTF-8, so a file in another encoding needs a binary patch.
+        let words = format!("-c diff.default.binary=true {words}");
+        let binary = self.git(&words, &more, self.limit)?;
+        let (texts, binaries) = (sections(&patch), sections(&binary));
+        if texts.len() != binaries.len() {
+            return Ok(binary); // A file has changed in between.
+        }
+        let chosen =
+            texts
+                .into_iter()
+                .zip(binaries)
+                .map(|(text, binary)| match std::str::from_utf8(text) {
+                    Ok(_) => text,
+                    Err(_) => binary,
+                });
+        Ok(Vec::from_iter(chosen).concat())
     }
 
     /// The files that may have changed, and whose committed content is not in the repository.
