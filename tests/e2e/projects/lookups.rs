@@ -570,3 +570,21 @@ fn the_files_of_a_quoted_list_are_inputs() {
     let said = crate::harness::run(command.current_dir(root), "muster run").err;
     assert!(said.contains("--include local.yaml"), "{said}");
 }
+
+#[test]
+fn the_settings_of_a_library_in_the_home_directory_are_named_unless_they_are_its_defaults() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("t.py", "if False:\n    import keras\n")]);
+    let home = lab.path().join("home");
+    std::fs::create_dir_all(home.join(".keras")).unwrap();
+    std::fs::write(home.join(".theanorc"), "floatX = float64").unwrap();
+    for (precision, is_named) in [("float32", false), ("float64", true)] {
+        let settings = serde_json::json!({"floatx": precision, "epsilon": "1e-07", "backend": "tensorflow", "image_data_format": "channels_last"});
+        std::fs::write(home.join(".keras/keras.json"), settings.to_string()).unwrap();
+        let variables = [("HOME", home.to_str().unwrap())];
+        let said = ran(&node, &root, "--env-mode none python3 t.py", &variables).said;
+        assert_eq!(said.contains("~/.keras/keras.json"), is_named, "{said}");
+        assert!(!said.contains("theano"), "{said}");
+    }
+}

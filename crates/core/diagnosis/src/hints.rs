@@ -23,7 +23,7 @@ const KNOWN: [(&[&str], &str); 13] = [
             "No such file or directory: '../",
             "No such file or directory: \"../",
         ],
-        "directories beside the checkout are not submitted: add one with `--include ../NAME`",
+        "what is beside the checkout or git-ignored is not submitted: add it with `--include ../NAME`",
     ),
     (
         &["libGL.so", "libgthread-2.0.so"],

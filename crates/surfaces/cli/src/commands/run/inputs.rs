@@ -155,6 +155,7 @@ pub(super) fn named_by(
     warnings.extend(scan.local_checkpoint_warning(request));
     warnings.extend(scan.unused_prerequisite_warning(request));
     warnings.extend(scan.home_warning());
+    warnings.extend(scan.library_settings_warning(&request.command));
     warnings.extend(scan.library_warning());
     warnings.extend(scan.checkout_name_warning());
     warnings.extend(scan.alias_warning());

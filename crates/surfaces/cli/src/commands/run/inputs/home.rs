@@ -13,6 +13,36 @@ use super::source::source_of;
 const SPELLINGS: [&str; 3] = ["~", "HOME", ".home()"];
 const SEPARATORS: [char; 12] = ['/', '"', '\'', ' ', ',', '(', ')', ']', '}', '+', ';', '\t'];
 
+/// The settings in the home directory that a module or command reads by itself.
+const LIBRARY_SETTINGS: [(&str, &str); 8] = [
+    (
+        "accelerate launch",
+        ".cache/huggingface/accelerate/default_config.yaml",
+    ),
+    ("dask", ".config/dask/dask.yaml"),
+    ("deepxde", ".deepxde/config.json"),
+    ("keras", KERAS_SETTINGS),
+    ("matplotlib", ".config/matplotlib/matplotlibrc"),
+    ("pytensor", ".pytensorrc"),
+    ("tensorflow", KERAS_SETTINGS),
+    ("theano", ".theanorc"),
+];
+const KERAS_SETTINGS: &str = ".keras/keras.json";
+/// Keras writes its file with these values at its first import.
+const KERAS_DEFAULTS: [&str; 3] = ["float32", "1e-07", "channels_last"];
+
+/// Whether a library's file changes anything.
+fn has_settings(path: &Path) -> bool {
+    formats::text::read(path).is_ok_and(|text| {
+        let has_backend =
+            text.contains("tensorflow") || std::env::var_os("KERAS_BACKEND").is_some();
+        let is_default = has_backend && KERAS_DEFAULTS.iter().all(|value| text.contains(value));
+        let mut lines = text.lines().map(str::trim);
+        !(path.ends_with(KERAS_SETTINGS) && is_default)
+            && lines.any(|line| !line.is_empty() && !line.starts_with('#'))
+    })
+}
+
 /// The file that the words after the home directory name, however the code joins them.
 fn file_named(home: &Path, rest: &str) -> Option<String> {
     let mut name = String::new();
@@ -54,6 +84,26 @@ impl Scan<'_> {
         Some(format!(
             "{} can be the same path in a job; if it writes to one, give them different names",
             same.join(" and ")
+        ))
+    }
+
+    pub(super) fn library_settings_warning(&self, command: &[String]) -> Option<String> {
+        let home = std::env::home_dir()?;
+        let is_used = |library: &str| match library.contains(' ') {
+            true => {
+                let mut scripts = self.files.iter().map(|file| source_of(file).1);
+                command.join(" ").contains(library) || scripts.any(|text| text.contains(library))
+            }
+            false => self.imported.contains(library),
+        };
+        let used = LIBRARY_SETTINGS
+            .iter()
+            .filter(|(library, file)| has_settings(&home.join(file)) && is_used(library));
+        let names = BTreeSet::from_iter(used.map(|(_, file)| format!("~/{file}")));
+        names.first()?;
+        Some(format!(
+            "a library reads your {}, but `~` is the job's home on its node; unless that has the file too, make its settings in the code or with `--env`",
+            api::abridged(&Vec::from_iter(names))
         ))
     }
 
