@@ -11,8 +11,6 @@ struct Argument<'a> {
     words: Range<usize>,
     /// Where the value starts in the first of them.
     start: usize,
-    /// It is an option that the command also has earlier.
-    is_repeated: bool,
 }
 
 /// Options that usually take no value, so a path after one is a positional argument.
@@ -156,12 +154,7 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
             if repeats && option.is_some() && !is_number(&command[words.start][start..]) {
                 lists.push(name);
             }
-            found.push(Argument {
-                name,
-                words,
-                start,
-                is_repeated: repeats && option.is_some(),
-            });
+            found.push(Argument { name, words, start });
         }
     }
     found.retain(|one| !lists.iter().any(|list| is_same_name(list, one.name)));
@@ -201,13 +194,25 @@ impl ExperimentSpec {
         own.map(|(name, value)| (name.to_owned(), value)).collect()
     }
 
-    /// The options that its command gives several times, each with a number.
+    /// The arguments that its command gives several times, at least once as an option. Only the program knows which counts.
     #[must_use]
     pub fn repeated_options(&self) -> Vec<&str> {
-        let repeated = arguments(&self.command)
-            .into_iter()
-            .filter(|one| one.is_repeated);
-        repeated.map(|one| one.name).collect()
+        let own = &self.command[script_position(&self.command).unwrap_or(0)..];
+        let is_repeated = |name: &&str| {
+            // A word after an option such as `--name` is a label.
+            let pairs = own.windows(2).filter(|pair| {
+                pair[1].starts_with('-') || !pair[0].strip_prefix("--").is_some_and(is_label)
+            });
+            let uses = Vec::from_iter(pairs.map(|pair| &pair[1]).filter(|word| {
+                let given = word.split('=').next().unwrap_or_default();
+                given.len() < word.len() && is_same_name(given, name)
+                    || given.starts_with(['-', '+'])
+                        && is_same_name(given.trim_start_matches(['-', '+']), name)
+            }));
+            uses.len() > 1 && uses.iter().any(|word| word.starts_with('-'))
+        };
+        let names = arguments(&self.command).into_iter().map(|one| one.name);
+        names.filter(is_repeated).collect()
     }
 
     /// Its parameters, and then its [`Self::arguments`].

@@ -18,7 +18,8 @@ pub(crate) fn surprises(spec: &ExperimentSpec) -> Vec<String> {
         warnings.extend(other.map(|other| format!("the parameter {name} is {value}, but the command passes {other}: write {{{name}}} there")));
     }
     warnings.extend(spec.repeated_options().into_iter().map(|name| {
-        format!("the command has the option {name} several times; only the last is its parameter")
+        let value = spec.argument(name).unwrap_or_default();
+        format!("the command gives {name} several times, and its parameter is only the one with the value {value}")
     }));
     let paths = spec
         .outputs
@@ -183,7 +184,13 @@ mod tests {
 
     #[test]
     fn a_repeated_option_is_named_since_a_program_may_collect_its_values() {
-        for (command, count) in [("t.py --seed 1 --seed 2", 1), ("t.py seed=1 seed=2", 0)] {
+        for (command, count) in [
+            ("t.py --seed 1 --seed 2", 1),
+            ("t.py --seed 1 seed=2", 1),
+            ("t.py --lr 1 --opts lr=2", 1),
+            ("t.py --lr 1 --name lr=1", 0),
+            ("t.py seed=1 seed=2", 0),
+        ] {
             let spec = ExperimentSpec {
                 command: command.split(' ').map(str::to_owned).collect(),
                 ..ExperimentSpec::default()
