@@ -106,7 +106,12 @@ impl Columns {
             return Row::Part;
         }
 
-        let cells = cells(start);
+        // DeepXDE prints each value as a list.
+        let cells = Vec::from_iter(
+            cells(start)
+                .into_iter()
+                .map(|cell| cell.trim_matches(['[', ']'])),
+        );
         // A name shows an ordinary line, such as `3 loss 0.5`.
         let has_name = cells.iter().any(|cell| is_result(&cell.to_lowercase()));
         let Some(first) = cells
@@ -116,7 +121,9 @@ impl Columns {
         else {
             return Row::Other;
         };
-        let is_numeric = cells.get(1).is_some_and(|cell| cell.parse::<f64>().is_ok());
+        let is_numeric = cells
+            .get(1)
+            .is_some_and(|cell| cell.trim_end_matches(',').parse::<f64>().is_ok());
         match self.values_of(&cells) {
             Some(row) if self.is_adjacent || self.is_next(first) => {
                 let before = self.last.map_or(0, |(last, _)| last);

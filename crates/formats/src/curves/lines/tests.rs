@@ -365,6 +365,11 @@ fn marks_and_remarks_neither_merge_curves_nor_move_their_steps() {
         ("step 1 000 loss 0.5", "loss@1000=0.5"),
         ("epoch 2 loss 0.5 (warmup until step 500)", "loss@2=0.5"),
         ("Hits @1: 0.25", "hits@1@0=0.25"),
+        ("It: 10, Loss: 2.5e-01", "loss@10=0.25"),
+        (
+            "Step      Train loss    Test loss     Test metric\n1000      [5.00e-01]    [2.50e-01]    [7.50e-01]",
+            "train_loss@1000=0.5 test_loss@1000=0.25 test_metric@1000=0.75",
+        ),
         (
             "Epoch 3 loss 0.5\nval loss 0.25, best epoch: 1",
             "loss@3=0.5 val_loss@3=0.25",

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 /// `TensorBoard`'s writers flush every two minutes.
 const TIMEOUT_MS: u64 = 130_000;
-/// A warning quotes one of the first lines of its kind. Among all points, some would match by chance.
+/// A warning quotes one of the first lines of its kind, or a final result, which is the last point. Among all points, some would match by chance.
 const FIRST_POINTS: usize = 3;
 const MAX_CURVES: usize = 100;
 
@@ -34,7 +34,8 @@ impl Pending {
 
     pub(in crate::curves) fn see_logged(&mut self, name: &str, value: f64) {
         if let Some(values) = self.logged.get_mut(name) {
-            values.extend((values.len() < FIRST_POINTS).then_some(value));
+            values.truncate(FIRST_POINTS);
+            values.push(value);
         } else if self.logged.len() < MAX_CURVES {
             self.logged.insert(name.to_owned(), vec![value]);
         }
@@ -76,13 +77,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_warning_waits_and_is_dropped_only_if_all_its_numbers_start_curves() {
+    fn a_warning_waits_and_is_dropped_only_if_all_its_numbers_start_or_end_curves() {
         let mut pending = Pending::default();
         pending.add("logged".to_owned(), &["0.7614"]);
         pending.add("partly".to_owned(), &["0.7614", "0.7615"]);
+        pending.add("final".to_owned(), &["0.9125"]);
         pending.add("by chance".to_owned(), &["0.8125"]);
         assert!(pending.take(5).is_empty());
-        for value in [0.761_418, 0.77, 0.78, 0.8125] {
+        for value in [0.761_418, 0.77, 0.78, 0.8125, 0.912_54] {
             pending.see_logged("auc", value);
         }
         assert_eq!(pending.take(5 + TIMEOUT_MS), ["partly", "by chance"]);

@@ -182,6 +182,14 @@ impl Names {
         })
     }
 
+    /// `CatBoost` logs its evaluation sets in `test`, `test1` and so on beside `learn`. The tags of all but the last end in their number.
+    fn is_set_of_catboost(&self, directory: &str) -> bool {
+        let above = directory
+            .trim_end_matches(char::is_numeric)
+            .strip_suffix("test");
+        above.is_some_and(|above| self.directories.contains(&format!("{above}learn")))
+    }
+
     /// `None` if a logger of the other format reports the same curve.
     pub(super) fn point(&mut self, path: &str, scalar: &Scalar) -> Option<MetricPoint> {
         let directory = directory_of(path);
@@ -195,6 +203,11 @@ impl Names {
             .filter(|_| is_event_file(path));
         let mut name = match series {
             Some(series) => format!("{tag}/{series}"),
+            None if self.is_set_of_catboost(directory) => {
+                let is_number = |(_, end): &(&str, &str)| end.parse::<u32>().is_ok();
+                let numbered = tag.rsplit_once(':').filter(is_number);
+                format!("{run}/{}", numbered.map_or(&**tag, |(plain, _)| plain))
+            }
             None if SPLITS.contains(&run) && !starts_with_word(tag, run) => format!("{run}/{tag}"),
             None => tag.clone(),
         };
@@ -382,6 +395,25 @@ mod tests {
             given,
             ["val/value_loss", "val_acc", "validation/f1", "valDice"]
         );
+    }
+
+    #[test]
+    fn each_evaluation_set_of_catboost_has_the_name_that_it_prints() {
+        let mut names = Names::default();
+        names.note_file("info/learn/x.tfevents");
+        let given = [
+            ("info/test", "AUC:0"),
+            ("info/test1", "AUC"),
+            ("test2", "AUC"),
+        ]
+        .map(|(directory, tag)| {
+            let scalar = Scalar::new(tag.to_owned(), 0, 0.0);
+            names
+                .point(&format!("{directory}/x.tfevents"), &scalar)
+                .unwrap()
+                .name
+        });
+        assert_eq!(given, ["test/AUC", "test1/AUC", "AUC"]);
     }
 
     #[test]
