@@ -21,7 +21,7 @@ use super::kinds::{Kinds, in_split, own_label};
 use super::mixtures::Mixtures;
 use super::steps::{Position, Steps};
 use super::text::{Filter, TextCurves, position_in};
-use super::trainer::Trainer;
+use super::trainer::{Trainer, is_evaluation};
 use super::{json, labels, names, tables};
 use crate::events::Scalar;
 use crate::metric_pattern::MetricPattern;
@@ -367,12 +367,13 @@ impl LineMetrics {
         self.gaps.see(&values, &blanks);
         let (before, items) = text.split_once("{'")?;
         let mut own = tables::position(&values).0;
-        // The Trainer's epoch is a float or a string, and its steps come from its progress bar.
+        // Except at its start, the Trainer's epoch is a float or a string, and its steps come from its progress bar.
         let epoch = items
             .split_once("epoch': ")
             .and_then(|(_, rest)| rest.split([',', '}']).next());
-        let is_of_trainer =
-            epoch.is_some_and(|epoch| epoch.parse::<i64>().is_err()) && own.step.is_none();
+        let is_of_trainer = epoch.is_some_and(|epoch| {
+            epoch.parse::<i64>().is_err() || epoch == "0" && is_evaluation(&values)
+        }) && own.step.is_none();
         let is_result = fields::are_results(&values);
         if own == Position::default() || is_of_trainer {
             own = position_in(before);

@@ -15,6 +15,12 @@ const CURSOR_UP: &str = "\u{1b}[A";
 
 type Values = Vec<(String, f64)>;
 
+/// Whether a dict is one of the Trainer's evaluations.
+pub(super) fn is_evaluation(values: &Values) -> bool {
+    let mut names = values.iter().map(|(name, _)| name);
+    names.any(|name| name.starts_with("eval_") && name.ends_with("_runtime"))
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Trainer {
     /// With their times.
@@ -63,8 +69,13 @@ impl Trainer {
 
     /// For a dict without any counter.
     pub(super) fn see_uncounted(&mut self, values: &Values) {
-        if !self.has_started() && values.iter().any(|(name, _)| name == "eval_runtime") {
-            self.baseline.get_or_insert_with(|| values.clone());
+        if !self.has_started() && is_evaluation(values) {
+            // Each data set has its own dict.
+            let baseline = self.baseline.get_or_insert_default();
+            let is_new = baseline.iter().all(|(name, _)| *name != values[0].0);
+            if is_new && baseline.len() < MAX_WAITING {
+                baseline.extend_from_slice(values);
+            }
         }
     }
 

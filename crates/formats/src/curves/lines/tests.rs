@@ -365,6 +365,7 @@ fn marks_and_remarks_neither_merge_curves_nor_move_their_steps() {
         ("step 1 000 loss 0.5", "loss@1000=0.5"),
         ("epoch 2 loss 0.5 (warmup until step 500)", "loss@2=0.5"),
         ("Hits @1: 0.25", "hits@1@0=0.25"),
+        ("epoch 2 loss 0.5 accuracy 1 - 0.25", "loss@2=0.5"),
         ("It: 10, Loss: 2.5e-01", "loss@10=0.25"),
         (
             "Step      Train loss    Test loss     Test metric\n1000      [5.00e-01]    [2.50e-01]    [7.50e-01]",
@@ -425,4 +426,31 @@ fn an_evaluation_before_the_trainer_starts_is_its_step_zero() {
     assert!(metrics.disorder().is_empty());
     read(&mut metrics, "{'test_loss': 1.25, 'test_runtime': 0.1}");
     assert!(metrics.disorder().concat().contains("numbered from 0"));
+}
+
+#[test]
+fn the_evaluations_at_the_trainers_start_are_in_their_curves() {
+    for epoch in ["", ", 'epoch': 0"] {
+        let start = ["a", "b"]
+            .map(|set| format!("{{'eval_{set}_loss': 2.5, 'eval_{set}_runtime': 0.1{epoch}}}"));
+        let bar = format!("{}\n 50%|## | 5/10 [00:01<00:01]", " ".repeat(20));
+        let text = format!(
+            "{}\n{{'eval_b_loss': 1.5, 'epoch': 0.5}}\n{bar}",
+            start.join("\n")
+        );
+        let mut metrics = LineMetrics::default();
+        for text in text.lines() {
+            metrics.read(Line {
+                text,
+                is_stdout: true,
+                is_redrawn: false,
+                at_ms: 0,
+            });
+        }
+        let points = metrics.take(u64::MAX).into_iter();
+        let own =
+            points.filter(|(point, form)| point.tag == "eval_b_loss" && *form == Form::Stated);
+        let own = Vec::from_iter(own.map(|(point, _)| (point.step, point.value)));
+        assert_eq!(own, [(0, 2.5), (5, 1.5)], "{epoch}");
+    }
 }

@@ -67,7 +67,7 @@ impl Order {
         const ROUND: usize = 5;
         let next = epochs + 1;
         self.first_epoch == Some(1)
-            && (2..self.epochs_seen).contains(&epochs)
+            && (3..self.epochs_seen).contains(&epochs)
             && !epochs.is_multiple_of(ROUND)
             && (next == self.epochs_seen || next.is_multiple_of(ROUND))
     }
@@ -95,6 +95,7 @@ mod tests {
             (1..=8, 7, true),
             (1..=16, 9, true),
             (1..=8, 8, false),
+            (1..=3, 2, false),
             (1..=11, 10, false),
             (1..=16, 6, false),
             (0..=16, 9, false),

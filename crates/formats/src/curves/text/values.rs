@@ -34,11 +34,11 @@ static LATER_VALUE: LazyLock<Regex> = LazyLock::new(|| {
 /// The end of the line, or another name with its number.
 static FIELD_OR_END: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)^\]?(?:\s*$|[\s,;|]+[a-z_]+ ?[:=] ?\[?-?\d)"));
-/// What shows that a whole number is no value: more digits as in `2 934.5`, a total as in `15 of 100`, the rest of a word,
+/// What shows that a whole number is no value: more digits as in `2 934.5`, a total as in `15 of 100`, a difference, the rest of a word,
 /// or the real value after a counter, as in `loss 250 0.35`.
 static AFTER_WHOLE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)^(?: \d{3}(?:[., ]|\r?$)| (?:out of|of|in) \d|-[a-z]+(?: |$)|,?\s+(?:\[-?\d*\.\d+\]|tensor\(|nan\s*$|-?\d*\.\d+(?:e[-+]?\d+)?(?:[\s,)]*$| \(|[\s,;|]+(?:[a-z][\w@ ]*[ :=] *)?[-\d])))",
+        r"(?-u)^(?: \d{3}(?:[., ]|\r?$)| (?:out of|of|in) \d| - \d*\.\d+(?:[ ,;|]|$)|-[a-z]+(?: |$)|,?\s+(?:\[-?\d*\.\d+\]|tensor\(|nan\s*$|-?\d*\.\d+(?:e[-+]?\d+)?(?:[\s,)]*$| \(|[\s,;|]+(?:[a-z][\w@ ]*[ :=] *)?[-\d])))",
     )
 });
 /// The rest of a name that has a number in it, as in `auc 30 day: 0.9` or `accuracy 5-way 1-shot: 0.9`.
