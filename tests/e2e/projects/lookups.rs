@@ -185,6 +185,10 @@ fn inputs_that_a_program_silently_does_without_are_named() {
             "[getenv(key.upper()) for key in ['fold']]",
             Some("--env FOLD"),
         ),
+        (
+            "add('--max-tokens')\ngetenv(a.dest.upper())",
+            Some("--env MAX_TOKENS"),
+        ),
         ("Path('data').rglob('*.*')", Some("--include data/a")),
         (
             "R = Path(__file__).parent\nR.rglob('*.db')",

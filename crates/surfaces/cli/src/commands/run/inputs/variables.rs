@@ -221,13 +221,15 @@ pub(super) fn names_in_python(text: &str) -> Vec<String> {
     let prefixes = Vec::from_iter(prefixes.map(str::to_ascii_uppercase));
 
     let mut fields = settings_fields(text);
-    // In `environ.get(key.upper())`, any word of the module may be a key.
+    // In `environ.get(key.upper())`, any word or option of the module may be a key.
     let is_computed = |line: &str| {
         line.contains(".upper()") && (line.contains("environ") || line.contains("getenv"))
     };
     if text.lines().any(is_computed) {
         let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
         fields.extend(words.filter(|word| word.len() > 1));
+        let quoted = text.split(['"', '\'']);
+        fields.extend(quoted.filter_map(|literal| literal.strip_prefix("--")));
     }
     let is_selected = |name: &String| {
         let name = name.to_ascii_uppercase();
@@ -235,7 +237,9 @@ pub(super) fn names_in_python(text: &str) -> Vec<String> {
         let field = name.split("__").next().unwrap_or_default();
         prefixes.iter().any(|prefix| name.starts_with(prefix))
             || name.contains("DYNACONF") && text.contains("dynaconf")
-            || fields.iter().any(|known| known.eq_ignore_ascii_case(field))
+            || fields
+                .iter()
+                .any(|known| known.replace('-', "_").eq_ignore_ascii_case(field))
     };
     Vec::from_iter(exported().filter(is_selected))
 }
