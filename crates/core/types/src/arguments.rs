@@ -165,8 +165,15 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
 fn is_label(name: &str) -> bool {
     let labels = "o out outdir output outputs save savedir log logs logdir result results run exp experiment work workdir tag tags \
         comment suffix prefix";
-    let is_listed = |part: &str| labels.split(' ').any(|label| label == part);
-    name == "name" || name.split(['-', '_', '.']).any(is_listed)
+    // Any other word may make it an input or a setting, as in `exp-config`, `exp-file` and `save-every`.
+    let qualifiers = "dir directory folder path root name model hydra wandb trainer logger";
+    let parts = || name.split(['-', '_', '.']);
+    let is_in = |list: &str, part: &str| list.split(' ').any(|word| word == part);
+    let is_output_file = matches!(parts().next(), Some("out" | "output" | "log" | "save"));
+    let is_known = |part: &str| {
+        is_in(labels, part) || is_in(qualifiers, part) || part == "file" && is_output_file
+    };
+    name == "name" || parts().all(is_known) && parts().any(|part| is_in(labels, part))
 }
 
 fn is_same_name(one: &str, other: &str) -> bool {
@@ -364,6 +371,10 @@ mod tests {
             ("a.py lr=0.1 hydra.run.dir=r{lr}", "lr=2 hydra.run.dir=r2"),
             ("a.py --lr 0.1 --head-lr {lr}", "--lr 0.1 --head-lr 2"),
             ("a.py --lr 0.1 --data d/{lr}", "--lr 0.1 --data d/2"),
+            ("a.py --lr 1 --exp-config {lr}", "--lr 1 --exp-config 2"),
+            ("a.py --lr 1 --exp_file {lr}.py", "--lr 1 --exp_file 2.py"),
+            ("a.py --lr 1 --save-every {lr}", "--lr 1 --save-every 2"),
+            ("a.py --lr 1 --log-file {lr}", "--lr 2 --log-file 2"),
             ("a.py {lr} --lr 0.1 --out r{lr}", "2 --lr 0.1 --out r2"),
             ("a.py --lr {lr}e-3 --out r{lr}", "--lr 2e-3 --out r2"),
         ] {
