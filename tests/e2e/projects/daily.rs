@@ -64,6 +64,14 @@ fn arguments_are_parameters_that_clones_and_sweeps_change() {
     let job = ran(&node, &root, "sh train.sh --lr 0.1 3", &[]);
     let clone: SubmitReply = node.ask(&["clone", &job.id, "--param", "lr=0.5"]);
     assert!(clone.warnings[0].contains("all of `0.1 3`"), "{clone:?}");
+    let job = ran(
+        &node,
+        &root,
+        "sh train.sh --lr 0.1 --file {epoch}-{lr}",
+        &[],
+    );
+    let log = node.muster(&["clone", &job.id, "-f", "--param", "lr=0.5"]);
+    assert!(log.success().contains("<0.5><--file><{epoch}-{lr}>"));
 }
 
 #[test]

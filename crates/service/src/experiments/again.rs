@@ -42,6 +42,13 @@ pub(super) fn respell(name: &mut String, original: &ExperimentSpec) {
     }
 }
 
+/// Whether a `{name}` in the command is for the program to fill, as in `--lr 0.1 --checkpoint {epoch}-{lr}`: the original got it as text.
+fn is_own_template(original: &ExperimentSpec, name: &str) -> bool {
+    let is_fixed = |value: &String| !types::parameter_places(value).contains(&name);
+    original.parameters.iter().all(|(known, _)| known != name)
+        && original.argument(name).as_ref().is_some_and(is_fixed)
+}
+
 impl Handle {
     /// Submits an experiment that is another with changes; its source is not sent again.
     ///
@@ -222,8 +229,14 @@ impl Handle {
         let data = self.resolve_data(&changes.data)?;
         let after = self.resolve_prerequisites(&changes.after).await?;
         let changed = changes.parameters.clone();
+        let keeps_command = changes.command.is_empty();
         let mut spec = cloned(&original.spec, original.id, changes)?;
         for (name, value) in &changed {
+            if keeps_command && is_own_template(&original.spec, name) {
+                for word in &mut spec.command {
+                    *word = word.replace(&format!("{{{name}}}"), &format!("{{{{{name}}}}}"));
+                }
+            }
             spec.bind_argument(name, Some(value));
         }
         // A new command may pass another value than the original's parameter had.
