@@ -213,6 +213,9 @@ impl LineMetrics {
         let redrawn = &mut self.redrawn[usize::from(line.is_stdout)];
         let previous = std::mem::take(redrawn);
         let text = fields::without_escapes(line.text.trim_end());
+        if self.patterns.is_empty() && line.is_stdout && self.trainer.read_summary(&text) {
+            return true;
+        }
         // Every form but that for people has a colon.
         if (text.contains(':') || !self.patterns.is_empty())
             && let Some(is_valid) = self.read_stated(&text, line)

@@ -44,6 +44,10 @@ pub(super) struct Trainer {
     lacks_bar: bool,
     /// An evaluation before the training. It is at step 0 once later lines have steps.
     baseline: Option<Values>,
+    /// The last lines were a heading such as `***** eval metrics *****` and its fields.
+    is_in_summary: bool,
+    /// The values below such headings. They may be of the best model, and so do not extend the curves of the training.
+    summary: Values,
 }
 
 impl Trainer {
@@ -64,7 +68,7 @@ impl Trainer {
     }
 
     pub(super) fn has_started(&self) -> bool {
-        self.last_step.is_some() || !self.lines.is_empty()
+        self.last_step.is_some() || !self.lines.is_empty() || self.lacks_bar
     }
 
     /// For a dict without any counter.
@@ -77,6 +81,30 @@ impl Trainer {
                 baseline.extend_from_slice(values);
             }
         }
+    }
+
+    /// Whether this is a line of the blocks that `log_metrics` prints after a training.
+    pub(super) fn read_summary(&mut self, text: &str) -> bool {
+        let field = text
+            .strip_prefix("  ")
+            .and_then(|rest| rest.split_once(" = "));
+        let Some((name, value)) = field.filter(|_| self.is_in_summary) else {
+            let is_heading = text.starts_with("***** ") && text.ends_with(" metrics *****");
+            self.is_in_summary = is_heading && self.has_started();
+            return self.is_in_summary;
+        };
+        let name = name.trim_end();
+        let is_result = !["epoch", "_samples", "_per_second", "_time"]
+            .iter()
+            .any(|ending| name.ends_with(ending));
+        // Durations and sizes have units.
+        if let Ok(value) = value.trim().parse()
+            && is_result
+            && self.summary.len() < MAX_WAITING
+        {
+            self.summary.push((format!("summary/{name}"), value));
+        }
+        true
     }
 
     pub(super) fn add_other_line(&mut self, now_ms: u64) {
@@ -168,6 +196,9 @@ impl Trainer {
             );
             ready.extend(self.lines.pop_front().map(|(values, _)| (values, step)));
         }
+        if self.lines.is_empty() && !self.summary.is_empty() {
+            ready.push((std::mem::take(&mut self.summary), self.last_step));
+        }
         self.steps
             .retain(|(_, drawn)| drawn.saturating_add(WAIT_MS) >= now_ms);
         ready
@@ -210,6 +241,18 @@ mod tests {
                 .map(|point| point.step);
             assert_eq!(Vec::from_iter(steps), [3, 6, 12], "{above}");
         }
+    }
+
+    #[test]
+    fn the_final_evaluation_has_curves_of_its_own() {
+        let text = "{'eval_loss': 1.25, 'epoch': 3.0}\n***** eval metrics *****\n  epoch     =  3.0\n  eval_loss = 0.75\n  \
+            eval_runtime = 0:00:00.03\n  eval_samples_per_second = 12.5\ndone\n  width = 0.5";
+        let points =
+            LineMetrics::points_in(text).map(|point| format!("{}={}", point.tag, point.value));
+        assert_eq!(
+            Vec::from_iter(points),
+            ["eval_loss=1.25", "epoch=3", "summary/eval_loss=0.75"]
+        );
     }
 
     #[test]

@@ -50,6 +50,8 @@ impl Row {
 pub(super) enum Format {
     TrainerState,
     JsonLines,
+    /// The `monitor.csv` of Gym and Stable-Baselines3.
+    Episodes,
     Csv {
         delimiter: u8,
         is_step_log: bool,
@@ -62,6 +64,14 @@ impl Format {
     pub(super) fn of(path: &str, text: &str) -> Self {
         if path.ends_with(TRAINER_STATE) {
             return Self::TrainerState;
+        }
+        if text.starts_with('#')
+            && text
+                .lines()
+                .nth(1)
+                .is_some_and(|line| line.starts_with("r,l,t"))
+        {
+            return Self::Episodes;
         }
         // A comment above the header does not show the delimiter.
         let comments = text
@@ -140,6 +150,7 @@ impl Format {
     pub(super) fn rows<'a>(self, text: &'a str) -> Box<dyn Iterator<Item = Row> + 'a> {
         match self {
             Self::TrainerState => Box::new(history_rows(text)),
+            Self::Episodes => Box::new(episode_rows(text)),
             Self::JsonLines => {
                 let lines = (1..)
                     .zip(text.lines())
@@ -189,6 +200,24 @@ fn history_rows(text: &str) -> impl Iterator<Item = Row> {
             STEP_COLUMNS[0].clone_into(name);
         }
         Some(row)
+    })
+}
+
+/// Each row has the reward, length and end time of an episode. Its step is the sum of the lengths so far.
+fn episode_rows(text: &str) -> impl Iterator<Item = Row> {
+    let mut timesteps = 0.0;
+    csv_rows(&text[text.find('\n').unwrap_or(0)..], b',', false).map(move |mut row| {
+        timesteps += row.number("l").unwrap_or(0.0);
+        row.remove("t");
+        for (name, _) in &mut row.numbers {
+            match name.as_str() {
+                "r" => "episode_reward".clone_into(name),
+                "l" => "episode_length".clone_into(name),
+                _ => {}
+            }
+        }
+        row.numbers.push(("total_timesteps".to_owned(), timesteps));
+        row
     })
 }
 

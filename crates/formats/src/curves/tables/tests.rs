@@ -33,6 +33,16 @@ fn a_text_file_may_be_named_after_its_result() {
 }
 
 #[test]
+fn the_episodes_of_a_monitor_are_at_the_sum_of_their_lengths() {
+    let text =
+        "#{\"t_start\": 1.5, \"env_id\": \"CartPole-v1\"}\nr,l,t\r\n-2.5,20,0.1\r\n3.0,12,0.2\r\n";
+    assert_eq!(
+        points("logs/0.monitor.csv", text, 0),
+        "episode_reward@20=-2.5 episode_length@20=20 episode_reward@32=3 episode_length@32=12"
+    );
+}
+
+#[test]
 fn each_column_is_a_curve_over_steps_or_epochs() {
     for (path, text, expected) in [
         ("log.csv", "# run 1\nepoch;loss\n1;0,9\n", "loss@1=0.9"),
