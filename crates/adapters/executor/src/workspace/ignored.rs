@@ -39,7 +39,7 @@ pub(crate) fn explain((work, below): (&Path, &str), console: &[&str]) -> Option<
         let directory = from_start.parent().filter(|parent| is_in_ignored && parent.file_name().is_some());
         let whole = directory.map_or(String::new(), |parent| format!(" (`--include {}` for its directory)", quoted(parent)));
         Some(format!(
-            "{0} is git-ignored (by `{rule}`), so it was not submitted. If it is an input, add `--include {1}`{whole}, or `!{0}` to .musterignore",
+            "{0} is git-ignored (by `{rule}`), so it is never submitted. If your checkout has it and it is an input, add `--include {1}`{whole}, or `!{0}` to .musterignore",
             path.display(),
             quoted(&from_start)
         ))

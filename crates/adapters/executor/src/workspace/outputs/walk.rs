@@ -133,8 +133,8 @@ impl<F: FnMut(&str, Seen)> Walk<F> {
         let stat = statat(parent, name, AtFlags::SYMLINK_NOFOLLOW)?;
         let kind = match FileType::from_raw_mode(stat.st_mode) {
             FileType::Directory if self.skips_caches && CACHE_DIRECTORIES.contains(&name) => {
-                if ![".git", "__pycache__"].contains(&name) && self.caches.len() < MAX_CACHES {
-                    self.caches.push(path.to_owned());
+                if ![".git", "__pycache__"].contains(&name) {
+                    self.note_cache(path);
                 }
                 return Ok(());
             }
@@ -173,6 +173,12 @@ impl<F: FnMut(&str, Seen)> Walk<F> {
         Ok(())
     }
 
+    fn note_cache(&mut self, path: &str) {
+        if self.caches.len() < MAX_CACHES {
+            self.caches.push(path.to_owned());
+        }
+    }
+
     /// Returns the number of entries. `prefix` is empty or ends with a slash.
     fn directory(&mut self, directory: &OwnedFd, prefix: &str) -> io::Result<usize> {
         let (mut names, mut count) = (BTreeSet::new(), 0);
@@ -184,6 +190,7 @@ impl<F: FnMut(&str, Seen)> Walk<F> {
             }
             count += 1;
             if self.skips_caches && !prefix.is_empty() && CACHE_MARKERS.contains(&&*name) {
+                self.note_cache(prefix.trim_end_matches('/'));
                 return Ok(count);
             }
             if self.entries_left == 0 {

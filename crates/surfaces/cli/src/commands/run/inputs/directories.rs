@@ -1,16 +1,28 @@
 //! The directories that the code writes into without making them, because an earlier run or the user has.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::lines::{context_of, has_output_word};
 use crate::commands::run::included::normalized;
 
-/// Code that makes a directory does not need it. Code that tests or lists it would take an empty one for a result.
-const GUARDS: [&str; 11] = [
-    "mkdir", "makedirs", "exists", "isdir", "is_dir", "listdir", "scandir", "iterdir", "-d ",
-    "-e ", "ls ",
-];
+/// Code that makes a directory does not need it. Code that lists it would take an empty one for a result.
+const MAKES_OR_LISTS: [&str; 6] = ["mkdir", "makedirs", "listdir", "scandir", "iterdir", "ls "];
+/// So may code that tests it. But most tests are of other paths, so they count only with the directory's name or variable.
+const TESTS: [&str; 5] = ["exists", "isdir", "is_dir", "-d ", "-e "];
+
+fn has_call(line: &str, calls: &[&str]) -> bool {
+    let starts_word = |(at, _): (usize, &str)| !line[..at].ends_with(char::is_alphanumeric);
+    let mut uses = calls.iter().flat_map(|call| line.match_indices(call));
+    uses.any(starts_word)
+}
+
+/// The words of a line that may name a variable, or the option that sets it.
+fn variables_in(line: &str) -> impl Iterator<Item = String> {
+    let words = line.split(|letter: char| !letter.is_alphanumeric() && !"_-".contains(letter));
+    let is_own = |word: &&str| !["", "os", "path", "Path", "join", "self", "args"].contains(word);
+    (words.map(|word| word.trim_matches('-')).filter(is_own)).map(|word| word.replace('-', "_"))
+}
 
 #[derive(Default)]
 pub(super) struct OutputDirectories {
@@ -18,19 +30,15 @@ pub(super) struct OutputDirectories {
     written: BTreeSet<PathBuf>,
     /// These are only named like outputs.
     named: BTreeSet<PathBuf>,
-    /// A line names each of these without writing to it, so a variable may hold it.
-    mentioned: BTreeSet<PathBuf>,
-    /// The lines that have one of [`GUARDS`].
+    /// A line names each of these without writing to it, so one of its variables may hold it.
+    mentioned: BTreeMap<PathBuf, BTreeSet<String>>,
+    /// The lines that make, list or test a path.
     guards: BTreeSet<String>,
 }
 
 impl OutputDirectories {
     pub(super) fn see_line(&mut self, line: &str) {
-        let starts_word = |(at, _): (usize, &str)| !line[..at].ends_with(char::is_alphanumeric);
-        if GUARDS
-            .iter()
-            .any(|word| line.match_indices(word).any(starts_word))
-        {
+        if has_call(line, &MAKES_OR_LISTS) || has_call(line, &TESTS) {
             self.guards.insert(line.to_owned());
         }
     }
@@ -46,7 +54,8 @@ impl OutputDirectories {
         let whole = normalized(&base.join(fixed));
         let is_directory = fixed == text && whole.is_dir();
         if is_directory && !(is_written && line.contains("join(")) {
-            self.mentioned.insert(whole.clone());
+            let variables = self.mentioned.entry(whole.clone()).or_default();
+            variables.extend(variables_in(line));
         }
 
         let is_read = context.contains("load") || context.contains("read");
@@ -69,20 +78,22 @@ impl OutputDirectories {
         self.written.insert(directory);
     }
 
-    /// Those that exist here. A guard on a variable may concern any directory that a line names as a whole.
+    /// Those that exist here, unless the code guards them. A variable may hold any that is not `written` by its own name.
     pub(super) fn needed(self) -> BTreeSet<PathBuf> {
         let is_guarded = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
-            let may_be_in_variable = self.mentioned.contains(path);
-            self.guards
-                .iter()
-                .any(|line| may_be_in_variable || line.contains(&*name))
+            let variables = self.mentioned.get(path);
+            let may_be_in_variable = variables.is_some() || !self.written.contains(path);
+            let has_variable = |line: &str| {
+                variables.is_some_and(|known| variables_in(line).any(|word| known.contains(&word)))
+            };
+            self.guards.iter().any(|line| {
+                line.contains(&*name)
+                    || may_be_in_variable && (has_call(line, &MAKES_OR_LISTS) || has_variable(line))
+            })
         };
-        let written = self.written.iter().filter(|path| !is_guarded(path));
-        let named = self.named.iter().filter(|_| self.guards.is_empty());
-        written
-            .chain(named)
-            .filter(|path| path.is_dir())
+        let all = self.written.union(&self.named);
+        all.filter(|path| !is_guarded(path) && path.is_dir())
             .cloned()
             .collect()
     }
