@@ -40,8 +40,10 @@ pub(super) struct Columns {
     printed: HashSet<String>,
     /// The previous line belonged to the table.
     is_adjacent: bool,
-    /// The previous line was a header with results and no counter.
+    /// The previous line was a header that lacks either a counter or a known result.
     follows_summary_header: bool,
+    /// The last line with words may be the header of another table that is as wide as this one.
+    follows_other_header: bool,
 }
 
 impl Columns {
@@ -53,13 +55,34 @@ impl Columns {
     pub(super) fn read(&mut self, line: &str) -> Row {
         let row = self.row_of(line);
         self.is_adjacent = !matches!(row, Row::Other);
+        if !self.names.is_empty() && line.contains(char::is_alphanumeric) {
+            self.follows_other_header = !self.is_adjacent && self.is_other_header(line);
+        }
         match !self.is_adjacent && self.is_row_of_summary(line) {
             true => Row::Unclear,
             false => row,
         }
     }
 
-    /// Whether it is the first row of a table of results that has no counter, as for final results by model or class.
+    /// pandas prints no name above its index. Single spaces separate the words of a message too.
+    fn is_other_header(&self, line: &str) -> bool {
+        let lower = line[..line.floor_char_boundary(MAX_LINE_BYTES)].to_ascii_lowercase();
+        let cells = cells(&lower);
+        let is_aligned = lower.contains(BORDERS) || lower.trim().contains("  ");
+        let is_message = !is_aligned
+            && (cells.iter().all(|cell| !is_result(cell))
+                || ["best", "sav", "improv"]
+                    .iter()
+                    .any(|word| lower.contains(word)));
+        (cells.len()..=cells.len() + 1).contains(&self.names.len())
+            && cells
+                .iter()
+                .all(|cell| cell.starts_with(char::is_alphabetic) && !cell.contains([':', '=']))
+            && !is_message
+    }
+
+    /// Whether it is the first row of a table of results that has no counter, as for final results by model or class,
+    /// or of one that has a counter and no known result.
     fn is_row_of_summary(&mut self, line: &str) -> bool {
         if line.len() > MAX_LINE_BYTES || !line.contains(char::is_alphanumeric) {
             return false;
@@ -75,7 +98,8 @@ impl Columns {
             cell.contains('.') && cell.starts_with(|first: char| first.is_ascii_digit())
         };
         let has_value = cells.iter().any(is_fraction);
-        self.follows_summary_header = has_result
+        let has_counter = cells.first().is_some_and(|cell| is_among(cell, COUNTERS));
+        self.follows_summary_header = (has_result || has_counter)
             && !cells.iter().any(|cell| cell.parse::<f64>().is_ok())
             && !line.contains('.');
         follows_header && has_value && !has_result
@@ -125,7 +149,7 @@ impl Columns {
             .get(1)
             .is_some_and(|cell| cell.trim_end_matches(',').parse::<f64>().is_ok());
         match self.values_of(&cells) {
-            Some(row) if self.is_adjacent || self.is_next(first) => {
+            Some(row) if self.is_adjacent || self.is_next(first) && !self.follows_other_header => {
                 let before = self.last.map_or(0, |(last, _)| last);
                 self.last = Some((first, first.saturating_sub(before)));
                 let is_new = self.printed.len() == MAX_ROWS || self.printed.insert(cells.join(" "));

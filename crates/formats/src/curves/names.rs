@@ -112,13 +112,25 @@ pub(super) fn is_evaluation(word: &str) -> bool {
     is_split(word) && !word.starts_with("train")
 }
 
+/// The part of the data that a field such as `is_test=true` or `is_train=false` names, if it is not that for training.
+pub(super) fn split_of_flag<'a>(name: &'a str, value: &str) -> Option<&'a str> {
+    let split = name.strip_prefix("is_").filter(|split| is_split(split))?;
+    match value {
+        "true" | "True" if is_evaluation(split) => Some(split),
+        "false" | "False" if !is_evaluation(split) => Some("eval"),
+        _ => None,
+    }
+}
+
 /// The part of the data that a line names in a field, as in `split=val` or `'phase': 'test'`. Training is what a plain name means.
 pub(super) fn split_field(line: &str) -> Option<&str> {
     static FIELD: LazyLock<regex::Regex> = LazyLock::new(|| {
-        regex::Regex::new(r#"(?-u)\b(?:split|phase|mode|stage|subset|set|type|kind|event)['"]? *[:=] *['"]?(\w+)"#)
+        regex::Regex::new(r#"(?-u)\b(split|phase|mode|stage|subset|set|type|kind|event|is_\w+)['"]? *[:=] *['"]?(\w+)"#)
             .expect("the tests compile it")
     });
-    let mut values = FIELD.captures_iter(line).filter_map(|found| found.get(1));
-    let split = values.find(|value| is_split(value.as_str()))?.as_str();
+    let mut fields = FIELD.captures_iter(line).map(|found| found.extract().1);
+    let split = fields.find_map(|[name, value]| {
+        split_of_flag(name, value).or(is_split(value).then_some(value))
+    })?;
     (!split.starts_with("train")).then_some(split)
 }

@@ -144,6 +144,9 @@ impl TextCurves {
         if self.epoch.or(self.step).is_none() && step.is_some() {
             self.stated.step = step;
             self.order.see(step, &[]);
+        } else if self.epoch.is_none() && self.step.is_some() {
+            self.stated.is_same_counter |= step == self.step;
+            self.step = self.step.max(step.filter(|_| self.stated.is_same_counter));
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use super::Content;
 use super::rows::Row;
 use crate::curves::labels::Labels;
-use crate::curves::names::{is_among, is_evaluation, is_result, is_split};
+use crate::curves::names::{is_among, is_evaluation, is_result, is_split, parts, split_of_flag};
 use crate::curves::series::continues;
 use crate::curves::steps::Phase;
 
@@ -31,9 +31,17 @@ pub(super) fn group_of(row: &Row) -> String {
             || is_in(name, "type kind event") && is_split(text)
     };
     let texts = row.texts.iter().filter(is_group);
+    // Beside a `val_loss`, a flag only says that the row has an evaluation too.
+    let has_splits = || (row.numbers.iter()).any(|(name, _)| parts(name).any(is_evaluation));
+    let flags = (row.texts.iter()).filter_map(|(name, text)| split_of_flag(name, text));
     numbers
         .map(|(name, number)| format!("{name}{number}/"))
         .chain(texts.map(|(_, text)| format!("{text}/")))
+        .chain(
+            flags
+                .filter(|_| !has_splits())
+                .map(|split| format!("{split}/")),
+        )
         .collect()
 }
 

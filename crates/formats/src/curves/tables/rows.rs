@@ -10,7 +10,7 @@ use super::numbers::{Numbers, wrapped_number};
 use super::summaries::Summaries;
 use super::{STEP_COLUMNS, TRAINER_STATE, stem_and_extension};
 use crate::curves::json;
-use crate::curves::names::{is_among, is_result};
+use crate::curves::names::{is_among, is_result, split_of_flag};
 use crate::table;
 
 /// The cells of one row.
@@ -203,11 +203,12 @@ fn history_rows(text: &str) -> impl Iterator<Item = Row> {
     })
 }
 
-/// Each row has the reward, length and end time of an episode. Its step is the sum of the lengths so far.
+/// Each row has the reward, length and end time of an episode. Its step is the episode's number: each environment has its own file,
+/// so the lengths do not add up to the steps of the training.
 fn episode_rows(text: &str) -> impl Iterator<Item = Row> {
-    let mut timesteps = 0.0;
+    let mut episode = 0.0;
     csv_rows(&text[text.find('\n').unwrap_or(0)..], b',', false).map(move |mut row| {
-        timesteps += row.number("l").unwrap_or(0.0);
+        episode += 1.0;
         row.remove("t");
         for (name, _) in &mut row.numbers {
             match name.as_str() {
@@ -216,7 +217,7 @@ fn episode_rows(text: &str) -> impl Iterator<Item = Row> {
                 _ => {}
             }
         }
-        row.numbers.push(("total_timesteps".to_owned(), timesteps));
+        row.numbers.push(("episode".to_owned(), episode));
         row
     })
 }
@@ -232,6 +233,9 @@ fn object_row(line: u64, object: &Map<String, Value>) -> Row {
         let text = match value {
             Value::String(text) if row.number(name).is_none() => text.clone(),
             Value::Array(_) => value.to_string(),
+            Value::Bool(flag) if split_of_flag(name, &flag.to_string()).is_some() => {
+                flag.to_string()
+            }
             _ => continue,
         };
         // Other strings of digits are identifiers.
@@ -269,26 +273,76 @@ pub(super) fn is_counter(name: &str) -> bool {
     counters.any(|counter| counter.eq_ignore_ascii_case(name))
 }
 
+/// A later stage may append a table with its own header.
+fn is_next_header(row: &table::Row, header: &[String]) -> bool {
+    let count = row.cells().count();
+    if (0..count).any(|column| row.number(column).is_some()) {
+        return false;
+    }
+    // pandas leaves the first name empty.
+    let names = Vec::from_iter(row.cells().skip_while(|cell| cell.is_empty()));
+    let is_name = |cell: &&str| {
+        cell.starts_with(char::is_alphabetic) && !is_missing(cell) && wrapped_number(cell).is_none()
+    };
+    let has_result = names
+        .iter()
+        .any(|name| is_result(&name.to_ascii_lowercase()));
+    names.iter().any(|name| is_counter(name))
+        || header.iter().any(|name| is_counter(name))
+            && (count == header.len() || has_result)
+            && names.iter().all(is_name)
+            && HashSet::<&&str>::from_iter(&names).len() == names.len()
+            && names.len() > 1
+}
+
+/// The names of a header's columns. Those that give no curve are empty.
+fn names_in(row: &table::Row, has_epoch_index: bool) -> Vec<String> {
+    let mut header = Vec::from_iter(row.cells().map(str::to_owned));
+    // pandas gives this name to an index that it has read back.
+    header
+        .iter_mut()
+        .filter(|name| name.starts_with("Unnamed: "))
+        .for_each(String::clear);
+    // NumPy's `savetxt` writes the header as a comment.
+    if let Some(name) = header
+        .first()
+        .and_then(|name| name.strip_prefix("# "))
+        .filter(|name| is_counter(name))
+    {
+        header[0] = name.to_owned();
+    }
+    if let Some(index) = header
+        .first_mut()
+        .filter(|name| has_epoch_index && name.is_empty())
+    {
+        "epoch".clone_into(index);
+    }
+    // A logger also starts the header with its time, which may have a comma, and with numbers such as its process id.
+    if header
+        .first()
+        .is_some_and(|name| name.matches(':').count() >= 2)
+    {
+        let prefix = header.iter_mut().take_while(|name| !is_counter(name));
+        prefix
+            .filter(|name| !name.starts_with(char::is_alphabetic))
+            .for_each(String::clear);
+    }
+    make_unique(header.iter_mut());
+    header
+}
+
 fn csv_rows(text: &str, delimiter: u8, has_epoch_index: bool) -> impl Iterator<Item = Row> {
     let mut header: Vec<String> = Vec::new();
     let mut numbers = Numbers::new(delimiter);
     let mut summaries = Summaries::default();
     table::rows(text, delimiter).filter_map(move |cells| {
-        // A later stage may append its own header.
         let (line, count) = (cells.line, cells.cells().count());
-        if header.is_empty() || (0..count).all(|column| cells.number(column).is_none()) && cells.cells().any(is_counter) {
-            header = Vec::from_iter(cells.cells().map(str::to_owned));
-            // pandas gives this name to an index that it has read back.
-            header.iter_mut().filter(|name| name.starts_with("Unnamed: ")).for_each(String::clear);
-            // NumPy's `savetxt` writes the header as a comment.
-            if let Some(name) = header.first().and_then(|name| name.strip_prefix("# ")).filter(|name| is_counter(name)) {
-                header[0] = name.to_owned();
-            }
-            if let Some(index) = header.first_mut().filter(|name| has_epoch_index && name.is_empty()) {
-                "epoch".clone_into(index);
-            }
-            make_unique(header.iter_mut());
-            return None;
+        if header.is_empty() || is_next_header(&cells, &header) {
+            let had_counter = header.iter().any(|name| is_counter(name));
+            header = names_in(&cells, has_epoch_index);
+            let fault = || format!("line {line} starts another table, which has no step or epoch and is skipped");
+            let is_skipped = had_counter && !header.iter().any(|name| is_counter(name));
+            return is_skipped.then(|| Row::faulty(line, "header", fault()));
         }
         let mut row = Row { line, ..Row::default() };
         if let Err(error) = cells.check_length(header.len()) {

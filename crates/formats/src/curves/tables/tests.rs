@@ -33,13 +33,39 @@ fn a_text_file_may_be_named_after_its_result() {
 }
 
 #[test]
-fn the_episodes_of_a_monitor_are_at_the_sum_of_their_lengths() {
+fn the_episodes_of_a_monitor_are_numbered() {
     let text =
         "#{\"t_start\": 1.5, \"env_id\": \"CartPole-v1\"}\nr,l,t\r\n-2.5,20,0.1\r\n3.0,12,0.2\r\n";
     assert_eq!(
         points("logs/0.monitor.csv", text, 0),
-        "episode_reward@20=-2.5 episode_length@20=20 episode_reward@32=3 episode_length@32=12"
+        "episode_reward@1=-2.5 episode_length@1=20 episode_reward@2=3 episode_length@2=12"
     );
+}
+
+#[test]
+fn other_tables_splits_and_prefixes_stay_out_of_the_curves() {
+    for (text, expected) in [
+        ("epoch,loss\n1,0.5\nhorizon,mse\n24,12.5\n", "loss@1=0.5"),
+        ("epoch,loss,acc\n1,0.5,\n,a,b\n7,2.5,1\n", "loss@1=0.5"),
+        (
+            "epoch,loss\n1,0.5\nresumed,n/a\n2,0.25\n",
+            "loss@1=0.5 loss@2=0.25",
+        ),
+        (
+            "10:00:01,111,epoch,loss\n10:00:02,250,1,0.5\n",
+            "loss@1=0.5",
+        ),
+        (
+            "epoch,loss,is_train\n1,0.5,True\n2,9,False\n",
+            "loss@1=0.5 eval/loss@2=9",
+        ),
+        (
+            "{\"epoch\":1,\"loss\":0.5}\n{\"epoch\":2,\"loss\":9,\"is_test\":true}\n",
+            "loss@1=0.5 test/loss@2=9",
+        ),
+    ] {
+        assert_eq!(points("log.csv", text, 0), expected, "{text}");
+    }
 }
 
 #[test]

@@ -8,6 +8,8 @@ const MAX_KINDS: usize = 1_000;
 #[derive(Debug, Default)]
 pub(super) struct StatedStep {
     pub(super) step: Option<i64>,
+    /// It has equalled the step of an ordinary line, so it also continues that.
+    pub(super) is_same_counter: bool,
     /// The step that each kind of line took last, or `None` once it is counted.
     taken: BTreeMap<Vec<String>, Option<i64>>,
 }

@@ -148,12 +148,9 @@ impl Handle {
                     ..tables::Earlier::default()
                 };
                 let content = tables::read(path, &text, &earlier, true).unwrap_or_default();
-                curves.warnings.extend(
-                    content
-                        .faults
-                        .values()
-                        .map(|fault| format!("{path}: {fault}")),
-                );
+                // A plain log with commas is no faulty table.
+                let faults = content.faults.values().filter(|_| content.has_curves());
+                (curves.warnings).extend(faults.map(|fault| format!("{path}: {fault}")));
                 let scalars = Vec::from_iter(content.scalars());
                 (Source::Table, inside, scalars)
             } else {

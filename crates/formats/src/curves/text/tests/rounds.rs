@@ -348,6 +348,27 @@ fn a_fraction_that_counts_something_else_is_no_step() {
 }
 
 #[test]
+fn a_final_result_follows_the_last_step_of_any_form() {
+    let text = "step 3 val loss 0.5\nmetric: loss=2 step=3\nmetric: loss=1 step=5\ntest acc 0.75";
+    assert!(read(text).ends_with("test_acc@5=0.75"), "{}", read(text));
+}
+
+#[test]
+fn a_row_below_another_header_does_not_continue_the_table() {
+    let table = "epoch  loss  acc\n1  0.5  0.25\n";
+    for (between, continues) in [
+        ("Saving best loss", true),
+        ("writing a file", true),
+        ("k recall ndcg", false),
+        ("| k | a | b |\n|---|---|---|", false),
+        ("Samples:\n   actual  predicted", false),
+    ] {
+        let points = read(&format!("{table}{between}\n2  0.4  0.3"));
+        assert_eq!(points.contains("loss@2=0.4"), continues, "{between}");
+    }
+}
+
+#[test]
 fn the_repetition_of_the_best_epoch_does_not_extend_its_curves() {
     let training = "Epoch 1 loss 2\nvalid recall 0.75\nEpoch 2 loss 1\n";
     for (end, expected) in [
