@@ -296,16 +296,22 @@ fn own_files_in_the_directory_of_an_untracked_environment_are_submitted() {
 fn ignored_files_that_a_walk_selects_are_named() {
     let lab = Lab::new();
     let node = lab.one();
-    let script = "import os\nfor top, _, names in os.walk(os.getcwd()):\n  for name in names:\n    if name.endswith(('.tsv', '.csv')): print(name)";
-    let files = [
-        (".gitignore", "extra.*"),
-        ("t.py", script),
-        ("in/a.csv", "1"),
-        ("in/extra.csv", "2"),
-        ("in/extra.md", "3"),
-    ];
-    let said = ran(&node, &checkout(&lab, &files), "python3 t.py", &[]).said;
-    assert!(said.contains("`--include in/extra.csv`"), "{said}");
+    for script in [
+        "import os\nfor top, _, names in os.walk(os.getcwd()):\n  for name in names:\n    if name.endswith(('.tsv', '.csv')): print(name)",
+        "import os\nroot = '.'\nfor _, _, names in os.walk(root):\n  print(sum(name.endswith('.csv') for name in names))",
+        "import argparse, os\np = argparse.ArgumentParser()\np.add_argument('--data-root', default='.')\n\
+         print([n for _, _, ns in os.walk(p.parse_args().data_root) for n in ns if n.endswith('.csv')])",
+    ] {
+        let files = [
+            (".gitignore", "extra.*"),
+            ("t.py", script),
+            ("in/a.csv", "1"),
+            ("in/extra.csv", "2"),
+            ("in/extra.md", "3"),
+        ];
+        let said = ran(&node, &checkout(&lab, &files), "python3 t.py", &[]).said;
+        assert!(said.contains("`--include in/extra.csv`"), "{script}{said}");
+    }
 }
 
 #[test]

@@ -55,6 +55,27 @@ pub(super) fn lists_directory(line: &str) -> bool {
         .any(|call| line.contains(call))
 }
 
+/// Whether the arguments of a call begin with the start directory, or with a variable or option that `module` sets to it.
+fn is_start_directory(arguments: &str, module: &str) -> bool {
+    let is_start = |text: &str| START_DIRECTORY.iter().any(|start| text.starts_with(start));
+    let first = arguments
+        .lines()
+        .next()
+        .unwrap_or_default()
+        .replace("()", "");
+    let first = first.split([',', ')']).next().unwrap_or_default();
+    let name = first.rsplit('.').next().unwrap_or_default();
+    let sets_it = |line: &str| {
+        let line = line.replace('-', "_").replace(' ', "");
+        let value = match line.contains(&format!("'__{name}'")) {
+            true => line.split_once("default="),
+            false => line.split_once(&format!("{name}=")),
+        };
+        value.is_some_and(|(_, value)| is_start(value))
+    };
+    is_start(arguments) || !name.is_empty() && module.lines().any(sets_it)
+}
+
 /// The glob for a file name with placeholders, such as `w{fold}.csv` or `w%d.csv`.
 fn pattern_of_template(name: &str) -> Option<String> {
     let start = &name[..name.find(['{', '%'])?];
@@ -117,13 +138,13 @@ impl Scan<'_> {
             });
         for (call, pattern) in LISTINGS {
             let calls = text.split(call).skip(1);
-            for rest in
-                calls.filter(|rest| START_DIRECTORY.iter().any(|start| rest.starts_with(start)))
-            {
-                let filters = rest
-                    .lines()
-                    .take(FILTER_LINES)
-                    .filter(|line| line.contains("if ") || line.contains("filter("));
+            for rest in calls.filter(|rest| is_start_directory(rest, &text)) {
+                let is_filter = |line: &&str| {
+                    ["if ", "filter(", "endswith("]
+                        .iter()
+                        .any(|word| line.contains(word))
+                };
+                let filters = rest.lines().take(FILTER_LINES).filter(is_filter);
                 let literals = filters.flat_map(|line| line.split('\'').skip(1).step_by(2));
                 for end in literals.filter(|text| {
                     Path::new(&format!("a{text}"))
