@@ -27,7 +27,7 @@ const FIELDS: [(&str, &str); 12] = [
         "duration run_time runtime elapsed execution_time",
     ),
     ("start", "start_time starting_time scheduled_time started"),
-    ("end", "end_time deletion_time finish_time ended"),
+    ("end", "end_time deletion_time finish_time ended finished"),
     ("num_gpu", "gpu_num num_gpus n_gpus ngpus gpus gpu_count"),
     ("cpus", "cpu_num num_cpus num_cpu ncpus cores cpu_milli"),
     ("mem_mib", "memory_mib"),
@@ -398,11 +398,14 @@ impl Cells<'_> {
             .filter(|number| (0.0..MAX_NUMBER).contains(number));
         let wrong = || {
             let problem = match self.dates.is_ambiguous(text) {
-                true => "and no row shows which number is the month; write",
-                false => "not a number, seconds, HH:MM:SS or",
+                true => {
+                    "and no row shows which number is the month; write a date such as 2026-03-01 10:00"
+                }
+                false if field > END => "not a number",
+                false => "not a number, seconds, HH:MM:SS or a date such as 2026-03-01 10:00",
             };
             invalid(format!(
-                "line {}: {} is {text:?}, {problem} a date such as 2026-03-01 10:00",
+                "line {}: {} is {text:?}, {problem}",
                 self.row.line, self.table.header[at]
             ))
         };

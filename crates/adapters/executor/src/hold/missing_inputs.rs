@@ -229,7 +229,7 @@ fn describe(action: &str, names: &[&str]) -> Option<String> {
         count => format!(" and {count} more"),
     };
     Some(format!(
-        "the job {action} {}{more}, which you have but did not submit; if it is an input, add `{}`",
+        "the job {action} {}{more}, which you have but did not submit; if it is an input, add `{}` to `muster run`",
         named.join(", "),
         Vec::from_iter(named.iter().map(option)).join(" ")
     ))

@@ -92,7 +92,7 @@ fn source_hint(error: &Error) -> String {
                 "name a directory below, or exclude files with lines in .musterignore; many small files of a data set load faster from a few archives, too".to_owned()
             }
             Error::LinkLeavesData { path, .. } => format!(
-                "put a copy that has the files themselves (`cp -rL DIR COPY`), or exclude it with the line /{path} in DIR/.musterignore; `run --include DIR/{path}` then adds its target"
+                "put a copy that has the files themselves (`cp -rL DIR COPY`), or exclude it with the line /{path} in DIR/.musterignore; if it leads to a directory, `run --include DIR/{path}` then adds that"
             ),
             Error::BadPath { path, .. } => {
                 format!("exclude it with the line /{path} in .musterignore")

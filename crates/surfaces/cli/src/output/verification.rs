@@ -128,8 +128,16 @@ fn points(metric: &VerifiedMetric) -> String {
 }
 
 fn greatest(metric: &VerifiedMetric) -> String {
+    // A subtraction leaves noise in the last digits.
+    let exact = &metric.greatest_difference;
+    let rounded = exact
+        .parse()
+        .and_then(|exact: f64| format!("{exact:.5e}").parse::<f64>());
     match metric.greatest_at_step {
-        Some(step) => format!("{} at step {step}", metric.greatest_difference),
+        Some(step) => format!(
+            "{} at step {step}",
+            rounded.map_or(exact.clone(), |number| number.to_string())
+        ),
         None => String::new(),
     }
 }
