@@ -250,7 +250,8 @@ impl LineMetrics {
             self.overwritten.see_last(shown);
             let shown = shown.rsplit('\u{8}').find(|text| !text.is_empty());
             let shown = shown.unwrap_or_default();
-            let scalars = self.keras.settle(shown, self.text.read(shown));
+            let scalars = self.text.read(shown);
+            let scalars = self.keras.settle(shown, scalars, self.text.has_counters());
             self.found
                 .extend(scalars.into_iter().map(|scalar| (scalar, Form::Text)));
         } else if !self.has_only_patterns {
@@ -286,8 +287,9 @@ impl LineMetrics {
         for (values, step) in self.trainer.ready(now_ms) {
             self.add(values, step, Form::Counted);
         }
-        let held = self.keras.held.extract_if(.., |_| now_ms == u64::MAX);
-        self.found.extend(held.map(|scalar| (scalar, Form::Text)));
+        if now_ms == u64::MAX {
+            (self.found).extend(self.keras.finish().map(|scalar| (scalar, Form::Text)));
+        }
         for (point, form) in &self.found {
             self.mixtures.see(point, *form);
         }

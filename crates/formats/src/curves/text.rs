@@ -19,8 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use regex::Regex;
 
-pub(super) use self::filter::{Filter, KERAS_BAR, MAX_COUNTED_LINE_BYTES};
-use self::filter::{Part, is_of_keras};
+use self::filter::Part;
+pub(super) use self::filter::{Filter, KERAS_BAR, MAX_COUNTED_LINE_BYTES, is_of_keras};
 use self::headings::Headings;
 use self::mentions::{Mention, Mentions};
 use self::position::{COUNTER, Counters, take_counters};

@@ -1,15 +1,23 @@
-//! The interim state of a bar of Keras 3, which stays on the screen if a callback prints at the end of an epoch.
+//! The bars of Keras that look like the end of an epoch, and are none. Only later lines show that.
 //!
-//! It looks like a final state, but has other values. Only the backspaces before the bar's next state show that it was none.
+//! An interim state stays on the screen if a callback prints at the end of an epoch; backspaces then precede the bar's next state.
+//! An evaluation before the training is followed by the heading of the first epoch.
 
-use crate::curves::text::KERAS_BAR;
+use crate::curves::text::{KERAS_BAR, is_of_keras};
 use crate::events::Scalar;
+
+/// Further bars without an epoch are of a loop that fits one epoch at a time, and must not wait.
+const MAX_EARLY_BARS: usize = 2;
 
 #[derive(Debug, Default)]
 pub(super) struct Keras {
     /// The points of a full bar that may still be drawn again.
-    pub(super) held: Vec<Scalar>,
+    held: Vec<Scalar>,
     is_continued: bool,
+    /// The points of the bars before any epoch.
+    early: Vec<Scalar>,
+    early_bars: usize,
+    is_training: bool,
 }
 
 impl Keras {
@@ -21,12 +29,38 @@ impl Keras {
     }
 
     /// Takes a line with its points, and returns those that are now final.
-    pub(super) fn settle(&mut self, line: &str, mut points: Vec<Scalar>) -> Vec<Scalar> {
+    pub(super) fn settle(
+        &mut self,
+        line: &str,
+        points: Vec<Scalar>,
+        has_counters: bool,
+    ) -> Vec<Scalar> {
+        let is_summary = !points.is_empty() && (is_of_keras(line) || KERAS_BAR.is_match(line));
+        let ready = self.without_interim(line, points);
+        if self.is_training || !is_summary && !starts_epoch(line) {
+            return ready;
+        }
+        self.early.extend(ready);
+        self.early_bars += 1;
+        if starts_epoch(line) {
+            for point in &mut self.early {
+                point.tag.insert_str(0, "before_training/");
+            }
+        } else if !has_counters && !line.contains(" - val_") && self.early_bars <= MAX_EARLY_BARS {
+            return Vec::new();
+        }
+        self.is_training = true;
+        std::mem::take(&mut self.early)
+    }
+
+    /// The points that still wait, at the end of the output.
+    pub(super) fn finish(&mut self) -> impl Iterator<Item = Scalar> {
+        self.early.drain(..).chain(self.held.drain(..))
+    }
+
+    fn without_interim(&mut self, line: &str, mut points: Vec<Scalar>) -> Vec<Scalar> {
         let is_bar = line.contains('━') && KERAS_BAR.is_match(line);
-        let starts_epoch = line
-            .strip_prefix("Epoch ")
-            .is_some_and(|rest| rest.contains('/') && !rest.contains(' '));
-        if !is_bar && !starts_epoch {
+        if !is_bar && !starts_epoch(line) {
             return points;
         }
         let mut ready = std::mem::take(&mut self.held);
@@ -41,9 +75,35 @@ impl Keras {
     }
 }
 
+fn starts_epoch(line: &str) -> bool {
+    let count = line.strip_prefix("Epoch ");
+    count.is_some_and(|count| count.contains('/') && !count.contains(' '))
+}
+
 #[cfg(test)]
 mod tests {
     use super::super::overwritten::tests::read;
+
+    fn points(text: &str) -> String {
+        let points = read(text).take(u64::MAX).into_iter();
+        let points = points.map(|(one, _)| format!("{}@{}={}", one.tag, one.step, one.value));
+        Vec::from_iter(points).join(" ")
+    }
+
+    #[test]
+    fn an_evaluation_before_the_first_epoch_has_its_own_curve() {
+        for bar in [
+            "4/4 ━━━━ 0s 6ms/step",
+            "4/4 ━━━━ 1s 6ms/step",
+            "4/4 - 0s - 6ms/step",
+            "4/4 [====] - 0s 6ms/step",
+        ] {
+            let text = format!("{bar} - loss: 4.5\nEpoch 1/2\n{bar} - loss: 0.5\n");
+            assert_eq!(points(&text), "before_training/loss@0=4.5 loss@1=0.5");
+            let text = format!("{bar} - loss: 4.5\n").repeat(3);
+            assert_eq!(points(&text), "loss@0=4.5 loss@1=4.5 loss@2=4.5");
+        }
+    }
 
     #[test]
     fn a_full_bar_that_is_drawn_again_after_a_message_gives_its_final_values() {
@@ -55,9 +115,7 @@ mod tests {
             let text = format!(
                 "Epoch 1/2\n{bar} 0.51\nEpoch 1: saving model to a/b.keras\n{backspaces}{bar} 0.49\nEpoch 2/2\n{bar} 0.25\n"
             );
-            let points = read(&text).take(u64::MAX).into_iter();
-            let points = points.map(|(one, _)| format!("{}@{}={}", one.tag, one.step, one.value));
-            assert_eq!(Vec::from_iter(points).join(" "), expected);
+            assert_eq!(points(&text), expected);
         }
     }
 }

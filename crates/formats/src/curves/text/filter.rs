@@ -64,7 +64,7 @@ pub(in crate::curves) enum Filter {
 }
 
 /// Whether it is the line that Keras prints for an epoch or an evaluation.
-pub(super) fn is_of_keras(line: &str) -> bool {
+pub(in crate::curves) fn is_of_keras(line: &str) -> bool {
     static START: LazyLock<Regex> =
         LazyLock::new(|| compiled(r"^ *[0-9]+/[0-9]+ [^:]*[0-9][mu]?s/(?:step|sample) - [a-z_]"));
     START.is_match(line)
