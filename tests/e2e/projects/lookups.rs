@@ -298,6 +298,7 @@ fn ignored_files_that_a_walk_selects_are_named() {
     let node = lab.one();
     for script in [
         "import os\nfor top, _, names in os.walk(os.getcwd()):\n  for name in names:\n    if name.endswith(('.tsv', '.csv')): print(name)",
+        "import os\nprint(os.listdir('ni'[::-1]))",
         "import os\nroot = '.'\nfor _, _, names in os.walk(root):\n  print(sum(name.endswith('.csv') for name in names))",
         "import argparse, os\np = argparse.ArgumentParser()\np.add_argument('--data-root', default='.')\n\
          print([n for _, _, ns in os.walk(p.parse_args().data_root) for n in ns if n.endswith('.csv')])",

@@ -88,6 +88,8 @@ struct Scan<'a> {
     assigned: BTreeSet<String>,
     /// The first names of the imported modules.
     imported: BTreeSet<String>,
+    /// A module lists some directory.
+    has_listing: bool,
 }
 
 fn nearest_directories(code: &Capture) -> Vec<PathBuf> {
@@ -128,6 +130,7 @@ pub(super) fn named_by(
     scan.add_dotenv();
     scan.add_plugins();
     scan.add_cached_files();
+    scan.add_ignored_samples();
 
     let given = request
         .variables
@@ -195,6 +198,7 @@ impl<'a> Scan<'a> {
             variables: BTreeSet::new(),
             assigned: BTreeSet::new(),
             imported: BTreeSet::new(),
+            has_listing: false,
         }
     }
 

@@ -44,6 +44,15 @@ fn matches(directory: &Path, parts: &[&str], budget: &mut usize) -> Vec<PathBuf>
 
 /// Calls that list a directory, and the start of the pattern for what they find.
 const LISTINGS: [(&str, &str); 3] = [("listdir(", "*"), ("scandir(", "*"), ("os.walk(", "**/*")];
+/// Calls of libraries that list a directory of samples.
+const LOADERS: [&str; 4] = [
+    "Folder(",
+    "load_files(",
+    "_from_directory(",
+    "load_dataset(",
+];
+/// Directories whose files are for people.
+const DOCUMENTS: [&str; 6] = ["doc", "docs", "assets", "figs", "figures", "notebooks"];
 const START_DIRECTORY: [&str; 6] = [")", "'.'", "'./'", "os.getcwd()", "os.curdir", "Path.cwd()"];
 /// From a listing on, the lines that may filter its names.
 const FILTER_LINES: usize = 5;
@@ -131,6 +140,7 @@ impl Scan<'_> {
 
     /// Notes the files that a module selects by their extension from a listing of the start directory.
     pub(super) fn add_filtered_listings(&mut self, directory: &Path, text: &str) {
+        self.has_listing |= lists_directory(text) || LOADERS.iter().any(|call| text.contains(call));
         let text = ["Path()", "Path('.')", "Path.cwd()"]
             .iter()
             .fold(text.replace('"', "'"), |text, here| {
@@ -157,6 +167,32 @@ impl Scan<'_> {
                     );
                 }
             }
+        }
+    }
+
+    /// Notes the ignored files that have the extension of submitted ones beside them, if the code lists any directory.
+    /// Which one it lists may be computed, and the job cannot notice what a listing lacks.
+    pub(super) fn add_ignored_samples(&mut self) {
+        for directory in self.directories.iter().filter(|_| self.has_listing) {
+            let name = relative(&self.code.root, directory);
+            if self.start.starts_with(directory)
+                || has_output_word(&name)
+                || name.split('/').any(|part| DOCUMENTS.contains(&part))
+                || self.written.contains(directory)
+            {
+                continue;
+            }
+            let entries = directory.read_dir().into_iter().flatten().flatten();
+            let files = entries.take(MAX_FILES).map(|entry| entry.path());
+            let (submitted, ignored): (Vec<_>, Vec<_>) =
+                files.partition(|path| self.is_submitted(path));
+            let is_sample = |path: &PathBuf| {
+                let extension = path.extension().filter(|extension| *extension != "py");
+                extension.is_some()
+                    && submitted.iter().any(|other| other.extension() == extension)
+                    && !has_output_word(&relative(directory, path))
+            };
+            self.read.extend(ignored.into_iter().filter(is_sample));
         }
     }
 
