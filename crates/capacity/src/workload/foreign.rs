@@ -20,7 +20,7 @@ use crate::table::from_header;
 const FIELDS: [(&str, &str); 12] = [
     (
         "arrival_s",
-        "submit_time submitted_time submission_time submit submitted creation_time arrival_time arrival timestamp",
+        "submit_time submitted_time submission_time submit submitted creation_time created arrival_time arrival timestamp",
     ),
     (
         "duration_s",

@@ -97,7 +97,12 @@ fn ignored_parts(name: &str, value: &str) -> Vec<String> {
             let bare = value
                 .split(',')
                 .filter(|item| *item != "ALL" && !item.contains('='));
-            Vec::from_iter(bare.map(|name| format!("the variable {name} (add `--env {name}`)")))
+            Vec::from_iter(bare.map(|name| match name.starts_with(char::is_numeric) {
+                true => format!(
+                    "{name} after a comma, which ends a value (give the variable with `--env`)"
+                ),
+                false => format!("the variable {name} (add `--env {name}`)"),
+            }))
         }
         _ => Vec::new(),
     }
