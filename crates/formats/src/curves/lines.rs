@@ -227,7 +227,7 @@ impl LineMetrics {
             self.trainer.add_other_line(line.at_ms);
         }
         let text = self.lightning.without_values(text, &previous);
-        if self.keras.see_continuation(&text) {
+        if self.keras.see_continuation(&text) || keras::starts_epoch(&text) {
             self.text.forget_summaries();
         }
         // Spaces erase the line, as does the control sequence.

@@ -388,7 +388,7 @@ impl TextCurves {
         scalars
     }
 
-    /// The last progress bar was not finished after all.
+    /// The last progress bar was not finished after all, or its epoch starts again.
     pub(super) fn forget_summaries(&mut self) {
         self.summaries.1.clear();
     }

@@ -75,7 +75,7 @@ impl Keras {
     }
 }
 
-fn starts_epoch(line: &str) -> bool {
+pub(super) fn starts_epoch(line: &str) -> bool {
     let count = line.strip_prefix("Epoch ");
     count.is_some_and(|count| count.contains('/') && !count.contains(' '))
 }
@@ -88,6 +88,16 @@ mod tests {
         let points = read(text).take(u64::MAX).into_iter();
         let points = points.map(|(one, _)| format!("{}@{}={}", one.tag, one.step, one.value));
         Vec::from_iter(points).join(" ")
+    }
+
+    #[test]
+    fn an_epoch_that_a_second_fit_repeats_is_no_evaluation() {
+        let bar = "4/4 ━━━━ 1s 6ms/step - loss:";
+        let text = format!("Epoch 1/1\n{bar} 0.75\nEpoch 1/2\n{bar} 0.5\n{bar} 0.25\n");
+        assert_eq!(
+            points(&text),
+            "loss@1=0.75 loss@1=0.5 after_epoch/loss@1=0.25"
+        );
     }
 
     #[test]

@@ -101,6 +101,10 @@ impl Filter {
             Self::ValueOf(name) if line.trim().parse::<f64>().is_ok() => {
                 Part::Readable(format!("{name} {line}").into())
             }
+            // The heading of `muster metrics`, which a job may run.
+            _ if line.contains("  attempt ") && line.trim_end_matches('s').ends_with(" point") => {
+                Part::Nothing
+            }
             _ if ARGUMENTS.is_match(line) => {
                 let rest = COMMAND
                     .captures(line)
