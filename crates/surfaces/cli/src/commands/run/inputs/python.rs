@@ -156,6 +156,11 @@ impl Scan<'_> {
     }
 
     fn follow_import(&mut self, directory: &Path, statement: &str) {
+        // A multi-line `from … import (…)` may have names after a comment, but they are never libraries.
+        let statement = match statement.split_once('#') {
+            Some((code, _)) if code.trim_start().starts_with("import ") => code,
+            _ => statement,
+        };
         let words: Vec<_> = statement
             .split([' ', ',', '(', ')'])
             .filter(|word| !word.is_empty())

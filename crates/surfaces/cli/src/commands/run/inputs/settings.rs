@@ -74,7 +74,10 @@ impl Scan<'_> {
             self.path(directory, default.replacen('}', "", 1).trim(), line);
         }
         // The code may expand variables in its settings. Lower-case names are mostly other settings.
-        let names = value.split("${").skip(1).map(identifier);
+        let names = value
+            .split('$')
+            .skip(1)
+            .map(|rest| identifier(rest.trim_start_matches('{')));
         let names = names.filter(|name| !name.contains(|letter: char| letter.is_ascii_lowercase()));
         self.variables.extend(names.map(str::to_owned));
         match key.strip_prefix("- ") {

@@ -71,7 +71,7 @@ const CREDENTIAL_WORDS: [&str; 9] = [
 ];
 
 /// Python that has none of these reads no variable.
-const READER_WORDS: [&str; 9] = [
+const READER_WORDS: [&str; 10] = [
     "dynaconf",
     "decouple",
     "starlette.config",
@@ -79,6 +79,7 @@ const READER_WORDS: [&str; 9] = [
     "getenv",
     "expandvars",
     "envvar",
+    "env_var",
     "env_prefix",
     "BaseSettings",
 ];
@@ -205,9 +206,14 @@ pub(super) fn names_in_python(text: &str) -> Vec<String> {
     let starts = starts.filter(|start| {
         (is_upper_case(start) || ignores_case) && start.ends_with('_') && !start.starts_with('_')
     });
-    let options = ["env_prefix", "envvar_prefix"]
-        .into_iter()
-        .flat_map(|option| text.split(option).skip(1));
+    let options = [
+        "env_prefix",
+        "envvar_prefix",
+        "env_var_prefix",
+        "config(prefix",
+    ]
+    .into_iter()
+    .flat_map(|option| text.split(option).skip(1));
     // The option may be an argument, a key, or an annotated attribute.
     let options = options.filter_map(|rest| {
         let rest = rest.trim_start_matches(['"', '\'', ']']).trim_start();
