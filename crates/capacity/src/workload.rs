@@ -106,7 +106,9 @@ impl Workload {
             .collect::<String>()
             .to_ascii_lowercase();
         let is_sacct = sacct::is_sacct(&text)
-            && (!start.contains("submit_time") && !start.contains("submitted_time"));
+            && !["submit_time", "submitted_time", "submission_time"]
+                .iter()
+                .any(|name| start.contains(name));
         let parsed = match () {
             () if text.trim().is_empty() => Err(invalid("it is empty")),
             () if foreign::is_swf(&text) => foreign::read_swf(&text, columns),
