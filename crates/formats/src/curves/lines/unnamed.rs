@@ -1,4 +1,4 @@
-//! Notices a series of rows that have only numbers, as `print(epoch, loss)` writes. Without names they give no points.
+//! Notices a series of rows that have only numbers, as `print(epoch, loss)` or `print(loss)` writes. Without names they give no points.
 
 const MAX_LINE_BYTES: usize = 200;
 /// Fewer rows may be a printed sample of the data.
@@ -6,8 +6,8 @@ const MIN_ROWS: usize = 3;
 
 #[derive(Debug, Default)]
 pub(super) struct Unnamed {
-    /// The counter of the previous row, and its number of cells.
-    last: Option<(u64, usize)>,
+    /// The first number of the previous row, and its count of further cells.
+    last: Option<(f64, usize)>,
     rows: usize,
     /// A row of the first series.
     pub(super) example: Option<String>,
@@ -18,24 +18,42 @@ impl Unnamed {
         if self.example.is_some() || line.len() > MAX_LINE_BYTES {
             return;
         }
-        let is_numeric = |byte: &u8| byte.is_ascii_digit() || b" \t\r,|.e+-[]()".contains(byte);
-        if !line.iter().all(is_numeric) || !line.contains(&b'.') {
-            return;
-        }
-        let text = String::from_utf8_lossy(line);
-        let mut cells = text
-            .split([' ', '\t', '\r', ',', '|'])
-            .filter(|cell| !cell.is_empty());
-        let Some(Ok(counter)) = cells.next().map(str::parse) else {
+        let Some((first, width)) = row(line) else {
             return;
         };
 
-        let width = cells.count();
-        let last = self.last.replace((counter, width));
-        let continues = last.is_some_and(|last| last.0 < counter && last.1 == width);
+        let last = self.last.replace((first, width));
+        let continues = last.is_some_and(|(previous, cells)| {
+            let has_moved = previous < first || width == 0 && previous > first;
+            has_moved && cells == width
+        });
         self.rows = if continues { self.rows + 1 } else { 1 };
-        self.example = (self.rows == MIN_ROWS).then(|| text.trim().to_owned());
+        self.example =
+            (self.rows == MIN_ROWS).then(|| String::from_utf8_lossy(line).trim().to_owned());
     }
+}
+
+/// The first number and the count of further cells, if the line is a single fraction, or a counter with numbers and perhaps a last word.
+fn row(line: &[u8]) -> Option<(f64, usize)> {
+    let text = std::str::from_utf8(line).ok()?; // Other bytes are no numbers.
+    let tensor = text.strip_prefix("tensor(");
+    let text = tensor.map_or(Some(text), |rest| rest.split([',', ')']).next())?;
+    let mut cells = text
+        .split([' ', '\t', '\r', ',', '|'])
+        .filter(|cell| !cell.is_empty());
+    let first = cells.next()?;
+    let number = first.parse().ok()?; // Most lines start with a word.
+
+    let cells = Vec::from_iter(cells);
+    let is_numeric = |cell: &&str| {
+        cell.bytes()
+            .all(|byte| b"0123456789.:eE+-[]()".contains(&byte))
+    };
+    let is_row = cells
+        .split_last()
+        .is_none_or(|(_, others)| !first.contains('.') && others.iter().all(is_numeric));
+    let has_fraction = |cell: &&str| cell.contains('.') && is_numeric(cell);
+    (is_row && cells.iter().chain([&first]).any(has_fraction)).then_some((number, cells.len()))
 }
 
 #[cfg(test)]
@@ -48,6 +66,12 @@ mod tests {
             ("N00 0.5", true),
             ("+---+\n| N | 12.5 | 3e-4 |", true),
             ("N | 0.5 | [+0.4, +0.2]", true),
+            ("  N  N0 1.2e+01 1.0e+00 0:00.N", true),
+            ("  N | N00 | 1.2E+00 | ideal", true),
+            ("0.N", true),
+            ("tensor(0.N, grad_fn=<MseLossBackward0>)", true),
+            ("0.5", false),
+            ("N files of 1.5 MB", false),
             ("7 0.N", false),
             ("0.N 0.5", false),
             ("N", false),

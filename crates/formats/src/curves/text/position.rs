@@ -11,7 +11,7 @@ use crate::curves::steps::Position;
 
 pub(super) static COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)(?:^|\.\.|[ \t|,;:(\[\]}*<>=-])(?<name>epoch|ep|global[_ ]step|step|iteration|iter|itr|^it\b|batch|update|episode|round)(?:\((?<split>\w+)\))? *(?<sign>(?:# *)?[:=]?) *\[? *(?<value>\d{1,3}(?:[,_]\d{3})+\b|\d+(?:\.\d+)?(?:e\+?\d+|k|m)\b|\d+)(?<rest>\.\d+|[a-z]+)?(?: *(?:/|of) *(?<total>\d+))?",
+        r"(?-u)(?:^|\.\.|[ \t|,;:(\[\]}*<>=-])(?<name>epoch|ep|global[_ ]step|step|iteration|iter|itr|^it\b|batch|update|episode|round|generation|^gen\b)(?:\((?<split>\w+)\))? *(?<sign>(?:# *)?[:=]?) *\[? *(?<value>\d{1,3}(?:[,_]\d{3})+\b|\d+(?:\.\d+)?(?:e\+?\d+|k|m)\b|\d+)(?<rest>\.\d+|[a-z]+)?(?: *(?:/|of) *(?<total>\d+))?",
     )
 });
 /// `100/600`, and at the start of a line `[3]`, `[3, 2000]` and `3 |`.
@@ -72,7 +72,7 @@ pub(super) fn take_counters(line: &str) -> (Counters, String) {
         } else if ["epoch", "ep"].contains(&name) {
             (position.epoch, epoch_total) = (position.epoch.or(value), epoch_total.or(total));
             is_setting = total.is_none() && !found["sign"].is_empty();
-        } else if name == "round" && position.epoch.is_none() {
+        } else if is_among(name, "round generation gen") && position.epoch.is_none() {
             round = round.or(value);
             is_setting = total.is_none() && !found["sign"].is_empty();
         } else if position.step.is_none() || name.starts_with("global") && !is_global {
@@ -84,7 +84,7 @@ pub(super) fn take_counters(line: &str) -> (Counters, String) {
             found.name("split").map_or("", |split| split.as_str())
         )
     });
-    // A round of federated or active learning contains epochs or steps. With both, each round starts its curves over.
+    // A round of federated or active learning, or a generation, contains epochs or steps. With both, each round starts its curves over.
     let has_epoch = position.epoch.is_some();
     position.epoch = position.epoch.or(round);
     if position.step.is_none() {

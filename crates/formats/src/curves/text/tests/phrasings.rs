@@ -29,6 +29,15 @@ fn names_are_paired_with_values_whatever_separates_them() {
 }
 
 #[test]
+fn a_generation_is_a_step() {
+    for counter in ["Generation 30", "Generation = 30", "Gen: 30"] {
+        let line = format!("{counter} | fitness: 0.5");
+        assert_eq!(read(&line), "fitness@30=0.5", "{line}");
+    }
+    assert_eq!(read("epoch 3 gen loss: 0.5"), "gen_loss@3=0.5");
+}
+
+#[test]
 fn words_that_describe_a_line_or_a_name_get_no_value() {
     for line in [
         "best acc updated | mse: 0.25 | 0.93",
