@@ -68,6 +68,8 @@ fn the_cells_of_a_notebook_run_and_report_metrics() {
         (detail.summary.name.as_str(), detail.summary.state.as_str()),
         ("train", "finished")
     );
+    let page = node.muster(&["show", &id]).success();
+    assert!(page.contains("  train.ipynb 0.5\n"), "{page}");
     let metrics = node.muster(&["metrics", &id]).success();
     assert!(
         metrics.contains("loss") && metrics.contains("0.5"),

@@ -96,14 +96,25 @@ fn check_scripts([a, b, c]: &[Node; 3], code: &Path) {
 
 fn check_notebook(a: &Node, code: &Path) {
     let notebook = r#"{"cells": [{"cell_type": "code", "source": ["%matplotlib inline\n", "import matplotlib.pyplot as plt\n",
-        "!true\n", "plt.plot([1, 2]); plt.show()\n", "plt.plot([2, 1])"]}]}"#;
+        "!true\n", "plt.plot([1, 2]); plt.show()\n", "plt.plot([2, 1]); first = plt.gcf()"]},
+        {"cell_type": "code", "source": ["import PIL.Image\n", "display(PIL.Image.new('L', (2, 2)))\n",
+        "closed = plt.figure(); display(closed); plt.close(closed)\n", "first"]}]}"#;
     write(code, &[("plots.ipynb", notebook)]);
     let plots = run(a, code, &[], &["plots.ipynb"]);
     finished(a, &plots);
     assert_eq!(
         files(a, &plots),
-        ["plots_figures/figure-1.png", "plots_figures/figure-2.png"]
+        [
+            "display-1",
+            "display-2",
+            "display-3",
+            "figure-1",
+            "figure-2"
+        ]
+        .map(|name| format!("plots_figures/{name}.png"))
     );
+    let notes = a.muster(&["logs", &plots]).err;
+    assert!(!notes.contains("not kept"), "{notes}");
 }
 
 fn check_migration([a, _, c]: &[Node; 3], code: &Path) {

@@ -44,7 +44,9 @@ const CAPTURE_ATTEMPTS: u32 = 3;
 /// Submits, prints the id, and follows if asked to.
 pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<ExitCode, Error> {
     take_assignments(&mut arguments);
-    notebook::prepare(&mut arguments)?;
+    if let Some(warning) = notebook::prepare(&mut arguments)? {
+        session.terminal.warn(&plain(&warning));
+    }
     let key = header_value(&key_of(arguments.key.as_deref()), "--key")?;
     if arguments.tty {
         need_terminal()?;

@@ -77,8 +77,14 @@ pub(crate) fn plain(text: &str) -> String {
     text.chars().map(shown).collect()
 }
 
-/// Words of a command line with quotes where a shell would need them.
+/// Words of a command line with quotes where a shell would need them. A notebook is shown without the program that runs it.
 pub(crate) fn command_line(words: &[String]) -> String {
+    let words = match words {
+        [_, _, runner, _, ..] if runner.starts_with(r#""""Runs the code cells of a notebook"#) => {
+            &words[3..]
+        }
+        _ => words,
+    };
     let safe = |c: char| c.is_ascii_alphanumeric() || "-_=./:,+@%".contains(c);
     let quoted = |word: &String| match word.chars().all(safe) && !word.is_empty() {
         true => word.clone(),

@@ -192,6 +192,7 @@ fn is_download(path: &str) -> bool {
         "/huggingface/download/",
         "cache",
         ".keras/datasets",
+        ".ipython/profile_",
         "_tf_kernels",
         "notop.",
         "tfhub",

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import ast
+import base64
+import io
 import json
 import linecache
 import os
@@ -12,11 +15,40 @@ from typing import Any, Callable
 
 # These only set up Jupyter's display and reloading.
 DISPLAY_MAGICS = r"(?m)^([ \t]*)%(matplotlib|config InlineBackend|load_ext autoreload|autoreload)\b.*"
+# `muster run` fills this in: for each variable of the cell with the tag `parameters`, its environment variable.
+PARAMETERS: dict[str, str] = dict()
+# A displayed object is saved in the first of these forms that it has.
+IMAGES = [("image/png", "png"), ("image/jpeg", "jpg"), ("image/gif", "gif"), ("image/svg+xml", "svg")]
+# These are saved only if the object's plain text shows nothing of it.
+DOCUMENTS = [("text/html", "html"), ("text/markdown", "md"), ("text/latex", "tex")]
 
 path, sys.argv = sys.argv[1], sys.argv[1:]
 figures = os.path.abspath(os.path.splitext(os.path.basename(path))[0] + "_figures")
 scope: dict[str, Any] = dict(__name__="__main__")
-saved: list[str] = []
+counts = dict(figure=0, display=0)
+
+
+def save(kind: str, extension: str, content: bytes) -> None:
+    counts[kind] += 1
+    os.makedirs(figures, exist_ok=True)
+    with open(os.path.join(figures, kind + "-" + str(counts[kind]) + "." + extension), "wb") as file:
+        file.write(content)
+
+
+def png_of(figure: Any) -> bytes:
+    buffer = io.BytesIO()
+    figure.savefig(buffer, format="png", bbox_inches="tight")
+    return buffer.getvalue()
+
+
+def save_displayed(data: dict[str, Any]) -> None:
+    is_opaque = str(data.get("text/plain", "<")).startswith("<")
+    for kind, extension in IMAGES + (DOCUMENTS if is_opaque else []):
+        content = data.get(kind)
+        if isinstance(content, str):
+            content = base64.b64decode(content) if extension in ("png", "jpg", "gif") else content.encode()
+        if isinstance(content, bytes):
+            return save("display", extension, content)
 
 
 def save_figures(*_args: object, **_kwargs: object) -> None:
@@ -24,9 +56,7 @@ def save_figures(*_args: object, **_kwargs: object) -> None:
     if pyplot is None:
         return
     for number in pyplot.get_fignums():
-        os.makedirs(figures, exist_ok=True)
-        saved.append(os.path.join(figures, "figure-" + str(len(saved) + 1) + ".png"))
-        pyplot.figure(number).savefig(saved[-1], bbox_inches="tight")
+        save("figure", "png", png_of(pyplot.figure(number)))
     pyplot.close("all")
 
 
@@ -49,34 +79,91 @@ class ShowHook:
 def run_plain(name: str, text: str) -> None:
     linecache.cache[name] = len(text), None, text.splitlines(True), name
     try:
-        code = compile(text, name, "exec")
+        module = ast.parse(text, name)
     except SyntaxError:
         if re.search(r"(?m)^\s*[%!]", text):
             sys.exit(name + " has lines with % or !, which take IPython: add ipython to the packages")
         raise
-    exec(code, scope)
+
+    # Jupyter displays the value of a last expression.
+    last = module.body.pop() if module.body and isinstance(module.body[-1], ast.Expr) else None
+    exec(compile(module, name, "exec"), scope)
+    if isinstance(last, ast.Expr):
+        value = eval(compile(ast.Expression(last.value), name, "eval"), scope)
+        if type(value).__module__ == "matplotlib.figure" and hasattr(value, "savefig"):
+            save("display", "png", png_of(value))
+        elif hasattr(type(value), "_repr_png_"):
+            save_displayed(dict([("image/png", value._repr_png_())]))
 
 
-def runner() -> Callable[[str, str], None]:
+def saving(show: Callable[..., None]) -> Callable[..., None]:
+    def save_and_show(data: dict[str, Any], *args: object, **kwargs: object) -> None:
+        save_displayed(data)
+        show(data, *args, **kwargs)
+
+    return save_and_show
+
+
+def runner() -> tuple[Callable[[str, str], None], dict[str, Any]]:
+    """A function that runs a cell, and the variables of the cells."""
     try:
         shell = __import__("IPython").InteractiveShell.instance()
     except ImportError:
-        return run_plain
+        return run_plain, scope
     # Python's own traceback is plain text, which the diagnosis reads.
     shell.showtraceback = shell.showsyntaxerror = lambda *_args, **_kwargs: None
-    return lambda _name, text: shell.run_cell(text).raise_error()
+    shell.display_formatter.formatters["image/png"].for_type_by_name("matplotlib.figure", "Figure", png_of)
+    shell.display_pub.publish = saving(shell.display_pub.publish)
+    shell.displayhook.write_format_data = saving(shell.displayhook.write_format_data)
+    return lambda _name, text: shell.run_cell(text).raise_error(), shell.user_ns
+
+
+def given_values() -> dict[str, str]:
+    """The values of the job's parameters and arguments, by the environment variable of each."""
+    values = dict(os.environ)
+    for word, following in zip(sys.argv[1:], sys.argv[2:] + ["--"]):
+        name, equals, value = word.partition("=")
+        if equals or word.startswith("-"):
+            variable = "MUSTER_PARAM_" + re.sub(r"\W", "_", name.lstrip("-")).upper()
+            values[variable] = value if equals else "true" if following.startswith("--") else following
+    return values
+
+
+def converted(name: str, text: str, default: object) -> object:
+    if isinstance(default, str):
+        return text
+    try:
+        return ast.literal_eval(text)
+    except (SyntaxError, ValueError):
+        pass
+    try:
+        return json.loads(text)
+    except ValueError:
+        if default is None:
+            return text
+    sys.exit("the notebook's parameter " + name + " is " + repr(default) + ", and " + repr(text) + " is not such a value")
+
+
+def set_parameters(variables: dict[str, Any]) -> None:
+    values = given_values()
+    for name, variable in PARAMETERS.items():
+        if variable in values:
+            variables[name] = converted(name, values[variable], variables.get(name))
 
 
 def main() -> None:
     with open(path, "rb") as file:
-        cells = ["".join(cell["source"]) for cell in json.load(file)["cells"] if cell["cell_type"] == "code"]
+        cells = [cell for cell in json.load(file)["cells"] if cell["cell_type"] == "code"]
     sys.meta_path.insert(0, ShowHook())
-    run = runner()
-    for number, text in enumerate(cells, 1):
+    run, variables = runner()
+    tagged = [cell for cell in cells if "parameters" in cell.get("metadata", dict()).get("tags", [])]
+    for number, cell in enumerate(cells, 1):
         try:
-            run(path + ", cell " + str(number), re.sub(DISPLAY_MAGICS, r"\1pass", text))
+            run(path + ", cell " + str(number), re.sub(DISPLAY_MAGICS, r"\1pass", "".join(cell["source"])))
         finally:
             save_figures()
+        if any(cell is one for one in tagged):
+            set_parameters(variables)
 
 
 main()
