@@ -1,10 +1,27 @@
 // Numbers, sizes and times as the pages show them.
 
+import { join } from "shlex";
+
 export function number(value: unknown): string {
   if (typeof value !== "number") return value === null || value === undefined ? "" : String(value);
   if (Number.isInteger(value) && Math.abs(value) < 1e9) return String(value);
   const size = Math.abs(value);
   return size < 1e-4 || size >= 1e9 ? value.toExponential(2) : rounded(value, size < 1e4 ? 4 : 9);
+}
+
+/** Formats values that are shown together, with enough digits to tell them apart. */
+export function distinctly(values: unknown[]): (value: unknown) => string {
+  const numbers = [...new Set(values.filter((value) => typeof value === "number"))];
+  const separates = (format: (value: number) => string) => new Set(numbers.map(format)).size === numbers.length;
+  if (separates(number)) return number;
+  let digits = 5;
+  while (digits < 17 && !separates((value) => value.toPrecision(digits))) digits++;
+  return (value) => (typeof value === "number" ? String(Number(value.toPrecision(digits))) : number(value));
+}
+
+/** A notebook is shown without the program that runs it. */
+export function commandLine(words: string[]): string {
+  return join(words[2]?.startsWith('"""Runs the code cells of a notebook') ? words.slice(3) : words);
 }
 
 /** Adds digits until a fraction no longer looks like a whole number: 0.99996 is not 1. */

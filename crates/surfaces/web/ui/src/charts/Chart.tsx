@@ -1,7 +1,7 @@
 import { useEffect, useRef, useState, type ReactNode } from "react";
 import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
-import { duration, number } from "../format";
+import { distinctly, duration, number } from "../format";
 import { useTheme } from "../shell/theme";
 import type { Axis, Line, Range } from "./series";
 
@@ -129,7 +129,7 @@ function optionsOf(element: HTMLElement, current: () => Props, show: (text: stri
         ...look,
         size: 66,
         incrs: unit?.(1).includes("B") ? [...Array(50).keys()].map((power) => 2 ** power) : undefined,
-        values: (_, ticks) => ticks.map((y) => (y === null ? null : (unit ?? number)(y))),
+        values: (_, ticks) => ticks.map((y) => (y === null ? null : (unit ?? distinctly(ticks))(y))),
       },
     ],
     series: [

@@ -1,12 +1,11 @@
 import { useQuery } from "@tanstack/react-query";
 import { useState, type ReactNode } from "react";
-import { join } from "shlex";
 import { api, body, type Schemas } from "../api/client";
 import { Card, contains, ExperimentLink, Search, Toggle } from "../components/layout";
 import { ErrorNote } from "../components/states";
 import { Table } from "../components/Table";
 import { FileDiffs } from "../experiment/Code";
-import { number, runTime } from "../format";
+import { commandLine, distinctly, runTime } from "../format";
 import type { Compared } from "./ComparePage";
 
 /** The API compares the code and setup of this many experiments. */
@@ -15,7 +14,7 @@ const MAX_DETAILED = 8;
 function setupOf(one: Schemas["ComparedView"]): Record<string, unknown> {
   const prefixed = (prefix: string, pairs: string[][] = []) => pairs.map(([name, value]) => [prefix + name, value]);
   return {
-    command: join(one.command),
+    command: commandLine(one.command),
     commit: one.source?.revision,
     resources: one.resources,
     GPUs: one.facts?.gpus.map((gpu) => gpu.model).join(", "),
@@ -56,6 +55,8 @@ export function Differences({ runs }: Compared): ReactNode {
   const names = [...new Set(records.flatMap(Object.keys))]
     .filter((name) => contains(name, text) && (showsAll || new Set(records.map((one) => one[name])).size > 1))
     .sort((one, other) => rank(one) - rank(other));
+  const formats = new Map(names.map((name) => [name, distinctly(records.map((one) => one[name]))]));
+  const cell = (index: number, name: string) => formats.get(name)?.(records[index]?.[name]);
   const nameOf = (id: string) => runs.find((run) => run.id === id)?.name ?? id;
   return (
     <>
@@ -77,7 +78,7 @@ export function Differences({ runs }: Compared): ReactNode {
               ["Experiment", ([, run]) => <ExperimentLink id={run.id} name={run.name} />],
               ...names
                 .slice(0, 50)
-                .map((name) => [name, ([index]: [number, unknown]) => number(records[index]?.[name])] as const),
+                .map((name) => [name, ([index]: [number, unknown]) => cell(index, name)] as const),
             ]}
           />
         ) : (
@@ -88,7 +89,7 @@ export function Differences({ runs }: Compared): ReactNode {
             columns={[
               ["Field", (name) => name, "mono"],
               ...runs.map(
-                (run, index) => [run.name, (name: string) => number(records[index]?.[name]), "wrap"] as const,
+                (run, index) => [run.name, (name: string) => cell(index, name), "wrap"] as const,
               ),
             ]}
           />

@@ -4,7 +4,7 @@ import { shortName } from "../api/fields";
 import { chosenMetrics } from "../charts/controls";
 import { Select } from "../components/layout";
 import { Empty } from "../components/states";
-import { number } from "../format";
+import { distinctly, number } from "../format";
 import { useView } from "../shell/url";
 import type { Compared } from "./ComparePage";
 
@@ -21,7 +21,8 @@ interface Scale {
 function scaleOf(all: unknown[]): Scale {
   const values: unknown[] = [...new Set(all.filter((value) => value !== undefined))];
   const numbers = values.map(Number).sort((one, other) => one - other);
-  if (values.includes("") || !numbers.every(Number.isFinite)) {
+  // Versions such as 3.1 and 3.10 are the same number.
+  if (values.includes("") || !numbers.every(Number.isFinite) || new Set(numbers).size < values.length) {
     values.sort();
     const position = (value: unknown) => (values.length > 1 ? values.indexOf(value) / (values.length - 1) : 0.5);
     return { position, ticks: values.filter((_, index) => index % Math.ceil(values.length / 12) === 0) };
@@ -34,6 +35,11 @@ function scaleOf(all: unknown[]): Scale {
     (value, index) => index === 0 || position(value) - position(numbers[index - 1]) > 0.05,
   );
   return { position, ticks: isSparse ? numbers : even };
+}
+
+/** Names of one family often differ only at their end. */
+function shortened(label: string): string {
+  return label.length > 13 ? `${label.slice(0, 5)}…${label.slice(-7)}` : label;
 }
 
 export function Parallel({ runs, columns }: Compared): ReactNode {
@@ -108,7 +114,8 @@ export function Parallel({ runs, columns }: Compared): ReactNode {
                   y={y(position(tick)) + 4}
                   textAnchor={index === axes.length - 1 ? "start" : "end"}
                 >
-                  {number(tick).slice(0, 12)}
+                  <title>{String(tick)}</title>
+                  {shortened(distinctly(ticks)(tick))}
                 </text>
               ))}
             </g>

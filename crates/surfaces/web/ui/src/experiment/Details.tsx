@@ -1,9 +1,8 @@
 import type { ReactNode } from "react";
-import { join } from "shlex";
 import type { Detail } from "../api/client";
 import { Card, Facts } from "../components/layout";
 import { Table } from "../components/Table";
-import { bytes, date, dollars, duration, runTime } from "../format";
+import { bytes, commandLine, date, dollars, duration, runTime } from "../format";
 
 export function PairTable(props: {
   label: string;
@@ -42,7 +41,7 @@ export function Details({ detail }: { detail: Detail }): ReactNode {
         <Card title="Setup">
           <Facts
             rows={[
-              ["Command", detail.filled_command.length > 0 && <code>{join(detail.filled_command)}</code>],
+              ["Command", detail.filled_command.length > 0 && <code>{commandLine(detail.filled_command)}</code>],
               ["Directory", detail.working_directory],
               ["Submitted", `${date(summary.submitted_at)} by ${detail.submitted_by}`],
               ["Queue", summary.queue],
