@@ -38,6 +38,21 @@ fn results_outside_the_checkout_are_continued() {
 }
 
 #[test]
+fn a_clone_from_a_checkpoint_counts_epochs_as_its_original_did() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "n=$(($(cat ck/n || echo 0) + 1)); echo \"Epoch [$n/9], Step [10/30], Loss: 0.$n\"; echo $n >ck/n; exit 1";
+    let root = checkout(&lab, &[("t.sh", script)]);
+    let mut id = ran(&node, &root, "--checkpoint ck sh t.sh", &[]).id;
+    for expected in ["40=0.2", "70=0.3"] {
+        let clone = node.muster(&["clone", &id, "--from-checkpoint"]).success();
+        clone.trim().clone_into(&mut id);
+        node.wait_end(&id);
+        assert_eq!(points(&node, &[&id, "loss"]), expected);
+    }
+}
+
+#[test]
 fn the_newest_restored_file_is_that_with_the_highest_number() {
     let lab = Lab::new();
     let node = lab.one();

@@ -6,8 +6,8 @@ use executor::{Data, Restored};
 use formats::curves::lines::Counting;
 use state_machine::{Attempt, Experiment};
 use types::{
-    AttemptToken, BlobHash, Cause, ConsoleStream, DataUse, ExperimentId, KeptOutputs, RecordBody,
-    Role, SourceTree, TreeEntry, WantedAttempt,
+    AttemptToken, BlobHash, Cause, ConsoleStream, DataUse, ExperimentId, KeptOutputs, Origin,
+    RecordBody, Role, SourceTree, TreeEntry, WantedAttempt,
 };
 
 use crate::error::{ErrorKind, ServiceError};
@@ -22,7 +22,9 @@ use crate::views::outputs::last_kept;
 
 /// The part of a log, and the number of attempts, in which the first epoch is looked for.
 const CONSOLE_START_BYTES: usize = 1 << 20;
-const MAX_SEARCHED_ATTEMPTS: u32 = 3;
+const MAX_SEARCHED_ATTEMPTS: usize = 3;
+/// How many copies that resumed each other are followed back.
+const MAX_CHAIN: usize = 100;
 
 impl Handle {
     /// The outputs of earlier attempts, for an attempt that resumes. One without checkpoints starts in a clean tree.
@@ -274,7 +276,7 @@ impl Handle {
 
     /// How earlier attempts counted, which a resumed attempt's own lines do not show.
     pub async fn counting(&self, wanted: &WantedAttempt) -> Counting {
-        if wanted.token.attempt == 1 {
+        if wanted.token.attempt == 1 && wanted.spec.begins_from.is_none() {
             return Counting::default();
         }
         self.read_counting(wanted).await.unwrap_or_else(|error| {
@@ -286,7 +288,12 @@ impl Handle {
     async fn read_counting(&self, wanted: &WantedAttempt) -> Result<Counting, ServiceError> {
         let experiment = self.own_record(wanted.token.experiment).await?;
         let mut counting = Counting::default();
-        for attempt in experiment.attempts.iter().filter(|one| one.end.is_some()) {
+        let first = self.first_of_chain(&experiment).await;
+        let attempts = first.iter().chain([&experiment]).flat_map(|one| {
+            let ended = one.attempts.iter().filter(|attempt| attempt.end.is_some());
+            ended.take(MAX_SEARCHED_ATTEMPTS)
+        });
+        for attempt in Vec::from_iter(attempts) {
             let console = self.console_start(attempt, wanted.rank).await?;
             // They were validated at submission.
             let patterns = wanted.spec.policy.metric_patterns.iter();
@@ -296,12 +303,12 @@ impl Handle {
                 counting
             })
             .await?;
-            if counting.has_epochs() || attempt.token.attempt >= MAX_SEARCHED_ATTEMPTS {
+            if counting.has_epochs() {
                 break;
             }
         }
 
-        if wanted.checkpoint.is_some() {
+        if wanted.checkpoint.is_some() && wanted.token.attempt > 1 {
             let selection = Selection {
                 attempt: None,
                 rank: Some(wanted.rank),
@@ -314,6 +321,24 @@ impl Handle {
             }
         }
         Ok(counting)
+    }
+
+    /// The earliest experiment that can still be read, of those whose checkpoints this one continues.
+    async fn first_of_chain(&self, experiment: &Experiment) -> Option<Experiment> {
+        let mut first = None;
+        for _ in 0..MAX_CHAIN {
+            let spec = &first.as_ref().unwrap_or(experiment).spec;
+            let origin = spec.origin.filter(|_| spec.begins_from.is_some());
+            let Some(Origin::Clone(id) | Origin::Rerun(id)) = origin else {
+                break;
+            };
+            match self.own_record(id).await {
+                Ok(earlier) => first = Some(earlier),
+                // It may have been purged.
+                Err(_) => break,
+            }
+        }
+        first
     }
 
     /// The first [`CONSOLE_START_BYTES`] or so that an ended attempt printed.

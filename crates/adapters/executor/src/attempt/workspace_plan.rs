@@ -7,6 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use formats::curves::lines::Counting;
 use serde::{Deserialize, Serialize};
 use types::{WORKSPACE_PATH, codec};
 
@@ -47,7 +48,7 @@ pub(crate) struct WorkspacePlan {
     pub(crate) earlier_metrics: BTreeSet<String>,
     /// How earlier attempts counted.
     #[serde(skip)]
-    pub(crate) counting: formats::curves::lines::Counting,
+    pub(crate) counting: Counting,
     #[serde(skip)]
     pub(crate) data_mounts: Vec<DataMount>,
     /// As in the experiment's specification.
@@ -68,6 +69,7 @@ impl WorkspacePlan {
     /// Not synced: after a power cut a damaged file reads as an empty baseline, which keeps every file.
     pub(crate) fn write(&self, directory: &AttemptDirectory) -> io::Result<()> {
         if !self.earlier_metrics.is_empty()
+            || self.counting != Counting::default()
             || !self.data_mounts.is_empty()
             || !self.omitted_paths.is_empty()
             || self.fallback.is_some()
