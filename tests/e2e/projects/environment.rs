@@ -1,5 +1,6 @@
 //! The active environment, beside the project's own list of packages.
 
+mod locked;
 mod untidy;
 
 use std::path::Path;

@@ -30,7 +30,8 @@ use crate::capture::{Blob, Content};
 use crate::error::Error;
 
 pub(crate) use active::{
-    Active, activation_warning, inactive_warning, outside_warning, second_python_warning,
+    Active, activation_warning, inactive_warning, managed_python, outside_warning,
+    second_python_warning,
 };
 pub(crate) use describe::python_for;
 pub(crate) use imports::Code;

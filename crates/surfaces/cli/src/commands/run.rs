@@ -54,6 +54,7 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
     for note in sbatch::apply(&mut arguments) {
         session.terminal.note(&plain(&note));
     }
+    let managed = packages::take_manager(&mut arguments);
     let mut options = arguments.options.changes()?;
     let (paths, data) = included::store(&arguments, session).await?;
     options.data.extend(data);
@@ -71,8 +72,10 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
     let active = source
         .as_ref()
         .filter(|_| arguments.packages.mode != Mode::None && !is_in_image);
-    let active = active
-        .and_then(|code| Active::find(&code.root, &code.working_directory, &arguments.command));
+    let active = active.and_then(|code| {
+        let managed = managed.and_then(|python| Active::of(python, &code.root, true));
+        managed.or_else(|| Active::find(&code.root, &code.working_directory, &arguments.command))
+    });
     let link = active.as_ref().and_then(|active| active.link.clone());
     let environment =
         packages::store_environment(&arguments, (source.as_ref(), active), session).await?;

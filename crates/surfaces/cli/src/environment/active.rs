@@ -1,6 +1,7 @@
 //! The environment in which the user runs the code, and what it adds to the project's own list of packages.
 
 mod builds;
+mod locked;
 mod warnings;
 
 use std::collections::BTreeMap;
@@ -9,6 +10,7 @@ use std::path::{Path, PathBuf};
 use types::{EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, python_fits};
 
 pub(super) use self::builds::is_other_build;
+pub(crate) use self::locked::managed_python;
 pub(crate) use self::warnings::{
     activation_warning, inactive_warning, outside_warning, second_python_warning,
 };
@@ -85,7 +87,7 @@ impl Active {
     }
 
     /// The environment that has this interpreter, if any.
-    pub(super) fn of(python: PathBuf, root: &Path, is_started: bool) -> Option<Self> {
+    pub(crate) fn of(python: PathBuf, root: &Path, is_started: bool) -> Option<Self> {
         let prefix = python.parent()?.parent()?;
         let is_own = prefix
             .canonicalize()
@@ -214,6 +216,7 @@ pub(super) fn complete(mut declared: Found, root: &Path, code: &Code) -> Found {
         declared.warnings.extend(own.warnings.clone());
         return declared.or_else(own);
     }
+    locked::add_installed(&mut declared, &live, root);
     choose(declared, own, (active, &live), (root, &needs))
 }
 
@@ -272,9 +275,13 @@ fn choose(
     }
     imported.retain(|name| conflicts.iter().all(|package| package.name != *name));
     let python = (!has_its_python).then_some(live.python.as_str());
+    // The `.venv` beside a `uv.lock` has a warning of its own.
+    let is_closed = !(is_open || active.is_own && spec.kind == EnvironmentKind::UvLock);
+    let unlocked = warnings::unlocked_warning(live, &requirements, &files).filter(|_| is_closed);
+    let different = difference_warning(&conflicts, python, &files);
     declared
         .warnings
-        .extend(difference_warning(&conflicts, python, &files));
+        .extend(unlocked.into_iter().chain(different));
     if !is_open || !has_its_python {
         return with_names(declared, imported.iter().filter(|_| is_open))
             .or_else(own)

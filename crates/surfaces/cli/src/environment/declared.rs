@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use types::{EnvironmentSpecV1, python_fits};
 
-fn normalized(name: &str) -> String {
+pub(super) fn normalized(name: &str) -> String {
     name.to_ascii_lowercase().replace(['_', '.'], "-")
 }
 

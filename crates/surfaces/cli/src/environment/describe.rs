@@ -8,6 +8,7 @@ use types::{EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1, narrowed_python
 use super::detect::{below, has_dependencies, side_file, upwards};
 use super::extras::Extras;
 use super::local::Local;
+use super::locks::{Locked, Versions};
 use super::requirements::{Files, joined, read, without_credentials};
 use super::workspace::{
     LOCK, PROJECT, UvLock, build_settings, conflicting_defaults, default_groups, lock_of,
@@ -40,6 +41,21 @@ pub(super) fn describe(
     match kind {
         EnvironmentKind::Conda => conda::describe(root, path),
         _ => describe_packages(root, path, kind, extras),
+    }
+}
+
+/// Reads the lock of Poetry or Pipenv.
+pub(super) fn read_lock(
+    root: &Path,
+    path: &str,
+    kind: EnvironmentKind,
+    extras: &[String],
+    installed: &Versions,
+) -> Result<Locked, Error> {
+    let text = without_credentials(&read(root, path)?);
+    match kind {
+        EnvironmentKind::PoetryLock => poetry::read(&text, extras, installed),
+        _ => locks::pipfile(&text, installed),
     }
 }
 
@@ -129,14 +145,10 @@ impl Listing<'_> {
         match kind {
             EnvironmentKind::UvLock => self.take_uv_lock(extras),
             EnvironmentKind::PoetryLock | EnvironmentKind::PipfileLock => {
-                let text = without_credentials(&read(self.root, path)?);
-                let locked = match kind {
-                    EnvironmentKind::PoetryLock => poetry::read(&text, extras)?,
-                    _ => locks::pipfile(&text)?,
-                };
+                let locked = read_lock(self.root, path, kind, extras, &Versions::new())?;
                 self.python = Some(locked.python).filter(|python| !python.is_empty());
                 self.requirements.clear();
-                self.require("locked-requirements.txt", &(locked.lines.join("\n") + "\n"));
+                self.require(locks::LIST, &(locked.lines.join("\n") + "\n"));
                 let hashes = if locked.hashed { ", with hashes" } else { "" };
                 Ok(format!(
                     "{}{hashes}",

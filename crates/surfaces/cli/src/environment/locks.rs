@@ -1,10 +1,19 @@
 //! Locks of other tools as requirements: every package with its exact version and its hashes.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 
+use super::declared::normalized;
 use super::problem;
 use super::requirements::without_credentials;
 use crate::error::Error;
+
+/// The list that is made of the lock of Poetry or Pipenv, in its directory.
+pub(super) const LIST: &str = "locked-requirements.txt";
+
+/// Installed versions, by normalized name.
+pub(super) type Versions = BTreeMap<String, String>;
 
 /// Requirements out of a lock.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -123,7 +132,10 @@ struct Pipfile {
     #[serde(rename = "_meta")]
     meta: PipfileMeta,
     #[serde(default)]
-    default: std::collections::BTreeMap<String, PipfilePackage>,
+    default: BTreeMap<String, PipfilePackage>,
+    /// `develop` and custom categories.
+    #[serde(flatten)]
+    categories: BTreeMap<String, BTreeMap<String, PipfilePackage>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -167,8 +179,8 @@ struct PipfilePackage {
     index: String,
 }
 
-/// Reads a `Pipfile.lock`: its default packages.
-pub(super) fn pipfile(text: &str) -> Result<Locked, Error> {
+/// Reads a `Pipfile.lock`: its default packages, and those of other categories that are `installed`.
+pub(super) fn pipfile(text: &str, installed: &Versions) -> Result<Locked, Error> {
     let pipfile: Pipfile = serde_json::from_str(text).map_err(|error| {
         problem(
             format!("Pipfile.lock cannot be read: {error}"),
@@ -189,7 +201,13 @@ pub(super) fn pipfile(text: &str) -> Result<Locked, Error> {
     let others: Vec<_> = others
         .map(|one| (one.name.as_str(), one.url.as_str()))
         .collect();
-    for (name, found) in pipfile.default {
+    let mut packages = pipfile.default;
+    for (name, found) in pipfile.categories.into_values().flatten() {
+        if installed.contains_key(&normalized(&name)) && !found.version.is_empty() {
+            packages.entry(name).or_insert(found);
+        }
+    }
+    for (name, found) in packages {
         let other = others.iter().find(|(name, _)| *name == found.index);
         let source_type = match (found.git.is_empty(), found.path.is_empty()) {
             (false, _) => "git",
@@ -253,13 +271,13 @@ index = [{ url = 'https://c/flat', format = 'flat' }, { url = 'https://d', defau
         let text = r#"{"_meta": {"hash": {"sha256": "x"}, "requires": {"python_version": "3.11"}, "sources": []},
             "default": {"idna": {"hashes": ["sha256:11", "sha256:22"], "index": "pypi", "markers": "python_version >= '3.6'", "version": "==3.7"}},
             "develop": {"pytest": {"version": "==8.0.0"}}}"#;
-        let locked = pipfile(text).unwrap();
+        let locked = pipfile(text, &Versions::new()).unwrap();
         assert_eq!(
             locked.lines,
             ["idna==3.7 ; python_version >= '3.6' --hash=sha256:11 --hash=sha256:22"]
         );
         assert_eq!((locked.python.as_str(), locked.hashed), ("3.11", true));
-        assert!(pipfile("{").is_err());
+        assert!(pipfile("{", &Versions::new()).is_err());
     }
 
     #[test]
@@ -278,7 +296,7 @@ index = [{ url = 'https://c/flat', format = 'flat' }, { url = 'https://d', defau
             {"name": "torch", "url": "https://download.pytorch.org/whl/cu121"}]},
             "default": {"torch": {"index": "torch", "version": "==2.4.0"}, "idna": {"index": "pypi", "version": "==3.7"}}}"#;
         assert_eq!(
-            pipfile(pipfile_lock).unwrap().lines,
+            pipfile(pipfile_lock, &Versions::new()).unwrap().lines,
             [line, "idna==3.7", "torch==2.4.0"]
         );
     }

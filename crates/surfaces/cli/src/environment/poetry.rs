@@ -2,11 +2,12 @@
 
 mod project;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 
-use super::locks::{Locked, Package};
+use super::declared::normalized;
+use super::locks::{Locked, Package, Versions};
 use super::problem;
 use crate::error::Error;
 
@@ -14,6 +15,8 @@ pub(super) use project::{is_project, unlocked};
 
 /// The group of what the project itself needs.
 const MAIN: &str = "main";
+/// A marker that holds everywhere.
+const ALWAYS: &str = "python_version >= \"3\"";
 
 #[derive(Debug, Deserialize)]
 struct Lock {
@@ -80,8 +83,8 @@ struct Source {
     resolved_reference: String,
 }
 
-/// Reads the packages of the main group, and of others that are wanted.
-pub(super) fn read(text: &str, wanted: &[String]) -> Result<Locked, Error> {
+/// Reads the packages of the main group, of the wanted groups and extras, and those of any other that are `installed`.
+pub(super) fn read(text: &str, wanted: &[String], installed: &Versions) -> Result<Locked, Error> {
     let lock: Lock = toml::from_str(text).map_err(|error| {
         problem(
             format!("poetry.lock cannot be read: {}", error.message()),
@@ -91,12 +94,12 @@ pub(super) fn read(text: &str, wanted: &[String]) -> Result<Locked, Error> {
     let is_known = |group: &String| {
         lock.package
             .iter()
-            .any(|entry| entry.is_in(group) == Some(true))
+            .any(|entry| entry.is_in(group) == Some(true) || entry.is_of_extra(group))
     };
     if let Some(missing) = wanted.iter().find(|group| !is_known(group)) {
         return Err(problem(
-            format!("poetry.lock has no group {missing:?}"),
-            "extras of poetry are taken by `poetry export --extras … > requirements.txt` and --env-file",
+            format!("poetry.lock has no group {missing:?}, nor such an extra"),
+            "a lock from before Poetry 2 does not say what an extra needs: install it, activate that environment, and leave out --env-extra",
         ));
     }
     let groups: Vec<&str> = wanted.iter().map(String::as_str).chain([MAIN]).collect();
@@ -106,11 +109,22 @@ pub(super) fn read(text: &str, wanted: &[String]) -> Result<Locked, Error> {
         lines: Vec::new(),
     };
     let mut hashes = lock.metadata.files;
+    let is_exact = |entry: &Entry| installed.get(&normalized(&entry.name)) == Some(&entry.version);
+    let exact = BTreeSet::from_iter(
+        lock.package
+            .iter()
+            .filter(|entry| is_exact(entry))
+            .map(|entry| entry.name.clone()),
+    );
     for mut entry in lock.package {
         if entry.files.is_empty() {
             entry.files = hashes.remove(&entry.name).unwrap_or_default();
         }
-        if let Some(package) = entry.package(&groups) {
+        // A lock may have several versions of a package.
+        let is_installed = installed.contains_key(&normalized(&entry.name))
+            && (is_exact(&entry) || !exact.contains(&entry.name))
+            && !["directory", "file"].contains(&entry.source.kind.as_str());
+        if let Some(package) = entry.package(&groups, is_installed) {
             locked.take(&package)?;
         }
     }
@@ -133,23 +147,41 @@ impl Entry {
         }
     }
 
-    /// None: these groups do not want it.
-    fn package(self, groups: &[&str]) -> Option<Package> {
-        let mut wanting = groups
-            .iter()
-            .filter(|group| self.is_in(group) != Some(false));
-        if self.optional || wanting.clone().next().is_none() {
-            return None;
-        }
-        let markers = match &self.markers {
+    fn is_of_extra(&self, name: &str) -> bool {
+        self.markers(&[MAIN]).contains(&extra_marker(name))
+    }
+
+    /// Where any of these groups wants it.
+    fn markers(&self, groups: &[&str]) -> String {
+        match &self.markers {
             Markers::Same(marker) => marker.clone(),
             Markers::OfGroups(markers) => {
                 // One group that wants it everywhere is enough.
                 let all: Option<Vec<&String>> =
-                    wanting.by_ref().map(|group| markers.get(*group)).collect();
+                    groups.iter().map(|group| markers.get(*group)).collect();
                 either(all.unwrap_or_default())
             }
-        };
+        }
+    }
+
+    /// None: these groups and extras do not want it, and it is not installed.
+    fn package(self, selected: &[&str], is_installed: bool) -> Option<Package> {
+        let mut groups = selected.to_vec();
+        groups.retain(|group| self.is_in(group) != Some(false));
+        let has_extra = selected.iter().any(|name| self.is_of_extra(name));
+        let is_wanted = !groups.is_empty() && (!self.optional || has_extra);
+        if !is_wanted && !is_installed {
+            return None;
+        }
+
+        // An installer knows of no extras in a plain list.
+        let mut markers = self.markers(&groups);
+        for name in selected {
+            markers = markers.replace(&extra_marker(name), ALWAYS);
+        }
+        if is_installed && markers.contains("extra ") {
+            markers.clear();
+        }
         Some(Package {
             name: self.name,
             version: self.version,
@@ -160,6 +192,10 @@ impl Entry {
             source_reference: self.source.resolved_reference,
         })
     }
+}
+
+fn extra_marker(name: &str) -> String {
+    format!("extra == \"{}\"", normalized(name))
 }
 
 /// One marker for any of them.
@@ -224,7 +260,7 @@ python-versions = ">=3.9"
 
     fn lines(wanted: &[&str]) -> Vec<String> {
         let wanted: Vec<_> = wanted.iter().map(|group| (*group).to_owned()).collect();
-        read(POETRY, &wanted).unwrap().lines
+        read(POETRY, &wanted, &Versions::new()).unwrap().lines
     }
 
     #[test]
@@ -248,19 +284,46 @@ python-versions = ">=3.9"
             ]
         );
         assert_eq!(lines(&["docs"])[0], format!("colorama==0.4.6 {hashes}"));
-        let locked = read(POETRY, &[]).unwrap();
+        let locked = read(POETRY, &[], &Versions::new()).unwrap();
         assert_eq!((locked.python.as_str(), locked.hashed), (">=3.9", false));
+    }
+
+    #[test]
+    fn an_extra_or_another_group_counts_if_it_is_chosen_or_installed() {
+        let optional = |version: &str, extra: &str| {
+            format!(
+                "[[package]]\nname = 'Fast_JSON'\nversion = '{version}'\noptional = true\ngroups = ['main']\nmarkers = 'extra == \"{extra}\"'\n"
+            )
+        };
+        let text = optional("1.0", "cpu") + &optional("2.0", "gpu") + POETRY;
+        let has = |wanted: &[String], installed: &[(&str, &str)], name: &str| {
+            let installed = installed
+                .iter()
+                .map(|(name, version)| ((*name).to_owned(), (*version).to_owned()));
+            let mut lines = read(&text, wanted, &installed.collect()).unwrap().lines;
+            lines.retain(|line| line.starts_with(name));
+            lines.join("\n")
+        };
+        assert_eq!(has(&[], &[], "Fast"), "");
+        assert_eq!(
+            has(&["gpu".to_owned()], &[], "Fast"),
+            format!("Fast_JSON==2.0 ; {ALWAYS}")
+        );
+        assert_eq!(has(&[], &[("fast-json", "1.0")], "Fast"), "Fast_JSON==1.0");
+        assert!(
+            has(&[], &[("pytest", "7.0")], "pytest").starts_with("pytest==8.0.0 ; python_version")
+        );
     }
 
     #[test]
     fn what_cannot_be_taken_is_said() {
         for text in ["", "[[package]\n"] {
-            assert!(read(text, &[]).is_err(), "{text:?}");
+            assert!(read(text, &[], &Versions::new()).is_err(), "{text:?}");
         }
-        let error = read(POETRY, &["gpu".to_owned()]).unwrap_err();
+        let error = read(POETRY, &["gpu".to_owned()], &Versions::new()).unwrap_err();
         assert!(error.to_string().contains("no group \"gpu\""), "{error}");
         let local = POETRY.replace("type = \"git\"", "type = \"directory\"");
-        let error = read(&local, &[]).unwrap_err();
+        let error = read(&local, &[], &Versions::new()).unwrap_err();
         assert!(error.to_string().contains("local package"), "{error}");
     }
 
@@ -287,7 +350,7 @@ python-versions = "^3.9"
 torch = [{file = "torch-1.13.whl", hash = "sha256:11"}]
 "#;
         assert_eq!(
-            read(text, &[]).unwrap().lines,
+            read(text, &[], &Versions::new()).unwrap().lines,
             [
                 "--extra-index-url https://download.pytorch.org/whl/cu117",
                 "torch==1.13 --hash=sha256:11"

@@ -1,6 +1,6 @@
 //! Chooses the packages of a submission, and uploads their description.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use api::{NodesView, ScaleView};
 
@@ -10,11 +10,31 @@ use crate::client::parse;
 use crate::commands::Session;
 use crate::environment::{
     Active, CapturedEnvironment, Code, EnvironmentOptions, Found, Mode, activation_warning,
-    active_python, find, inactive_warning, outside_warning, second_python_warning,
+    active_python, find, inactive_warning, managed_python, outside_warning, second_python_warning,
 };
 use crate::error::Error;
 use crate::output::amounts::plain;
 use crate::upload::upload;
+
+/// Returns the interpreter of a leading `poetry run` or `pipenv run`.
+///
+/// `poetry run` is removed: it only activates the environment, which the node does too, and nodes rarely have Poetry.
+pub(super) fn take_manager(arguments: &mut Arguments) -> Option<PathBuf> {
+    let is_built = arguments.packages.mode != Mode::None
+        && arguments.options.machine.container.is_none()
+        && !arguments.source.without_code();
+    if !is_built {
+        return None;
+    }
+
+    let start = arguments.source.directory().unwrap_or(Path::new("."));
+    let python = managed_python(start, &arguments.command)?;
+    if matches!(&arguments.command[..], [tool, _, program, ..] if tool == "poetry" && !program.starts_with('-'))
+    {
+        arguments.command.drain(..2);
+    }
+    Some(python)
+}
 
 /// About the environments that the command may use here, and that the job lacks.
 fn environment_warnings(

@@ -1,8 +1,31 @@
 //! Warnings about environments that a command may use here, and that its job lacks.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::{Active, before_bin, makes_environment, shell_code, shell_words};
+use crate::environment::live::Live;
+
+/// Names the packages that the code may import, and that a lock lacks. Code often works without them, but differently.
+pub(super) fn unlocked_warning(
+    live: &Live,
+    locked: &BTreeMap<String, String>,
+    files: &str,
+) -> Option<String> {
+    let unlocked = live.packages.iter().filter(|package| {
+        !package.modules.is_empty()
+            && package.is_from_index()
+            && !["pip", "setuptools"].contains(&package.name.as_str())
+            && !locked.contains_key(&package.name)
+    });
+    let names = Vec::from_iter(unlocked.map(|package| package.name.clone()));
+    (!names.is_empty()).then(|| {
+        format!(
+            "the code imports {}, which your environment has and {files} lacks; if the job needs it, lock it or use --env-mode live",
+            api::abridged(&names)
+        )
+    })
+}
 
 /// Names the variables that the user has added to the activation script of the environment that the command names.
 pub(crate) fn activation_warning(active: &Active) -> Option<String> {
