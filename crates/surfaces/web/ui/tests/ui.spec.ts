@@ -88,6 +88,16 @@ test("the view of the table and of a chart is in the address", async ({ page, no
   await expect(page.locator("polyline")).toHaveCount(6);
 });
 
+test("comparisons keep similar values apart", async ({ page, node }) => {
+  const command = ["sh", "-c", "echo metric: acc=0.99990${#MUSTER_PARAM_VERSION} step=1"];
+  const { id } = node.ask("run", "--sweep", "version=3.1,3.10", "--", ...command);
+  node.run("wait", id);
+  await open(page, `/compare?sweep=${id}&tab=parallel`);
+  await expect(page.locator("svg text title")).toContainText(["3.1", "3.10"]);
+  await page.getByRole("button", { name: "Differences" }).click();
+  await expect(page.getByRole("row", { name: /^metrics.acc/ })).toContainText(/0\.999903.*0\.999904/);
+});
+
 test("a waiting job can be reordered and moved, a queue paused and a node drained", async ({ page, node }) => {
   node.run("queue", "create", "night");
   const ids = ["older", "newer"].map((name) => node.ask("run", "--name", name, "--gpus", "64", "--", "true").id);

@@ -76,9 +76,7 @@ export function Differences({ runs }: Compared): ReactNode {
             empty="No differences"
             columns={[
               ["Experiment", ([, run]) => <ExperimentLink id={run.id} name={run.name} />],
-              ...names
-                .slice(0, 50)
-                .map((name) => [name, ([index]: [number, unknown]) => cell(index, name)] as const),
+              ...names.slice(0, 50).map((name) => [name, ([index]: [number, unknown]) => cell(index, name)] as const),
             ]}
           />
         ) : (
@@ -88,9 +86,7 @@ export function Differences({ runs }: Compared): ReactNode {
             empty="No differences"
             columns={[
               ["Field", (name) => name, "mono"],
-              ...runs.map(
-                (run, index) => [run.name, (name: string) => cell(index, name), "wrap"] as const,
-              ),
+              ...runs.map((run, index) => [run.name, (name: string) => cell(index, name), "wrap"] as const),
             ]}
           />
         )}
