@@ -610,6 +610,27 @@ fn a_poetry_project_without_a_lock_gets_the_versions_of_the_active_environment()
 }
 
 #[test]
+fn a_constraint_limits_a_version_and_neither_adds_nor_removes_a_package() {
+    let files = [
+        ("requirements.txt", "-c limits.txt\ntiny\n"),
+        ("limits.txt", "extra>1\nother==1.0\n"),
+        ("show.py", SHOW),
+        (".gitignore", ".venv"),
+    ];
+    for (place, expected) in [("../venv", "got 1.0 2.0"), (".venv", "got 1.0 1.0")] {
+        let lab = Lab::new();
+        let index = Index::new(&lab);
+        let node = builder(&lab, &index);
+        let root = checkout(&lab, &files);
+        let path = environment(&index, &root.join(place));
+        let job = ran(&node, &root, "python show.py", &[("PATH", &path)]);
+        assert!(job.log.contains(expected), "{}{}", job.said, job.log);
+        let packages = node.muster(&["show", &job.id, "--packages"]).success();
+        assert!(!packages.contains("other"), "{packages}");
+    }
+}
+
+#[test]
 fn two_builds_of_one_package_are_not_installed_over_each_other() {
     let files = [
         (".gitignore", ".venv\n"),

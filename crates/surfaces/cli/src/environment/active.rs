@@ -14,7 +14,7 @@ pub(crate) use self::locked::managed_python;
 pub(crate) use self::warnings::{
     activation_warning, inactive_warning, outside_warning, second_python_warning,
 };
-use super::declared::{fits, requirements_of, split_requirement};
+use super::declared::{fits, only_constrained, requirements_of, split_requirement};
 use super::describe::UNLOCKED_POETRY;
 use super::imports::{Code, Needs};
 use super::live::{self, Installed, Live};
@@ -230,7 +230,7 @@ fn choose(
     let Some(spec) = &declared.spec else {
         return declared;
     };
-    let requirements = requirements_of(spec, &live.python);
+    let requirements = binding_requirements(spec, live);
     let conflicts = conflicts(live, needs, &requirements);
     let mut imported = left_out(live, needs, &requirements);
     let is_open = [EnvironmentKind::Requirements, EnvironmentKind::Project].contains(&spec.kind)
@@ -293,6 +293,18 @@ fn choose(
         .or_else(with_names(declared, imported.iter()))
         .or_else(own)
         .or_else(used)
+}
+
+/// What the files ask for. A constraint counts only if it rules out an installed version.
+fn binding_requirements(spec: &EnvironmentSpecV1, live: &Live) -> BTreeMap<String, String> {
+    let mut requirements = requirements_of(spec, &live.python);
+    for name in only_constrained(spec, &live.python) {
+        let installed = live.packages.iter().find(|package| package.name == name);
+        if installed.is_none_or(|package| fits(&requirements[&name], &package.version)) {
+            requirements.remove(&name);
+        }
+    }
+    requirements
 }
 
 /// `has_all`: the environment has every declared package.
@@ -456,10 +468,13 @@ fn combined(
                     .is_some_and(|(name, _)| conflicts.iter().any(|package| package.name == name))
             };
             let text = String::from_utf8_lossy(&file.content);
+            let mut constrained = only_constrained(declared, &own.python);
+            constrained.retain(|name| conflicts.iter().any(|one| one.used && one.name == *name));
             add_list(
                 &mut spec,
                 text.lines()
                     .filter(|line| !is_ruled_out(line))
+                    .chain(constrained.iter().map(String::as_str))
                     .flat_map(|line| [line, "\n"])
                     .collect(),
             );

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use types::{EnvironmentSpecV1, python_fits};
 
+use super::requirements::{constraints, joined, parent};
+
 pub(super) fn normalized(name: &str) -> String {
     name.to_ascii_lowercase().replace(['_', '.'], "-")
 }
@@ -80,6 +82,22 @@ pub(super) fn requirements_of(spec: &EnvironmentSpecV1, python: &str) -> BTreeMa
         requirements.insert(name, wanted.to_owned());
     }
     requirements
+}
+
+/// The packages that only a file of constraints names. It limits their versions, and installs none.
+pub(super) fn only_constrained(spec: &EnvironmentSpecV1, python: &str) -> Vec<String> {
+    let mut paths = Vec::new();
+    for file in &spec.files {
+        let text = String::from_utf8_lossy(&file.content);
+        let named = text.lines().filter_map(constraints);
+        paths.extend(named.flat_map(|path| joined(parent(&file.path), &path)));
+    }
+
+    let mut without = spec.clone();
+    without.files.retain(|file| !paths.contains(&file.path));
+    let required = requirements_of(&without, python);
+    let all = requirements_of(spec, python).into_keys();
+    Vec::from_iter(all.filter(|name| !required.contains_key(name)))
 }
 
 pub(super) fn fits(wanted: &str, version: &str) -> bool {

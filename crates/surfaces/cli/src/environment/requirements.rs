@@ -185,6 +185,11 @@ pub(super) fn included(line: &str) -> Option<String> {
     path_option(line, &["-r", "--requirement", "-c", "--constraint"])
 }
 
+/// The file of constraints that a line includes.
+pub(super) fn constraints(line: &str) -> Option<String> {
+    path_option(line, &["-c", "--constraint"])
+}
+
 /// The directory of packages that a line names, if its path is relative.
 pub(super) fn relative_links(line: &str) -> Option<String> {
     let path = path_option(line, &["-f", "--find-links"]);
