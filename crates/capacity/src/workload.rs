@@ -112,6 +112,12 @@ impl Workload {
         let parsed = match () {
             () if text.trim().is_empty() => Err(invalid("it is empty")),
             () if foreign::is_swf(&text) => foreign::read_swf(&text, columns),
+            () if !columns.is_empty()
+                && is_sacct
+                && text.lines().take(1).any(|line| line.contains('|')) =>
+            {
+                Err(invalid("sacct's columns are known: leave out --columns"))
+            }
             () if !columns.is_empty() => foreign::read_table(&text, columns),
             () if start.trim_start().starts_with('[') => foreign::read_philly(&text),
             () if is_sacct => sacct::read(&text).map_err(Error::from),

@@ -12,7 +12,7 @@ use super::{Job, Kind, Kinds};
 use crate::numbers::{MIB, whole};
 use crate::table::{Row, Table, TableError};
 
-const COLUMNS: [&str; 17] = [
+const COLUMNS: [&str; 18] = [
     "Submit",
     "Start",
     "AllocTRES",
@@ -30,9 +30,12 @@ const COLUMNS: [&str; 17] = [
     "ReqMem",
     "AllocGRES",
     "ReqGRES",
+    "Eligible",
 ];
 const REQUIRED: usize = 2;
 const MOST_NAMED: usize = 5;
+const ELIGIBLE: &str =
+    "Jobs arrive at their Eligible time, so waiting for another job or on hold is no wait.";
 
 pub(super) fn is_sacct(text: &str) -> bool {
     let header = text.trim_start().lines().next().unwrap_or_default();
@@ -40,21 +43,19 @@ pub(super) fn is_sacct(text: &str) -> bool {
     !header.contains("arrival_s") && (header.contains("jobid") || header.contains("alloctres"))
 }
 
+/// Splits at `|` or by padded columns, as sacct writes them, or else as a spreadsheet does.
+fn table(text: &str) -> Result<formats::table::Table, TableError> {
+    let header = text.trim_start().lines().next().unwrap_or_default();
+    Ok(match without_padding(text) {
+        Some(text) => formats::table::Table::parse_with(&text, b'|'),
+        None if header.contains('|') => formats::table::Table::parse_with(text, b'|'),
+        None => formats::table::Table::parse(text),
+    }?)
+}
+
 /// The jobs in order of submission, and a warning about those that never started.
 pub(super) fn read(text: &str) -> Result<(Vec<Job>, Vec<String>), TableError> {
-    let table = match without_padding(text) {
-        Some(text) => formats::table::Table::parse_with(&text, b'|'),
-        None if text
-            .trim_start()
-            .lines()
-            .take(1)
-            .any(|line| line.contains('|')) =>
-        {
-            formats::table::Table::parse_with(text, b'|')
-        }
-        None => formats::table::Table::parse(text),
-    };
-    let table = table?;
+    let table = table(text)?;
     let has_any = |columns: &[usize]| {
         columns
             .iter()
@@ -69,6 +70,7 @@ pub(super) fn read(text: &str) -> Result<(Vec<Job>, Vec<String>), TableError> {
     }
     let no_gpus = "The records have no AllocTRES column, so no job asks for a GPU.";
     let no_gpus = (!has_any(&[2, 10, 15, 16])).then(|| no_gpus.to_owned());
+    let has_eligible = has_any(&[17]);
     let (required, optional) = COLUMNS.split_at(REQUIRED);
     let (mut kinds, mut unstarted) = (Kinds::default(), Vec::new());
     let (mut spread, mut unmodelled) = (Spread::default(), Unmodelled::default());
@@ -87,6 +89,7 @@ pub(super) fn read(text: &str) -> Result<(Vec<Job>, Vec<String>), TableError> {
         Ok(job)
     })?;
     let mut jobs: Vec<_> = jobs.into_iter().flatten().collect();
+    let deferred = has_eligible.then(|| ELIGIBLE.to_owned());
     let repeated = remove_repeated(&mut jobs);
     jobs.sort_by_key(|job| job.arrival);
     let warning = (!unstarted.is_empty()).then(|| {
@@ -101,6 +104,7 @@ pub(super) fn read(text: &str) -> Result<(Vec<Job>, Vec<String>), TableError> {
             .into_iter()
             .chain(repeated)
             .chain(no_gpus)
+            .chain(deferred)
             .chain(unmodelled.warnings())
             .chain(spread.warning())
             .collect(),
@@ -156,6 +160,9 @@ fn job(row: &Row<'_>, kinds: &mut Kinds, spread: &mut Spread) -> Result<Option<J
     let Some(started) = moment(row, 1)?.filter(|_| !was_cancelled) else {
         return Ok(None);
     };
+    // Until then it was held, or waited for another job. More machines would not have started it.
+    let eligible = moment(row, 17)?.filter(|at| (submitted..=started).contains(at));
+    let submitted = eligible.unwrap_or(submitted);
     let duration = match (elapsed_time, moment(row, 3)?) {
         (Some(elapsed), _) => elapsed,
         (None, Some(ended)) if ended >= started => ended.since(started),
@@ -292,6 +299,16 @@ mod tests {
             [1, 2, 3]
         );
         assert!(warnings[0].contains("1 record"), "{warnings:?}");
+    }
+
+    #[test]
+    fn a_job_that_waited_for_another_arrives_when_it_became_eligible() {
+        let rows = "10|500|530|01:00|cpu=1\n20|Unknown|40|01:00|cpu=1\n";
+        let (jobs, _) = read(&format!("Submit|Eligible|Start|Elapsed|AllocTRES\n{rows}")).unwrap();
+        let times = jobs
+            .iter()
+            .map(|job| (job.arrival.0, job.recorded_wait.unwrap().0));
+        assert_eq!(Vec::from_iter(times), [(20_000, 20_000), (500_000, 30_000)]);
     }
 
     #[test]
