@@ -393,7 +393,7 @@ pub(super) fn wanted_python(
 }
 
 /// The version in uv's spellings of the standard interpreter: `python3.10`, `cpython@3.10` and `cpython-3.10.13-linux-x86_64-gnu`.
-fn pinned_version(request: &str) -> &str {
+pub(super) fn pinned_version(request: &str) -> &str {
     match ["cpython", "python"]
         .iter()
         .find_map(|name| request.strip_prefix(name))

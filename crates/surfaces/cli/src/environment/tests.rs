@@ -72,6 +72,7 @@ fn the_python_of_a_uv_project_is_the_one_that_uv_would_use() {
         write(root, ".python-version", pin);
         assert_eq!(python("uv run x.py"), "3.10", "{pin}");
     }
+    assert_eq!(python("uv run --python 3.13 t.py"), "3.13");
 }
 
 #[test]

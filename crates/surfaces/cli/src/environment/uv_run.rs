@@ -3,8 +3,9 @@
 
 use std::path::Path;
 
-use types::{EnvironmentKind, EnvironmentSpecV1};
+use types::{EnvironmentKind, EnvironmentSpecV1, python_fits};
 
+use super::describe::pinned_version;
 use super::detect::{below, detect, upwards};
 use super::requirements::{joined, parent};
 use super::script::Script;
@@ -56,6 +57,10 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
         Some(Err(_)) | None => detect(options, root)?,
     };
 
+    if !is_explicit {
+        take_python(&mut found, &given);
+    }
+
     let excluding = given
         .iter()
         .find(|(name, _)| EXCLUDING.split(' ').any(|listed| listed == *name));
@@ -88,6 +93,27 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
         found.warnings.push(warning.to_owned());
     }
     Ok(found)
+}
+
+/// A version after uv's `--python` comes before `.python-version`, and before that of an existing `.venv`.
+fn take_python(found: &mut Found, given: &[(&str, &str)]) {
+    let request = given
+        .iter()
+        .rfind(|(name, _)| ["--python", "-p"].contains(name));
+    let version = request.map(|(_, value)| pinned_version(value));
+    let is_version = |text: &&str| text.starts_with("3.") && python_fits(text, "3.11.0").is_some();
+    if let Some(version) = version.filter(is_version)
+        && let Some(spec) = found
+            .spec
+            .as_mut()
+            .filter(|spec| spec.kind == EnvironmentKind::UvLock)
+    {
+        let earlier = std::mem::replace(&mut spec.python, version.to_owned());
+        let summary = found
+            .summary
+            .trim_end_matches(&format!(", Python {earlier}"));
+        found.summary = format!("{summary}, Python {version}");
+    }
 }
 
 /// Without a project, `uv run` uses the active environment, or else the nearest `.venv`.
