@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::experiments::git;
-use crate::harness::Lab;
+use crate::harness::{Lab, run};
 
 #[test]
 fn show_gives_back_the_changes_that_an_experiment_ran_with() {
@@ -68,6 +68,22 @@ fn the_cells_of_a_notebook_run_and_report_metrics() {
         (detail.summary.name.as_str(), detail.summary.state.as_str()),
         ("train", "finished")
     );
+    for (option, warning) in [
+        ("--param", "no cell reads `--param lr`"),
+        ("--sweep", "the tag `parameters`"),
+    ] {
+        let mut command = node.client(&[
+            "run",
+            "--env-mode",
+            "none",
+            option,
+            "lr=1,2",
+            "train.ipynb",
+            "1",
+        ]);
+        let said = run(command.current_dir(&code), "muster run").err;
+        assert!(said.contains(warning), "{said}");
+    }
     let page = node.muster(&["show", &id]).success();
     assert!(page.contains("  train.ipynb 0.5\n"), "{page}");
     let metrics = node.muster(&["metrics", &id]).success();

@@ -116,6 +116,12 @@ pub(crate) fn useless_parameters(
                 "the parameter {name} does not change the word {name} of the command: give the command with `{{{name}}}` in place of its value. It is passed only as the variable {variable}"
             );
         }
+        if matches!(&clone.command[..], [_, option, _, file, ..] if option == "-c" && file.ends_with(".ipynb"))
+        {
+            return format!(
+                "the parameter {name} has no default in a cell with the tag `parameters`: it is passed only as the variable {variable}"
+            );
+        }
         // Hydra and similar programs take `name=value`.
         let arguments = clone.command.iter().skip(1);
         let has_settings = arguments

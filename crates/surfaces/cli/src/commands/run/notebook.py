@@ -15,7 +15,9 @@ from typing import Any, Callable
 
 # These only set up Jupyter's display and reloading.
 DISPLAY_MAGICS = r"(?m)^([ \t]*)%(matplotlib|config InlineBackend|load_ext autoreload|autoreload)\b.*"
-# `muster run` fills this in: for each variable of the cell with the tag `parameters`, its environment variable.
+# Of the cell with the defaults, and of the one in which papermill has stored the values of an earlier run.
+TAGS = ["parameters", "injected-parameters"]
+# `muster run` fills this in: for each variable of those cells, its environment variable.
 PARAMETERS: dict[str, str] = dict()
 # A displayed object is saved in the first of these forms that it has.
 IMAGES = [("image/png", "png"), ("image/jpeg", "jpg"), ("image/gif", "gif"), ("image/svg+xml", "svg")]
@@ -156,13 +158,12 @@ def main() -> None:
         cells = [cell for cell in json.load(file)["cells"] if cell["cell_type"] == "code"]
     sys.meta_path.insert(0, ShowHook())
     run, variables = runner()
-    tagged = [cell for cell in cells if "parameters" in cell.get("metadata", dict()).get("tags", [])]
     for number, cell in enumerate(cells, 1):
         try:
             run(path + ", cell " + str(number), re.sub(DISPLAY_MAGICS, r"\1pass", "".join(cell["source"])))
         finally:
             save_figures()
-        if any(cell is one for one in tagged):
+        if any(tag in TAGS for tag in cell.get("metadata", dict()).get("tags", [])):
             set_parameters(variables)
 
 

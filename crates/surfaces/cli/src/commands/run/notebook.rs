@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use serde_json::Value;
-use types::{ExperimentSpec, parameter_variable};
+use types::{parameter_places, parameter_variable};
 
 use super::Arguments;
 use crate::error::Error;
@@ -42,7 +42,8 @@ pub(super) fn prepare(arguments: &mut Arguments) -> Result<Option<String>, Error
     }
 
     let code = Code::of(&bytes);
-    let warning = code.unused_arguments(&arguments.command);
+    code.translate_papermill(&mut arguments.command);
+    let warning = code.unused_warning(arguments)?;
     let python = ["python3".to_owned(), "-c".to_owned(), code.runner()];
     let notebook = std::mem::take(&mut arguments.command);
     arguments.command = python.into_iter().chain(notebook).collect();
@@ -53,7 +54,7 @@ pub(super) fn prepare(arguments: &mut Arguments) -> Result<Option<String>, Error
 #[derive(Debug, Default)]
 struct Code {
     text: String,
-    /// The variables that a cell with the tag `parameters` assigns, as papermill has them.
+    /// The variables that the cells with papermill's tags assign.
     parameters: Vec<String>,
 }
 
@@ -67,7 +68,7 @@ impl Code {
             let lines = cell["source"].as_array().into_iter().flatten();
             let text = String::from_iter(lines.chain([&cell["source"]]).filter_map(Value::as_str));
             let mut tags = cell["metadata"]["tags"].as_array().into_iter().flatten();
-            if tags.any(|tag| tag == "parameters") {
+            if tags.any(|tag| tag == "parameters" || tag == "injected-parameters") {
                 code.parameters.extend(text.lines().filter_map(assigned));
             }
             code.text += &(text + "\n");
@@ -83,25 +84,72 @@ impl Code {
         RUNNER.replace(NO_PARAMETERS, &format!("dict[str, str] = dict([{pairs}])"))
     }
 
-    /// A warning if the command has options that would be recorded as parameters, although the notebook runs without them.
-    fn unused_arguments(&self, command: &[String]) -> Option<String> {
-        if ARGUMENT_READERS.iter().any(|sign| self.text.contains(sign)) {
-            return None;
-        }
-        let spec = ExperimentSpec {
-            command: command.to_vec(),
-            ..ExperimentSpec::default()
+    fn reads_arguments(&self) -> bool {
+        ARGUMENT_READERS.iter().any(|sign| self.text.contains(sign))
+    }
+
+    fn has_parameter(&self, name: &str) -> bool {
+        let variable = parameter_variable(name.trim_start_matches('-'));
+        (self.parameters.iter()).any(|own| parameter_variable(own) == variable)
+    }
+
+    /// Turns papermill's `-p lr 0.5` into `--lr 0.5`, which is recorded as a parameter and can be swept.
+    fn translate_papermill(&self, command: &mut Vec<String>) {
+        let is_pair = |words: &[String]| {
+            ["-p", "--parameters"].contains(&&*words[0]) && self.has_parameter(&words[1])
         };
-        let known = Vec::from_iter(self.parameters.iter().map(|name| parameter_variable(name)));
-        let names = spec.arguments().into_iter().map(|(name, _)| name);
-        let unused =
-            Vec::from_iter(names.filter(|name| !known.contains(&parameter_variable(name))));
-        (!unused.is_empty()).then(|| {
+        while !self.reads_arguments()
+            && let Some(at) = command.windows(3).position(is_pair)
+        {
+            command[at] = format!("--{}", command.remove(at + 1));
+        }
+    }
+
+    /// The arguments that set no variable, as the runner reads them.
+    fn unused_arguments(&self, arguments: &[String]) -> Vec<String> {
+        let mut words = arguments
+            .iter()
+            .filter(|_| !self.reads_arguments())
+            .peekable();
+        let mut unused = Vec::new();
+        while let Some(word) = words.next() {
+            match word.split_once('=') {
+                Some((name, _)) if self.has_parameter(name) => {}
+                None if word.starts_with('-') && self.has_parameter(word) => {
+                    words.next_if(|value| !value.starts_with("--"));
+                }
+                _ => unused.push(word.clone()),
+            }
+        }
+        unused
+    }
+
+    /// A warning of the arguments and parameters that the notebook runs without.
+    fn unused_warning(&self, arguments: &Arguments) -> Result<Option<String>, Error> {
+        let (command, options) = (&arguments.command, arguments.options.changes()?);
+        let variables = arguments.options.variables.iter();
+        let texts = Vec::from_iter(command.iter().chain(variables.map(|(_, value)| value)));
+        let is_unused = |name: &&String| {
+            !self.has_parameter(name)
+                && !self.text.contains("MUSTER_PARAM")
+                && !texts
+                    .iter()
+                    .any(|text| parameter_places(text).contains(&name.as_str()))
+        };
+        let names = options.parameters.iter().map(|(name, _)| name);
+
+        let mut unused = self.unused_arguments(&command[1..]);
+        unused.extend(
+            names
+                .filter(is_unused)
+                .map(|name| format!("--param {name}")),
+        );
+        Ok((!unused.is_empty()).then(|| {
             format!(
-                "no cell reads the argument {}, although it is recorded as a parameter: assign its default in a cell with the tag `parameters`",
-                api::abridged(&unused)
+                "no cell reads `{:.200}`; a parameter needs a default in a cell with the tag `parameters`",
+                unused.join(" ")
             )
-        })
+        }))
     }
 }
 
@@ -157,6 +205,7 @@ mod tests {
     const TAGGED: &str = r#"{"cells":[
         {"cell_type":"code","metadata":{"tags":["parameters"]},
          "source":["lr = 0.1\n","BATCH_SIZE: int = 8\n","tag = 'a'\n","fast = False\n","sizes = [1]\n","seed = None"]},
+        {"cell_type":"code","metadata":{"tags":["injected-parameters"]},"source":"lr = 0.9"},
         {"cell_type":"code","source":"print([lr, BATCH_SIZE, tag, fast, sizes, seed])"}]}"#;
 
     #[test]
@@ -164,7 +213,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("a.ipynb"), TAGGED).unwrap();
         for (arguments, expected) in [
-            ("", "[0.1, 8, 'a', False, [1], 7]"),
+            ("", "[0.9, 8, 'a', False, [1], 7]"),
             (
                 "--lr -1e-3 --batch-size=32 tag=3.10 --fast --sizes [2,3] --seed x",
                 "[-0.001, 32, '3.10', True, [2, 3], 'x']",
@@ -184,14 +233,19 @@ mod tests {
     }
 
     #[test]
-    fn an_argument_that_no_cell_reads_is_named() {
-        let command = ["a.ipynb", "--lr", "1", "--batch-size", "2", "--wd", "3"].map(str::to_owned);
-        let warning = Code::of(TAGGED.as_bytes()).unused_arguments(&command);
-        assert!(warning.unwrap().contains("the argument wd,"));
+    fn arguments_that_no_cell_reads_are_found() {
+        let unused = |notebook: &str, line: &str| {
+            let code = Code::of(notebook.as_bytes());
+            let mut words = Vec::from_iter(line.split(' ').map(str::to_owned));
+            code.translate_papermill(&mut words);
+            (words.join(" "), code.unused_arguments(&words).join(" "))
+        };
+        let line = "-p lr -1 --batch-size 2 --wd 3 tag=b -f a.yaml";
+        let (translated, words) = unused(TAGGED, line);
+        assert_eq!(translated, line.replace("-p lr", "--lr"));
+        assert_eq!(words, "--wd 3 -f a.yaml");
+
         let reading = TAGGED.replace("print(", "parser.parse_args(); print(");
-        assert_eq!(
-            Code::of(reading.as_bytes()).unused_arguments(&command),
-            None
-        );
+        assert_eq!(unused(&reading, line), (line.to_owned(), String::new()));
     }
 }
