@@ -11,6 +11,8 @@ use super::{MAX_FILES, directory_of};
 
 /// Keras and many scripts log the same tags in directories of these names.
 const SPLITS: [&str; 5] = ["train", "validation", "val", "eval", "test"];
+/// These name the split of a table too. Release 0.2 gave plain names to the other logs in such directories, and those stay.
+const SPLITS_OF_TABLES: [&str; 4] = ["valid", "dev", "testing", "evaluation"];
 
 const MAX_NAMED_OWNERS: usize = 10;
 /// Stands among the named owners for a log of the other format. No directory has this name.
@@ -61,6 +63,19 @@ impl Names {
     /// Whether the log has yet to name this owner.
     fn is_unnamed(&mut self, owner: &str) -> bool {
         self.named_owners.len() < MAX_NAMED_OWNERS && self.named_owners.insert(owner.to_owned())
+    }
+
+    /// A plain name usually means training, so the log says whose it is if another directory has the training's.
+    fn note_plain_name(&mut self, tag: &str) {
+        let owner_of = |name: &str| self.owners.get(name).map(|(owner, _)| owner.clone());
+        if let (Some(owner), Some(training)) = (owner_of(tag), owner_of(&format!("train/{tag}")))
+            && owner != training
+            && self.is_unnamed(&owner)
+        {
+            self.collisions.push(format!(
+                "the metric {tag} is that of ./{owner}; that of ./{training} is train/{tag} (shown once)"
+            ));
+        }
     }
 
     /// The directory that logs the same as this one and has the plain names, as with two models that train side by side. It also
@@ -194,10 +209,7 @@ impl Names {
     pub(super) fn point(&mut self, path: &str, scalar: &Scalar) -> Option<MetricPoint> {
         let directory = directory_of(path);
         let tag = &scalar.tag;
-        let run = match path.ends_with("/table") {
-            true => split_of_table(directory, tag),
-            false => directory.rsplit('/').next().unwrap_or_default(),
-        };
+        let (run, is_split) = run_of(path, tag);
         let series = self
             .series_of(directory, tag)
             .filter(|_| is_event_file(path));
@@ -208,7 +220,7 @@ impl Names {
                 let numbered = tag.rsplit_once(':').filter(is_number);
                 format!("{run}/{}", numbered.map_or(&**tag, |(plain, _)| plain))
             }
-            None if SPLITS.contains(&run) && !starts_with_word(tag, run) => format!("{run}/{tag}"),
+            None if is_split && !starts_with_word(tag, run) => format!("{run}/{tag}"),
             None => tag.clone(),
         };
         if let Some(earlier) = self
@@ -224,6 +236,7 @@ impl Names {
                 let owner = leader.map_or(directory, String::as_str).to_owned();
                 self.owners
                     .insert(name.clone(), (owner, is_event_file(path)));
+                self.note_plain_name(tag);
             }
             let (owner, from_events) = self.owners[&name].clone();
             if from_events != is_event_file(path) {
@@ -266,6 +279,23 @@ impl Names {
     }
 }
 
+/// The word in a log's path that may name the split of `tag`, and whether it does.
+fn run_of<'a>(path: &'a str, tag: &str) -> (&'a str, bool) {
+    let directory = directory_of(path);
+    let is_table = path.ends_with("/table");
+    let run = match is_table {
+        true => split_of_table(directory, tag),
+        false => directory.rsplit('/').next().unwrap_or_default(),
+    };
+    let is_of_table = is_table && SPLITS_OF_TABLES.contains(&run) && has_no_split(tag);
+    (run, SPLITS.contains(&run) || is_of_table)
+}
+
+fn has_no_split(tag: &str) -> bool {
+    let tag = tag.to_lowercase();
+    SPLITS.iter().all(|split| !tag.contains(split))
+}
+
 /// The word in a table's path, which has no extension, that may name the split of its column `tag`.
 fn split_of_table<'a>(table: &'a str, tag: &str) -> &'a str {
     const CONTENTS: [&str; 7] = [
@@ -276,13 +306,12 @@ fn split_of_table<'a>(table: &'a str, tag: &str) -> &'a str {
         .rsplit('/')
         .find(|part| *part != tag)
         .unwrap_or_default();
-    let is_plain = SPLITS
-        .iter()
-        .all(|split| !tag.to_lowercase().contains(split));
     match name.split_once(['_', '-']) {
         // A plain name means training, and `train_log.csv` often has both splits.
         Some((split, rest))
-            if is_plain && split != "train" && (rest == tag || CONTENTS.contains(&rest)) =>
+            if has_no_split(tag)
+                && split != "train"
+                && (rest == tag || CONTENTS.contains(&rest)) =>
         {
             split
         }
@@ -425,6 +454,8 @@ mod tests {
             "live/train/loss",
             "live/val/loss",
             "test_error",
+            "valid",
+            "dev_log",
         ]
         .map(|table| {
             names
@@ -432,7 +463,32 @@ mod tests {
                 .unwrap()
                 .name
         });
-        assert_eq!(given, ["loss", "train/loss", "val/loss", "test/loss"]);
+        assert_eq!(
+            given,
+            [
+                "loss",
+                "train/loss",
+                "val/loss",
+                "test/loss",
+                "valid/loss",
+                "dev/loss"
+            ]
+        );
+    }
+
+    #[test]
+    fn the_log_says_whose_a_plain_name_is_if_it_is_not_that_of_training() {
+        for [first, second] in [
+            ["train/x.tfevents", "valid/x.tfevents"],
+            ["heldout/table", "train/table"],
+        ] {
+            let mut names = Names::default();
+            for path in [first, second] {
+                names.point(path, &Scalar::new("loss".to_owned(), 0, 0.0));
+            }
+            let note = names.take_collision().unwrap();
+            assert!(note.contains("that of ./train is train/loss"), "{note}");
+        }
     }
 
     #[test]
