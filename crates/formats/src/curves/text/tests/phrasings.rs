@@ -29,6 +29,11 @@ fn names_are_paired_with_values_whatever_separates_them() {
 }
 
 #[test]
+fn a_fraction_before_a_colon_is_a_step() {
+    assert_eq!(read("1001/100000: loss: 47.5"), "loss@1001=47.5");
+}
+
+#[test]
 fn a_generation_is_a_step() {
     for counter in ["Generation 30", "Generation = 30", "Gen: 30"] {
         let line = format!("{counter} | fitness: 0.5");
