@@ -132,7 +132,7 @@ fn a_data_set_outlives_the_machine_that_had_it_and_is_fetched_where_it_was_cut_o
     });
     println!("{said}");
     assert!(
-        said.contains("of cells@1 in") && said.contains("1 were there already"),
+        said.contains("of cells@1 in") && said.contains("1 was there already"),
         "{said}"
     );
     for path in ["large.bin", "deep/er/labels.csv", "deep/er/latest.csv"] {

@@ -258,6 +258,7 @@ async fn download(
     let (id, attempt, to) = (&view.experiment, view.attempt, to.display());
     let already = match there {
         0 => String::new(),
+        1 => ", 1 was there already".to_owned(),
         there => format!(", {there} were there already"),
     };
     let files = if fetched == 1 { "file" } else { "files" };
