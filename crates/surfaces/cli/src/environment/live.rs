@@ -193,6 +193,7 @@ fn python_alone(needs: &Needs, code: &Code) -> Option<Found> {
 /// # Errors
 /// Why this Python says nothing about the code: it imports nothing, or does not run here either.
 pub(super) fn needed(needs: &Needs, code: &Code) -> Result<Live, String> {
+    let lacks = |name: &str| format!("the code imports {name}, which your Python does not have");
     let is_named = code
         .active
         .as_ref()
@@ -211,9 +212,7 @@ pub(super) fn needed(needs: &Needs, code: &Code) -> Result<Live, String> {
         .iter()
         .find(|name| needs.is_vital(name) && !is_named)
     {
-        return Err(format!(
-            "the code imports {name}, which your Python does not have"
-        ));
+        return Err(lacks(name));
     }
     // These load packages that no import names.
     let loaders = ["pickle", "importlib", "subprocess"];
@@ -222,12 +221,11 @@ pub(super) fn needed(needs: &Needs, code: &Code) -> Result<Live, String> {
         && loaders.iter().any(|name| needs.all.contains(*name));
     let is_used = live.packages.iter().any(|package| package.used) || !live.unpackaged.is_empty();
     if !is_used && !is_named && !may_load {
-        // The command may not start the files with the missing imports.
-        let why = match live.missing.iter().all(|name| needs.own.contains(name)) {
-            true => "the code imports only the standard library",
-            false => "the code imports no package that your Python has",
-        };
-        return Err(why.to_owned());
+        let missing = live.missing.iter().find(|name| !needs.own.contains(*name));
+        return Err(missing.map_or_else(
+            || "the code imports only the standard library".to_owned(),
+            |name| lacks(name),
+        ));
     }
     substitutes::mark_used(&mut live);
     live.is_partial = !live.is_dedicated();
