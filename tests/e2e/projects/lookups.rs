@@ -335,6 +335,44 @@ fn exported_settings_of_imported_libraries_are_named() {
 }
 
 #[test]
+fn exported_settings_of_numerical_backends_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let names = [
+        "OPENBLAS_CORETYPE",
+        "MKL_CBWR",
+        "ONEDNN_MAX_CPU_ISA",
+        "MKL_INTERFACE_LAYER",
+        "KMP_DUPLICATE_LIB_OK",
+    ];
+    let said = |script| {
+        let root = checkout(&lab, &[("t.py", script)]);
+        ran(&node, &root, "python3 t.py", &names.map(|name| (name, "1"))).said
+    };
+
+    let numeric = said("def fit():\n  import scipy.linalg");
+    assert!(
+        numeric.contains("`--env MKL_CBWR --env ONEDNN_MAX_CPU_ISA --env OPENBLAS_CORETYPE`"),
+        "{numeric}"
+    );
+    let plain = said("import json");
+    assert!(!plain.contains("--env"), "{plain}");
+}
+
+#[test]
+fn a_model_among_bytecode_is_kept() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "mkdir __pycache__; cd __pycache__; for name in net.pt a.cpython-311.pyc a.f-3.py311.nbi; do echo 1 >$name; done";
+    let job = ran(&node, &checkout(&lab, &[("t.sh", script)]), "sh t.sh", &[]);
+    let files = node.muster(&["get", &job.id, "--list"]).success();
+    assert!(
+        files.contains("__pycache__/net.pt") && !files.contains("__pycache__/a."),
+        "{files}"
+    );
+}
+
+#[test]
 fn small_files_beside_the_checkout_are_named() {
     let lab = Lab::new();
     let node = lab.one();

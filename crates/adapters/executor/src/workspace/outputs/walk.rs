@@ -17,10 +17,9 @@ const MAX_DEPTH: usize = 64;
 const MAX_ENTRIES: usize = 2_000_000;
 /// Each is searched on its own.
 const MAX_CACHES: usize = 100;
-const CACHE_DIRECTORIES: [&str; 9] = [
+const CACHE_DIRECTORIES: [&str; 8] = [
     ".git",
     ".cache",
-    "__pycache__",
     ".ipynb_checkpoints",
     ".mypy_cache",
     ".pytest_cache",
@@ -28,6 +27,8 @@ const CACHE_DIRECTORIES: [&str; 9] = [
     ".tox",
     "node_modules",
 ];
+/// In `__pycache__`, the names of what Python and Numba have compiled contain one of these.
+const COMPILED: [&str; 3] = [".pyc", ".nbi", ".nbc"];
 /// Entries that mark their directory as a virtual environment or a cache.
 const CACHE_MARKERS: [&str; 3] = ["pyvenv.cfg", "conda-meta", "CACHEDIR.TAG"];
 
@@ -133,7 +134,7 @@ impl<F: FnMut(&str, Seen)> Walk<F> {
         let stat = statat(parent, name, AtFlags::SYMLINK_NOFOLLOW)?;
         let kind = match FileType::from_raw_mode(stat.st_mode) {
             FileType::Directory if self.skips_caches && CACHE_DIRECTORIES.contains(&name) => {
-                if ![".git", "__pycache__"].contains(&name) {
+                if name != ".git" {
                     self.note_cache(path);
                 }
                 return Ok(());
@@ -192,6 +193,12 @@ impl<F: FnMut(&str, Seen)> Walk<F> {
             if self.skips_caches && !prefix.is_empty() && CACHE_MARKERS.contains(&&*name) {
                 self.note_cache(prefix.trim_end_matches('/'));
                 return Ok(count);
+            }
+            if self.skips_caches
+                && prefix.ends_with("__pycache__/")
+                && COMPILED.iter().any(|part| name.contains(part))
+            {
+                continue;
             }
             if self.entries_left == 0 {
                 let error = io::Error::other(format!("the tree has over {MAX_ENTRIES} entries"));

@@ -34,19 +34,23 @@ const OF_LIBRARIES: [(&str, &str); 8] = [
     ("cv2", "OPENCV"),
     ("jax", "XLA"),
     ("keras", "TF"),
-    ("lightning", "PL"),
-    ("numpy", "NPY"),
-    ("pytorch_lightning", "PL"),
+    ("lightning", "PL TORCH PYTORCH"),
+    ("pytorch_lightning", "PL TORCH PYTORCH"),
     ("tensorflow", "TF XLA"),
-    ("torch", "PYTORCH TORCHDYNAMO ATEN"),
+    ("torch", "PYTORCH TORCHDYNAMO TORCHINDUCTOR"),
+    ("transformers", "TORCH PYTORCH ACCELERATE"),
 ];
+/// These packages compute with the libraries of [`OF_BACKENDS`], which no module imports by name.
+const NUMERIC: &str = "numpy scipy pandas sklearn statsmodels networkx xgboost lightgbm catboost numba cv2 skimage gensim \
+    jax flax tensorflow keras torch torchvision lightning pytorch_lightning transformers stable_baselines3";
+/// The variables that select the instructions, threads and kernels of such libraries start with one of these words.
+const OF_BACKENDS: &str = "NPY OPENBLAS GOTO MKL BLIS OMP GOMP KMP NUMBA NUMEXPR ONEDNN DNNL MKLDNN FBGEMM ATEN CUBLAS CUBLASLT CUDNN";
 /// With one of these words, such a variable describes the installation or the diagnostics, and changes no result.
-const INCIDENTAL: &str =
-    "HOME DIR PATH CACHE VERSION BUILD ARCH LOG LOGS TELEMETRY VAR CLI CERT CA GIT PIP";
+const INCIDENTAL: &str = "HOME DIR PATH CACHE VERSION BUILD ARCH LOG LOGS TELEMETRY VAR CLI CERT CA GIT PIP INTERFACE DUPLICATE";
 /// Jobs get these from their node, or they describe the user's terminal.
 const PROVIDED: &str = "PATH HOME USER LOGNAME LANG PWD OLDPWD SHELL SHLVL TERM TMPDIR TMP TEMP HOSTNAME DISPLAY COLUMNS LINES EDITOR \
-    NO_COLOR VIRTUAL_ENV PYTHONUNBUFFERED OMP_NUM_THREADS CUDA_VISIBLE_DEVICES CUDA_HOME LD_LIBRARY_PATH HF_HOME TORCH_HOME \
-    MASTER_ADDR MASTER_PORT";
+    NO_COLOR VIRTUAL_ENV PYTHONUNBUFFERED OMP_NUM_THREADS MKL_NUM_THREADS OPENBLAS_NUM_THREADS CUDA_VISIBLE_DEVICES CUDA_HOME \
+    LD_LIBRARY_PATH HF_HOME TORCH_HOME MASTER_ADDR MASTER_PORT";
 const PROVIDED_PREFIXES: [&str; 8] = [
     "MUSTER_",
     "MLFLOW_TRACKING_",
@@ -89,7 +93,11 @@ fn names_of_runtime(imported: &BTreeSet<String>) -> Vec<String> {
     let libraries = OF_LIBRARIES
         .iter()
         .filter(|(name, _)| imported.contains(*name));
-    let aliases = libraries.flat_map(|(_, starts)| starts.split(' '));
+    let is_numeric = NUMERIC.split(' ').any(|name| imported.contains(name));
+    let aliases = libraries
+        .map(|(_, starts)| *starts)
+        .chain(is_numeric.then_some(OF_BACKENDS))
+        .flat_map(|starts| starts.split(' '));
     let starts = Vec::from_iter(
         aliases
             .chain(imported.iter().map(String::as_str))
