@@ -120,14 +120,17 @@ def runner() -> tuple[Callable[[str, str], None], dict[str, Any]]:
     return lambda _name, text: shell.run_cell(text).raise_error(), shell.user_ns
 
 
-def given_values() -> dict[str, str]:
+def given_values(switches: list[str]) -> dict[str, str]:
     """The values of the job's parameters and arguments, by the environment variable of each."""
-    values = dict(os.environ)
-    for word, following in zip(sys.argv[1:], sys.argv[2:] + ["--"]):
-        name, equals, value = word.partition("=")
-        if equals or word.startswith("-"):
-            variable = "MUSTER_PARAM_" + re.sub(r"\W", "_", name.lstrip("-")).upper()
-            values[variable] = value if equals else "true" if following.startswith("--") else following
+    values, words = dict(os.environ), sys.argv[1:]
+    while words:
+        name, equals, value = words.pop(0).partition("=")
+        variable = "MUSTER_PARAM_" + re.sub(r"\W", "_", name.lstrip("-")).upper()
+        if equals:
+            values[variable] = value
+        elif name.startswith("-"):
+            is_switch = not words or words[0].startswith("--") or variable in switches and "=" in words[0]
+            values[variable] = "true" if is_switch else words.pop(0)
     return values
 
 
@@ -146,11 +149,23 @@ def converted(name: str, text: str, default: object) -> object:
     sys.exit("the notebook's parameter " + name + " is " + repr(default) + ", and " + repr(text) + " is not such a value")
 
 
-def set_parameters(variables: dict[str, Any]) -> None:
-    values = given_values()
+def names_read(text: str) -> set[str]:
+    try:
+        nodes = ast.walk(ast.parse(text))
+    except SyntaxError:
+        return set()
+    return set(node.id for node in nodes if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Load))
+
+
+def set_parameters(variables: dict[str, Any], cell: str) -> None:
+    values = given_values([variable for name, variable in PARAMETERS.items() if isinstance(variables.get(name), bool)])
     for name, variable in PARAMETERS.items():
-        if variable in values:
-            variables[name] = converted(name, values[variable], variables.get(name))
+        if variable not in values:
+            continue
+        default = variables.get(name)
+        variables[name] = converted(name, values[variable], default)
+        if name in names_read(cell) and repr(variables[name]) != repr(default):
+            print("warning: the cell that sets", name, "also uses its default; move that to a later cell", file=sys.stderr)
 
 
 def main() -> None:
@@ -159,12 +174,13 @@ def main() -> None:
     sys.meta_path.insert(0, ShowHook())
     run, variables = runner()
     for number, cell in enumerate(cells, 1):
+        text = re.sub(DISPLAY_MAGICS, r"\1pass", "".join(cell["source"]))
         try:
-            run(path + ", cell " + str(number), re.sub(DISPLAY_MAGICS, r"\1pass", "".join(cell["source"])))
+            run(path + ", cell " + str(number), text)
         finally:
             save_figures()
         if any(tag in TAGS for tag in cell.get("metadata", dict()).get("tags", [])):
-            set_parameters(variables)
+            set_parameters(variables, text)
 
 
 main()

@@ -204,7 +204,7 @@ mod tests {
 
     const TAGGED: &str = r#"{"cells":[
         {"cell_type":"code","metadata":{"tags":["parameters"]},
-         "source":["lr = 0.1\n","BATCH_SIZE: int = 8\n","tag = 'a'\n","fast = False\n","sizes = [1]\n","seed = None"]},
+         "source":["lr = 0.1\n","BATCH_SIZE: int = 8\n","tag = 'a'\n","fast = False\n","sizes = [BATCH_SIZE // 8]\n","seed = None"]},
         {"cell_type":"code","metadata":{"tags":["injected-parameters"]},"source":"lr = 0.9"},
         {"cell_type":"code","source":"print([lr, BATCH_SIZE, tag, fast, sizes, seed])"}]}"#;
 
@@ -217,6 +217,12 @@ mod tests {
             (
                 "--lr -1e-3 --batch-size=32 tag=3.10 --fast --sizes [2,3] --seed x",
                 "[-0.001, 32, '3.10', True, [2, 3], 'x']",
+            ),
+            ("--tag lr=3", "[0.9, 8, 'lr=3', False, [1], 7]"),
+            ("--fast lr=3", "[3, 8, 'a', True, [1], 7]"),
+            (
+                "--batch-size 2",
+                "that sets BATCH_SIZE also uses its default",
             ),
             ("--fast false --lr high", "'high' is not such a value"),
         ] {
