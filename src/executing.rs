@@ -39,6 +39,7 @@ pub(crate) async fn open(
         index: Some(executor::PackageIndex {
             url: packages.url()?,
         }),
+        disk_reserve_bytes: config.disk_reserve_bytes,
         ..executor::EnvironmentConfig::beside(&attempts)
     };
     let executor_config = executor::Config {

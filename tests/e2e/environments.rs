@@ -329,10 +329,19 @@ fn what_cannot_be_resolved_ends_with_the_resolvers_lines_and_leaves_nothing() {
 
 /// A node, an experiment whose build waits, and the process of that build.
 pub(crate) fn endless(lab: &Lab, options: &[&str]) -> (Index, Node, String, PathBuf) {
+    endless_on(lab, lab.machine("a"), options)
+}
+
+/// The same on a node that is not started yet.
+pub(crate) fn endless_on(
+    lab: &Lab,
+    node: Node,
+    options: &[&str],
+) -> (Index, Node, String, PathBuf) {
     let index = Index::new(lab);
     let began = lab.path().join("began");
     index.script(MAKE_ENDLESS, &[began.to_str().unwrap()]);
-    let a = index.told(lab.machine("a"));
+    let a = index.told(node);
     a.up(&["--new"]);
     let code = project(lab, "code", "endless\n");
     let mut line = vec!["run", "--source", code.to_str().unwrap()];

@@ -428,6 +428,23 @@ fn a_node_without_file_descriptors_fails_new_work_and_keeps_its_vote() {
 }
 
 #[test]
+fn a_build_ends_at_the_disk_reserve() {
+    let lab = Lab::new();
+    let mut a = lab.machine("a");
+    a.settings("disk=small", "8MiB");
+    let environments = a.data().join("environments");
+    let Some(disk) = Disk::mount(&mut a, &environments, 256) else {
+        return;
+    };
+    let (_index, a, id, _process) = crate::environments::endless_on(&lab, a, &[]);
+
+    disk.fill(4 << 20);
+    assert_eq!(a.wait_end(&id).summary.state, "failed");
+    let why = a.muster(&["why", &id]).success();
+    assert!(why.contains("disk_reserve of 8"), "{why}");
+}
+
+#[test]
 fn a_full_disk_of_the_attempts_ends_them_with_the_reason_and_leaves_the_log_alone() {
     let lab = Lab::new();
     let mut a = lab.machine("a");

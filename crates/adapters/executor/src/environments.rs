@@ -60,6 +60,8 @@ pub struct EnvironmentConfig {
     pub tools: PathBuf,
     /// Those least recently used go when all are larger.
     pub max_bytes: u64,
+    /// A build ends once their disk has less free space than this.
+    pub disk_reserve_bytes: u64,
     /// Longest build.
     pub time_limit: Duration,
     /// Where builds get packages; none: from the indexes of the machine, each for itself.
@@ -75,6 +77,7 @@ impl EnvironmentConfig {
             tools: attempts.with_file_name("tools"),
             // Ten of PyTorch with CUDA, the largest that are common: 5 GiB each.
             max_bytes: 50 << 30,
+            disk_reserve_bytes: 0,
             // A download of 3 GB at 20 Mbit/s takes 20 min.
             time_limit: Duration::from_mins(30),
             index: None,

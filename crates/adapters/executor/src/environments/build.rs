@@ -39,6 +39,9 @@ const LINES_WAITING: usize = 256;
 /// Installers print nothing while they resolve, which can take minutes.
 const PROGRESS_INTERVAL: std::time::Duration = std::time::Duration::from_secs(15);
 
+/// How often a build checks the free space. An installer writes at most a few hundred megabytes in this time.
+const DISK_POLL_INTERVAL: std::time::Duration = std::time::Duration::from_millis(250);
+
 /// A line without an end is cut here.
 const MAX_LINE_BYTES: u64 = 64 << 10;
 
@@ -343,7 +346,8 @@ async fn run(
     }
     let limit = environments.config.time_limit;
     let late = tokio::time::sleep(limit);
-    tokio::pin!(late);
+    let full = reserve_reached(environments);
+    tokio::pin!(late, full);
     let mut last = VecDeque::new();
     let (mut stopped, mut hint) = (None, None);
     loop {
@@ -356,6 +360,10 @@ async fn run(
                 let mut why = vec![format!("it timed out after {} min", limit.as_secs() / 60)];
                 why.extend(evidence(&last));
                 stopped = Some(Failure::Build(why));
+                leash = None;
+            }
+            failure = &mut full, if stopped.is_none() => {
+                stopped = Some(failure);
                 leash = None;
             }
             line = lines.recv() => match line {
@@ -396,6 +404,21 @@ pub(super) async fn run_alone(
         outcome
     };
     tokio::join!(running, follow(flight.progress.subscribe(), say)).0
+}
+
+/// Completes when the disk has less free space than the node needs for its log and records.
+async fn reserve_reached(environments: &Environments) -> Failure {
+    let reserve = environments.config.disk_reserve_bytes;
+    loop {
+        tokio::time::sleep(DISK_POLL_INTERVAL).await;
+        if (environments.shelf.free_bytes()).is_ok_and(|free| free < reserve) {
+            let line = format!(
+                "the build was stopped, because less than the node's disk_reserve of {} was free",
+                types::Bytes(reserve)
+            );
+            return Failure::Machine { full: true, line };
+        }
+    }
 }
 
 /// Sends what is read line by line, until the end of it or of those who listen. A line without an end is cut.
