@@ -20,7 +20,7 @@ use super::gaps::Gaps;
 use super::kinds::{Kinds, in_split, own_label};
 use super::mixtures::Mixtures;
 use super::steps::{Position, Steps};
-use super::text::{Filter, TextCurves, position_in};
+use super::text::{Filter, TextCurves, is_lone_counter, position_in};
 use super::trainer::{Trainer, is_evaluation};
 use super::{json, labels, names, tables};
 use crate::events::Scalar;
@@ -79,6 +79,8 @@ pub struct LineMetrics {
     unparsed: Option<String>,
     has_counted_redraws: bool,
     has_counted_dicts: bool,
+    /// The trials of a Hydra multirun that have started.
+    trial_count: usize,
     replaced: patterns::Replaced,
     /// For each stream, the previous line if it ended in a carriage return.
     redrawn: [String; 2],
@@ -156,6 +158,7 @@ impl LineMetrics {
             && self.wrapped.is_none()
             && !self.text.boxes.is_open()
             && !self.text.columns.is_open()
+            && !is_lone_counter(line)
             && !names::may_have_result(line);
         if is_plain {
             self.unnamed.see(line);
@@ -189,6 +192,7 @@ impl LineMetrics {
 
     fn read_whole(&mut self, line: Line<'_>) -> bool {
         self.unnamed.see(line.text.as_bytes());
+        self.trial_count += super::hydra::trial_starts(line.text.as_bytes()).count();
         let known = self.found.len();
         let is_valid = self.read_points(line);
         for (point, _) in &self.found[known..] {

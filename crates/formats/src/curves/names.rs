@@ -10,6 +10,8 @@ const RESULTS: &str = "loss losses acc accuracy err error mse rmse mae mape nll 
     rae corr crps likelihood correlation fitness bpd logp xent bce crossentropy eer srcc plcc gauc ce mdice meaniou accurancy tpr fpr";
 /// These are results only with a number, as in `f1`, `r2` and `top5`.
 const NUMBERED: [&str; 3] = ["f", "r", "top"];
+/// These may be joined to the name of a result, as in `valAcc` and `AvgError`.
+const JOINED: &str = "train val valid validation test eval dev avg average mean total";
 /// Their coefficient is a result, whereas that of a loss is its weight.
 const COEFFICIENTS: &str = "dice iou kappa pearson spearman correlation";
 /// Beside the name of a result, these make it a setting or a duration.
@@ -33,7 +35,9 @@ pub(super) fn is_result(name: &str) -> bool {
     let names_one = |part: &str| {
         let stem = part.trim_end_matches(|letter: char| letter.is_ascii_digit());
         let is_listed = is_among(stem, RESULTS) && (stem != part || !NUMBERED.contains(&stem));
+        let mut rests = JOINED.split(' ').filter_map(|word| stem.strip_prefix(word));
         is_listed
+            || rests.any(|rest| rest.len() > 2 && rest != "top" && is_among(rest, RESULTS))
             || stem.ends_with("loss")
             || stem.ends_with("accuracy")
             || ["errd", "errg"].contains(&stem)

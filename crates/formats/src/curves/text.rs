@@ -3,6 +3,7 @@
 //! Only a number that directly follows the name of a result counts. The other words of a line tell its kind, so that the
 //! losses of a batch, an epoch and a test do not end up in one curve.
 
+mod alone;
 mod announcements;
 mod best;
 mod filter;
@@ -19,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use regex::Regex;
 
+pub(super) use self::alone::is_lone_counter;
 use self::filter::Part;
 pub(super) use self::filter::{Filter, KERAS_BAR, MAX_COUNTED_LINE_BYTES, is_of_keras};
 use self::headings::Headings;
@@ -94,6 +96,7 @@ pub(super) struct TextCurves {
     stated: stated::StatedStep,
     /// Whether lines without a counter take the step although there is an epoch. It is decided once, so that no curve has both.
     evaluates_by_steps: Option<bool>,
+    lone: alone::LoneCounters,
     order: order::Order,
     best: best::Best,
     units: units::Units,
@@ -163,6 +166,7 @@ impl TextCurves {
             .chain(self.order.periodic_warning())
             .chain(self.unread.remarks.warning())
             .chain(self.best.warning())
+            .chain(self.lone.warning.clone())
             .chain(self.mentions.warning.clone())
             .chain(self.repeated_name.clone())
             .chain(self.units.warning.clone())
@@ -212,6 +216,7 @@ impl TextCurves {
 
     fn read_part(&mut self, line: &str) -> Vec<Scalar> {
         let lower = normalized(line);
+        self.read_lone_counter(&lower);
         let may_have_result = may_have_result(lower.as_bytes());
         if !may_have_result && !has_named_fraction(lower.as_bytes()) {
             return Vec::new();
@@ -243,6 +248,9 @@ impl TextCurves {
         if let Some(point) = scalars.first() {
             self.check_epoch(point, counters.own.epoch, current, &rest);
             self.units.see(&lower, &scalars);
+            if !has_counter {
+                self.lone.see_point(&point.tag);
+            }
         }
         self.order.see(
             self.epoch.or(self.stated.step),

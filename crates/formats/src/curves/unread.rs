@@ -480,7 +480,7 @@ mod tests {
         ("cure_rate: 0.N", "0.2"),
         ("Evaluation over 10 episodes: -14.N", "-14.1"),
         ("Average loss over the last 100 steps: 0.N", "0.2"),
-        ("N00: loss 0.5", "200"),
+        ("N00: acc 0.5", "200"),
         ("site N auc 0.5", "2"),
         ("num_steps: N00, loss: 0.5", "200"),
         ("epochs_done N loss 0.5", "2"),

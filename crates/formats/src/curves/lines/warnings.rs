@@ -6,6 +6,7 @@ use crate::curves::names;
 use crate::curves::steps::INVERTED;
 
 const COUNTED_DICTS: &str = "some printed dicts have no step, so the points of each name are numbered from 0, unless a log file such as trainer_state.json has their steps";
+const SEVERAL_TRIALS: &str = "this job's own curves are of several Hydra trials; compare the trials in its child runs, which `muster ls --all` lists";
 
 impl LineMetrics {
     /// Whether lines for people had more curves than are kept.
@@ -37,6 +38,15 @@ impl LineMetrics {
     /// Warnings if some points are not in the order in which they were printed, or belong to different curves.
     #[must_use]
     pub fn disorder(&self) -> Vec<String> {
+        let warnings = self.disorder_in_one_run();
+        // The child runs repeat those that still hold for a single trial.
+        if self.trial_count > 1 && !warnings.is_empty() {
+            return vec![SEVERAL_TRIALS.to_owned()];
+        }
+        warnings
+    }
+
+    fn disorder_in_one_run(&self) -> Vec<String> {
         if self.steps.is_inverted || self.text.steps.is_inverted {
             return vec![INVERTED.to_owned()];
         }
@@ -135,6 +145,10 @@ mod tests {
             ("epoch 3 step N/9 loss 0.N", "count from 0"),
             ("[N, 0] loss: 0.N", "are estimates"),
             ("{'loss': 0.N, 'epoch': 0.N}", "numbered from 0"),
+            (
+                "[HYDRA] \t#N : a=N\nepoch 1 loss 0.N\nepoch 2 loss 0.N",
+                "child runs",
+            ),
             ("pass N0\nloss 0.N", "numbered from 0"),
             (
                 "epoch N0 step N00/900 loss 0.N",

@@ -1,5 +1,6 @@
 //! Lines without results that announce an epoch or an evaluation.
 
+use super::alone::Counter;
 use super::mentions::Mention;
 use super::{TextCurves, is_noise};
 use crate::curves::names::{is_among, is_evaluation, parts};
@@ -7,6 +8,21 @@ use crate::curves::series::BASELINE;
 use crate::curves::steps::Position;
 
 impl TextCurves {
+    /// Notes the counter of a lower-case line that has nothing else.
+    pub(super) fn read_lone_counter(&mut self, line: &str) {
+        match self.lone.read(line) {
+            // `read_announcement` takes only the next epoch from a line that is written like a setting.
+            Some(Counter::Epoch(epoch))
+                if line.contains([':', '=']) && self.epoch.unwrap_or(0) + 1 < epoch =>
+            {
+                self.epoch = Some(epoch);
+                self.headings.set(None);
+            }
+            Some(Counter::Step(step)) => self.see_stated_step(Some(step)),
+            _ => {}
+        }
+    }
+
     /// A line without results, and without its counters. It may say where the next ones belong.
     pub(super) fn read_announcement(&mut self, own: Position, is_setting: bool, line: &str) {
         let words = Vec::from_iter(

@@ -1,3 +1,4 @@
+mod alone;
 mod ignored;
 mod mentions;
 mod names;

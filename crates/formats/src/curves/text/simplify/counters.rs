@@ -36,6 +36,17 @@ static FRACTION: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)\b(batch|epoch|step|iter)\((\d+/\d+)\)|\] *[\d.]+% +(\d+/\d+)")
 });
 
+/// `epochs: 5`, `i=5` or only `5` at the start of a line, and the last words of the first field, which has a fraction.
+static LEADING: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(concat!(
+        r"(?-u)^(?:(?:(epoch|iteration|step|episode)s|i) ?[:=] *)?(\d+)",
+        r"(:?[ \t,|]+\[?(?:(?:train|training|avg|mean|d|g) )?([a-z][\w@/]*) ?[:= ] *-?\d*\.\d)",
+    ))
+});
+
+/// `3 | …` and `10/600`, which are counters as they stand.
+static UNNAMED: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)^\d+ \||\d */ *\d"));
+
 /// The Chinese for "the 5th epoch".
 static CHINESE: LazyLock<Regex> = LazyLock::new(|| compiled("第 ?([0-9]+) ?(?:轮|个? ?epoch)"));
 
@@ -65,6 +76,16 @@ pub(super) fn plain(line: &str) -> String {
     });
     if COUNT.is_match(&line) && !COUNTER.is_match(&line) && parts(&line).any(is_result) {
         return COUNT.replace(&line, "$1$2$3$4 $5$6").into_owned();
+    }
+    if let Some(found) = LEADING.captures(&line)
+        && is_result(&found[4])
+        // Before another result, a number may be that of a class.
+        && (found.get(1).is_some() || found[4].ends_with("loss"))
+        && !COUNTER.is_match(&line)
+        && !UNNAMED.is_match(&line)
+    {
+        let name = found.get(1).map_or("step", |name| name.as_str());
+        return LEADING.replace(&line, format!("{name} $2$3")).into_owned();
     }
     line.into_owned()
 }

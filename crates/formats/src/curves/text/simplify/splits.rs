@@ -25,6 +25,11 @@ static BRACKETED_SPLITS: LazyLock<Regex> = LazyLock::new(|| {
     ))
 });
 
+/// `(validation)` before the results of a line.
+static LEADING_LABEL: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)^([ \t*>-]*)\((train(?:ing)?|val|valid|validation|test|eval|dev)\):?")
+});
+
 /// Puts each split of [`BRACKETED_SPLITS`] before the name. `before` is the start of the line.
 fn with_split_first(found: &Captures<'_>, before: &str) -> String {
     let text = |group: &str| found.name(group).map_or("", |text| text.as_str());
@@ -90,7 +95,8 @@ fn with_brackets(line: &str) -> Cow<'_, str> {
 
 /// Gives each value a name of its own, with its split.
 pub(super) fn beside_names(line: &str) -> String {
-    let line = &*with_brackets(line);
+    let line = LEADING_LABEL.replace(line, "$1$2:");
+    let line = &*with_brackets(&line);
     let moved = with_labels_first(line);
     let line = TWO_SPLITS.replace_all(moved.as_deref().unwrap_or(line), |found: &Captures<'_>| {
         let (whole, [name, first, value, second, next]) = found.extract();

@@ -34,6 +34,47 @@ fn a_fraction_before_a_colon_is_a_step() {
 }
 
 #[test]
+fn a_number_directly_before_the_first_result_is_a_counter() {
+    for start in [
+        "50",
+        "50:",
+        "i: 50,",
+        "Steps: 50",
+        "Epochs: 50 |",
+        "Iterations: 50,",
+    ] {
+        assert_eq!(
+            read(&format!("{start} loss: 0.5")),
+            "loss@50=0.5",
+            "{start}"
+        );
+    }
+    assert_eq!(
+        read("50 [D loss: 0.5] [G loss: 0.75]"),
+        "d_loss@50=0.5 g_loss@50=0.75"
+    );
+    for line in [
+        "5 fold loss: 0.5",
+        "5 acc: 0.5",
+        "epochs: 50, lr: 0.1, loss: 0.5",
+    ] {
+        assert!(read(line).ends_with("@0=0.5"), "{line}");
+    }
+}
+
+#[test]
+fn a_split_may_be_joined_to_a_name_or_stand_in_brackets_before_it() {
+    assert_eq!(
+        read("epoch 1 valAcc 0.5 AvgError=0.25"),
+        "valacc@1=0.5 avgerror@1=0.25"
+    );
+    assert_eq!(
+        read("[ Epoch 1 ]\n  - (Training)   ppl: 8.5\n  - (Validation) ppl: 9.5"),
+        "ppl@1=8.5 validation_ppl@1=9.5"
+    );
+}
+
+#[test]
 fn a_generation_is_a_step() {
     for counter in ["Generation 30", "Generation = 30", "Gen: 30"] {
         let line = format!("{counter} | fitness: 0.5");
