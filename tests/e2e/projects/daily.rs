@@ -61,7 +61,7 @@ fn arguments_are_parameters_that_clones_and_sweeps_change() {
     let script = "sh train.sh a.py --shift 0";
     let job = ran(&node, &root, script, &[]);
     let log = node.muster(&["clone", &job.id, "-f", "--sweep", "shift=1,-1e-3"]);
-    assert!(log.success().contains("<--shift=-1e-3>"));
+    assert!(log.success().contains("<--shift><-1e-3>"));
     let job = ran(&node, &root, "--param lr=0.1 sh train.sh", &[]);
     let clone: SubmitReply = node.ask(&["clone", &job.id, "--param", "lr=0.5"]);
     assert!(clone.warnings[0].contains("MUSTER_PARAM_LR"), "{clone:?}");

@@ -39,7 +39,9 @@ fn takes_as_text(option: &str, word: &str) -> bool {
         ckpt checkpoint dir path file";
     let is_text = endings.split(' ').any(|ending| option.ends_with(ending));
     let is_model = word.ends_with(".ckpt") && word.matches('=').count() > 1;
-    !is_switch(option) && (is_text || is_model || has_several_settings(word))
+    let is_partition =
+        (word.split_once('=')).is_some_and(|(start, end)| start.contains('/') && end.contains('/'));
+    !is_switch(option) && (is_text || is_model || is_partition || has_several_settings(word))
 }
 
 /// As `model=a,dtype=f16` has. Taking all that follows `model=` as its value would drop the others when it changes.
@@ -266,22 +268,6 @@ impl ExperimentSpec {
         let Some(Argument { words, start, .. }) = found else {
             return false;
         };
-        // argparse takes `-1e-3` for an option, unless `=` joins it to its name.
-        let looks_like_option = value.is_some_and(|value| {
-            value.starts_with('-') && value.contains(char::is_alphabetic) && is_number(value)
-        });
-        let option = &self.command[words.start - 1];
-        if looks_like_option
-            && start == 0
-            && option.starts_with("--")
-            && self.command[..words.start]
-                .iter()
-                .any(|word| word.contains("python") || word.contains(".py"))
-        {
-            let joined = format!("{option}={{{name}}}");
-            self.command.splice(words.start - 1..words.end, [joined]);
-            return true;
-        }
         let numbers = Vec::from_iter(
             value
                 .unwrap_or_default()
@@ -350,6 +336,10 @@ mod tests {
                 "python a.py --model_args pretrained=a,dtype=f16 --amp x=1;y=2 z=3 w=a=1,b=2",
                 "model_args=pretrained=a,dtype=f16 z=3 w=a=1,b=2",
             ),
+            (
+                "python a.py --data d/split=train/a.csv",
+                "data=d/split=train/a.csv",
+            ),
             ("bert -hs 32 -e 3", "hs=32 e=3"),
             ("sh -euc train", ""),
             ("yolo train imgsz=64", "imgsz=64"),
@@ -400,7 +390,7 @@ mod tests {
         }
         assert_eq!(
             spec.filled_command().join(" "),
-            "python a.py --lr 0.5 --batch-size=16 --sizes 1 2 3 wd=1 --shift=-1e-3"
+            "python a.py --lr 0.5 --batch-size=16 --sizes 1 2 3 wd=1 --shift -1e-3"
         );
         assert_eq!(spec.arguments(), []);
         assert!(!spec.bind_argument("other", None));

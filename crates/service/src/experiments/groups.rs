@@ -186,7 +186,7 @@ impl Handle {
         };
         let fail_if_impossible = request.experiment.fail_if_impossible;
         let (mut spec, learned, lost_pins) =
-            Box::pin(self.common_spec(request, &mut chosen.names, &chosen.rows)).await?;
+            Box::pin(self.common_spec(request, &mut chosen.names)).await?;
         for row in &chosen.rows {
             check_filled_paths(&spec, chosen.names.iter().cloned().zip(row.iter().cloned()))?;
         }
@@ -240,7 +240,6 @@ impl Handle {
         &self,
         request: GroupRequest,
         varied: &mut [String],
-        rows: &[Vec<String>],
     ) -> Result<(ExperimentSpec, Vec<String>, Option<String>), ServiceError> {
         let (mut spec, learned, warning) = match request.original {
             Some(GroupOriginal {
@@ -266,15 +265,8 @@ impl Handle {
                 (spec, learned, None)
             }
         };
-        for (column, name) in varied.iter().enumerate() {
-            // The members share one command, which must also suit a value such as `-1e-3`.
-            let mut values = rows.iter().map(|row| row[column].as_str());
-            let is_like_option = |value: &&str| {
-                value.starts_with('-')
-                    && value.contains(char::is_alphabetic)
-                    && value.parse::<f64>().is_ok()
-            };
-            spec.bind_argument(name, values.find(is_like_option));
+        for name in varied {
+            spec.bind_argument(name, None);
         }
         Ok((spec, learned, warning))
     }
