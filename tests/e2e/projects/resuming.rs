@@ -330,3 +330,19 @@ fn a_submitted_target_that_is_out_of_date_is_named() {
         }
     }
 }
+
+#[test]
+fn a_later_pattern_reads_every_resumed_attempt() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "[ -e ck/n ] && exec printf 'at %s v 2\\n' 2 3; printf 'at %s v 1\\n' 1 2; mkdir -p ck; echo 1 >ck/n; exit 1";
+    let root = checkout(&lab, &[("t.sh", script)]);
+    let id = ran(&node, &root, "--checkpoint ck --retries 1 sh t.sh", &[]).id;
+
+    let read =
+        |options: &[&str]| points(&node, &[&[&id, "v", "--metric-pattern"], options].concat());
+    let with_step = r"at (?<step>\d) v (?<v>\d)";
+    assert_eq!(read(&[with_step]), "1=1 2=2 3=2");
+    assert_eq!(read(&[with_step, "--attempt", "1"]), "1=1 2=1");
+    assert_eq!(read(&[r"v (?<v>\d)"]), "0=1 1=1 2=2 3=2");
+}

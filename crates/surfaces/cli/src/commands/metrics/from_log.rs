@@ -1,12 +1,12 @@
 //! `muster metrics --metric-pattern`: metrics from the stored log. The record itself stays as it is.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
     ExperimentDetail, LogItem, MetricSummary, MetricsView, PointView, PointsView, SeriesView,
 };
 use bytes::Bytes;
-use formats::curves::lines::{Line, LineBuffer, LineMetrics};
+use formats::curves::lines::{Counting, Line, LineBuffer, LineMetrics};
 use formats::metric_pattern::MetricPattern;
 
 use super::{Arguments, PLOT_POINTS, ROWS, single};
@@ -15,7 +15,9 @@ use crate::commands::Session;
 use crate::error::Error;
 use crate::logs::{LogQuery, LogReader};
 
-/// The same JSON as the node gives for recorded metrics. It covers one attempt, by default the last.
+type Curves = BTreeMap<String, Vec<PointView>>;
+
+/// The same JSON as the node gives for recorded metrics. By default it covers the last attempt and those that it resumes.
 pub(super) async fn read(
     experiment: &str,
     arguments: &Arguments,
@@ -33,7 +35,7 @@ pub(super) async fn read(
         arguments.rank.unwrap_or(0),
     );
     let query = LogQuery {
-        attempt,
+        attempt: arguments.attempt,
         rank: last.map(|_| rank),
         ..LogQuery::all_of(&experiment)
     };
@@ -102,71 +104,111 @@ fn rows(points: &[PointView], arguments: &Arguments, is_for_people: bool) -> Vec
     points.chunks(per_row).map(summary).collect()
 }
 
-/// `is_complete`: the job finished, so a last line without a line break is not cut off.
+/// `is_complete`: the last attempt finished, so a last line without a line break is not cut off.
 async fn curves_of(
     query: &LogQuery,
     patterns: &[String],
     is_complete: bool,
     session: &Session,
-) -> Result<BTreeMap<String, Vec<PointView>>, Error> {
+) -> Result<Curves, Error> {
     let patterns: Vec<MetricPattern> = patterns.iter().flat_map(|text| text.parse()).collect(); // The option checked them.
-    let (mut metrics, mut buffers) = (
-        LineMetrics::only_patterns(patterns.clone()),
-        <[LineBuffer; 2]>::default(),
-    );
-    let (mut curves, mut last_at) = (BTreeMap::<String, Vec<PointView>>::new(), 0);
-    let mut add = |is_stdout: bool, text: &str, at: u64| {
-        buffers[usize::from(is_stdout)].add(text.as_bytes(), |line, is_redrawn| {
-            metrics.read(Line {
+    let (mut curves, mut warnings) = (Curves::new(), BTreeSet::new());
+    let (mut number, mut current) = (None, AttemptReader::new(&patterns, &curves));
+
+    let mut reader = LogReader::open(&session.client, query).await?;
+    while let Some(read) = reader.next().await? {
+        match read.item {
+            LogItem::Console {
+                attempt,
+                stream,
+                text,
+                at,
+                ..
+            } if ["stdout", "stderr"].contains(&stream.as_str()) => {
+                if number.replace(attempt).is_some_and(|last| last != attempt) {
+                    warnings.extend(current.finish(&patterns, &mut curves));
+                    current = AttemptReader::new(&patterns, &curves);
+                }
+                current.add(stream == "stdout", &text, at);
+            }
+            LogItem::Gap { .. } => {
+                warnings.insert("the log has a gap, so points may be missing".to_owned());
+            }
+            _ => {}
+        }
+    }
+    if is_complete {
+        current.add(true, "\n", current.last_at);
+        current.add(false, "\n", current.last_at);
+    }
+    warnings.extend(current.finish(&patterns, &mut curves));
+
+    for warning in &warnings {
+        session.terminal.warn(warning);
+    }
+    Ok(curves)
+}
+
+/// Finds the points in the output of one attempt.
+struct AttemptReader {
+    metrics: LineMetrics,
+    buffers: [LineBuffer; 2],
+    curves: Curves,
+    last_at: u64,
+}
+
+impl AttemptReader {
+    /// Points without a step follow those of the `earlier` attempts.
+    fn new(patterns: &[MetricPattern], earlier: &Curves) -> Self {
+        let mut counting = Counting::default();
+        for (name, points) in earlier {
+            if let Some(last) = points.last() {
+                counting.follow(name.clone(), last.step);
+            }
+        }
+        Self {
+            metrics: LineMetrics::only_patterns(patterns.to_vec()).counting(counting),
+            buffers: Default::default(),
+            curves: Curves::new(),
+            last_at: 0,
+        }
+    }
+
+    fn add(&mut self, is_stdout: bool, text: &str, at: u64) {
+        self.last_at = at;
+        self.buffers[usize::from(is_stdout)].add(text.as_bytes(), |line, is_redrawn| {
+            self.metrics.read(Line {
                 text: &String::from_utf8_lossy(line),
                 is_stdout,
                 is_redrawn,
                 at_ms: at,
             });
         });
-        for (scalar, _) in metrics.take(at) {
-            curves.entry(scalar.tag).or_default().push(PointView {
+        for (scalar, _) in self.metrics.take(at) {
+            self.curves.entry(scalar.tag).or_default().push(PointView {
                 step: scalar.step,
                 at,
                 value: scalar.value,
             });
         }
-    };
-    let mut reader = LogReader::open(&session.client, query).await?;
-    while let Some(read) = reader.next().await? {
-        match read.item {
-            LogItem::Console {
-                stream, text, at, ..
-            } if ["stdout", "stderr"].contains(&stream.as_str()) => {
-                add(stream == "stdout", &text, at);
-                last_at = at;
-            }
-            LogItem::Gap { .. } => session
-                .terminal
-                .warn("the log has a gap, so points may be missing"),
-            _ => {}
+    }
+
+    /// Replaces each of the `earlier` curves from this attempt's first step on, as the node does. Returns warnings.
+    fn finish(self, patterns: &[MetricPattern], earlier: &mut Curves) -> Vec<String> {
+        for (name, points) in self.curves {
+            let all = earlier.entry(name).or_default();
+            all.retain(|point| point.step < points[0].step);
+            all.extend(points);
         }
+
+        let mut rests = (self.buffers.iter()).map(|buffer| String::from_utf8_lossy(buffer.rest()));
+        let is_cut = rests.any(|rest| patterns.iter().any(|one| !one.fields(&rest).is_empty()));
+        let cut = "the last line has no line break and may be cut off, so it gives no metrics";
+        let others = [is_cut.then_some(cut), self.metrics.unparsed()];
+        let mut warnings = self.metrics.disorder();
+        warnings.extend(others.into_iter().flatten().map(str::to_owned));
+        warnings
     }
-    if is_complete {
-        add(true, "\n", last_at);
-        add(false, "\n", last_at);
-    }
-    let mut rests = buffers
-        .iter()
-        .map(|buffer| String::from_utf8_lossy(buffer.rest()));
-    if rests.any(|rest| patterns.iter().any(|one| !one.fields(&rest).is_empty())) {
-        let warning = "the last line has no line break and may be cut off, so it gives no metrics";
-        session.terminal.warn(warning);
-    }
-    for warning in metrics
-        .disorder()
-        .iter()
-        .map(String::as_str)
-        .chain(metrics.unparsed())
-    {
-        session.terminal.warn(warning);
-    }
-    Ok(curves)
 }
 
 /// Of at least one point.
