@@ -158,7 +158,8 @@ fn trials_that_share_the_console_get_the_lines_of_their_own_logs() {
     let lab = Lab::new();
     let node = lab.one();
     let script = "mkdir -p multirun/0/.hydra; touch multirun/multirun.yaml; echo '- lr=1' > multirun/0/.hydra/overrides.yaml
-echo '[2026-01-01 10:00:00,123][__main__][INFO] - epoch 4 val_acc 10' > multirun/0/train.log";
+echo '[2026-01-01 10:00:00,123][__main__][INFO] - epoch 4 val_acc 10' > multirun/0/train.log
+mkdir version_0; echo step,loss > version_0/metrics.csv";
     ran(
         &node,
         &checkout(&lab, &[("train.sh", script)]),
@@ -166,6 +167,8 @@ echo '[2026-01-01 10:00:00,123][__main__][INFO] - epoch 4 val_acc 10' > multirun
         &[],
     );
     assert_eq!(points(&node, &["study#0", "val_acc"]), "4=10");
+    let page = node.muster(&["show", "study#0"]).success();
+    assert!(page.contains("hydra.job.chdir=True"), "{page}");
     let tagged = node
         .muster(&["ls", "--all", "--where", "tags.site = 'north'"])
         .success();

@@ -153,6 +153,7 @@ impl Handle {
         let mut printed = self.printed_by_trials(&job, token.attempt).await?;
         let missing = printed.count_warning(trials.len());
         self.add_to_notes(&job, missing.as_deref()).await?;
+        let outside = logs::outside_warning(&files, &trials);
         let settings = Vec::from_iter(
             trials
                 .iter()
@@ -181,7 +182,7 @@ impl Handle {
                     .await?;
             }
             self.add_logged(&mut curves, logs, end.at).await?;
-            let warnings = missing.iter().chain(&curves.warnings);
+            let warnings = missing.iter().chain(&outside).chain(&curves.warnings);
             for warning in warnings.clone().take(MAX_WARNINGS) {
                 remark.extend([WARNING_NOTE, warning]);
             }

@@ -34,6 +34,26 @@ fn submitted_start<'a>(text: &'a str, file: Option<&(BlobHash, u64)>) -> &'a str
     start.unwrap_or_default()
 }
 
+/// Names a logger's file that is in no trial's directory, so that only the job has its curves.
+pub(super) fn outside_warning(files: &Files, trials: &[(&str, &str)]) -> Option<String> {
+    let is_of_trial = |path: &str| {
+        let mut rests = trials
+            .iter()
+            .filter_map(|(trial, _)| path.strip_prefix(trial));
+        rests.any(|rest| rest.starts_with('/'))
+    };
+    let is_log = |path: &str| {
+        let name = path.rsplit('/').next().unwrap_or_default();
+        is_event_file(path) || ["metrics.csv", "trainer_state.json"].contains(&name)
+    };
+    let path = files
+        .keys()
+        .find(|path| is_log(path) && !is_of_trial(path))?;
+    Some(format!(
+        "only the job has the curves of logs outside the trials' directories, such as {path:.200}; add hydra.job.chdir=True to the command"
+    ))
+}
+
 impl Handle {
     /// What the code, the data sets and earlier stages had at the paths of `outputs`.
     pub(super) async fn input_files(
