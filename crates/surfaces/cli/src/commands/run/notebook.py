@@ -174,12 +174,15 @@ def main() -> None:
     sys.meta_path.insert(0, ShowHook())
     run, variables = runner()
     for number, cell in enumerate(cells, 1):
+        tags = cell.get("metadata", dict()).get("tags", [])
+        if "skip-execution" in tags:
+            continue
         text = re.sub(DISPLAY_MAGICS, r"\1pass", "".join(cell["source"]))
         try:
             run(path + ", cell " + str(number), text)
         finally:
             save_figures()
-        if any(tag in TAGS for tag in cell.get("metadata", dict()).get("tags", [])):
+        if any(tag in TAGS for tag in tags):
             set_parameters(variables, text)
 
 

@@ -179,6 +179,7 @@ mod tests {
         let notebook = r#"{"cells":[
             {"cell_type":"markdown","source":["text"]},
             {"cell_type":"code","source":["import sys\n","x = 40"]},
+            {"cell_type":"code","metadata":{"tags":["skip-execution"]},"source":"x = 0"},
             {"cell_type":"code","source":"print('metric: loss=%d' % (x + int(sys.argv[1])))"},
             {"cell_type":"code","source":["1/0"]},
             {"cell_type":"code","source":["print('not reached')"]}]}"#;
