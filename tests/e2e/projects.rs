@@ -4,6 +4,7 @@ mod absolute_paths;
 mod curves;
 mod daily;
 mod environment;
+mod file_system;
 mod inputs;
 mod last_checkpoint;
 mod lookups;

@@ -9,12 +9,15 @@ mod checkout_name;
 mod command;
 mod directories;
 pub(super) mod earlier;
+mod file_system;
 mod file_times;
 mod home;
 mod libraries;
 mod lines;
 mod manifests;
+mod paths;
 mod patterns;
+mod programs;
 mod python;
 mod settings;
 mod shell;
@@ -30,8 +33,8 @@ use api::SubmitRequest;
 pub(super) use self::absolute::{SHARED_MEMORY, SHARED_MEMORY_WARNING};
 pub(super) use self::advice::{includable, too_far, warnings_of};
 use self::directories::OutputDirectories;
+use self::lines::identifier;
 pub(super) use self::lines::is_output_in;
-use self::lines::{context_of, has_output_word, identifier, is_loaded};
 use self::source::{extension, is_script, source_of};
 pub(super) use self::temporary::private_directory_of;
 use self::variables::{READERS, names_in_python, variable_warnings};
@@ -88,6 +91,8 @@ struct Scan<'a> {
     assigned: BTreeSet<String>,
     /// The first names of the imported modules.
     imported: BTreeSet<String>,
+    /// The named files that have several hard links, by device and inode.
+    hard_links: BTreeMap<(u64, u64), BTreeSet<PathBuf>>,
     /// A module lists some directory.
     has_listing: bool,
 }
@@ -154,6 +159,9 @@ pub(super) fn named_by(
     );
     let mut warnings = variable_warnings(&(&scan.variables - &scan.assigned));
     warnings.extend(scan.file_time_warning(request));
+    warnings.extend(scan.order_warning(request));
+    warnings.extend(scan.hard_link_warning());
+    warnings.extend(scan.program_warning(request));
     warnings.extend(scan.outdated_target_warning(&request.command));
     warnings.extend(scan.local_checkpoint_warning(request));
     warnings.extend(scan.unused_prerequisite_warning(request));
@@ -198,6 +206,7 @@ impl<'a> Scan<'a> {
             variables: BTreeSet::new(),
             assigned: BTreeSet::new(),
             imported: BTreeSet::new(),
+            hard_links: BTreeMap::new(),
             has_listing: false,
         }
     }
@@ -340,113 +349,6 @@ impl<'a> Scan<'a> {
             let bare = variables::bare_names_in_shell(&text);
             self.variables
                 .extend(bare.filter(|name| !self.assigned.contains(name)));
-        }
-    }
-
-    /// Notes a text that may be a relative path. `context` shows whether the code writes to it.
-    fn path(&mut self, directory: &Path, text: &str, context: &str) {
-        let database = text
-            .strip_prefix("sqlite:///")
-            .filter(|_| !context.to_lowercase().contains("tracking"));
-        let text = database
-            .and_then(|url| url.split('?').next())
-            .unwrap_or(text);
-        self.add_listed_paths(directory, text, context);
-        self.see_path_through_name(directory, text);
-        self.output_directories.see_path(&self.start, text, context);
-        let is_listed = text.contains('*') || patterns::lists_directory(context);
-        // The part before a placeholder or wildcard may name a directory.
-        let text = match text.find(['{', '*', '?', '[', '%', '$']) {
-            Some(at) => text[..at].rsplit_once('/').map_or("", |(fixed, _)| fixed),
-            None => text,
-        };
-        if !text.contains(char::is_alphanumeric)
-            || text.starts_with(['/', '~', '-'])
-            || text.len() > 200
-            || text.contains("://")
-        {
-            return;
-        }
-        let is_setting = SETTINGS.contains(&extension(Path::new(text))) || text == ".env";
-        let elsewhere = self
-            .directories
-            .iter()
-            .filter(|_| is_setting && !text.contains('/'))
-            .map(PathBuf::as_path);
-        let candidates = [&self.start, directory]
-            .into_iter()
-            .chain(self.places.iter().skip(1).map(PathBuf::as_path))
-            .chain(elsewhere)
-            .map(|base| normalized(&base.join(text)));
-        let Some(path) = candidates
-            .into_iter()
-            .find(|path| path.exists() && !self.code.root.starts_with(path))
-        else {
-            return;
-        };
-        let is_environment = path.ancestors().any(|above| {
-            ["pyvenv.cfg", "conda-meta"]
-                .iter()
-                .any(|mark| above.join(mark).exists())
-                || above.ends_with(".git")
-        });
-        if is_environment {
-            return;
-        }
-        let is_output =
-            has_output_word(text) || has_output_word(&context_of(context, text).replace(text, ""));
-        if is_output && !is_loaded(&path, text, context) {
-            self.written.insert(path);
-        } else if self.is_submitted(&path) {
-            self.follow(&path);
-            if is_listed {
-                self.follow_settings_in(&path);
-            }
-            self.add_samples_of(&path);
-            self.add_ignored_entries(&path);
-            // The caller checks whether its target is submitted.
-            self.read.extend(path.is_symlink().then_some(path));
-        } else if path.is_file()
-            || path
-                .read_dir()
-                .is_ok_and(|mut entries| entries.next().is_some())
-        {
-            self.read.insert(path);
-        }
-    }
-
-    /// As in `--config=local.ini` and `a.csv,b.csv`.
-    fn add_listed_paths(&mut self, base: &Path, text: &str, line: &str) {
-        const SEPARATORS: [char; 4] = ['=', ',', ':', ';'];
-        if text.contains(SEPARATORS) && !text.contains(' ') && !text.contains("://") {
-            for path in text
-                .split(SEPARATORS)
-                .filter(|piece| piece.contains(['/', '.']))
-            {
-                let is_result = text
-                    .split_once('=')
-                    .is_some_and(|(option, _)| has_output_word(option));
-                self.path(base, path, if is_result { "output" } else { line });
-            }
-        }
-    }
-
-    /// Notes the ignored files of a submitted directory. Often only a placeholder keeps it in git.
-    fn add_ignored_entries(&mut self, path: &Path) {
-        let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
-        let inside = entries.map(|entry| entry.path()).take(MAX_FILES);
-        let (submitted, mut ignored): (Vec<_>, Vec<_>) =
-            inside.partition(|entry| self.is_submitted(entry));
-        ignored.retain(|entry| !is_output_in(path, entry));
-        if submitted.len() <= 2 && !ignored.is_empty() {
-            self.read.extend(ignored);
-            let directories = submitted
-                .into_iter()
-                .filter(|entry| entry.is_dir() && !is_output_in(path, entry));
-            self.read.extend(directories);
-        } else if path.is_dir() {
-            // The caller looks for an ignored file in it.
-            self.read.insert(path.to_owned());
         }
     }
 }

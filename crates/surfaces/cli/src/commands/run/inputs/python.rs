@@ -146,6 +146,9 @@ impl Scan<'_> {
             self.read.insert(file.clone());
         }
         self.follow(&file);
+        if !exists && !module.is_empty() {
+            self.add_compiled_module(&file);
+        }
         let own = base.join(module);
         self.follow(&own.join("__init__.py"));
         self.follow(&own.join("__main__.py"));
@@ -153,6 +156,26 @@ impl Scan<'_> {
         for (at, _) in module.match_indices('/').filter(|_| exists || own.is_dir()) {
             self.follow(&base.join(&module[..at]).join("__init__.py"));
         }
+    }
+
+    /// Notes an ignored extension or bytecode file that stands for a missing `source`, such as `fast.cpython-311-x86_64-linux-gnu.so`.
+    fn add_compiled_module(&mut self, source: &Path) {
+        let (Some(directory), Some(stem)) = (source.parent(), source.file_stem()) else {
+            return;
+        };
+        let is_module = |path: &PathBuf| {
+            ["so", "pyc"].contains(&super::source::extension(path))
+                && path.file_prefix() == Some(stem)
+        };
+        // A project's own package is compiled again on the node.
+        let is_built = ["setup.py", "meson.build"]
+            .iter()
+            .any(|name| self.code.contains(name));
+        // What cannot be read is not named.
+        let entries = directory.read_dir().into_iter().flatten().flatten();
+        let paths = entries.take(super::MAX_FILES).map(|entry| entry.path());
+        let ignored = paths.filter(|path| !is_built && is_module(path) && !self.is_available(path));
+        self.read.extend(Vec::from_iter(ignored));
     }
 
     fn follow_import(&mut self, directory: &Path, statement: &str) {

@@ -222,6 +222,9 @@ impl Scan<'_> {
             }
             let target = word.rsplit_once('>').map(|(_, target)| target);
             let target = target.or(before.ends_with('>').then_some(word));
+            if let Some(target) = target {
+                self.see_hard_link(&normalized(&self.start.join(target)));
+            }
             let directory = target.and_then(|target| without_variable(target).rsplit_once('/'));
             if let Some((path, _)) = directory {
                 let path = normalized(&self.start.join(path));

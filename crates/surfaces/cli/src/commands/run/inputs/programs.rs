@@ -1,0 +1,68 @@
+//! Optional programs that the code finds on the user's `PATH`. A job that lacks a required one fails by itself.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use api::SubmitRequest;
+
+use super::Scan;
+use super::source::source_of;
+
+/// What precedes the name of a program whose existence the code tests.
+const TESTS: [&str; 7] = [
+    "which(",
+    "find_executable(",
+    "command -v ",
+    "which ",
+    "type -P ",
+    "type -p ",
+    "if hash ",
+];
+/// Jobs have these on their `PATH`.
+const SYSTEM_DIRECTORIES: [&str; 5] = ["/bin", "/sbin", "/usr/bin", "/usr/sbin", "/usr/local/bin"];
+/// Jobs get these from muster.
+const PROVIDED: [&str; 7] = ["python", "python3", "pip", "uv", "muster", "srun", "conda"];
+
+fn tested_programs(text: &str) -> impl Iterator<Item = &str> {
+    let lines = text
+        .lines()
+        .filter(|line| !line.trim_start().starts_with('#'));
+    let rests = lines.flat_map(|line| TESTS.iter().flat_map(move |test| line.split(test).skip(1)));
+    rests.filter_map(|rest| {
+        let is_end = |letter: char| !letter.is_ascii_alphanumeric() && !"_-.+".contains(letter);
+        let name = rest.trim_start_matches(['"', '\'']).split(is_end).next()?;
+        (!name.is_empty() && !PROVIDED.contains(&name)).then_some(name)
+    })
+}
+
+/// The directory in which the user's shell finds a program, unless the job has it from the system or a virtual environment.
+fn own_directory_of(program: &str) -> Option<PathBuf> {
+    let path = std::env::var_os("PATH")?;
+    let directory = std::env::split_paths(&path).find(|place| place.join(program).is_file())?;
+    let is_of_system = SYSTEM_DIRECTORIES
+        .iter()
+        .any(|system| directory == Path::new(system));
+    (!is_of_system && !directory.with_file_name("pyvenv.cfg").exists()).then_some(directory)
+}
+
+impl Scan<'_> {
+    pub(super) fn program_warning(&self, request: &SubmitRequest) -> Option<String> {
+        if request.variables.iter().any(|(name, _)| name == "PATH") {
+            return None;
+        }
+        let texts = self.files.iter().map(|file| source_of(file).1);
+        let texts = Vec::from_iter(texts.chain([request.command.join(" ")]));
+        let names = BTreeSet::from_iter(texts.iter().flat_map(|text| tested_programs(text)));
+        let own = Vec::from_iter(
+            names
+                .into_iter()
+                .filter_map(|name| Some(own_directory_of(name)?.join(name).display().to_string())),
+        );
+        (!own.is_empty()).then(|| {
+            format!(
+                "the code looks for {}, but a job has the PATH of its node; if the node has the same directories, add `--env PATH`",
+                api::abridged(&own)
+            )
+        })
+    }
+}
