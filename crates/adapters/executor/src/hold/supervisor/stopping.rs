@@ -439,7 +439,7 @@ impl Supervisor {
             .map(|process| format!("{} ({})", process.name, process.pid))
             .collect();
         let line = format!(
-            "{} processes still ran after the command had ended and were killed: {}; if they should finish, end the script with `wait`",
+            "processes still ran after the command had ended and were killed ({}): {}; if they should finish, end the script with `wait`",
             left.len(),
             names.join(", ")
         );

@@ -20,6 +20,9 @@ static COUNT: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)(^|[ \t|,;(\[])(?:n_(epoch|iter|episode)|num_(update)s|(?:total_(?:time)?|num_time)(step)s)[ :=]+(\d+)([ \t|,;:/)\]])",
     )
 });
+/// `steps: 2k`. Without the suffix, it may be the length of an episode.
+static THOUSANDS: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)(^|[,;|] *)steps ?[:=] *([\d.]+k)\b"));
 /// `it 10/20` and `itrs 10/20`. Without a total, they may be a unit or a setting.
 static SHORT: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)(^|[ \t|,;(\[])(?:it|itrs)[ :=]+(\d+ */ *\d)"));
@@ -74,6 +77,9 @@ pub(super) fn plain(line: &str) -> String {
         );
         plain
     });
+    if THOUSANDS.is_match(&line) && !COUNTER.is_match(&line) && parts(&line).any(is_result) {
+        return THOUSANDS.replace(&line, "${1}step $2").into_owned();
+    }
     if COUNT.is_match(&line) && !COUNTER.is_match(&line) && parts(&line).any(is_result) {
         return COUNT.replace(&line, "$1$2$3$4 $5$6").into_owned();
     }

@@ -29,6 +29,11 @@ fn names_are_paired_with_values_whatever_separates_them() {
 }
 
 #[test]
+fn thousands_of_steps_are_a_counter() {
+    assert_eq!(read("Env:PV1, Steps: 2k, Reward:-13"), "reward@2000=-13");
+}
+
+#[test]
 fn a_fraction_before_a_colon_is_a_step() {
     assert_eq!(read("1001/100000: loss: 47.5"), "loss@1001=47.5");
 }
