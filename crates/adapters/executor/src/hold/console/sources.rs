@@ -158,6 +158,10 @@ impl Sources {
 
     /// Drops the curves of a saved history that end before their printed ones, which they would hide. Returns a warning about those.
     pub(super) fn keep_covering(&self, points: &mut Vec<Timed<MetricPoint>>) -> Option<String> {
+        // Where printed points have their steps, the history adds only those of earlier attempts.
+        let has_steps = |best: &Best| best.source == Source::Printed;
+        points.retain(|(point, _)| !self.by_name.get(&point.name).is_some_and(has_steps));
+
         let mut saved: BTreeMap<String, (usize, f64)> = BTreeMap::new();
         for (point, _) in points.iter() {
             let (count, last) = saved.entry(point.name.clone()).or_default();
@@ -200,6 +204,25 @@ mod tests {
         assert!(sources.warning().is_some());
         sources.admits("val/loss", Source::Printed, f64::to_bits(0.878));
         assert_eq!(sources.warning(), None);
+    }
+
+    #[test]
+    fn a_history_is_dropped_where_printed_points_have_steps() {
+        let mut sources = Sources::new(true);
+        sources.admits("loss", Source::Printed, 0.5_f64.to_bits());
+        let mut points = Vec::from(["loss", "acc"].map(|name| {
+            let (name, step, value_bits) = (name.to_owned(), 1, 0.9_f64.to_bits());
+            (
+                MetricPoint {
+                    name,
+                    step,
+                    value_bits,
+                },
+                None,
+            )
+        }));
+        assert_eq!(sources.keep_covering(&mut points), None);
+        assert!(matches!(&points[..], [(only, _)] if only.name == "acc"));
     }
 
     #[test]
