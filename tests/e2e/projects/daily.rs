@@ -53,6 +53,8 @@ fn arguments_are_parameters_that_clones_and_sweeps_change() {
         "{followed}"
     );
     assert_eq!(node.ask::<GroupView>(&["show", "hp"]).experiments.len(), 2);
+    let refusal = node.muster(&["logs", "hp"]).err;
+    assert!(refusal.contains("is a sweep"), "{refusal}");
     let unused: GroupReply = node.ask(&["clone", &job.id, "--sweep", "depth=1,2"]);
     assert!(
         unused.warnings[0].contains("MUSTER_PARAM_DEPTH"),

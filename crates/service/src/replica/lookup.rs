@@ -80,6 +80,10 @@ impl Handle {
             ResolveError::Unknown { .. } => (ErrorKind::NotFound, "unknown-experiment"),
             ResolveError::Ambiguous { .. } => (ErrorKind::Conflict, "ambiguous"),
         };
+        if kind == ErrorKind::NotFound && state.groups().any(|sweep| sweep.name == text) {
+            let hint = format!("name one of its experiments, which `muster show {text}` lists");
+            return ServiceError::new(kind, code, format!("{text:?} is a sweep")).hint(hint);
+        }
         let unresolved = ServiceError::new(kind, code, error.to_string());
         let group = text.parse::<GroupId>().ok(); // mostly it is none
         match group.and_then(|group| state.group(group)) {

@@ -87,7 +87,7 @@ function Overview({ detail }: { detail: Detail }): ReactNode {
           ["Project", listed("project", summary.project)],
           ["Sweep", listed("sweep", summary.group)],
           ["Created", <Ago at={summary.submitted_at} />],
-          ["Run time", runTime(summary)],
+          [summary.attempts > 1 ? "Last attempt" : "Run time", runTime(summary)],
           ["Nodes", summary.nodes.map((node) => node.name).join(", ")],
           ["Resources", summary.resources],
           ["Cost", detail.cost_microdollars > 0 && dollars(detail.cost_microdollars)],
