@@ -98,6 +98,8 @@ pub(super) struct TextCurves {
     evaluates_by_steps: Option<bool>,
     lone: alone::LoneCounters,
     order: order::Order,
+    /// The same by steps, for a program without epochs.
+    step_order: order::Order,
     best: best::Best,
     units: units::Units,
     mentions: Mentions,
@@ -164,6 +166,7 @@ impl TextCurves {
             .chain(self.steps.trailing_warning(self.epoch))
             .chain(self.order.warning())
             .chain(self.order.periodic_warning())
+            .chain((self.step_order.periodic_warning()).filter(|_| self.epoch.is_none()))
             .chain(self.unread.remarks.warning())
             .chain(self.best.warning())
             .chain(self.lone.warning.clone())
@@ -252,10 +255,12 @@ impl TextCurves {
                 self.lone.see_point(&point.tag);
             }
         }
-        self.order.see(
-            self.epoch.or(self.stated.step),
-            if has_counter { &[] } else { &scalars },
-        );
+        let uncounted = if has_counter { &[][..] } else { &scalars };
+        self.order.see(self.epoch.or(self.stated.step), uncounted);
+        self.step_order.see(self.step, uncounted);
+        if self.epoch != current {
+            self.order.has_results = !scalars.is_empty();
+        }
         let used = Vec::from_iter(scalars.iter().map(|scalar| scalar.value));
         self.unread.see(line, &used, has_counter);
         scalars

@@ -13,12 +13,21 @@ const MAX_WAITING: usize = 10_000;
 /// Moves the cursor up, after a bar below the first.
 const CURSOR_UP: &str = "\u{1b}[A";
 
+/// Stands among the steps for a bar that no line has interrupted, as that of an evaluation between two trainings.
+const LONE_BAR: i64 = 0;
+
 type Values = Vec<(String, f64)>;
 
 /// Whether a dict is one of the Trainer's evaluations.
 pub(super) fn is_evaluation(values: &Values) -> bool {
     let mut names = values.iter().map(|(name, _)| name);
     names.any(|name| name.starts_with("eval_") && name.ends_with("_runtime"))
+}
+
+fn epoch_of(values: &Values) -> Option<u32> {
+    let (_, epoch) = values.iter().find(|(name, _)| name == "epoch")?;
+    // The Trainer rounds what it prints, and a script does not.
+    format!("{epoch:.2}").replace('.', "").parse().ok() // It is negative, or no number.
 }
 
 #[derive(Debug, Default)]
@@ -39,7 +48,11 @@ pub(super) struct Trainer {
     top: Option<(i64, bool)>,
     /// The total of a bar that was above the training bar, and so counts something else.
     outer_total: Option<i64>,
+    /// A line has interrupted the bar in the first row.
+    is_interrupted: bool,
     last_step: Option<i64>,
+    /// Of the last line, in hundredths.
+    last_epoch: Option<u32>,
     /// A line has waited in vain, and no bar has appeared since.
     lacks_bar: bool,
     /// An evaluation before the training. It is at step 0 once later lines have steps.
@@ -141,8 +154,16 @@ impl Trainer {
             let has_progress = is_training && (1..total).contains(&step);
             self.top = Some((total, has_progress || self.top == Some((total, true))));
             self.lacks_bar &= !is_training;
+            self.is_interrupted &= step > 0;
             if std::mem::take(&mut self.is_erased) && is_training && step > 0 {
+                self.is_interrupted = true;
                 self.steps.push_back((step, now_ms));
+            } else if is_training
+                && is_complete
+                && step == total
+                && !std::mem::replace(&mut self.is_interrupted, true)
+            {
+                self.steps.push_back((LONE_BAR, now_ms));
             }
         }
     }
@@ -172,7 +193,21 @@ impl Trainer {
             let is_start = values
                 .iter()
                 .any(|(name, value)| name == "epoch" && *value == 0.0);
+            let epoch = epoch_of(values);
+            let may_be_own = epoch == self.last_epoch
+                && self.last_step.is_some()
+                && (values.iter()).all(|(name, _)| name != "loss" && name != "train_runtime");
+            while !may_be_own
+                && self
+                    .steps
+                    .front()
+                    .is_some_and(|(step, _)| *step == LONE_BAR)
+            {
+                self.steps.pop_front();
+            }
             let step = match self.steps.front() {
+                // The script has printed an evaluation of the finished training, and the next bar is not this line's.
+                Some((LONE_BAR, _)) => self.steps.pop_front().and(self.last_step),
                 // Its bar at step 0 cannot be told from a new one.
                 Some(_) if is_start && values.iter().all(|(name, _)| name != "loss") => Some(0),
                 Some(_) => self.steps.pop_front().map(|(step, _)| step),
@@ -187,7 +222,7 @@ impl Trainer {
                 }
                 None => break,
             };
-            self.last_step = step;
+            (self.last_step, self.last_epoch) = (step, epoch);
             ready.extend(
                 self.baseline
                     .take()
@@ -240,6 +275,34 @@ mod tests {
                 .filter(|point| point.tag == "loss")
                 .map(|point| point.step);
             assert_eq!(Vec::from_iter(steps), [3, 6, 12], "{above}");
+        }
+    }
+
+    #[test]
+    fn an_evaluation_that_the_script_prints_takes_no_step_of_the_next_training() {
+        let bar =
+            |step: i64, total: i64| format!(" 33%|###   | {step}/{total} [00:01<00:02, 3it/s]\n");
+        let logged =
+            |step, total, fields: &str| format!("{:40}\n{{{fields}}}\n{}", "", bar(step, total));
+        let evaluation = "{'eval_loss': 0.5, 'eval_runtime': 0.1, 'epoch': 1.0}\n";
+        for (printed, expected) in [(evaluation, &[10, 10, 15, 20][..]), ("", &[10, 15, 20])] {
+            let text = [
+                bar(0, 10),
+                logged(10, 10, "'loss': '2.0', 'epoch': '1.0'"),
+                bar(0, 5),
+                bar(5, 5),
+                printed.to_owned(),
+                bar(0, 20),
+                logged(
+                    15,
+                    20,
+                    "'eval_loss': '0.4', 'eval_runtime': '0.1', 'epoch': '1.5'",
+                ),
+                logged(20, 20, "'loss': '1.0', 'epoch': '2.0'"),
+            ];
+            let points =
+                LineMetrics::points_in(&text.concat()).filter(|point| point.tag.ends_with("loss"));
+            assert_eq!(Vec::from_iter(points.map(|point| point.step)), expected);
         }
     }
 

@@ -3,14 +3,26 @@
 //! An interim state stays on the screen if a callback prints at the end of an epoch; backspaces then precede the bar's next state.
 //! An evaluation before the training is followed by the heading of the first epoch.
 
-use crate::curves::text::{KERAS_BAR, is_of_keras};
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+use crate::curves::text::{KERAS_BAR, compiled, is_of_keras};
 use crate::events::Scalar;
 
 /// Further bars without an epoch are of a loop that fits one epoch at a time, and must not wait.
 const MAX_EARLY_BARS: usize = 2;
 
+const MAX_INTERRUPTED: usize = 64;
+
+/// A field of a bar. Its value has four decimals, so a message may follow without a gap.
+static FIELD: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"^( - [^ :]+: )(?:-?[0-9]+\.[0-9]{4}(?:e[-+][0-9]{2})?|nan|-?inf)"));
+
 #[derive(Debug, Default)]
 pub(super) struct Keras {
+    /// What followed the rate in the unfinished states of the current bar that stayed on the screen.
+    interrupted: Vec<String>,
     /// The points of a full bar that may still be drawn again.
     held: Vec<Scalar>,
     is_continued: bool,
@@ -26,6 +38,38 @@ impl Keras {
         let continues = text.starts_with('\u{8}') && !self.held.is_empty();
         self.is_continued |= continues;
         continues
+    }
+
+    /// For a line that stays on the screen. If it ends a bar, returns the messages that were printed behind unfinished states.
+    ///
+    /// Only the final state shows which fields are the bar's own.
+    pub(super) fn messages_before(&mut self, line: &str) -> Vec<String> {
+        let Some(counts) = KERAS_BAR.captures(line) else {
+            return Vec::new();
+        };
+        if counts[1] != counts[2] {
+            let rest = line.find(" - ").map(|at| &line[at..]);
+            let rest = rest
+                .filter(|_| !line.contains(" - ETA: ") && self.interrupted.len() < MAX_INTERRUPTED);
+            self.interrupted.extend(rest.map(str::to_owned));
+            return Vec::new();
+        }
+        let message = |state: String| {
+            let mut rest = state.as_str();
+            while let Some(field) = FIELD
+                .captures(rest)
+                .filter(|field| line.contains(&field[1]))
+            {
+                rest = &rest[field[0].len()..];
+            }
+            rest.trim_start_matches([' ', '-', '—']).to_owned()
+        };
+        Vec::from_iter(
+            self.interrupted
+                .drain(..)
+                .map(message)
+                .filter(|text| !text.is_empty()),
+        )
     }
 
     /// Takes a line with its points, and returns those that are now final.
@@ -88,6 +132,25 @@ mod tests {
         let points = read(text).take(u64::MAX).into_iter();
         let points = points.map(|(one, _)| format!("{}@{}={}", one.tag, one.step, one.value));
         Vec::from_iter(points).join(" ")
+    }
+
+    #[test]
+    fn a_message_behind_an_unfinished_bar_is_read() {
+        for (message, expected) in [
+            (" - val_f1: 0.15", " val_f1@1=0.15"),
+            (" — val_f1: 0.1500", " val_f1@1=0.15"),
+            ("auc: 0.15", " auc@1=0.15"),
+            ("", ""),
+        ] {
+            let bar = "━━━━ 0s 26ms/step - loss:";
+            let text = format!(
+                "Epoch 1/3\n\r1/2 {bar} 0.7859{message}\n\u{8}\r2/2 {bar} 0.8209 - val_loss: 0.7296\n"
+            );
+            assert_eq!(
+                points(&text),
+                format!("loss@1=0.8209 val_loss@1=0.7296{expected}")
+            );
+        }
     }
 
     #[test]

@@ -1,11 +1,13 @@
 //! Results in lines that a carriage return overwrites. Those of a progress bar give no points, because which states are drawn depends on timing.
 
+use std::collections::BTreeSet;
+
 use crate::curves::names::{has_named_fraction, may_have_result};
 use crate::curves::steps::Position;
 use crate::curves::text::{KERAS_BAR, TextCurves, position_in};
 
-/// Lines that are parsed in search of the first with results.
-const MAX_TRIES: usize = 200;
+/// Kinds of lines that are parsed in search of results.
+const MAX_KINDS: usize = 200;
 
 /// States whose counters are compared.
 const MAX_STATES: usize = 2_000;
@@ -25,8 +27,9 @@ pub(super) fn is_report(line: &str) -> bool {
 
 #[derive(Debug, Default)]
 pub(super) struct Overwritten {
-    tries: usize,
-    /// The results of the first such line.
+    /// The letters of each line that was parsed.
+    kinds: BTreeSet<String>,
+    /// The results of such lines, in the order of their appearance.
     pub(super) names: Vec<String>,
     /// An earlier state of the current bar had the first of them.
     is_pending: bool,
@@ -88,7 +91,7 @@ impl Overwritten {
     }
 
     fn find_names(&mut self, line: &str) {
-        if line.is_empty() || !self.names.is_empty() || self.tries == MAX_TRIES {
+        if line.is_empty() || self.kinds.len() == MAX_KINDS {
             return;
         }
         // A bar has a rate such as `1.5it/s`, or `?it/s` until it has measured one.
@@ -96,8 +99,8 @@ impl Overwritten {
         let has_value = || {
             has_named_fraction(line.as_bytes()) || line.matches('.').count() > usize::from(has_rate)
         };
-        if may_have_result(line.as_bytes()) && has_value() {
-            self.tries += 1;
+        let letters = || String::from_iter(line.chars().filter(char::is_ascii_alphabetic));
+        if may_have_result(line.as_bytes()) && has_value() && self.kinds.insert(letters()) {
             let finished = line.split_once("%|").map(|(start, bar)| {
                 format!("{} 100%|#{bar}", start.trim_end_matches(char::is_numeric))
             });
@@ -108,8 +111,11 @@ impl Overwritten {
             let line = of_keras.map_or(line, |(_, results)| results);
             let points =
                 TextCurves::default().read(finished.as_deref().unwrap_or(line).trim_start());
-            let names = points.into_iter().map(|point| point.tag);
-            self.names = names.filter(|name| name != "lr").collect();
+            for point in points {
+                if point.tag != "lr" && !self.names.contains(&point.tag) {
+                    self.names.push(point.tag);
+                }
+            }
         }
     }
 }
@@ -163,6 +169,18 @@ pub(super) mod tests {
             let text = format!("Walk (Loss=56.07):   0%|   | 0/20 [00:00<?, {rate}]\r").repeat(2);
             assert_eq!(read(&text).overwritten(), ["loss"], "{rate}");
         }
+    }
+
+    #[test]
+    fn the_results_of_every_kind_of_bar_are_noticed() {
+        let bar = |field| {
+            format!(
+                " 50%|# | 1/2 [00:01<00:01, 1.0it/s, {field}=0.5]\r{:20}\r",
+                ""
+            )
+        };
+        let text = ["loss", "val_acc", "loss"].map(bar).concat();
+        assert_eq!(read(&text).overwritten(), ["loss", "val_acc"]);
     }
 
     #[test]

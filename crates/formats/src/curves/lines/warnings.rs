@@ -89,7 +89,7 @@ impl LineMetrics {
         )
     }
 
-    /// The results of the first overwritten line that had any.
+    /// The results that overwritten lines had.
     #[must_use]
     pub fn overwritten(&self) -> &[String] {
         &self.overwritten.names

@@ -17,6 +17,8 @@ pub(super) struct Order {
     /// For each curve, the epoch lines before its first, second and last point.
     places: BTreeMap<String, [usize; 3]>,
     first_epoch: Option<i64>,
+    /// The line of the last epoch had results, and so is no heading.
+    pub(super) has_results: bool,
 }
 
 impl Order {
@@ -54,11 +56,17 @@ impl Order {
             let is_regular = (last + 1) % (first + 1) == 0;
             let is_periodic =
                 *second == 2 * first + 1 && !is_even && is_regular == (*last < self.epochs_seen);
-            *first > 0 && is_periodic || first == last && self.fits_next_epoch(*first)
+            // A first line such as `Starting from epoch 0` precedes even the first evaluation.
+            let lacks_last = (*first, *second) == (1, 2)
+                && self.first_epoch == Some(0)
+                && *last > 2
+                && last + 1 == self.epochs_seen
+                && self.has_results;
+            *first > 0 && is_periodic || lacks_last || first == last && self.fits_next_epoch(*first)
         });
         let names = Vec::from_iter(leading.map(|(name, _)| name.as_str())).join(", ");
         (!names.is_empty()).then(|| {
-            format!("the values of {names:.400} seem to come before the line of their epoch; if so, their steps are one too low: print the epoch first, or in the same line")
+            format!("the values of {names:.400} seem to come before the line of their epoch or step; if so, they have that of the line before: print the counter first, or in the same line")
         })
     }
 
@@ -107,6 +115,25 @@ mod tests {
             }
             let count = curves.warnings().count();
             assert_eq!(count, usize::from(is_warned), "{epochs:?} {after}");
+        }
+    }
+
+    #[test]
+    fn results_above_their_counter_get_a_warning_after_a_first_epoch_and_among_steps() {
+        let lines = |line: fn(i64) -> String| String::from_iter((1..=6).map(line));
+        let by_epoch = lines(|at| format!("test acc 0.5\nepoch {at} loss 0.5\n"));
+        let by_step = lines(|at| {
+            let evaluation = if at % 3 == 0 { "val loss 0.5" } else { "" };
+            format!("{evaluation}\nstep {at}00 train loss 0.5\n")
+        });
+        for (text, count) in [
+            (format!("Starting from epoch 0\n{by_epoch}"), 1),
+            (format!("epoch 0 loss 0.5\n{by_epoch}test acc 0.5"), 0),
+            (by_step, 1),
+        ] {
+            let mut curves = TextCurves::new(false);
+            text.lines().for_each(|line| drop(curves.read(line)));
+            assert_eq!(curves.warnings().count(), count, "{text}");
         }
     }
 

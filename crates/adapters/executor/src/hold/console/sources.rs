@@ -43,6 +43,13 @@ impl Best {
     }
 }
 
+/// Whether a name is that of a result on other data than those of training.
+fn is_held_out(name: &str) -> bool {
+    ["val", "test", "dev"]
+        .iter()
+        .any(|split| name.contains(split))
+}
+
 /// The unit of a number's last decimal digit.
 fn last_digit(value: f64) -> f64 {
     let text = value.to_string();
@@ -137,7 +144,9 @@ impl Sources {
             let last_word = name.rsplit(['_', '/']).next().unwrap_or_default();
             let mut curves = self.by_name.iter().filter(|(_, best)| best.count > 1);
             !curves.any(|(other, best)| {
-                other.contains(last_word) && best.count > lost || best.source != Source::Text
+                let is_same =
+                    other.contains(last_word) && (is_held_out(other) || !is_held_out(name));
+                is_same && best.count > lost || best.source != Source::Text
             })
         };
         let names =
@@ -204,6 +213,18 @@ mod tests {
         assert!(sources.warning().is_some());
         sources.admits("val/loss", Source::Printed, f64::to_bits(0.878));
         assert_eq!(sources.warning(), None);
+    }
+
+    #[test]
+    fn the_loss_of_training_does_not_stand_for_that_of_a_validation_bar() {
+        for (curve, is_warned) in [("loss", true), ("valid/loss", false)] {
+            let mut sources = Sources::new(true);
+            for value in [0.5, 0.4] {
+                sources.admits(curve, Source::Text, f64::to_bits(value));
+            }
+            let warning = sources.overwritten_warning((&["val_loss".to_owned()], 0));
+            assert_eq!(warning.is_some(), is_warned, "{curve}");
+        }
     }
 
     #[test]
