@@ -84,3 +84,33 @@ fn an_ignored_compiled_module_is_named() {
     let said = ran(&node, &checkout(&lab, &files), "python3 t.py", &[]).said;
     assert!(said.contains(&format!("--include {module}")), "{said}");
 }
+
+#[test]
+fn an_ignored_directory_of_samples_beside_submitted_ones_is_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let files = [
+        (".gitignore", "oslo/\nplots/"),
+        (
+            "t.py",
+            "import os\nprint(sorted(os.listdir('cohort_' + str(2024))))",
+        ),
+        ("cohort_2024/bern/x.txt", "1"),
+        ("cohort_2024/oslo/x.txt", "2"),
+        ("cohort_2024/plots/x.png", "3"),
+    ];
+    let root = checkout(&lab, &files);
+    let said = ran(&node, &root, "python3 t.py", &[]).said;
+    assert!(
+        said.contains("--include cohort_2024") && !said.contains("plots"),
+        "{said}"
+    );
+
+    let job = ran(&node, &root, "--include cohort_2024 python3 t.py", &[]);
+    let page = node.muster(&["show", &job.id]).success();
+    assert!(
+        !page.contains("not submitted") && !job.said.contains("warning"),
+        "{page}{}",
+        job.said
+    );
+}

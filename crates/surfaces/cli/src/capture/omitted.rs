@@ -84,7 +84,7 @@ impl Capture {
             let whole = self.root.join(path);
             whole.exists()
                 && !rules.leave_out(path, whole.is_dir())
-                && !self.included.contains(&whole)
+                && !(self.included.iter()).any(|above| whole.starts_with(above))
                 && !is_of_tool(&whole)
         };
         let few = by_type

@@ -1,5 +1,6 @@
 //! The files that code selects by a pattern, or from a directory listing.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::lines::has_output_word;
@@ -40,6 +41,12 @@ fn matches(directory: &Path, parts: &[&str], budget: &mut usize) -> Vec<PathBuf>
         }
     }
     found
+}
+
+/// The first entries of a directory, and none of anything else.
+fn entries_of(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let entries = directory.read_dir().into_iter().flatten().flatten();
+    entries.take(MAX_FILES).map(|entry| entry.path())
 }
 
 /// Calls that list a directory, and the start of the pattern for what they find.
@@ -173,6 +180,7 @@ impl Scan<'_> {
     /// Notes the ignored files that have the extension of submitted ones beside them, if the code lists any directory.
     /// Which one it lists may be computed, and the job cannot notice what a listing lacks.
     pub(super) fn add_ignored_samples(&mut self) {
+        let mut seen = BTreeSet::new();
         for directory in self.directories.iter().filter(|_| self.has_listing) {
             let name = relative(&self.code.root, directory);
             if self.start.starts_with(directory)
@@ -182,17 +190,34 @@ impl Scan<'_> {
             {
                 continue;
             }
-            let entries = directory.read_dir().into_iter().flatten().flatten();
-            let files = entries.take(MAX_FILES).map(|entry| entry.path());
             let (submitted, ignored): (Vec<_>, Vec<_>) =
-                files.partition(|path| self.is_submitted(path));
-            let is_sample = |path: &PathBuf| {
+                entries_of(directory).partition(|path| self.is_submitted(path));
+            let is_like_submitted = |path: &Path| {
                 let extension = path.extension().filter(|extension| *extension != "py");
-                extension.is_some()
-                    && submitted.iter().any(|other| other.extension() == extension)
-                    && !has_output_word(&relative(directory, path))
+                extension.is_some() && submitted.iter().any(|other| other.extension() == extension)
+            };
+            let is_sample = |path: &PathBuf| {
+                is_like_submitted(path) && !has_output_word(&relative(directory, path))
             };
             self.read.extend(ignored.into_iter().filter(is_sample));
+
+            // A directory beside it may hold those of another site or class.
+            let parent = directory
+                .parent()
+                .filter(|parent| !self.start.starts_with(parent));
+            let has_samples = |other: &PathBuf| {
+                let name = other.file_name().unwrap_or_default().to_string_lossy();
+                !self.is_submitted(other)
+                    && !name.starts_with(['.', '_'])
+                    && !has_output_word(&name)
+                    && entries_of(other).any(|path| is_like_submitted(&path))
+            };
+            let siblings = parent
+                .filter(|parent| seen.insert(*parent))
+                .into_iter()
+                .flat_map(entries_of);
+            self.read
+                .extend(Vec::from_iter(siblings.filter(has_samples)));
         }
     }
 
