@@ -157,7 +157,7 @@ done; echo 'test auc 0.99'"#;
 fn trials_that_share_the_console_get_the_lines_of_their_own_logs() {
     let lab = Lab::new();
     let node = lab.one();
-    let script = "mkdir -p multirun/0/.hydra; touch multirun/multirun.yaml; echo '- lr=1' > multirun/0/.hydra/overrides.yaml
+    let script = "mkdir -p multirun/0/.hydra; touch multirun/optimization_results.yaml; echo '- lr=1' > multirun/0/.hydra/overrides.yaml
 echo '[2026-01-01 10:00:00,123][__main__][INFO] - epoch 4 val_acc 10' > multirun/0/train.log
 mkdir version_0; echo step,loss > version_0/metrics.csv";
     ran(

@@ -53,6 +53,15 @@ fn arguments_are_parameters_that_clones_and_sweeps_change() {
         "{followed}"
     );
     assert_eq!(node.ask::<GroupView>(&["show", "hp"]).experiments.len(), 2);
+    let prefix = &node.ask::<GroupView>(&["show", "hp"]).summary.id[..3];
+    let namesake = node.submit(&["--name", prefix, "--", "true"]);
+    for command in ["wait", "show"] {
+        assert!(
+            node.muster(&[command, prefix])
+                .success()
+                .contains(&namesake)
+        );
+    }
     let refusal = node.muster(&["logs", "hp"]).err;
     assert!(refusal.contains("is a sweep"), "{refusal}");
     let unused: GroupReply = node.ask(&["clone", &job.id, "--sweep", "depth=1,2"]);

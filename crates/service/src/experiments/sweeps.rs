@@ -32,15 +32,17 @@ struct Metrics {
 }
 
 impl Handle {
-    /// A sweep by its id or a unique prefix, or by a name that no newer experiment has.
+    /// A sweep by its id, by a name that no newer experiment has, or else by a unique prefix of its id.
     pub(super) async fn find_sweep(&self, text: &str) -> Result<Sweep, ServiceError> {
         let mut prefix = text.to_owned();
-        if !text.starts_with("g-") {
+        if text.parse::<GroupId>().is_err() {
             let is_free = Box::pin(self.find_subject(text, Vec::new()))
                 .await
                 .is_err_and(|error| error.kind == ErrorKind::NotFound);
             let named = self.with_index(move |index, _| index.sweep_named(&prefix));
-            prefix = (named.await?.filter(|_| is_free)).ok_or_else(|| unknown_group(text))?;
+            let own = text.starts_with("g-").then(|| text.to_owned());
+            prefix =
+                (named.await?.or(own).filter(|_| is_free)).ok_or_else(|| unknown_group(text))?;
         }
         let mut found = self
             .with_index(move |index, _| index.sweeps(&prefix, 8))

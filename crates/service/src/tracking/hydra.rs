@@ -22,8 +22,8 @@ use crate::records::logs::LogOptions;
 use crate::records::notes::WARNING_NOTE;
 use crate::rpc::caller::Caller;
 
-/// Hydra writes this file into the directory that holds those of the trials.
-const MULTIRUN: &str = "multirun.yaml";
+/// Hydra's sweepers write one of these files into the directory that holds those of the trials.
+const MULTIRUN: [&str; 2] = ["multirun.yaml", "optimization_results.yaml"];
 const OVERRIDES: &str = "/.hydra/overrides.yaml";
 /// Attribute of a trial: its directory among the job's outputs.
 const DIRECTORY: &str = "hydra_directory";
@@ -114,9 +114,13 @@ const fn source_of(form: Form) -> Source {
     }
 }
 
+fn multirun_directory(path: &str) -> Option<&str> {
+    MULTIRUN.iter().find_map(|name| path.strip_suffix(name))
+}
+
 /// Each with its path within its multirun.
 fn trial_directories(files: &Files) -> Vec<(&str, &str)> {
-    let roots = Vec::from_iter(files.keys().filter_map(|path| path.strip_suffix(MULTIRUN)));
+    let roots = Vec::from_iter(files.keys().filter_map(|path| multirun_directory(path)));
     let directories = files.keys().filter_map(|path| path.strip_suffix(OVERRIDES));
     let named = directories.filter_map(|trial| {
         let names = roots.iter().filter_map(|root| trial.strip_prefix(root));
@@ -144,7 +148,7 @@ impl Handle {
         };
         let files = self.names_in(kept.tree).await?;
         let trials = trial_directories(&files);
-        if !files.keys().any(|path| path.ends_with(MULTIRUN)) {
+        if !files.keys().any(|path| multirun_directory(path).is_some()) {
             return Ok(());
         }
 
