@@ -53,17 +53,6 @@ fn arguments_are_parameters_that_clones_and_sweeps_change() {
         "{followed}"
     );
     assert_eq!(node.ask::<GroupView>(&["show", "hp"]).experiments.len(), 2);
-    let prefix = &node.ask::<GroupView>(&["show", "hp"]).summary.id[..3];
-    let namesake = node.submit(&["--name", prefix, "--", "true"]);
-    for command in ["wait", "show"] {
-        assert!(
-            node.muster(&[command, prefix])
-                .success()
-                .contains(&namesake)
-        );
-    }
-    let refusal = node.muster(&["logs", "hp"]).err;
-    assert!(refusal.contains("is a sweep"), "{refusal}");
     let unused: GroupReply = node.ask(&["clone", &job.id, "--sweep", "depth=1,2"]);
     assert!(
         unused.warnings[0].contains("MUSTER_PARAM_DEPTH"),
@@ -550,4 +539,31 @@ fn verify_pairs_a_model_with_a_short_id_only_if_it_is_the_same() {
             "{report:?}"
         );
     }
+}
+
+#[test]
+fn a_name_wins_over_the_prefix_of_a_sweeps_id_and_a_sweep_is_called_one() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let sweep = [
+        "run",
+        "--no-source",
+        "--name",
+        "hp",
+        "--sweep",
+        "x=1,2",
+        "true",
+    ];
+    node.muster(&sweep).success();
+    let prefix = &node.ask::<GroupView>(&["show", "hp"]).summary.id[..3];
+    let namesake = node.submit(&["--name", prefix, "--", "true"]);
+    for command in ["wait", "show"] {
+        assert!(
+            node.muster(&[command, prefix])
+                .success()
+                .contains(&namesake)
+        );
+    }
+    let refusal = node.muster(&["logs", "hp"]).err;
+    assert!(refusal.contains("is a sweep"), "{refusal}");
 }

@@ -48,8 +48,8 @@ pub(super) struct Trainer {
     top: Option<(i64, bool)>,
     /// The total of a bar that was above the training bar, and so counts something else.
     outer_total: Option<i64>,
-    /// A line has interrupted the bar in the first row.
-    is_interrupted: bool,
+    /// The latest entry that the bar in the first row has added to `steps`.
+    top_step: Option<i64>,
     last_step: Option<i64>,
     /// Of the last line, in hundredths.
     last_epoch: Option<u32>,
@@ -154,15 +154,12 @@ impl Trainer {
             let has_progress = is_training && (1..total).contains(&step);
             self.top = Some((total, has_progress || self.top == Some((total, true))));
             self.lacks_bar &= !is_training;
-            self.is_interrupted &= step > 0;
+            self.top_step.take_if(|_| step == 0);
             if std::mem::take(&mut self.is_erased) && is_training && step > 0 {
-                self.is_interrupted = true;
+                self.top_step = Some(step);
                 self.steps.push_back((step, now_ms));
-            } else if is_training
-                && is_complete
-                && step == total
-                && !std::mem::replace(&mut self.is_interrupted, true)
-            {
+            } else if is_training && is_complete && step == total && self.top_step.is_none() {
+                self.top_step = Some(LONE_BAR);
                 self.steps.push_back((LONE_BAR, now_ms));
             }
         }
