@@ -14,9 +14,17 @@ const MAX_NAMES: usize = 64;
 static BAR: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"^(Epoch [0-9]+: [^\[]*\[[^,\]]*, [^,\]]*)([^\]]*)(\].*)"));
 
+/// The same bar drawn by Rich, which wraps the values within their column.
+static RICH_BAR: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"^(Epoch [0-9]+/-?[0-9]+ +[━╸╺][^•]*• [0-9:-]+ +[0-9.]+it/s)(.*)"));
+/// That column starts further right than this.
+const MIN_RICH_INDENT: usize = 30;
+
 #[derive(Debug, Default)]
 pub(super) struct Lightning {
     is_running: bool,
+    /// The previous line was part of a bar of Rich.
+    is_in_rich_bar: bool,
     /// The results that its bar has shown.
     pub(super) names: BTreeSet<String>,
 }
@@ -28,6 +36,14 @@ impl Lightning {
         line: Cow<'a, str>,
         previous: &str,
     ) -> Cow<'a, str> {
+        self.is_in_rich_bar &= line.len() - line.trim_start().len() >= MIN_RICH_INDENT;
+        let rich = RICH_BAR.captures(&line).map(|found| found.extract().1);
+        if let Some([bar, values]) = rich.or(self.is_in_rich_bar.then_some(["", &line])) {
+            self.is_in_rich_bar = true;
+            self.add_names(values.split(' ').filter_map(|word| word.strip_suffix(':')));
+            return Cow::Owned(bar.to_owned());
+        }
+
         if !self.is_running && !previous.starts_with("Training: ") {
             return line;
         }
@@ -36,7 +52,16 @@ impl Lightning {
             return line;
         };
         self.is_running = true;
-        for (name, _) in values.split(", ").filter_map(|field| field.split_once('=')) {
+        self.add_names(
+            values
+                .split(", ")
+                .filter_map(|field| Some(field.split_once('=')?.0)),
+        );
+        Cow::Owned(format!("{bar}{rest}"))
+    }
+
+    fn add_names<'a>(&mut self, names: impl Iterator<Item = &'a str>) {
+        for name in names {
             if self.names.len() < MAX_NAMES
                 && !self.names.contains(name)
                 && is_result(&name.to_ascii_lowercase())
@@ -44,13 +69,25 @@ impl Lightning {
                 self.names.insert(name.to_owned());
             }
         }
-        Cow::Owned(format!("{bar}{rest}"))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::overwritten::tests::read;
+
+    #[test]
+    fn the_wrapped_bar_of_rich_gives_no_points() {
+        let indent = " ".repeat(60);
+        let mut metrics = read(&format!(
+            "Epoch 1/1  ━━━━━━ 8/8 0:00:00 • 0:00:00 38.40it/s v_num: 0.000\n{indent}val/acc: 0.900\n\
+            {indent}0.900 train/loss:\n{indent}0.312\ndice 0.5\n"
+        ));
+        let points = metrics.take(u64::MAX);
+        assert!(matches!(&points[..], [(only, _)] if only.tag == "dice"));
+        assert_eq!(metrics.shown_by_lightning(), ["train/loss", "val/acc"]);
+        assert_eq!(metrics.take_warnings(), [""; 0]);
+    }
 
     #[test]
     fn only_the_bar_of_lightning_gives_no_points() {
