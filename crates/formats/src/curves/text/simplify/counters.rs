@@ -50,6 +50,21 @@ static LEADING: LazyLock<Regex> = LazyLock::new(|| {
 /// `3 | …` and `10/600`, which are counters as they stand.
 static UNNAMED: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)^\d+ \||\d */ *\d"));
 
+/// `fold [3/5]`, which names a training and counts no batches.
+static OUTER: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)\b(fold|trial|seed|run|split|task|client|rank|repeat|model|experiment|stage|phase)[ :]*[\[(] *(\d+) */ *\d+[\])]",
+    )
+});
+/// `(10/100 clients)`.
+static OF_OTHERS: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)[\[(]\d+ */ *\d+ (?:client|user|worker|node|site|device|gpu|fold|run|trial|model|task|classe)s[\])]",
+    )
+});
+/// `[1] epoch 3`, where the first number is a rank or a process.
+static RANK: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)^\[ *\d+\]:? *(\[?epoch\b)"));
+
 /// The Chinese for "the 5th epoch".
 static CHINESE: LazyLock<Regex> = LazyLock::new(|| compiled("第 ?([0-9]+) ?(?:轮|个? ?epoch)"));
 
@@ -58,6 +73,12 @@ pub(super) fn plain(line: &str) -> String {
     let line = CHINESE
         .replace(line, "|epoch $1|")
         .replace("round number", "round");
+    let line = match line.contains("epoch") {
+        true => OUTER.replace_all(&line, "$1 $2 "),
+        false => line.as_str().into(),
+    };
+    let line = OF_OTHERS.replace_all(&line, "|");
+    let line = RANK.replace(&line, "$1");
     let line = FRACTION.replace_all(&line, "$1 [$2$3]");
     let line = RENAMED.replace_all(&line, "$1$3$6$7$9 $2$4$5$8");
     let line = &*SHORT.replace(&line, "${1}iter $2");

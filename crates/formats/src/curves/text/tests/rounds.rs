@@ -10,6 +10,19 @@ fn nested(form: &str) -> String {
 }
 
 #[test]
+fn a_fold_a_rank_or_a_count_of_clients_is_no_batch() {
+    for form in [
+        "Fold [3/5], Epoch [N/4], Loss: 0.5",
+        "Run (1/5) Epoch N loss 0.5",
+        "Round N (10/100 clients) loss 0.5",
+        "[7] Epoch N loss 0.5",
+    ] {
+        let lines = ["1", "2"].map(|count| form.replace('N', count)).join("\n");
+        assert_eq!(read(&lines), "loss@1=0.5 loss@2=0.5", "{form}");
+    }
+}
+
+#[test]
 fn epochs_are_counted_through_rounds() {
     for form in [
         "round O, epoch I, loss 0.5",

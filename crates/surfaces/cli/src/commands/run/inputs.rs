@@ -6,6 +6,7 @@ mod absolute;
 mod advice;
 mod build_rules;
 mod checkout_name;
+mod chosen;
 mod command;
 mod directories;
 pub(super) mod earlier;
@@ -33,11 +34,10 @@ use api::SubmitRequest;
 pub(super) use self::absolute::{SHARED_MEMORY, SHARED_MEMORY_WARNING};
 pub(super) use self::advice::{includable, too_far, warnings_of};
 use self::directories::OutputDirectories;
-use self::lines::identifier;
 pub(super) use self::lines::is_output_in;
 use self::source::{extension, is_script, source_of};
 pub(super) use self::temporary::private_directory_of;
-use self::variables::{READERS, names_in_python, variable_warnings};
+use self::variables::{names_in_python, variable_warnings};
 use super::included::{normalized, relative};
 use crate::capture::Capture;
 use crate::environment::Library;
@@ -169,7 +169,7 @@ pub(super) fn named_by(
     warnings.extend(scan.library_settings_warning(&request.command));
     warnings.extend(scan.library_warning());
     warnings.extend(scan.checkout_name_warning());
-    warnings.extend(scan.alias_warning());
+    warnings.extend(scan.alias_warning(&request.command));
     warnings.extend(scan.checkout_path_warning());
     warnings.extend(scan.shared_memory_warning(&request.command));
     Named {
@@ -307,6 +307,7 @@ impl<'a> Scan<'a> {
         let (kind, text) = source_of(path);
         if kind == "py" {
             self.follow_named_modules(directory, &text);
+            self.add_computed_modules(directory, &text);
             self.variables.extend(names_in_python(&text));
             self.variables.extend(variables::time_zone(&text));
         } else {
@@ -317,21 +318,7 @@ impl<'a> Scan<'a> {
             .map(str::trim)
             .filter(|line| !line.starts_with('#'))
         {
-            for reader in READERS {
-                for (at, _) in line.match_indices(reader) {
-                    let rest = line[at + reader.len()..].trim_start_matches(['"', '\'']);
-                    let name = identifier(rest);
-                    let is_assigned = rest[name.len()..]
-                        .trim_start_matches(['"', '\'', ']', ' '])
-                        .starts_with("= ");
-                    if is_assigned {
-                        &mut self.assigned
-                    } else {
-                        &mut self.variables
-                    }
-                    .insert(name.to_owned());
-                }
-            }
+            self.add_variables_in(line);
             match kind {
                 "py" => self.python_line(directory, line),
                 "yaml" | "yml" | "json" => self.yaml_line(directory, line.trim_end_matches(',')),
@@ -344,8 +331,10 @@ impl<'a> Scan<'a> {
         }
         if kind == "py" {
             self.add_read_constants(&text);
+            self.add_variables_of_chosen_files(directory, text.split(['"', '\'']));
             self.add_filtered_listings(directory, &text);
         } else {
+            self.add_variables_of_chosen_files(directory, text.split([' ', '\n', '"', '\'']));
             let bare = variables::bare_names_in_shell(&text);
             self.variables
                 .extend(bare.filter(|name| !self.assigned.contains(name)));

@@ -49,6 +49,7 @@ impl Scan<'_> {
             }
             if at > 0 && command[at - 1] == "-c" {
                 self.shell_line(&start, word);
+                self.add_variables_in(word);
                 if at > 1 && command[at - 2].contains("python") {
                     word.lines().for_each(|line| self.python_line(&start, line));
                 }

@@ -58,11 +58,11 @@ fn file_named(home: &Path, rest: &str) -> Option<String> {
 
 impl Scan<'_> {
     /// A job's `/tmp`, `/var/tmp` and the directory above its checkout are one directory.
-    pub(super) fn alias_warning(&self) -> Option<String> {
+    pub(super) fn alias_warning(&self, command: &[String]) -> Option<String> {
         let above = "../".repeat(Path::new(&self.code.working_directory).iter().count() + 1);
         let mut places = BTreeMap::<String, BTreeSet<String>>::new();
-        for file in &self.files {
-            let text = source_of(file).1;
+        let texts = self.files.iter().map(|file| source_of(file).1);
+        for text in texts.chain([command.join(" ")]) {
             for word in
                 text.split(|letter: char| letter.is_whitespace() || "\"'=>;".contains(letter))
             {

@@ -44,7 +44,7 @@ fn matches(directory: &Path, parts: &[&str], budget: &mut usize) -> Vec<PathBuf>
 }
 
 /// The first entries of a directory, and none of anything else.
-fn entries_of(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+pub(super) fn entries_of(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     let entries = directory.read_dir().into_iter().flatten().flatten();
     entries.take(MAX_FILES).map(|entry| entry.path())
 }

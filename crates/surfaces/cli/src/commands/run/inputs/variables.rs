@@ -7,7 +7,7 @@ use super::source::source_of;
 use super::{MAX_FILE_BYTES, Scan};
 
 /// What precedes the name of a variable that Python or Hydra reads.
-pub(super) const READERS: [&str; 6] = [
+const READERS: [&str; 6] = [
     "environ.get(",
     "environ.setdefault(",
     "environ.pop(",
@@ -136,6 +136,25 @@ fn is_upper_case(word: &str) -> bool {
 }
 
 impl Scan<'_> {
+    /// Notes the variables that a line reads or sets through one of [`READERS`].
+    pub(super) fn add_variables_in(&mut self, line: &str) {
+        for reader in READERS {
+            for (at, _) in line.match_indices(reader) {
+                let rest = line[at + reader.len()..].trim_start_matches(['"', '\'']);
+                let name = identifier(rest);
+                let is_assigned = rest[name.len()..]
+                    .trim_start_matches(['"', '\'', ']', ' '])
+                    .starts_with("= ");
+                if is_assigned {
+                    &mut self.assigned
+                } else {
+                    &mut self.variables
+                }
+                .insert(name.to_owned());
+            }
+        }
+    }
+
     /// Notes the variables that the Python code may read. One module may read them for all others, under any alias.
     pub(super) fn add_python_variables(&mut self) {
         let small = self.files.iter().filter(|file| {
@@ -234,6 +253,13 @@ pub(super) fn names_in_python(text: &str) -> Vec<String> {
         .filter(|prefix| !prefix.is_empty());
     let prefixes = Vec::from_iter(prefixes.map(str::to_ascii_uppercase));
 
+    // As in `environ.get(f"{name}_ROOT")`.
+    let reading = text
+        .lines()
+        .filter(|line| READERS.iter().any(|reader| line.contains(reader)));
+    let ends = reading.flat_map(|line| line.split(['"', '\'', '}']));
+    let suffixes = Vec::from_iter(ends.filter(|end| end.starts_with('_') && is_upper_case(end)));
+
     let mut fields = settings_fields(text);
     // In `environ.get(key.upper())`, any word or option of the module may be a key.
     let is_computed = |line: &str| {
@@ -250,6 +276,7 @@ pub(super) fn names_in_python(text: &str) -> Vec<String> {
         // `DB__HOST` sets a part of the field `db`.
         let field = name.split("__").next().unwrap_or_default();
         prefixes.iter().any(|prefix| name.starts_with(prefix))
+            || suffixes.iter().any(|suffix| name.ends_with(suffix))
             || name.contains("DYNACONF") && text.contains("dynaconf")
             || fields
                 .iter()

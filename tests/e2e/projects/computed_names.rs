@@ -1,0 +1,56 @@
+//! Inputs whose names are partly computed, or stand only in the command.
+
+use super::{checkout, ran};
+use crate::harness::Lab;
+
+#[test]
+fn a_variable_behind_a_computed_name_is_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let files = [
+        ("configs/small.yaml", "lr: ${oc.env:STUDY_LR,0.1}"),
+        ("scripts/small.env", "RATE=${STUDY_LR:-0.1}"),
+        ("chosen.py", "name = 'small'\nopen(f'configs/{name}.yaml')"),
+        (
+            "suffix.py",
+            "import os\nname = 'x'\nos.getenv(f'{name}_LR')",
+        ),
+        ("t.sh", ". \"scripts/$1.env\""),
+    ];
+    let root = checkout(&lab, &files);
+    for line in [
+        "python3 chosen.py",
+        "python3 suffix.py",
+        "sh t.sh small",
+        "python3 -c __import__('os').getenv('STUDY_LR')",
+    ] {
+        let said = ran(&node, &root, line, &[("STUDY_LR", "0.4")]).said;
+        assert!(said.contains("`--env STUDY_LR`"), "{line}: {said}");
+    }
+}
+
+#[test]
+fn an_ignored_module_behind_a_computed_name_is_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let files = [
+        (".gitignore", "local.py"),
+        ("configs/default.py", ""),
+        ("configs/local.py", ""),
+        (
+            "t.py",
+            "import importlib\nname = 'default'\nimportlib.import_module(f'configs.{name}')",
+        ),
+    ];
+    let said = ran(&node, &checkout(&lab, &files), "python3 t.py", &[]).said;
+    assert!(said.contains("--include configs/local.py"), "{said}");
+}
+
+#[test]
+fn two_names_of_one_temporary_file_in_the_command_get_a_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("t.sh", "")]);
+    let said = ran(&node, &root, "sh t.sh /tmp/m.pt /var/tmp/m.pt", &[]).said;
+    assert!(said.contains("can be the same path"), "{said}");
+}
