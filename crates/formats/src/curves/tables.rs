@@ -23,7 +23,7 @@ use self::gaps::Gaps;
 use self::groups::{Repeats, grouped_values};
 use self::rows::{Format, Row};
 use super::json;
-use super::names::{is_result, is_setting};
+use super::names::{is_result, is_setting, is_split};
 use super::series::continues;
 use super::steps::{INVERTED, Position, Steps};
 use crate::events::Scalar;
@@ -205,7 +205,10 @@ pub fn read(
         );
         content.note_fault("mixed", || fault);
     }
-    let has_result = (content.names.iter()).any(|name| is_result(&name.to_ascii_lowercase()));
+    // In `loss.csv`, the columns may be named after the splits alone.
+    let is_of_result = is_result(&stem_and_extension(path).0.to_ascii_lowercase());
+    let mut names = content.names.iter().map(|name| name.to_ascii_lowercase());
+    let has_result = names.any(|name| is_result(&name) || is_of_result && is_split(&name));
     if content.is_step_log || format == Format::TrainerState {
         Ok(content)
     } else if !is_named_like_log(path) && !has_result && !names_result && !content.points.is_empty()

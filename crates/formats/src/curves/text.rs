@@ -6,6 +6,7 @@
 mod alone;
 mod announcements;
 mod best;
+mod constant;
 mod filter;
 mod headings;
 mod mentions;
@@ -101,6 +102,7 @@ pub(super) struct TextCurves {
     /// The same by steps, for a program without epochs.
     step_order: order::Order,
     best: best::Best,
+    constant: constant::ConstantCounter,
     units: units::Units,
     mentions: Mentions,
     is_resumed: bool,
@@ -169,6 +171,7 @@ impl TextCurves {
             .chain((self.step_order.periodic_warning()).filter(|_| self.epoch.is_none()))
             .chain(self.unread.remarks.warning())
             .chain(self.best.warning())
+            .chain(self.constant.warning())
             .chain(self.lone.warning.clone())
             .chain(self.mentions.warning.clone())
             .chain(self.repeated_name.clone())
@@ -251,6 +254,7 @@ impl TextCurves {
         if let Some(point) = scalars.first() {
             self.check_epoch(point, counters.own.epoch, current, &rest);
             self.units.see(&lower, &scalars);
+            self.constant.see(&counters);
             if !has_counter {
                 self.lone.see_point(&point.tag);
             }

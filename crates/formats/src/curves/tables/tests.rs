@@ -25,6 +25,10 @@ fn a_text_file_may_be_named_after_its_result() {
         points("AUCs--a.txt", "Epoch\tAUC\n1\t0.9\n", 0),
         "AUC@1=0.9"
     );
+    assert_eq!(
+        points("loss.csv", "Epoch,Train,Test\n1,0.5,0.75\n", 0),
+        "Train@1=0.5 Test@1=0.75"
+    );
     assert!(
         may_hold_curves("AUCs--a.txt")
             && may_hold_curves("run1.txt")

@@ -111,9 +111,18 @@ impl Filter {
                     .map(|found| found.extract::<1>().1[0]);
                 rest.map_or(Part::Nothing, Part::Doubtful)
             }
-            _ => without_bar(line).map_or(Part::Nothing, own_results),
+            _ => without_bar(without_place(line)).map_or(Part::Nothing, own_results),
         }
     }
+}
+
+/// The message of a Python warning, without a place such as `loss.py:48`.
+fn without_place(line: &str) -> &str {
+    let is_path = |place: &regex::Match<'_>| !line[..place.start()].contains(' ');
+    let place = PLACE.find(line).filter(|place| place.start() > 0);
+    place
+        .filter(is_path)
+        .map_or(line, |place| &line[place.end()..])
 }
 
 /// The state of an unfinished progress bar depends on timing.

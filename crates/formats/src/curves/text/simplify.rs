@@ -90,6 +90,11 @@ static CUT_OFF: LazyLock<Regex> = LazyLock::new(|| {
 /// `precision at k = 5: 0.9` and `hits @5: 0.9`.
 static AT_K: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)([a-z])(?:(?: at | ?@ ?)k ?= ?| @ ?)(\d+) ?:"));
+/// `recall @ 20 0.6`.
+static SPACED_AT: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)([a-z]) @ (\d+ +\d*\.\d)"));
+/// `- loss - 0.91`, where the same dash separates the fields and a name from its value.
+static DASHED: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)( - (?:[a-z]+[ _])?(?:loss|acc|accuracy)) - (\d*\.\d)"));
 /// `loss at step 100: 0.5`.
 static AT_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
@@ -113,8 +118,9 @@ static PLACE_OF_BEST: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 /// The same as a field, as in `loss 0.3, best epoch 5`.
-static BEST_EPOCH: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)(\.\d+%?)[\s,;|(]+best[ _]epoch[ :=]+\d+"));
+static BEST_EPOCH: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)(\.\d+%?)[\s,;|(]+best[ _](?:epoch|step|iter|iteration)[ :=]+\d+")
+});
 /// `time per step 12` and `loss per epoch: 0.5`.
 static PER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)([\w/@]*) ?\bper (step|iter|iteration|batch|update|epoch|episode|round)\b")
@@ -261,6 +267,8 @@ pub(in crate::curves) fn without_other_numbers(line: &str) -> String {
         .replace("time cost", "time")
         .replace("totally cost", "time");
     let line = AT_K.replace_all(&line, "$1@$2:");
+    let line = SPACED_AT.replace_all(&line, "$1@$2");
+    let line = DASHED.replace_all(&line, "$1: $2");
     let line = EVALUATION_AFTER.replace(&line, "$1 at $3 $2");
     let line = AFTER.replace(&line, "at $2 $1:");
     let line = numbers::plain(&TIME.replace_all(&line, "|"));

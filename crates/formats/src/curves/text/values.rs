@@ -307,7 +307,7 @@ fn stands_alone(after: &str) -> bool {
 /// Whether the name goes on after a number, up to a colon that the number itself lacks.
 fn is_in_name(after: &str) -> bool {
     let is_own_name =
-        |word: &str| is_result(word) || is_among(word, "lr eps epsilon time length steps");
+        |word: &str| is_result(word) || is_among(word, "lr eps epsilon time length steps record");
     (REST_OF_NAME.captures(after)).is_some_and(|found| !parts(&found[1]).any(is_own_name))
 }
 

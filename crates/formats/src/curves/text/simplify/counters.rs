@@ -22,7 +22,7 @@ static COUNT: LazyLock<Regex> = LazyLock::new(|| {
 });
 /// `steps: 2k`. Without the suffix, it may be the length of an episode.
 static THOUSANDS: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)(^|[,;|] *)steps ?[:=] *([\d.]+k)\b"));
+    LazyLock::new(|| compiled(r"(?-u)(^|[,;|] *|\d +)steps ?[:=] *([\d.]+k)\b"));
 /// `it 10/20` and `itrs 10/20`. Without a total, they may be a unit or a setting.
 static SHORT: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)(^|[ \t|,;(\[])(?:it|itrs)[ :=]+(\d+ */ *\d)"));

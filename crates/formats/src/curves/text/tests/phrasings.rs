@@ -34,6 +34,19 @@ fn thousands_of_steps_are_a_counter() {
 }
 
 #[test]
+fn results_are_found_among_other_separators_and_counters() {
+    for (line, expected) in [
+        ("Game 40 Score 12 Record: 13", "score@40=12"),
+        ("seed: 0 steps: 1k score: 20.5", "score@1000=20.5"),
+        ("Epoch 1 - Loss - 0.91", "loss@1=0.91"),
+        ("epoch 1 Recall @ 20 0.6", "recall@20@1=0.6"),
+        ("Epoch 1 | val loss 0.5 | best step 100", "val_loss@1=0.5"),
+    ] {
+        assert_eq!(read(line), expected);
+    }
+}
+
+#[test]
 fn a_fraction_before_a_colon_is_a_step() {
     assert_eq!(read("1001/100000: loss: 47.5"), "loss@1001=47.5");
 }

@@ -23,6 +23,24 @@ fn a_fold_a_rank_or_a_count_of_clients_is_no_batch() {
 }
 
 #[test]
+fn a_doubtful_batch_that_never_changes_gets_a_warning() {
+    for (form, is_warned) in [
+        ("Iteration [2/5], Epoch [N/3], Loss: 0.5", true),
+        ("[2/5] Epoch N Loss: 0.5", true),
+        ("Epoch [N/3], Member [2/5], Loss: 0.5", true),
+        ("Epoch [N/3], Step [2/5], Loss: 0.5", false),
+        ("Train Epoch: N [0/60 (0%)] Loss: 0.5", false),
+        ("[2/5] Epoch N loss 0.5\n[4/5] Epoch N loss 0.5", false),
+    ] {
+        let mut curves = TextCurves::new(false);
+        let text = ["1", "2"].map(|count| form.replace('N', count)).join("\n");
+        text.lines().for_each(|line| drop(curves.read(line)));
+        let has_warning = curves.warnings().any(|text| text.contains("2/5 is the"));
+        assert_eq!(has_warning, is_warned, "{form}");
+    }
+}
+
+#[test]
 fn epochs_are_counted_through_rounds() {
     for form in [
         "round O, epoch I, loss 0.5",
