@@ -411,23 +411,16 @@ fn packages_that_only_the_checkout_has_are_reported() {
     let job = submit(&["--group", "plots"]);
     assert!(!job.err.contains("does not get"), "{}", job.err);
     assert_eq!(job.out, "[('more', '1.0')]\n", "{}", job.err);
-    // The script's project counts also below another one.
-    for has_root_project in [false, true] {
-        if has_root_project {
-            write_project(&code, "", "");
-            run(
-                node.with_environment(Command::new(format!("{uv}/uv")))
-                    .args(["lock", "--offline"])
-                    .current_dir(&code),
-                "uv lock",
-            )
-            .success();
-        }
-        let job = submit(&["--no-sync"]);
-        assert!(
-            job.err.contains("the job does not get, such as more:"),
-            "{}",
-            job.err
-        );
+    for (options, expected) in [(&[][..], "[('more', '1.0')]\n"), (&["--exact"], "[]\n")] {
+        let job = submit(options);
+        assert_eq!(job.out, expected, "{}", job.err);
     }
+
+    // The script's project counts also below another one.
+    write_project(&code, "", "");
+    let mut lock = node.with_environment(Command::new(format!("{uv}/uv")));
+    lock.args(["lock", "--offline"]).current_dir(&code);
+    run(&mut lock, "uv lock").success();
+    let said = submit(&["--no-sync"]).err;
+    assert!(said.contains("not get, such as more:"), "{said}");
 }

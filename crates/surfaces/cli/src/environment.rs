@@ -16,6 +16,7 @@ mod requirements;
 mod script;
 mod uv_run;
 mod uv_settings;
+mod uv_venv;
 mod workspace;
 
 use std::path::PathBuf;

@@ -162,6 +162,7 @@ def difference(uv: str, command: Command, locked: list[Path]) -> str:
 
     def export(*options: str) -> str | None:
         line = [uv, "export", "--frozen", "--offline", "--python", sys.executable, *command.selection, *options]
+        line += [] if "--project" in command.options else [f"--project={command.projects()[0]}"]  # It may be that of the script.
         result = subprocess.run(line, stdin=subprocess.DEVNULL, capture_output=True, encoding="utf-8", check=False)
         return None if result.returncode else result.stdout
 

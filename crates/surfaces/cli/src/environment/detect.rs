@@ -6,6 +6,7 @@ use types::{EnvironmentKind, narrowed_python};
 
 use super::describe::describe;
 use super::requirements::parent;
+use super::uv_venv::installed_extras;
 use super::workspace::{LOCK, PROJECT, lock_of, venv_python};
 use super::{EnvironmentOptions, Found, Mode, active, live, poetry, problem};
 use crate::error::Error;
@@ -48,7 +49,12 @@ pub(super) fn detect(options: &EnvironmentOptions, root: &Path) -> Result<Found,
     });
     match candidate {
         Some(Candidate::File(path, kind)) => {
-            let mut found = describe(root, &path, kind, &options.extras)?;
+            let follows_venv = kind == EnvironmentKind::UvLock && !is_asked && options.extras.is_empty();
+            let installed = follows_venv.then(|| installed_extras(root, parent(&path), &options.code.command));
+            let mut found = describe(root, &path, kind, installed.as_ref().unwrap_or(&options.extras))?;
+            if installed.is_some_and(|names| !names.is_empty()) {
+                found.summary += ", as in your .venv";
+            }
             let conda = CONDA.map(|name| below(parent(&path), name));
             let passed_over = conda.iter().find(|conda| **conda != path && root.join(conda).is_file());
             found.warnings.extend(passed_over.filter(|_| options.file.is_none()).map(|conda| {

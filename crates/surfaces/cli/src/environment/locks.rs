@@ -202,10 +202,15 @@ pub(super) fn pipfile(text: &str, installed: &Versions) -> Result<Locked, Error>
         .map(|one| (one.name.as_str(), one.url.as_str()))
         .collect();
     let mut packages = pipfile.default;
-    for (name, found) in pipfile.categories.into_values().flatten() {
-        if installed.contains_key(&normalized(&name)) && !found.version.is_empty() {
-            packages.entry(name).or_insert(found);
-        }
+    for mut category in pipfile.categories.into_values() {
+        category.retain(|name, found| !found.version.is_empty() && !packages.contains_key(name));
+        // The lock does not say what a package requires, and another version may require more than is installed.
+        let has_other_version = category.iter().any(|(name, found)| {
+            let version = installed.get(&normalized(name));
+            version.is_some_and(|version| version != found.version.trim_start_matches("=="))
+        });
+        category.retain(|name, _| has_other_version || installed.contains_key(&normalized(name)));
+        packages.extend(category);
     }
     for (name, found) in packages {
         let other = others.iter().find(|(name, _)| *name == found.index);
@@ -278,6 +283,15 @@ index = [{ url = 'https://c/flat', format = 'flat' }, { url = 'https://d', defau
         );
         assert_eq!((locked.python.as_str(), locked.hashed), ("3.11", true));
         assert!(pipfile("{", &Versions::new()).is_err());
+    }
+
+    #[test]
+    fn a_category_is_taken_whole_if_its_installed_package_has_another_version() {
+        let text = r#"{"_meta": {}, "develop": {"anyio": {"version": "==3"}, "sniffio": {"version": "==1"}}}"#;
+        for (version, expected) in [("3", "anyio==3"), ("4", "anyio==3 sniffio==1")] {
+            let installed = Versions::from([("anyio".to_owned(), version.to_owned())]);
+            assert_eq!(pipfile(text, &installed).unwrap().lines.join(" "), expected);
+        }
     }
 
     #[test]

@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use super::declared::normalized;
 use super::locks::{Locked, Package, Versions};
-use super::problem;
+use super::{markers, problem};
 use crate::error::Error;
 
 pub(super) use project::{is_project, unlocked};
@@ -51,6 +51,8 @@ struct Entry {
     files: Vec<File>,
     #[serde(default)]
     source: Source,
+    #[serde(default)]
+    dependencies: toml::Table,
 }
 
 /// Where a package is wanted.
@@ -116,15 +118,19 @@ pub(super) fn read(text: &str, wanted: &[String], installed: &Versions) -> Resul
             .filter(|entry| is_exact(entry))
             .map(|entry| entry.name.clone()),
     );
+    // A lock may have several versions of a package.
+    let is_installed = |entry: &Entry| {
+        installed.contains_key(&normalized(&entry.name))
+            && (is_exact(entry) || !exact.contains(&entry.name))
+            && !["directory", "file"].contains(&entry.source.kind.as_str())
+    };
+    let needed = needed_by(&lock.package, is_installed);
     for mut entry in lock.package {
         if entry.files.is_empty() {
             entry.files = hashes.remove(&entry.name).unwrap_or_default();
         }
-        // A lock may have several versions of a package.
-        let is_installed = installed.contains_key(&normalized(&entry.name))
-            && (is_exact(&entry) || !exact.contains(&entry.name))
-            && !["directory", "file"].contains(&entry.source.kind.as_str());
-        if let Some(package) = entry.package(&groups, is_installed) {
+        let is_needed = needed.contains(&(entry.name.clone(), entry.version.clone()));
+        if let Some(package) = entry.package(&groups, is_needed) {
             locked.take(&package)?;
         }
     }
@@ -137,7 +143,42 @@ pub(super) fn read(text: &str, wanted: &[String], installed: &Versions) -> Resul
     Ok(locked)
 }
 
+/// The names and versions of the installed packages, and of all that their locked versions require, which may be more than is installed.
+fn needed_by(
+    entries: &[Entry],
+    is_installed: impl Fn(&Entry) -> bool,
+) -> BTreeSet<(String, String)> {
+    let mut waiting = Vec::from_iter(entries.iter().filter(|entry| is_installed(entry)));
+    let mut names = BTreeSet::from_iter(waiting.iter().map(|entry| normalized(&entry.name)));
+    let mut needed = BTreeSet::new();
+    while let Some(entry) = waiting.pop() {
+        needed.insert((entry.name.clone(), entry.version.clone()));
+        for name in entry.required().map(normalized) {
+            if names.insert(name.clone()) {
+                waiting.extend(entries.iter().filter(|one| normalized(&one.name) == name));
+            }
+        }
+    }
+    needed
+}
+
 impl Entry {
+    /// The dependencies that are neither for an extra nor only for other systems.
+    fn required(&self) -> impl Iterator<Item = &str> {
+        let applies = |constraint: &toml::Value| {
+            let marker = constraint.get("markers").and_then(toml::Value::as_str);
+            let may_hold = |marker| {
+                (8..20).any(|minor| markers::holds(marker, &format!("3.{minor}")) != Some(false))
+            };
+            constraint.get("optional") != Some(&true.into()) && marker.is_none_or(may_hold)
+        };
+        let required = self.dependencies.iter().filter(move |(_, constraint)| {
+            let several = constraint.as_array();
+            several.map_or_else(|| applies(constraint), |all| all.iter().any(applies))
+        });
+        required.map(|(name, _)| name.as_str())
+    }
+
     /// None: it does not say for which groups it is.
     fn is_in(&self, group: &str) -> Option<bool> {
         match (&self.groups, &self.category) {
@@ -313,6 +354,26 @@ python-versions = ">=3.9"
         assert!(
             has(&[], &[("pytest", "7.0")], "pytest").starts_with("pytest==8.0.0 ; python_version")
         );
+    }
+
+    #[test]
+    fn an_installed_package_brings_what_its_locked_version_requires() {
+        let entry = |name: &str, rest: &str| {
+            format!("[[package]]\nname = '{name}'\nversion = '1'\ncategory = 'dev'\n{rest}\n")
+        };
+        let requires = "[package.dependencies]\nSniff_IO = '>=1'\ntrio = {version = '*', optional = true}\n\
+            pywin = [{version = '*', markers = 'sys_platform == \"win32\"'}]";
+        let text = [
+            ("anyio", requires),
+            ("sniff-io", "dependencies = {deep = '*'}"),
+            ("deep", ""),
+            ("trio", ""),
+            ("pywin", ""),
+        ]
+        .map(|(name, rest)| entry(name, rest));
+        let installed = Versions::from([("anyio".to_owned(), "4".to_owned())]);
+        let locked = read(&text.concat(), &[], &installed).unwrap();
+        assert_eq!(locked.lines, ["anyio==1", "sniff-io==1", "deep==1"]);
     }
 
     #[test]

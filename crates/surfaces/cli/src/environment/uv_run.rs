@@ -9,7 +9,8 @@ use super::describe::pinned_version;
 use super::detect::{below, detect, upwards};
 use super::requirements::{joined, parent};
 use super::script::Script;
-use super::workspace::{PROJECT, default_groups, lock_of, only_in_venv};
+use super::uv_venv::only_in_venv;
+use super::workspace::{PROJECT, default_groups, lock_of};
 use super::{Active, EnvironmentOptions, Found, extras};
 use crate::error::Error;
 

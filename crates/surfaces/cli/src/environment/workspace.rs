@@ -223,44 +223,6 @@ pub(super) fn outdated_lock(directory: &Path) -> Option<String> {
     })
 }
 
-/// The packages that the `.venv` of the project in `directory` has beyond those that uv's `selection` options give. `uv run` leaves
-/// them there, so the code may rely on them.
-pub(super) fn only_in_venv(
-    root: &Path,
-    directory: &str,
-    selection: &[String],
-    is_synced: bool,
-) -> Vec<String> {
-    if !lock_of(root, directory).is_some_and(|above| root.join(above).join(".venv").is_dir()) {
-        return Vec::new();
-    }
-    let mut uv = Command::new("uv");
-    uv.args([
-        "sync",
-        "--frozen",
-        "--offline",
-        "--dry-run",
-        "--color",
-        "never",
-    ])
-    .args(selection);
-    let output = uv
-        .current_dir(root.join(directory))
-        .stdin(Stdio::null())
-        .output();
-    let report = output.map(|output| output.stderr).unwrap_or_default(); // The user has no uv.
-    let report = String::from_utf8_lossy(&report);
-    let changes = |sign| {
-        report
-            .lines()
-            .filter_map(move |line| line.strip_prefix(sign)?.split(['=', ' ']).next())
-    };
-    // `uv run` replaces an outdated package in the checkout too.
-    let removed =
-        changes(" - ").filter(|name| !is_synced || changes(" + ").all(|added| added != *name));
-    removed.map(str::to_owned).collect()
-}
-
 /// uv's settings for a project: those of `uv.toml` if there is one, else `[tool.uv]`.
 pub(super) fn settings(project: &str, uv_toml: Option<&str>) -> toml::Table {
     let parse = |text: &str| text.parse::<toml::Table>().unwrap_or_default(); // uv reports the error.
