@@ -49,8 +49,10 @@ const NODES: usize = 7;
 /// Thousandths of a single GPU.
 const SHARE: usize = 11;
 const INSTANTS: [usize; 3] = [ARRIVAL, START, END];
-/// As seconds these would be beyond the year 30000, so they are milliseconds since 1970.
-const EPOCH_MS: std::ops::Range<f64> = 1e12..1e13;
+/// Milliseconds, microseconds and nanoseconds in a second. Times since 1970 in these units have sizes that no time in seconds has.
+const PER_SECOND: [f64; 3] = [1e3, 1e6, 1e9];
+/// From 2001 to 2286.
+const PRESENT: std::ops::Range<f64> = 1e9..1e10;
 const MAX_NUMBER: f64 = 1e10;
 /// Assumed where a trace gives no number of nodes.
 const GPUS_PER_NODE: u64 = 8;
@@ -378,9 +380,11 @@ impl Cells<'_> {
         else {
             return Ok(None);
         };
-        let scaled = |number: f64| match number * self.scales[field] {
-            time if INSTANTS.contains(&field) && EPOCH_MS.contains(&time) => time / 1e3,
-            number => number,
+        let scaled = |number: f64| {
+            let number = number * self.scales[field];
+            let mut times = PER_SECOND.iter().map(|units| number / units);
+            let time = times.find(|time| INSTANTS.contains(&field) && PRESENT.contains(time));
+            time.unwrap_or(number)
         };
         let number = self
             .row

@@ -62,6 +62,7 @@ fn a_column_has_the_unit_that_its_name_or_its_cells_state() {
         ("min_runtime", "5400"),
         ("wall (h:m:s)", "0-01:30:00"),
         ("wall", "0 days 01:30:00"),
+        ("wall", "1h 30m 0s"),
     ] {
         let text = format!("submit,{name},gpus,mem_gb\n1740000000000,{cell},1,64\n");
         let columns = [("duration_s", name), ("mem_mib", "mem_gb")];
@@ -72,6 +73,17 @@ fn a_column_has_the_unit_that_its_name_or_its_cells_state() {
         .unwrap();
         assert_eq!(read.0[0].kind.needs.memory_bytes, 64 << 30);
         assert_eq!(facts(read)[0][..2], [1_740_000_000, 5_400], "{name}");
+    }
+}
+
+#[test]
+fn the_size_of_a_time_since_1970_shows_its_unit() {
+    for zeros in [0, 3, 6, 9] {
+        let text = format!(
+            "submit,duration,gpus\n1740000000{},1,1\n",
+            "0".repeat(zeros)
+        );
+        assert_eq!(facts(read_table(&text, &[]).unwrap())[0][0], 1_740_000_000);
     }
 }
 

@@ -49,7 +49,7 @@ pub(super) fn is_name_with_unit(column: &str, names: &str, units: &[Unit]) -> bo
     words.any(|word| word.chars().all(char::is_alphabetic) && of(word, units).is_some())
 }
 
-/// The seconds of `[D-]HH:MM:SS`, or of `D days HH:MM:SS` as pandas and Python write it.
+/// The seconds of `2h 30m`, of `[D-]HH:MM:SS`, or of `D days HH:MM:SS` as pandas and Python write it.
 pub(super) fn clock_seconds(text: &str) -> Option<f64> {
     let separators = [" days, ", " day, ", " days ", "-"];
     let (days, clock) = separators
@@ -65,6 +65,12 @@ pub(super) fn clock_seconds(text: &str) -> Option<f64> {
         Ok([days, hours, minutes, seconds]) => {
             Some(((days * 24.0 + hours) * 60.0 + minutes) * 60.0 + seconds)
         }
-        Ok(_) | Err(_) => None,
+        Ok(_) | Err(_) => {
+            let duration = types::parse_duration(&text.replace(' ', ""));
+            duration
+                .into_iter()
+                .next()
+                .map(|ms| std::time::Duration::from_millis(ms.0).as_secs_f64())
+        }
     }
 }
