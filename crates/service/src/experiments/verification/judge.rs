@@ -211,8 +211,12 @@ pub(crate) fn is_timing(name: &str) -> bool {
     let is_suffix = |word: &&String| {
         ["s", "h", "min", "max", "avg", "mean", "std", "total"].contains(&word.as_str())
     };
-    let last = words.iter().rfind(|word| !is_suffix(word));
-    let is_duration = last.is_some_and(|last| LAST_WORDS.split(' ').any(|word| word == last));
+    let mut ending = words.iter().rev().filter(|word| !is_suffix(word));
+    let is_duration = ending.next().is_some_and(|last| {
+        LAST_WORDS.split(' ').any(|word| word == last)
+            && (!["time", "duration"].contains(&last.as_str())
+                || ending.next().is_none_or(|word| is_computation(word)))
+    });
     let is_duration = is_duration
         || words
             .iter()
@@ -226,6 +230,16 @@ pub(crate) fn is_timing(name: &str) -> bool {
         || is_rate
         || lower.ends_with("/s")
         || GROUPS.iter().any(|group| lower.starts_with(group))
+}
+
+/// Whether a word before `time` names work of the program. Others may name a result, as in `survival_time`.
+fn is_computation(word: &str) -> bool {
+    const STEMS: &str = "train val test eval dev epoch step batch iter episode round fold trial job run exec fit score scoring infer predict \
+        data load read write save io comput calc process preprocess forward backward fwd bwd optim updat sampl generat decod encod compil build \
+        setup init start end finish creat complet wall clock elapsed cpu gpu cuda sys user real rel cum unix date local current per loop model solve search";
+    let is_stem = |stem: &str| word.starts_with(stem);
+    word.starts_with(|letter: char| letter.is_ascii_digit())
+        || STEMS.split_ascii_whitespace().any(is_stem)
 }
 
 /// The words of a name such as `val/epochTime`, in lower case.

@@ -131,3 +131,20 @@ fn the_verdict_is_that_of_the_worst_and_names_it() {
     let ignored = outputs(&files(&[("log.txt", "x")]), &files(&[]), &limits);
     assert_eq!(verdict(None, &[], &ignored).0, NOTHING);
 }
+
+#[test]
+fn a_time_is_a_timing_only_if_it_is_that_of_a_computation() {
+    for name in [
+        "time",
+        "total_time",
+        "val/epochTime",
+        "mean_fit_time",
+        "inference_time_s",
+        "train_runtime",
+    ] {
+        assert!(is_timing(name), "{name}");
+    }
+    for name in ["survival_time", "val/surgery_duration", "reactionTime_mean"] {
+        assert!(!is_timing(name), "{name}");
+    }
+}
