@@ -15,35 +15,23 @@ fn a_variable_behind_a_computed_name_is_named() {
             "suffix.py",
             "import os\nname = 'x'\nos.getenv(f'{name}_LR')",
         ),
+        (
+            "parts.py",
+            "import os, sys\nfor field in ['lr']:\n    key = '_'.join([sys.argv[1], field])\n    os.getenv(key)",
+        ),
         ("t.sh", ". \"scripts/$1.env\""),
     ];
     let root = checkout(&lab, &files);
     for line in [
         "python3 chosen.py",
         "python3 suffix.py",
+        "python3 parts.py study",
         "sh t.sh small",
         "python3 -c __import__('os').getenv('STUDY_LR')",
     ] {
         let said = ran(&node, &root, line, &[("STUDY_LR", "0.4")]).said;
         assert!(said.contains("`--env STUDY_LR`"), "{line}: {said}");
     }
-}
-
-#[test]
-fn an_ignored_module_behind_a_computed_name_is_named() {
-    let lab = Lab::new();
-    let node = lab.one();
-    let files = [
-        (".gitignore", "local.py"),
-        ("configs/default.py", ""),
-        ("configs/local.py", ""),
-        (
-            "t.py",
-            "import importlib\nname = 'default'\nimportlib.import_module(f'configs.{name}')",
-        ),
-    ];
-    let said = ran(&node, &checkout(&lab, &files), "python3 t.py", &[]).said;
-    assert!(said.contains("--include configs/local.py"), "{said}");
 }
 
 #[test]

@@ -60,6 +60,26 @@ fn a_path_that_the_job_looks_for_is_named_with_an_option_that_works() {
 }
 
 #[test]
+fn a_module_that_the_job_fails_to_import_is_named_however_its_name_came_about() {
+    let Some(lab) = lab() else { return };
+    let node = lab.one();
+    let script = "for name in open('modules').read().split():
+    try: __import__(name)
+    except ImportError: pass";
+    let files = [
+        (".gitignore", "local.py\nunused.py\nwandb\n"),
+        ("t.py", script),
+        ("modules", "configs.default configs.local wandb"),
+        ("configs/default.py", ""),
+        ("configs/local.py", ""),
+        ("configs/unused.py", ""),
+        ("wandb/debug.log", ""),
+    ];
+    let job = ran(&node, &checkout(&lab, &files), "python3 t.py", &[]);
+    assert_eq!(advice(&node, &job.id), "--include configs/local.py");
+}
+
+#[test]
 fn results_and_excluded_files_are_no_missing_inputs() {
     let Some(lab) = lab() else { return };
     let node = lab.one();

@@ -169,7 +169,21 @@ impl Sources {
     pub(super) fn keep_covering(&self, points: &mut Vec<Timed<MetricPoint>>) -> Option<String> {
         // Where printed points have their steps, the history adds only those of earlier attempts.
         let has_steps = |best: &Best| best.source == Source::Printed;
-        points.retain(|(point, _)| !self.by_name.get(&point.name).is_some_and(has_steps));
+        let mut is_shown = BTreeMap::<String, bool>::new();
+        points.retain(|(point, _)| {
+            let Some(best) = self.by_name.get(&point.name).filter(|best| has_steps(best)) else {
+                return true;
+            };
+            let (any, value) = (is_shown.entry(point.name.clone()), point.value_bits);
+            let any = any.or_default();
+            *any = *any || !f64::from_bits(value).is_finite() || best.shows(f64::from_bits(value));
+            false
+        });
+        is_shown.retain(|name, is_shown| !*is_shown && name != "epoch");
+        let hidden = Vec::from_iter(is_shown.into_keys()).join(", ");
+        let hidden = (!hidden.is_empty()).then(|| format!(
+            "warning: printed points hide the other values of {hidden:.400} in trainer_state.json; give them different names"
+        ));
 
         let mut saved: BTreeMap<String, (usize, f64)> = BTreeMap::new();
         for (point, _) in points.iter() {
@@ -192,7 +206,7 @@ impl Sources {
         points.retain(|(point, _)| saved.contains_key(&point.name));
         (!names.is_empty()).then(|| format!(
             "warning: the steps of {names:.400} are counted, since trainer_state.json lacks some of their points; the Trainer's progress bar gives the real steps"
-        ))
+        )).or(hidden)
     }
 }
 
@@ -242,6 +256,9 @@ mod tests {
                 None,
             )
         }));
+        let warning = sources.keep_covering(&mut points.clone()).unwrap();
+        assert!(warning.contains("other values of loss in"), "{warning}");
+        sources.admits("loss", Source::Printed, 0.9_f64.to_bits());
         assert_eq!(sources.keep_covering(&mut points), None);
         assert!(matches!(&points[..], [(only, _)] if only.name == "acc"));
     }

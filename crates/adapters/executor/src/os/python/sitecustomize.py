@@ -60,6 +60,18 @@ class _ClearmlText:
         return spec
 
 
+class _MissingModules:
+    """Python finds modules in directory listings. The node notices a missing file only if a program looks for its path."""
+
+    @staticmethod
+    def find_spec(name: str, path: "list[str] | None" = None, target: object = None) -> None:
+        import os
+
+        for directory in sys.path if path is None else path:
+            if isinstance(directory, str):
+                os.path.lexists(os.path.join(directory, name.rpartition(".")[2] + ".py"))
+
+
 def _write_whole_lines():
     """Unbuffered, `print` writes a line and its end separately, so the lines of several processes run into each other."""
     for stream in (sys.stdout, sys.stderr):
@@ -69,4 +81,5 @@ def _write_whole_lines():
 
 _write_whole_lines()
 sys.meta_path.insert(0, _ClearmlText())
+sys.meta_path.append(_MissingModules())
 _step_aside()

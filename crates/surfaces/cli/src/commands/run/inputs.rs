@@ -147,7 +147,7 @@ pub(super) fn named_by(
             .cloned()
             .chain(request.secrets.iter().map(|secret| secret.name.clone())),
     );
-    scan.add_python_variables();
+    scan.add_python_variables(&request.command);
     let leads_to_code = |path: PathBuf| {
         !path.as_os_str().is_empty() && normalized(&start.join(path)).starts_with(&code.root)
     };
@@ -307,7 +307,6 @@ impl<'a> Scan<'a> {
         let (kind, text) = source_of(path);
         if kind == "py" {
             self.follow_named_modules(directory, &text);
-            self.add_computed_modules(directory, &text);
             self.variables.extend(names_in_python(&text));
             self.variables.extend(variables::time_zone(&text));
         } else {

@@ -1,8 +1,7 @@
-//! Settings and modules that the code chooses by a computed name, as in `configs/{name}.yaml`. Any file of that form may be the one.
+//! Settings that the code chooses by a computed name, as in `configs/{name}.yaml`. Any file of that form may be the one.
 
 use std::path::{Path, PathBuf};
 
-use super::lines::identifier;
 use super::patterns::entries_of;
 use super::source::{extension, source_of};
 use super::{MAX_JSON_BYTES, Scan};
@@ -59,27 +58,5 @@ impl Scan<'_> {
                 .extend(optional.map(|(name, _)| name.to_owned()));
         }
         self.assigned = assigned;
-    }
-
-    /// Notes the ignored modules that a call such as `import_module(f"configs.{name}")` may load.
-    pub(super) fn add_computed_modules(&mut self, directory: &Path, text: &str) {
-        for rest in text.split("import_module(").skip(1) {
-            let Some(literal) = rest.trim_start_matches('f').strip_prefix(['"', '\'']) else {
-                continue;
-            };
-            let fixed = literal
-                .split(['{', '%', '"', '\''])
-                .next()
-                .unwrap_or_default();
-            let Some(package) = fixed
-                .strip_suffix('.')
-                .filter(|name| !identifier(name).is_empty())
-            else {
-                continue;
-            };
-            let mut modules = self.candidates(directory, &package.replace('.', "/"), "py");
-            modules.retain(|module| !self.is_available(module));
-            self.read.extend(modules);
-        }
     }
 }

@@ -20,6 +20,9 @@ const BY_POSITION: [&str; 7] = [
     "random_split(",
 ];
 
+/// The lines after a listing in which it may be sorted or sliced.
+const NEARBY_LINES: usize = 8;
+
 /// Whether a module lists a directory without sorting it, and then depends on the order.
 fn depends_on_order(text: &str) -> bool {
     let code = Vec::from_iter(
@@ -29,8 +32,23 @@ fn depends_on_order(text: &str) -> bool {
     let has = |line: &str, calls: &[&str]| calls.iter().any(|call| line.contains(call));
     let chooses = code.iter().any(|line| has(line, &BY_POSITION));
     code.iter().enumerate().any(|(at, line)| {
-        let is_sorted = || code[at..].iter().take(8).any(|next| next.contains("sort"));
-        has(line, &LISTINGS) && (chooses || has(line, &[")[", "enumerate("])) && !is_sorted()
+        if !has(line, &LISTINGS) {
+            return false;
+        }
+        // A listing without a variable of its own may fill any.
+        let variable = line.split_once(" = ").map(|(name, _)| name.trim());
+        let next = code[at + 1..].iter().take(NEARBY_LINES);
+        let uses = Vec::from_iter(next.filter(|next| next.contains(variable.unwrap_or_default())));
+        let is_sliced = variable.is_some_and(|name| {
+            let slices = [format!("{name}[:"), format!("enumerate({name}")];
+            uses.iter()
+                .any(|next| slices.iter().any(|slice| next.contains(slice)))
+        });
+        let is_sorted = uses
+            .into_iter()
+            .chain([line])
+            .any(|next| next.contains("sort"));
+        (chooses || is_sliced || has(line, &[")[", "enumerate("])) && !is_sorted
     })
 }
 
@@ -66,5 +84,21 @@ impl Scan<'_> {
             "{} are hard links to one file, and separate files in the job; if it changes one, use a symlink",
             api::abridged(&names)
         ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_sorting_the_listing_itself_removes_the_dependence() {
+        for (rest, depends) in [
+            ("train = files[:80]", true),
+            ("labels = sorted(names)\nshuffle(files)", true),
+            ("files.sort()\nshuffle(files)", false),
+            ("print(len(files))", false),
+        ] {
+            let text = format!("files = os.listdir('data')\n{rest}");
+            assert_eq!(super::depends_on_order(&text), depends, "{rest}");
+        }
     }
 }

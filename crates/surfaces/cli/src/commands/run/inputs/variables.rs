@@ -156,23 +156,27 @@ impl Scan<'_> {
     }
 
     /// Notes the variables that the Python code may read. One module may read them for all others, under any alias.
-    pub(super) fn add_python_variables(&mut self) {
+    pub(super) fn add_python_variables(&mut self, command: &[String]) {
         let small = self.files.iter().filter(|file| {
             file.metadata()
                 .is_ok_and(|file| file.len() <= MAX_FILE_BYTES)
         });
-        let sources = small.map(|file| source_of(file));
-        let modules = Vec::from_iter(
-            sources
-                .filter(|(kind, _)| *kind == "py")
-                .map(|(_, text)| text),
-        );
+        let sources = Vec::from_iter(small.map(|file| source_of(file)));
+        let modules = sources.iter().filter(|(kind, _)| *kind == "py");
+        let modules = Vec::from_iter(modules.map(|(_, text)| text));
         if modules.is_empty() {
             return;
         }
         if modules.iter().any(|text| reads_variables(text)) {
             let is_used = |name: &String| modules.iter().any(|text| is_mentioned(name, text));
             self.variables.extend(exported().filter(is_used));
+        }
+        if modules.iter().any(|text| reads_computed_name(text)) {
+            let texts = sources.iter().map(|(_, text)| text).chain(command);
+            let known = BTreeSet::from_iter(texts.flat_map(|text| words_of(text)));
+            let may_be_built =
+                |name: &String| name.len() > 1 && words_of(name).all(|word| known.contains(&word));
+            self.variables.extend(exported().filter(may_be_built));
         }
 
         // The user's own modules are read, so their names say nothing more.
@@ -191,6 +195,36 @@ impl Scan<'_> {
 
 fn reads_variables(text: &str) -> bool {
     READER_WORDS.iter().any(|word| text.contains(word))
+}
+
+/// Whether a module builds the name of a variable from parts, as in `environ.get(key.upper())` or `getenv(f"{a}_{b}")`.
+fn reads_computed_name(text: &str) -> bool {
+    let is_built = |name: &str| {
+        name.contains(".upper(") || name.contains(['{', '+', '%']) || name.contains(".join(")
+    };
+    let is_assigned_parts = |name: &str| {
+        let values = text
+            .split(&format!(" {name} = "))
+            .skip(1)
+            .collect::<Vec<_>>();
+        !name.is_empty()
+            && values
+                .iter()
+                .flat_map(|rest| rest.lines().next())
+                .any(is_built)
+    };
+    let rests = READERS.iter().flat_map(|reader| text.split(reader).skip(1));
+    let mut names = rests.flat_map(|rest| rest.split([',', ')', ']', '\n']).next());
+    let mut tests = text.lines().filter(|line| line.contains(".upper()"));
+    names.any(|name| is_built(name) || is_assigned_parts(identifier(name)))
+        || tests.any(|line| line.contains("environ"))
+}
+
+fn words_of(text: &str) -> impl Iterator<Item = String> {
+    let words = text.split(|letter: char| !letter.is_ascii_alphanumeric());
+    words
+        .filter(|word| !word.is_empty())
+        .map(str::to_ascii_uppercase)
 }
 
 /// Whether a module has the name as a string, or as a placeholder or attribute that it does not define.
@@ -260,17 +294,7 @@ pub(super) fn names_in_python(text: &str) -> Vec<String> {
     let ends = reading.flat_map(|line| line.split(['"', '\'', '}']));
     let suffixes = Vec::from_iter(ends.filter(|end| end.starts_with('_') && is_upper_case(end)));
 
-    let mut fields = settings_fields(text);
-    // In `environ.get(key.upper())`, any word or option of the module may be a key.
-    let is_computed = |line: &str| {
-        line.contains(".upper()") && (line.contains("environ") || line.contains("getenv"))
-    };
-    if text.lines().any(is_computed) {
-        let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
-        fields.extend(words.filter(|word| word.len() > 1));
-        let quoted = text.split(['"', '\'']);
-        fields.extend(quoted.filter_map(|literal| literal.strip_prefix("--")));
-    }
+    let fields = settings_fields(text);
     let is_selected = |name: &String| {
         let name = name.to_ascii_uppercase();
         // `DB__HOST` sets a part of the field `db`.
@@ -278,9 +302,7 @@ pub(super) fn names_in_python(text: &str) -> Vec<String> {
         prefixes.iter().any(|prefix| name.starts_with(prefix))
             || suffixes.iter().any(|suffix| name.ends_with(suffix))
             || name.contains("DYNACONF") && text.contains("dynaconf")
-            || fields
-                .iter()
-                .any(|known| known.replace('-', "_").eq_ignore_ascii_case(field))
+            || fields.iter().any(|known| known.eq_ignore_ascii_case(field))
     };
     Vec::from_iter(exported().filter(is_selected))
 }
