@@ -1,4 +1,4 @@
-//! Finds a curve whose lines alternate between labels, such as `site=a` and `site=b`, without repeating a step.
+//! Finds a curve whose lines alternate between labels, such as `site=a` and `site=b`, or name several models, without repeating a step.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -14,6 +14,9 @@ const MAX_FIELDS: usize = 1_000;
 const MAX_LABELS: usize = 32;
 /// Fields with one of these in their name comment on a result.
 const COMMENTS: &str = "best better improv sav skip overflow checkpoint stop patience done";
+/// Another label in one of these fields is another result. In a field such as `stage`, it may continue the curve.
+const SUBJECTS: &str = "model models arch architecture backbone network net classifier estimator method algo algorithm variant \
+    dataset data corpus benchmark env environment site center hospital experiment exp config baseline name";
 const BLANKS: &str = "nan inf infinity none null";
 
 /// `'site': 'a'`, `"train": false` or `site=a`.
@@ -70,12 +73,20 @@ impl Labels {
         if labels.len() == MAX_LABELS || labels.last().is_some_and(|last| last == label) {
             return;
         }
-        if labels.iter().any(|known| known == label) {
-            self.warning = Some(format!(
-                "{curve} has the values of lines whose `{field}` alternates between {:.200}; if they are different results, give them different names",
-                labels.join(", ")
-            ));
-        }
+        let lower = field.to_ascii_lowercase();
+        let is_subject = is_among(
+            lower.trim_end_matches("_name").trim_end_matches("_id"),
+            SUBJECTS,
+        );
+        let change = if labels.iter().any(|known| known == label) {
+            Some(format!("alternates between {:.200}", labels.join(", ")))
+        } else {
+            let last = labels.last().filter(|_| is_subject);
+            last.map(|last| format!("changes from {last:.80} to {label:.80}"))
+        };
+        self.warning = change.map(|change| {
+            format!("{curve} has the values of lines whose `{field}` {change}; if they are different results, give them different names")
+        });
         labels.push(label.to_owned());
     }
 }

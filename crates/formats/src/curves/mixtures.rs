@@ -48,6 +48,8 @@ mod tests {
             (r#"{"step": O, "site": "sI", "auc": 0.I}"#, true),
             ("{'epoch': O, 'site': 'sI', 'loss': 0.I}", true),
             ("metric: auc=0.I step=O", true),
+            (r#"{"step": OI, "model": "netOI", "auc": 0.I}"#, true),
+            (r#"{"step": OI, "stage": "sO", "auc": 0.I}"#, false),
             ("epoch O loss 0.O", false),
             ("epoch O step I loss 0.I", false),
             (r#"{"step": O, "epoch": 0.I, "loss": 0.O}"#, false),

@@ -168,6 +168,7 @@ impl TextCurves {
             .chain(self.steps.trailing_warning(self.epoch))
             .chain(self.order.warning())
             .chain(self.order.periodic_warning())
+            .chain(self.order.lag_warning())
             .chain((self.step_order.periodic_warning()).filter(|_| self.epoch.is_none()))
             .chain(self.unread.remarks.warning())
             .chain(self.best.warning())

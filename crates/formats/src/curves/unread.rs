@@ -196,18 +196,23 @@ impl Unread {
             if has_counter && !used.is_empty() {
                 numbers = Vec::from_iter(unused.iter().map(|one| one.text));
             }
-            self.report(shape, line, &numbers);
+            self.report(shape, line, &numbers, used);
         }
     }
 
-    fn report(&mut self, shape: String, line: &str, numbers: &[&str]) {
+    fn report(&mut self, shape: String, line: &str, numbers: &[&str], used: &[f64]) {
         let more = if numbers.len() > MAX_QUOTED {
             ", and more"
         } else {
             ""
         };
+        // What was taken instead may be the wrong number.
+        let taken = match Vec::from_iter(used.iter().map(|value| format!("{value:?}"))).join(", ") {
+            values if values.is_empty() => values,
+            values => format!(" (that line's points are {values:.200})"),
+        };
         let warning = format!(
-            "no curve has {:.200}{more} from `{:.160}` and lines like it; --metric-pattern can read them",
+            "no curve has {:.200}{more} from `{:.160}` and lines like it{taken}; --metric-pattern can read them",
             numbers[..numbers.len().min(MAX_QUOTED)].join(", "),
             line.trim()
         );

@@ -70,6 +70,18 @@ impl Order {
         })
     }
 
+    /// For a curve of every epoch that starts and ends one epoch after another curve, as if the next epoch were announced early.
+    pub(super) fn lag_warning(&self) -> Option<String> {
+        let has_earlier = |[first, second, last]: [usize; 3]| {
+            let is_earlier = |other: &[usize; 3]| other.map(|at| at + 1) == [first, second, last];
+            first > 1 && second == first + 1 && self.places.values().any(is_earlier)
+        };
+        let (name, _) = self.places.iter().find(|(_, at)| has_earlier(**at))?;
+        Some(format!(
+            "{name} starts and ends one epoch after other curves, so its steps may be one too high; print the epoch in the same line"
+        ))
+    }
+
     /// Whether the only evaluation, which follows this many epochs, is directly above the last epoch or a round one.
     fn fits_next_epoch(&self, epochs: usize) -> bool {
         const ROUND: usize = 5;
@@ -135,6 +147,26 @@ mod tests {
             text.lines().for_each(|line| drop(curves.read(line)));
             assert_eq!(curves.warnings().count(), count, "{text}");
         }
+    }
+
+    #[test]
+    fn an_evaluation_below_the_announcement_of_the_next_epoch_gets_a_warning() {
+        let mut curves = TextCurves::new(false);
+        curves.read("Epoch 1");
+        for next in 2..5 {
+            for line in [
+                "train loss 0.5",
+                &format!("Preparing epoch {next}"),
+                "val loss 0.5",
+            ] {
+                curves.read(line);
+            }
+        }
+        let warnings = Vec::from_iter(curves.warnings());
+        assert!(
+            matches!(&warnings[..], [only] if only.starts_with("val_loss starts")),
+            "{warnings:?}"
+        );
     }
 
     #[test]

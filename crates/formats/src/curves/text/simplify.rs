@@ -183,7 +183,9 @@ static QUALIFIED: LazyLock<Regex> = LazyLock::new(|| {
 });
 /// `1 - dice`, where the number is no counter.
 static COMPLEMENT: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(r"(?-u)([,;|] +|\.\d+ +)1 - (dice|m?iou|acc|accuracy|ssim|auc|f1|r2|specificity)\b")
+    compiled(
+        r"(?-u)([,;|] +|\d[:\])]? +)(?:1|100) - (dice|m?iou|acc|accuracy|ssim|auc|f1|r2|specificity)\b",
+    )
 });
 /// `-elbo`. Before other names, a hyphen mostly separates fields.
 static NEGATED: LazyLock<Regex> =
@@ -318,7 +320,14 @@ pub(super) fn simplified(line: &str) -> String {
             _ => found[0].to_owned(),
         }
     });
-    let line = COMPLEMENT.replace_all(&line, "${1}one_minus_$2");
+    let line = COMPLEMENT.replace_all(&line, |found: &Captures<'_>| {
+        let whole = if found[0].contains("100 - ") {
+            "hundred"
+        } else {
+            "one"
+        };
+        format!("{}{whole}_minus_{}", &found[1], &found[2])
+    });
     let line = NEGATED.replace_all(&line, "${1}neg_$2");
     let line = splits::beside_names(&line);
     let line = WINDOW.replace_all(&line, "${1}_last$2$3");

@@ -24,12 +24,16 @@ static VALUE: LazyLock<Regex> = LazyLock::new(|| {
 /// What shows that a number is only part of a value: an operation or a change, an exponent, a multiplier or a unit of time.
 static CONTINUATION: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"^(?:\s*(?:/|\*|\^|×|x |\+ |\+[\d.]|--?>|=>|→)\s*[-.]*\d|\+\d| e[-+]\d| (?:k|thousand|million|billion|m?s|secs?|seconds?|minutes?)\s*(?:$|[,;|]))",
+        r"^(?:\s*(?:/|\*|\^|×|·|x |\+ |\+[\d.]|--?>|=>|→)\s*[-.]*\d|\+\d| e[-+]\d| (?:k|thousand|million|billion|m?s|secs?|seconds?|minutes?)\s*(?:$|[,;|]))",
     )
 });
 /// The real value after a threshold that ends a name, as in `specificity 95%: 0.6`.
 static LATER_VALUE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)^ ?%?[)\]]? ?[:=] *[-+]?(?:\d*\.\d|\d+(?: ?%|\s*$|[,;])|nan\b)")
+});
+/// The real value after a cut-off or a unit in brackets, as in `recall [20] 0.11`.
+static AFTER_BRACKET: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"(?-u)^ ?%?\][ \t]+-?[\d.]+(?:e[-+]?\d+)?%?(?:\s*$|[,;|]|\s+[(\[|\d-]|\s+[a-z]\w{2})")
 });
 /// The end of the line, or another name with its number.
 static FIELD_OR_END: LazyLock<Regex> =
@@ -38,7 +42,7 @@ static FIELD_OR_END: LazyLock<Regex> =
 /// or the real value after a counter, as in `loss 250 0.35`.
 static AFTER_WHOLE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)^(?: \d{3}(?:[., ]|\r?$)| (?:out of|of|in) \d| - \d*\.\d+(?:[ ,;|]|$)|-[a-z]+(?: |$)|,?\s+(?:\[-?\d*\.\d+\]|tensor\(|nan\s*$|-?\d*\.\d+(?:e[-+]?\d+)?(?:[\s,)]*$| \(|[\s,;|]+(?:[a-z][\w@ ]*[ :=] *)?[-\d])))",
+        r"(?-u)^(?: \d{3}(?:[., ]|\r?$)| (?:out of|of|in|per) \d| (?:h|min|days?|steps|classes) \d*\.\d| - \d*\.\d+(?:[ ,;|]|$)|-[a-z]+(?: |$)|,?\s+(?:\[-?\d*\.\d+\]|tensor\(|nan\s*$|-?\d*\.\d+(?:e[-+]?\d+)?(?:[\s,)]*$| \(|[\s,;|]+(?:[a-z][\w@ ]*[ :=] *)?[-\d])))",
     )
 });
 /// The rest of a name that has a number in it, as in `auc 30 day: 0.9` or `accuracy 5-way 1-shot: 0.9`.
@@ -193,7 +197,8 @@ fn all_values_in(
             continue;
         }
         let is_in_list = line[..end - text.len()].trim_end().ends_with('[')
-            && !after.trim_start_matches([' ', '%']).starts_with(']');
+            && (!after.trim_start_matches([' ', '%']).starts_with(']')
+                || AFTER_BRACKET.is_match(after));
         let is_part = is_whole && (AFTER_WHOLE.is_match(after) || !has_sign && is_in_name(after));
         if let Ok(value) = text.parse()
             && !is_in_list

@@ -38,6 +38,12 @@ fn results_are_found_among_other_separators_and_counters() {
     for (line, expected) in [
         ("Game 40 Score 12 Record: 13", "score@40=12"),
         ("seed: 0 steps: 1k score: 20.5", "score@1000=20.5"),
+        ("Epoch 1: 1 - dice: 0.5", "one_minus_dice@1=0.5"),
+        ("Epoch 1: 100 - acc: 5.5", "hundred_minus_acc@1=5.5"),
+        ("Epoch 1: mse 24 h 0.5", ""),
+        ("Epoch 1 - dice: 0.5", "dice@1=0.5"),
+        ("Epoch 1: MSE [1e-3] 2", ""),
+        ("Epoch 1: mAP [0.5] 0.25 loss [0.75] 3 s", "loss@1=0.75"),
         ("Epoch 1 - Loss - 0.91", "loss@1=0.91"),
         ("epoch 1 Recall @ 20 0.6", "recall@20@1=0.6"),
         ("Epoch 1 | val loss 0.5 | best step 100", "val_loss@1=0.5"),
