@@ -37,13 +37,22 @@ pub(super) fn verdict(path: &str, original: &str, repeat: &str) -> Option<&'stat
     if original == repeat {
         return Some(LEFT_OUT);
     }
-    let numbers = |fields: Fields| -> Fields {
+    let results = |mut fields: Fields| {
+        fields.retain(|(name, text)| is_table || !describes_run(name, text));
         fields
-            .into_iter()
-            .filter(|(_, text)| is_table || !text.starts_with('"'))
-            .collect()
     };
-    (numbers(original) != numbers(repeat)).then_some(DIFFERENT)
+    (results(original) != results(repeat)).then_some(DIFFERENT)
+}
+
+/// Whether a JSON value is a string that may differ between runs with the same results: a path, a time, an id or a host.
+fn describes_run(name: &str, text: &str) -> bool {
+    const LAST_WORDS: &str = "id uuid hash run experiment job host hostname node machine user device gpu path dir directory file filename url uri";
+    let words = words_of(name);
+    let last = words.iter().rfind(|word| *word != "name");
+    text.starts_with('"')
+        && (text.contains('/')
+            || text.bytes().filter(u8::is_ascii_digit).count() >= 4
+            || last.is_some_and(|last| LAST_WORDS.split(' ').any(|word| word == last)))
 }
 
 /// The JSON parser rounds those beyond 64 bits.
@@ -144,6 +153,19 @@ mod tests {
             verdict("a.json", &table(1, 1), &table(2, 1)),
             Some(DIFFERENT)
         );
+    }
+
+    #[test]
+    fn a_label_is_a_result_and_a_host_or_an_id_is_none() {
+        for (form, expected) in [
+            (r#"{"predictions": ["X"]}"#, Some(DIFFERENT)),
+            (r#"{"class_name": "X"}"#, Some(DIFFERENT)),
+            (r#"{"host_name": "X"}"#, None),
+            (r#"{"saved": "X-20260301"}"#, None),
+        ] {
+            let [original, repeat] = ["cat", "dog"].map(|text| form.replace('X', text));
+            assert_eq!(verdict("a.json", &original, &repeat), expected, "{form}");
+        }
     }
 
     #[test]

@@ -212,7 +212,7 @@ async fn run_again(
     labels.apply(std::slice::from_ref(&reply.id), session).await;
     let (id, repeat) = (plain(&summary.id), plain(&reply.id));
     session.terminal.note(&format!(
-        "{id} is run again as {repeat}; `muster verify {id} --against {repeat}` resumes this check. Their name now refers to {repeat}"
+        "{id} is run again as {repeat}; `muster verify {id} --against {repeat}` resumes this check. The name now refers to {repeat}"
     ));
     Ok(reply.id)
 }
