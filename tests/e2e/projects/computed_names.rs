@@ -19,6 +19,11 @@ fn a_variable_behind_a_computed_name_is_named() {
             "parts.py",
             "import os, sys\nfor field in ['lr']:\n    key = '_'.join([sys.argv[1], field])\n    os.getenv(key)",
         ),
+        (
+            "alias.py",
+            "from os import environ as E\nE.get('study_lr'.upper())",
+        ),
+        ("study.py", "dict(lr=0.1, default_env=True)"),
         ("t.sh", ". \"scripts/$1.env\""),
     ];
     let root = checkout(&lab, &files);
@@ -26,6 +31,8 @@ fn a_variable_behind_a_computed_name_is_named() {
         "python3 chosen.py",
         "python3 suffix.py",
         "python3 parts.py study",
+        "python3 alias.py",
+        "python3 study.py",
         "sh t.sh small",
         "python3 -c __import__('os').getenv('STUDY_LR')",
     ] {

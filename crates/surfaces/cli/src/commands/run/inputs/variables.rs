@@ -197,27 +197,20 @@ fn reads_variables(text: &str) -> bool {
     READER_WORDS.iter().any(|word| text.contains(word))
 }
 
-/// Whether a module builds the name of a variable from parts, as in `environ.get(key.upper())` or `getenv(f"{a}_{b}")`.
+/// Whether a module, or its option parser, builds the name of a variable from parts, as in `env.get(key.upper())`.
 fn reads_computed_name(text: &str) -> bool {
-    let is_built = |name: &str| {
-        name.contains(".upper(") || name.contains(['{', '+', '%']) || name.contains(".join(")
-    };
+    const OF_PARSERS: [&str; 3] = ["auto_env", "default_env", "env_settings"];
+    let is_built = |name: &str| name.contains(['{', '+', '%']) || name.contains(".join(");
     let is_assigned_parts = |name: &str| {
-        let values = text
-            .split(&format!(" {name} = "))
-            .skip(1)
-            .collect::<Vec<_>>();
-        !name.is_empty()
-            && values
-                .iter()
-                .flat_map(|rest| rest.lines().next())
-                .any(is_built)
+        let assignment = format!(" {name} = ");
+        let rests = text.split(&assignment).skip(1);
+        !name.is_empty() && rests.flat_map(|rest| rest.lines().next()).any(is_built)
     };
     let rests = READERS.iter().flat_map(|reader| text.split(reader).skip(1));
     let mut names = rests.flat_map(|rest| rest.split([',', ')', ']', '\n']).next());
-    let mut tests = text.lines().filter(|line| line.contains(".upper()"));
     names.any(|name| is_built(name) || is_assigned_parts(identifier(name)))
-        || tests.any(|line| line.contains("environ"))
+        || reads_variables(text) && text.contains(".upper")
+        || OF_PARSERS.iter().any(|option| text.contains(option))
 }
 
 fn words_of(text: &str) -> impl Iterator<Item = String> {
