@@ -184,7 +184,7 @@ static QUALIFIED: LazyLock<Regex> = LazyLock::new(|| {
 /// `1 - dice`, where the number is no counter.
 static COMPLEMENT: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)([,;|] +|\d[:\])]? +)(?:1|100) - (dice|m?iou|acc|accuracy|ssim|auc|f1|r2|specificity)\b",
+        r"(?-u)([,;|] +|\d[:\])]? +)(1|100) - (dice|m?iou|acc|accuracy|ssim|auc|f1|r2|specificity)\b",
     )
 });
 /// `-elbo`. Before other names, a hyphen mostly separates fields.
@@ -234,6 +234,12 @@ fn with_condition(found: &Captures<'_>) -> String {
         true => whole.to_owned(),
         false => format!("{name}@{word}{}{value}", limit.trim_end_matches([' ', '%'])),
     }
+}
+
+fn complement(found: &Captures<'_>) -> String {
+    let (_, [before, whole, name]) = found.extract();
+    let whole = if whole == "1" { "one" } else { "hundred" };
+    format!("{before}{whole}_minus_{name}")
 }
 
 fn without_ratio(found: &Captures<'_>) -> String {
@@ -320,14 +326,7 @@ pub(super) fn simplified(line: &str) -> String {
             _ => found[0].to_owned(),
         }
     });
-    let line = COMPLEMENT.replace_all(&line, |found: &Captures<'_>| {
-        let whole = if found[0].contains("100 - ") {
-            "hundred"
-        } else {
-            "one"
-        };
-        format!("{}{whole}_minus_{}", &found[1], &found[2])
-    });
+    let line = COMPLEMENT.replace_all(&line, complement);
     let line = NEGATED.replace_all(&line, "${1}neg_$2");
     let line = splits::beside_names(&line);
     let line = WINDOW.replace_all(&line, "${1}_last$2$3");
