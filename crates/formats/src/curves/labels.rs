@@ -16,13 +16,16 @@ const MAX_LABELS: usize = 32;
 const COMMENTS: &str = "best better improv sav skip overflow checkpoint stop patience done";
 /// Another label in one of these fields is another result. In a field such as `stage`, it may continue the curve.
 const SUBJECTS: &str = "model models arch architecture backbone network net classifier estimator method algo algorithm variant \
-    dataset data corpus benchmark env environment site center hospital experiment exp config baseline name";
+    dataset data corpus benchmark env environment site center hospital experiment exp config baseline name fold seed trial run";
 const BLANKS: &str = "nan inf infinity none null";
 
 /// `'site': 'a'`, `"train": false` or `site=a`.
 static FIELD: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r#"(?-u)\b(\w{1,40})(?:['"]: ?|=)['"]?([A-Za-z][\w/-]{0,40})(?:['",;} ]|$)"#)
 });
+/// `"fold": 2`.
+static NUMBERED: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r#"(?-u)['"](fold|seed|trial|run)['"]: ?(\d{1,20})[,}]"#));
 /// `== Task A ==`.
 static HEADING: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)^[=*#-]{2,} ?(\w{1,40}):? (\w{1,40}) ?[=*#-]*$"));
@@ -48,6 +51,7 @@ impl Labels {
         }
         let fields = FIELD
             .captures_iter(line)
+            .chain(NUMBERED.captures_iter(line))
             .map(|found| found.extract().1.map(str::to_owned));
         let ending = ["ending".to_owned(), format!("`{}`", ending_of(line))];
         let fields = fields.chain(self.heading.clone()).chain([ending]);

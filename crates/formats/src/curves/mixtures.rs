@@ -49,6 +49,7 @@ mod tests {
             ("{'epoch': O, 'site': 'sI', 'loss': 0.I}", true),
             ("metric: auc=0.I step=O", true),
             (r#"{"step": OI, "model": "netOI", "auc": 0.I}"#, true),
+            (r#"{"step": OI, "fold": OI, "auc": 0.I}"#, true),
             (r#"{"step": OI, "stage": "sO", "auc": 0.I}"#, false),
             ("epoch O loss 0.O", false),
             ("epoch O step I loss 0.I", false),

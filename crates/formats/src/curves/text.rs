@@ -6,7 +6,7 @@
 mod alone;
 mod announcements;
 mod best;
-mod constant;
+mod doubtful;
 mod filter;
 mod headings;
 mod mentions;
@@ -102,7 +102,7 @@ pub(super) struct TextCurves {
     /// The same by steps, for a program without epochs.
     step_order: order::Order,
     best: best::Best,
-    constant: constant::ConstantCounter,
+    doubtful: doubtful::DoubtfulCounters,
     units: units::Units,
     mentions: Mentions,
     is_resumed: bool,
@@ -172,7 +172,7 @@ impl TextCurves {
             .chain((self.step_order.periodic_warning()).filter(|_| self.epoch.is_none()))
             .chain(self.unread.remarks.warning())
             .chain(self.best.warning())
-            .chain(self.constant.warning())
+            .chain(self.doubtful.warning())
             .chain(self.lone.warning.clone())
             .chain(self.mentions.warning.clone())
             .chain(self.repeated_name.clone())
@@ -232,7 +232,8 @@ impl TextCurves {
             self.unread.see(line, &[], COUNTER.is_match(&lower));
             return Vec::new();
         }
-        let (counters, rest) = take_counters(&simplified(&lower));
+        let plain = simplified(&lower);
+        let (counters, rest) = take_counters(&plain);
         let has_counter = counters.own != Position::default() || counters.fraction.is_some();
         if counters.own.epoch.is_some() && counters.own.step.is_none() {
             self.steps.stated_length = position::epoch_length(&lower).or(self.steps.stated_length);
@@ -255,7 +256,7 @@ impl TextCurves {
         if let Some(point) = scalars.first() {
             self.check_epoch(point, counters.own.epoch, current, &rest);
             self.units.see(&lower, &scalars);
-            self.constant.see(&counters);
+            self.doubtful.see(&plain, counters.own, self.epoch, point);
             if !has_counter {
                 self.lone.see_point(&point.tag);
             }

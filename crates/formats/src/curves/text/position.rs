@@ -6,7 +6,7 @@ use regex::{Captures, Regex};
 
 use super::compiled;
 use crate::curves::json;
-use crate::curves::names::{is_among, is_result, is_split, may_have_result, parts};
+use crate::curves::names::{is_among, is_result, may_have_result, parts};
 use crate::curves::steps::Position;
 
 pub(super) static COUNTER: LazyLock<Regex> = LazyLock::new(|| {
@@ -21,20 +21,12 @@ static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
-/// A fraction in brackets, with the word before it.
-static AFTER_WORD: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)([a-z]+)[ :]*[\[(] *\d+ */ *\d"));
-static BEFORE_EPOCH: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)([a-z]*)[ :\[(]*\d+ */ *\d+[\])]?[ ,|\[-]+epoch"));
-
 pub(super) struct Counters {
     pub(super) own: Position,
     /// The epoch is written like a setting.
     pub(super) is_setting: bool,
     /// The step is stated to count through all epochs.
     pub(super) is_global: bool,
-    /// The step is not called a batch or a step, and precedes the epoch or follows a word.
-    pub(super) is_doubtful: bool,
     /// An epoch such as 1.5.
     pub(super) fraction: Option<f64>,
     /// The 5 of `epoch 2/5`.
@@ -109,18 +101,11 @@ pub(super) fn take_counters(line: &str) -> (Counters, String) {
             own: position,
             is_setting,
             is_global,
-            is_doubtful: position.epoch.is_some() && has_doubtful_step(line, &rest),
             fraction,
             epochs: epoch_total.filter(|_| round.is_none()),
         },
         rest.into_owned(),
     )
-}
-
-/// `rest` is the line without its named counters.
-fn has_doubtful_step(line: &str, rest: &str) -> bool {
-    let mut found = (BEFORE_EPOCH.captures(line).into_iter()).chain(AFTER_WORD.captures(rest));
-    found.any(|found| !is_among(&found[1], "batch step") && !is_split(&found[1]))
 }
 
 /// Takes the step, and perhaps the epoch, from the numbers of [`PROGRESS`].

@@ -23,11 +23,15 @@ fn a_fold_a_rank_or_a_count_of_clients_is_no_batch() {
 }
 
 #[test]
-fn a_doubtful_batch_that_never_changes_gets_a_warning() {
+fn a_doubtful_batch_that_never_changes_within_an_epoch_gets_a_warning() {
     for (form, is_warned) in [
         ("Iteration [2/5], Epoch [N/3], Loss: 0.5", true),
         ("[2/5] Epoch N Loss: 0.5", true),
         ("Epoch [N/3], Member [2/5], Loss: 0.5", true),
+        ("Epoch N (9N/100) acc 0.5", true),
+        ("Epoch N loss 0.5\nCorrect (9N/100) acc 0.5", true),
+        ("Epoch N | worst batch 1N | loss 0.5", true),
+        ("Epoch N, global step N00, loss 0.5", false),
         ("Epoch [N/3], Step [2/5], Loss: 0.5", false),
         ("Train Epoch: N [0/60 (0%)] Loss: 0.5", false),
         ("[2/5] Epoch N loss 0.5\n[4/5] Epoch N loss 0.5", false),
@@ -35,7 +39,9 @@ fn a_doubtful_batch_that_never_changes_gets_a_warning() {
         let mut curves = TextCurves::new(false);
         let text = ["1", "2"].map(|count| form.replace('N', count)).join("\n");
         text.lines().for_each(|line| drop(curves.read(line)));
-        let has_warning = curves.warnings().any(|text| text.contains("2/5 is the"));
+        let has_warning = curves
+            .warnings()
+            .any(|text| text.contains("one point in each"));
         assert_eq!(has_warning, is_warned, "{form}");
     }
 }
