@@ -2,6 +2,7 @@
 
 mod locked;
 mod own_packages;
+mod through_uv;
 mod untidy;
 
 use std::path::Path;
@@ -27,6 +28,11 @@ fn environment(index: &Index, place: &Path) -> String {
     ] {
         index.offer(name, version);
     }
+    further_environment(index, place)
+}
+
+/// The same from the wheels that the index has by now. New ones would have other hashes.
+fn further_environment(index: &Index, place: &Path) -> String {
     run(
         Command::new("python3")
             .args(["-m", "venv", "--without-pip"])

@@ -14,6 +14,7 @@ mod markers;
 mod poetry;
 mod requirements;
 mod script;
+mod shell;
 mod uv_run;
 mod uv_settings;
 mod uv_venv;
@@ -312,7 +313,15 @@ pub(crate) fn find(options: &EnvironmentOptions) -> Result<Found, Error> {
             "a lock or requirements file is submitted with the code, and no code is submitted",
             "leave out --no-source, or take the active Python's packages with --env-mode live",
         )),
-        (Mode::Auto | Mode::Lock, Some(root)) => uv_run::find(options, root),
+        (Mode::Auto | Mode::Lock, Some(root)) => {
+            let mut found = uv_run::find(options, root)?;
+            if options.mode == Mode::Auto && options.file.is_none() && options.extras.is_empty() {
+                found
+                    .warnings
+                    .extend(active::shell_python_warning(&found, root, &options.code));
+            }
+            Ok(found)
+        }
     }
 }
 

@@ -222,6 +222,8 @@ def main(arguments: list[str]) -> None:
     command = Command(arguments)
     projects = command.projects()
     locked = [lock for lock in (nearest(project, "uv.lock") for project in projects) if lock]
+    # uv writes a lock without packages beside a pyproject.toml that only sets tools.
+    locked = [lock for lock in locked if b"[[package]]" in (lock / "uv.lock").read_bytes()]
     # The job may have chosen or created an environment itself.
     has_own = any(os.environ.get(name, sys.prefix) != sys.prefix for name in ("UV_PROJECT_ENVIRONMENT", "VIRTUAL_ENV"))
     has_own = has_own or any((project / ".venv/pyvenv.cfg").exists() for project in projects + locked)

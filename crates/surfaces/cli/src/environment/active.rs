@@ -11,6 +11,7 @@ use types::{EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1
 
 pub(super) use self::builds::is_other_build;
 pub(crate) use self::locked::managed_python;
+pub(super) use self::warnings::shell_python_warning;
 pub(crate) use self::warnings::{
     activation_warning, inactive_warning, outside_warning, second_python_warning,
 };
@@ -20,12 +21,11 @@ use super::imports::{Code, Needs};
 use super::live::{self, Installed, Live};
 use super::local::Local;
 use super::requirements::joined;
-use super::{EnvironmentOptions, Found};
+use super::shell::{before_bin, has_uv, makes_environment, shell_code, shell_words};
+use super::{EnvironmentOptions, Found, uv_run};
 
 /// The list of the active environment's packages, beside the project's own.
 const ACTIVE_LIST: &str = "muster-active.txt";
-const NOT_SHELL: [&str; 7] = [".py", ".txt", ".csv", ".tsv", ".json", ".jsonl", ".md"];
-const MAX_SCRIPT_BYTES: u64 = 1 << 20;
 
 /// A virtual or conda environment.
 #[derive(Clone, Debug)]
@@ -40,43 +40,28 @@ pub(crate) struct Active {
 }
 
 impl Active {
-    /// The one that the command names, or else the shell's. A command that uses uv chooses its own.
+    /// The one that the command names, or else the shell's. uv chooses its own for a locked project, and where it starts the command.
     pub(crate) fn find(root: &Path, working_directory: &str, command: &[String]) -> Option<Self> {
         let code = shell_code(&root.join(working_directory), command);
-        if makes_environment(&code) {
+        let runs_uv = has_uv(&code, "run");
+        let is_locked = || uv_run::is_locked(root, working_directory);
+        if makes_environment(&code) || uv_run::starts(command) || runs_uv && is_locked() {
             return None;
         }
 
         let is_started = code.contains("python") || code.contains(".py");
-        // A variable may hold the directory alone, as in `VENV=.venv` and `$VENV/bin/python`.
-        let has_bin = code.contains("/bin");
-        let bare = shell_words(&code).filter(|_| has_bin);
-        let named = shell_words(&code)
-            .filter_map(before_bin)
-            .chain(bare.map(|word| word.trim_start_matches('-').trim_end_matches('}')))
-            .find_map(|written| {
-                let inside = Path::new(written)
-                    .strip_prefix(root)
-                    .ok()
-                    .and_then(Path::to_str); // It is usually relative.
-                // A script may put a variable for its own directory first.
-                let relative = written
-                    .rsplit_once(['$', '}'])
-                    .map_or(written, |(_, rest)| {
-                        rest.split_once('/').map_or(rest, |(_, rest)| rest)
-                    });
-                let path = inside
-                    .map(str::to_owned)
-                    .or_else(|| joined(working_directory, relative.trim_start_matches('/')).ok())?; // It is outside the code.
-                is_environment(&root.join(&path)).then_some(path)
-            });
-        if let Some(path) = named.filter(|path| !path.is_empty()) {
+        if let Some(path) = named_environment(&code, root, working_directory) {
             return Some(Self {
                 python: root.join(&path).join("bin/python"),
                 is_own: true,
                 is_started,
                 link: Some(path),
             });
+        }
+        if let Some(python) =
+            uv_run::python_without_lock(root, working_directory).filter(|_| runs_uv)
+        {
+            return Self::of(python, root, true);
         }
         let directories = std::env::split_paths(&std::env::var_os("PATH")?).collect::<Vec<_>>();
         let python = directories
@@ -101,76 +86,53 @@ impl Active {
     }
 }
 
+/// The path from the root of an environment in the checkout that shell code names.
+fn named_environment(code: &str, root: &Path, working_directory: &str) -> Option<String> {
+    // As in `[ -z "$VIRTUAL_ENV" ] && source .venv/bin/activate`.
+    let before = code
+        .split("/bin/activate")
+        .next()
+        .filter(|before| before.len() < code.len());
+    let is_tested =
+        |test: &&str| before.is_some_and(|before| before.replace(['{', '"'], "").contains(*test));
+    if std::env::var_os("VIRTUAL_ENV").is_some()
+        && ["-z $VIRTUAL_ENV", "-n $VIRTUAL_ENV"].iter().any(is_tested)
+    {
+        return None;
+    }
+
+    let words = Vec::from_iter(shell_words(code));
+    let entered = words.windows(2).filter(|pair| pair[0] == "cd");
+    let mut starts = Vec::from_iter(entered.flat_map(|pair| joined(working_directory, pair[1])));
+    starts.push(working_directory.to_owned());
+
+    // A variable may hold the directory alone, as in `VENV=.venv` and `$VENV/bin/python`.
+    let bare = words.iter().filter(|_| code.contains("/bin"));
+    let bare = bare.map(|word| word.trim_start_matches('-').trim_end_matches('}'));
+    let mut written = words.iter().copied().filter_map(before_bin).chain(bare);
+    written.find_map(|written| {
+        let inside = Path::new(written)
+            .strip_prefix(root)
+            .into_iter()
+            .flat_map(Path::to_str);
+        // A script may put a variable for its own directory first.
+        let relative = written
+            .rsplit_once(['$', '}'])
+            .map_or(written, |(_, rest)| {
+                rest.split_once('/').map_or(rest, |(_, rest)| rest)
+            });
+        let relative = starts
+            .iter()
+            .flat_map(|start| joined(start, relative.trim_start_matches(['/', '@'])));
+        let mut paths = inside.map(str::to_owned).chain(relative);
+        paths.find(|path| !path.is_empty() && is_environment(&root.join(path)))
+    })
+}
+
 fn is_environment(prefix: &Path) -> bool {
     ["pyvenv.cfg", "conda-meta"]
         .iter()
         .any(|name| prefix.join(name).exists())
-}
-
-fn makes_environment(code: &str) -> bool {
-    let commands = ["uv run", "uv sync", "uv venv", "-m venv", "virtualenv "];
-    commands.iter().any(|words| code.contains(words))
-}
-
-pub(super) fn shell_words(code: &str) -> impl Iterator<Item = &str> {
-    let words = code.split(|letter: char| letter.is_whitespace() || "\"';&|=():".contains(letter));
-    words.filter(|word| !word.is_empty())
-}
-
-/// The environment in a word such as `.venv/bin` or `.venv/bin/python`.
-fn before_bin(word: &str) -> Option<&str> {
-    let inner = word.rsplit_once("/bin/").map(|(prefix, _)| prefix);
-    word.strip_suffix("/bin").or(inner)
-}
-
-/// The command, the interpreter of its program, and the scripts or the Makefile that it names, without comments.
-pub(super) fn shell_code(start: &Path, command: &[String]) -> String {
-    let makefile = command
-        .first()
-        .filter(|program| *program == "make")
-        .map(|_| "Makefile");
-    let words = command.iter().flat_map(|word| word.split_whitespace());
-    let scripts = words
-        .take(8)
-        .filter(|word| {
-            !NOT_SHELL.iter().any(|ending| word.ends_with(ending)) && !word.contains("bin/")
-        })
-        .chain(makefile)
-        .map(|word| start.join(word));
-    let scripts = scripts.filter(|path| {
-        path.metadata()
-            .is_ok_and(|file| file.is_file() && file.len() <= MAX_SCRIPT_BYTES)
-    });
-    let texts = scripts.flat_map(|path| formats::text::read(&path)); // Others are no scripts.
-    let interpreter = command.first().map(|program| shebang(&start.join(program)));
-    let text = Vec::from_iter(
-        [command.join(" ")]
-            .into_iter()
-            .chain(interpreter)
-            .chain(texts),
-    )
-    .join("\n");
-    Vec::from_iter(
-        text.lines()
-            .filter(|line| !line.trim_start().starts_with('#')),
-    )
-    .join("\n")
-}
-
-/// The interpreter of a script. Empty for any other program.
-fn shebang(program: &Path) -> String {
-    let is_small = program
-        .metadata()
-        .is_ok_and(|file| file.is_file() && file.len() <= MAX_SCRIPT_BYTES);
-    if !is_small {
-        return String::new();
-    }
-    let text = formats::text::read(program).unwrap_or_default();
-    text.lines()
-        .next()
-        .and_then(|line| line.strip_prefix("#!"))
-        .unwrap_or_default()
-        .to_owned()
 }
 
 /// The version of Python that runs the code here, such as `3.11`.

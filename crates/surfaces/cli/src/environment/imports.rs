@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::active::{shell_code, shell_words};
+use super::shell::{shell_code, shell_words};
 
 /// Most files that are looked through.
 const MAX_FILES: usize = 4_000;
@@ -227,9 +227,14 @@ fn imported(text: &str) -> Vec<(String, bool)> {
             let modules = arguments.filter_map(|rest| first_name(rest.strip_prefix(['"', '\''])?));
             names.extend(modules.map(|name| (name, true)));
         }
-        for part in code.split(';').map(str::trim_start) {
+        // As in `try: import apex`.
+        let has_clause = ["try", "except", "if", "elif", "else", "with", "def"]
+            .contains(&first_name(code).unwrap_or_default().as_str());
+        let is_inside = is_inside || has_clause;
+        let parts = code.split(|letter| letter == ';' || letter == ':' && has_clause);
+        for part in parts.map(str::trim_start) {
             if let Some(rest) = part.strip_prefix("from ") {
-                let module = rest.split_once(" import ").map(|(module, _)| module);
+                let module = rest.split_once(" import").map(|(module, _)| module);
                 let module = module.and_then(module_of);
                 names.extend(module.map(|name| (name, is_inside)));
             } else if let Some(rest) = part.strip_prefix("import ") {
@@ -260,6 +265,16 @@ fn first_name(text: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_import_on_the_line_of_its_clause_is_optional() {
+        let text =
+            "try: import six; x = 1\nexcept ImportError: from old import(a)\nnote: import nothing";
+        assert_eq!(
+            imported(text),
+            [("six".to_owned(), true), ("old".to_owned(), true)]
+        );
+    }
 
     #[test]
     fn what_is_imported_is_read_from_scripts_notebooks_and_the_command() {

@@ -1,7 +1,7 @@
 //! Commands that start with `uv run`. Their options choose the environment that the node builds and caches. The node checks
 //! every `uv run` of the job against it, and lets uv create another where it does not fit.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use types::{EnvironmentKind, EnvironmentSpecV1, python_fits};
 
@@ -50,12 +50,12 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
         }
         return Ok(found);
     };
-    let options = &with_own_venv(options, root);
-    let applied = (!is_explicit).then(|| detect(&apply(options, root, &given)?, root));
+    let detect = |options: &EnvironmentOptions| detect(&with_own_venv(options, root), root);
+    let applied = (!is_explicit).then(|| detect(&apply(options, root, &given)?));
     // uv reports what is wrong with its options when the job runs.
     let mut found = match applied {
         Some(Ok(found)) => found,
-        Some(Err(_)) | None => detect(options, root)?,
+        Some(Err(_)) | None => detect(options)?,
     };
 
     if !is_explicit {
@@ -74,7 +74,10 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
         .iter()
         .any(|(name, _)| ["--project", "--directory"].contains(name));
     let script = script_of(options).filter(|_| !names_project);
-    let is_synced = given.iter().all(|(name, _)| *name != "--no-sync");
+    let is_synced = given
+        .iter()
+        .all(|(name, _)| !["--no-sync", "--no-project"].contains(name))
+        && !std::env::var("UV_NO_SYNC").is_ok_and(|value| ["1", "true"].contains(&value.as_str()));
     warn_of_venv(
         &mut found,
         root,
@@ -86,9 +89,14 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
         warn_of_replaced_project(&mut found, options);
     }
     let is_unlocked = |spec: &EnvironmentSpecV1| spec.kind != EnvironmentKind::UvLock;
+    let has_groups = |directory| {
+        let project =
+            formats::text::read(&root.join(below(directory, PROJECT))).unwrap_or_default(); // Reported by `detect`.
+        project.contains("dependency-groups") || project.contains("dev-dependencies")
+    };
     if !is_explicit
         && found.spec.as_ref().is_some_and(is_unlocked)
-        && nearest_project(root, &options.working_directory).is_some()
+        && nearest_project(root, &options.working_directory).is_some_and(has_groups)
     {
         let warning = "without a uv.lock, the job lacks uv's default groups: run `uv lock`";
         found.warnings.push(warning.to_owned());
@@ -117,21 +125,42 @@ fn take_python(found: &mut Found, given: &[(&str, &str)]) {
     }
 }
 
-/// Without a project, `uv run` uses the active environment, or else the nearest `.venv`.
+/// Whether `uv run` or `uv sync` starts the command.
+pub(super) fn starts(command: &[String]) -> bool {
+    parse(command).is_some()
+}
+
+/// Whether the project that uv would use has a lock.
+pub(super) fn is_locked(root: &Path, directory: &str) -> bool {
+    nearest_project(root, directory).is_some_and(|project| lock_of(root, project).is_some())
+}
+
+/// Without a project, `uv run` uses the active environment, or else the nearest `.venv`. A project has its own `.venv`.
+pub(super) fn python_without_lock(root: &Path, directory: &str) -> Option<PathBuf> {
+    let project = nearest_project(root, directory);
+    let start = root.join(project.unwrap_or(directory));
+    let active = std::env::var_os("VIRTUAL_ENV").filter(|_| project.is_none());
+    let nearest = start.ancestors().map(|above| above.join(".venv"));
+    let prefixes = active
+        .map(PathBuf::from)
+        .into_iter()
+        .chain(nearest.take(if project.is_some() { 1 } else { usize::MAX }));
+    prefixes
+        .map(|prefix| prefix.join("bin/python"))
+        .find(|python| python.is_file())
+}
+
+/// The options with the environment that `uv run` uses here, unless a lock decides.
 fn with_own_venv(options: &EnvironmentOptions, root: &Path) -> EnvironmentOptions {
     let mut own = options.clone();
-    let start = root.join(&options.working_directory);
-    let mut candidates = start
-        .ancestors()
-        .map(|above| above.join(".venv/bin/python"));
-    own.code.interpreter =
-        candidates.find(|python| std::env::var_os("VIRTUAL_ENV").is_none() && python.is_file());
-    if nearest_project(root, &options.working_directory).is_none() {
-        let active =
-            std::env::var_os("VIRTUAL_ENV").map(|prefix| Path::new(&prefix).join("bin/python"));
-        let python = own.code.interpreter.clone().or(active);
-        own.code.active = python.and_then(|python| Active::of(python, root, true));
-    }
+    let directory = &options.working_directory;
+    own.code.interpreter = python_without_lock(root, directory);
+    let python = own
+        .code
+        .interpreter
+        .clone()
+        .filter(|_| !is_locked(root, directory));
+    own.code.active = python.and_then(|python| Active::of(python, root, true));
     own
 }
 

@@ -15,7 +15,8 @@ struct Changes {
 
 /// `None` without a `.venv` or without uv, and if uv refuses these `selection` options.
 fn changes(root: &Path, directory: &str, selection: &[String]) -> Option<Changes> {
-    lock_of(root, directory).filter(|above| root.join(above).join(".venv").is_dir())?;
+    let venv = std::env::var_os("UV_PROJECT_ENVIRONMENT").unwrap_or_else(|| ".venv".into());
+    lock_of(root, directory).filter(|above| root.join(above).join(&venv).is_dir())?;
     let mut uv = Command::new("uv");
     uv.args("sync --frozen --offline --dry-run --color never".split(' '))
         .args(selection)

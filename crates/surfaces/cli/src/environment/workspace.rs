@@ -277,11 +277,12 @@ pub(super) fn lock_of(root: &Path, directory: &str) -> Option<String> {
     let found = all.find(|above| {
         let inside = directory.strip_prefix(above).unwrap_or_default();
         let inside = inside.trim_start_matches('/');
+        let text = formats::text::read(&root.join(below(above, LOCK))).unwrap_or_default();
         if inside.is_empty() {
-            return true;
+            // uv writes a lock without packages beside a `pyproject.toml` that only sets tools.
+            return !text.starts_with("version = ") || text.contains("[[package]]");
         }
         // One that cannot be read is no reason to refuse what may not belong to it.
-        let text = formats::text::read(&root.join(below(above, LOCK))).unwrap_or_default();
         UvLock::read(&text)
             .is_ok_and(|lock| lock.package.iter().any(|package| package.is_at(inside)))
     });

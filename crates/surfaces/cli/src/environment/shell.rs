@@ -1,0 +1,162 @@
+//! The shell code that a command runs, as far as it shows which environment the command uses.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+const NOT_SHELL: [&str; 7] = [".py", ".txt", ".csv", ".tsv", ".json", ".jsonl", ".md"];
+const MAX_SCRIPT_BYTES: u64 = 1 << 20;
+
+/// Whether it runs uv with this subcommand.
+pub(super) fn has_uv(code: &str, verb: &str) -> bool {
+    let mut words = shell_words(code).filter(|word| !word.starts_with('-'));
+    let mut previous = "";
+    words.any(|word| {
+        let program = std::mem::replace(&mut previous, word);
+        word == verb && program.trim_start_matches('@').rsplit('/').next() == Some("uv")
+    })
+}
+
+pub(super) fn makes_environment(code: &str) -> bool {
+    has_uv(code, "sync")
+        || has_uv(code, "venv")
+        || code.contains("-m venv")
+        || code.contains("virtualenv ")
+}
+
+pub(super) fn shell_words(code: &str) -> impl Iterator<Item = &str> {
+    let words = code.split(|letter: char| letter.is_whitespace() || "\"';&|=():".contains(letter));
+    words.filter(|word| !word.is_empty())
+}
+
+/// The environment in a word such as `.venv/bin` or `.venv/bin/python`.
+pub(super) fn before_bin(word: &str) -> Option<&str> {
+    let inner = word.rsplit_once("/bin/").map(|(prefix, _)| prefix);
+    word.strip_suffix("/bin").or(inner)
+}
+
+/// The command, the interpreter of its program, and the scripts or the Makefile that it names, without comments.
+pub(super) fn shell_code(start: &Path, command: &[String]) -> String {
+    let words = command.iter().flat_map(|word| word.split_whitespace());
+    let scripts = words
+        .take(8)
+        .filter(|word| {
+            !NOT_SHELL.iter().any(|ending| word.ends_with(ending)) && !word.contains("bin/")
+        })
+        .map(|word| start.join(word));
+    let scripts = scripts.filter(|path| {
+        path.metadata()
+            .is_ok_and(|file| file.is_file() && file.len() <= MAX_SCRIPT_BYTES)
+    });
+    let texts = scripts.flat_map(|path| formats::text::read(&path)); // Others are no scripts.
+    let interpreter = command.first().map(|program| shebang(&start.join(program)));
+    let text = Vec::from_iter(
+        [command.join(" ")]
+            .into_iter()
+            .chain(interpreter)
+            .chain(makefile(start, command))
+            .chain(texts),
+    )
+    .join("\n");
+    Vec::from_iter(
+        text.lines()
+            .filter(|line| !line.trim_start().starts_with('#')),
+    )
+    .join("\n")
+}
+
+/// The interpreter of a script. Empty for any other program.
+fn shebang(program: &Path) -> String {
+    let is_small = program
+        .metadata()
+        .is_ok_and(|file| file.is_file() && file.len() <= MAX_SCRIPT_BYTES);
+    if !is_small {
+        return String::new();
+    }
+    let text = formats::text::read(program).unwrap_or_default();
+    text.lines()
+        .next()
+        .and_then(|line| line.strip_prefix("#!"))
+        .unwrap_or_default()
+        .to_owned()
+}
+
+/// The Makefile of a `make` command.
+fn makefile(start: &Path, command: &[String]) -> Option<String> {
+    let (_, arguments) = command
+        .split_first()
+        .filter(|(program, _)| *program == "make")?;
+    let text = formats::text::read(&start.join("Makefile")).ok()?; // make reports that.
+    let goals = arguments
+        .iter()
+        .filter(|word| !word.starts_with('-') && !word.contains('='));
+    Some(without_other_rules(
+        &text,
+        goals.map(String::as_str).collect(),
+    ))
+}
+
+/// Leaves out the rules that no goal leads to. Those with a pattern or a variable in their target stay.
+fn without_other_rules<'a>(text: &'a str, mut goals: BTreeSet<&'a str>) -> String {
+    // Each block has its targets, which a line that is no rule lacks.
+    let mut blocks: Vec<(Vec<&str>, Vec<&str>)> = Vec::new();
+    for line in text.lines() {
+        let is_continued = blocks
+            .last()
+            .is_some_and(|(_, lines)| lines.last().is_some_and(|last| last.ends_with('\\')));
+        match blocks.last_mut() {
+            Some((_, lines))
+                if is_continued || line.is_empty() || line.starts_with(['\t', '#']) =>
+            {
+                lines.push(line)
+            }
+            _ => {
+                let targets = line.split_once(':').filter(|_| !line.contains(['=', '%']));
+                let targets = targets
+                    .map(|(targets, _)| targets)
+                    .filter(|targets| !targets.contains('$'));
+                blocks.push((
+                    targets.unwrap_or_default().split_whitespace().collect(),
+                    vec![line],
+                ));
+            }
+        }
+    }
+    if goals.is_empty() {
+        let mut targets = blocks.iter().flat_map(|(targets, _)| targets);
+        goals.extend(targets.find(|target| !target.starts_with('.')));
+    }
+
+    // Any word of a kept block may name a further goal, as a prerequisite, in a variable or after `$(MAKE)`.
+    let mut kept = Vec::new();
+    loop {
+        let is_wanted = |(targets, _): &mut (Vec<&str>, _)| {
+            targets.is_empty() || targets.iter().any(|target| goals.contains(target))
+        };
+        let wanted = Vec::from_iter(
+            blocks
+                .extract_if(.., is_wanted)
+                .flat_map(|(_, lines)| lines),
+        );
+        if wanted.is_empty() {
+            return kept.join("\n");
+        }
+        goals.extend(wanted.iter().flat_map(|line| shell_words(line)));
+        kept.extend(wanted);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_the_rules_that_a_goal_leads_to_are_kept() {
+        let text = ".PHONY: lint\nPY := python\ntrain: data\n\tA\n\n\t$(MAKE) plot\ndata:\n\tB\nplot:\n\tC\nlint:\n\tD\n%.pt:\n\tF";
+        for (goals, expected) in [(&[][..], "ABCF"), (&["data"], "BF"), (&["lint"], "DF")] {
+            let kept = super::without_other_rules(text, goals.iter().copied().collect());
+            let recipes = "ABCDF"
+                .chars()
+                .filter(|name| kept.contains(&format!("\t{name}")));
+            assert_eq!(String::from_iter(recipes), expected);
+            assert!(kept.contains("PY := python"));
+        }
+    }
+}
