@@ -88,20 +88,24 @@ pub(super) fn find(options: &EnvironmentOptions, root: &Path) -> Result<Found, E
     if options.file.is_some() {
         warn_of_replaced_project(&mut found, options);
     }
+    if !is_explicit {
+        warn_of_default_groups(&mut found, root, &options.working_directory);
+    }
+    Ok(found)
+}
+
+fn warn_of_default_groups(found: &mut Found, root: &Path, directory: &str) {
     let is_unlocked = |spec: &EnvironmentSpecV1| spec.kind != EnvironmentKind::UvLock;
-    let has_groups = |directory| {
-        let project =
-            formats::text::read(&root.join(below(directory, PROJECT))).unwrap_or_default(); // Reported by `detect`.
-        project.contains("dependency-groups") || project.contains("dev-dependencies")
+    let has_groups = |project| {
+        let text = formats::text::read(&root.join(below(project, PROJECT))).unwrap_or_default(); // Reported by `detect`.
+        text.contains("dependency-groups") || text.contains("dev-dependencies")
     };
-    if !is_explicit
-        && found.spec.as_ref().is_some_and(is_unlocked)
-        && nearest_project(root, &options.working_directory).is_some_and(has_groups)
+    if found.spec.as_ref().is_some_and(is_unlocked)
+        && nearest_project(root, directory).is_some_and(has_groups)
     {
         let warning = "without a uv.lock, the job lacks uv's default groups: run `uv lock`";
         found.warnings.push(warning.to_owned());
     }
-    Ok(found)
 }
 
 /// A version after uv's `--python` comes before `.python-version`, and before that of an existing `.venv`.
@@ -467,14 +471,16 @@ mod tests {
     }
 
     #[test]
-    fn a_project_without_a_lock_is_reported_only_to_uv_run() {
+    fn groups_without_a_lock_are_reported_only_to_uv_run() {
         let root = tempfile::tempdir().unwrap();
-        write(
-            root.path(),
-            PROJECT,
-            "[project]\nname = 'own'\ndependencies = ['six']\n",
-        );
-        for (line, warnings) in [("uv run x.py", 1), ("python x.py", 0)] {
+        let groups = "[dependency-groups]\ndev = ['ruff']";
+        for (line, rest, warnings) in [
+            ("uv run x.py", groups, 1),
+            ("python x.py", groups, 0),
+            ("uv run x.py", "", 0),
+        ] {
+            let project = format!("[project]\nname = 'own'\ndependencies = ['six']\n{rest}");
+            write(root.path(), PROJECT, &project);
             let mut options = options(root.path(), "");
             options.code.command = shlex::split(line).unwrap();
             let found = super::super::find(&options).unwrap();
