@@ -316,9 +316,9 @@ pub(crate) fn find(options: &EnvironmentOptions) -> Result<Found, Error> {
         (Mode::Auto | Mode::Lock, Some(root)) => {
             let mut found = uv_run::find(options, root)?;
             if options.mode == Mode::Auto && options.file.is_none() && options.extras.is_empty() {
-                found
-                    .warnings
-                    .extend(active::shell_python_warning(&found, root, &options.code));
+                let spec = found.spec.as_ref();
+                let warning = spec.and_then(|spec| active::unchosen_warning(spec, root, options));
+                found.warnings.extend(warning);
             }
             Ok(found)
         }

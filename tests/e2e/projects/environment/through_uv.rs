@@ -12,6 +12,32 @@ const SHOW: &str = "import tiny\ntry:\n    import extra\nexcept ImportError:\n  
 const PROJECT: &str = "[project]\nname = 'own'\nversion = '1'\ndependencies = ['tiny']\n";
 const MAKEFILE: &str = "train:\n\t@python t.py\nlint:\n\tuv run ruff\n\told/bin/python -m ruff\n";
 const GUARDED: &str = "if [ -z \"$VIRTUAL_ENV\" ]; then . old/bin/activate; fi\npython t.py\n";
+const FILES: &[(&str, &str)] = &[
+    (".gitignore", ".venv\nold\n"),
+    ("requirements.txt", "tiny"),
+    ("t.py", SHOW),
+    ("go.sh", "uv -q run t.py"),
+    ("guarded.sh", GUARDED),
+    ("enter.sh", "cd sub; . .venv/bin/activate; python t.py"),
+    ("advice.sh", "echo run uv sync first >&2; python t.py"),
+    ("inside.sh", "cd sub && uv run t.py"),
+    (
+        "create.sh",
+        "[ -d old ] || python3 -m venv old; old/bin/python t.py",
+    ),
+    (
+        "sub/launch.py",
+        "import subprocess\nsubprocess.run(['uv', 'run', 't.py'])",
+    ),
+    ("Makefile", MAKEFILE),
+    ("sub/requirements.txt", "tiny"),
+    ("sub/t.py", SHOW),
+    ("tools/pyproject.toml", "[tool.ruff]"),
+    ("tools/requirements.txt", "tiny"),
+    ("tools/t.py", SHOW),
+    ("unlocked/pyproject.toml", PROJECT),
+    ("unlocked/t.py", SHOW),
+];
 
 fn directly(node: &Node, root: &Path, line: &str, variables: &[(&str, &str)]) -> String {
     let mut command = node.with_environment(Command::new("sh"));
@@ -30,23 +56,7 @@ fn the_job_gets_the_environment_of_the_direct_run() {
     let lab = Lab::new();
     let index = Index::new(&lab);
     let node = builder(&lab, &index);
-    let files = [
-        (".gitignore", ".venv\nold\n"),
-        ("requirements.txt", "tiny"),
-        ("t.py", SHOW),
-        ("go.sh", "uv -q run t.py"),
-        ("guarded.sh", GUARDED),
-        ("enter.sh", "cd sub; . .venv/bin/activate; python t.py"),
-        ("Makefile", MAKEFILE),
-        ("sub/requirements.txt", "tiny"),
-        ("sub/t.py", SHOW),
-        ("tools/pyproject.toml", "[tool.ruff]"),
-        ("tools/requirements.txt", "tiny"),
-        ("tools/t.py", SHOW),
-        ("unlocked/pyproject.toml", PROJECT),
-        ("unlocked/t.py", SHOW),
-    ];
-    let root = checkout(&lab, &files);
+    let root = checkout(&lab, FILES);
     let outside = lab.path().join("outside");
     let active = format!("{uv}:{}", environment(&index, &outside));
     for place in ["sub/.venv", "tools/.venv", "unlocked/.venv", "old"] {
@@ -64,6 +74,8 @@ fn the_job_gets_the_environment_of_the_direct_run() {
         ("", "sh go.sh", &active[..]),
         ("", "make train", &active),
         ("", "sh guarded.sh", &active),
+        ("", "sh advice.sh", &active),
+        ("", "sh inside.sh", &inactive),
         ("", "sh enter.sh", &inactive),
         ("", "uv run --directory sub t.py", &inactive),
         ("sub", "sh ../go.sh", &inactive),
@@ -75,6 +87,21 @@ fn the_job_gets_the_environment_of_the_direct_run() {
         assert_eq!(expected, "got 1.0 True\n", "{line}");
         let job = ran(&node, &start, line, variables);
         assert_eq!(job.log, expected, "{line}: {}", job.said);
+    }
+    for (start, line, warning) in [
+        (
+            "",
+            "sh create.sh",
+            "old has extra 1.0, tiny 2.0, which the job may lack",
+        ),
+        (
+            "sub",
+            "python3 launch.py",
+            ".venv has extra 1.0, tiny 1.0, which the job may lack",
+        ),
+    ] {
+        let said = ran(&node, &root.join(start), line, &inactive).said;
+        assert!(said.contains(warning), "{line}: {said}");
     }
 }
 
@@ -94,12 +121,12 @@ fn packages_of_the_direct_run_that_the_job_lacks_are_named() {
     directly(
         &node,
         &root,
-        "uv lock && uv pip install --python python3 --target ../libs tiny==1.0 extra",
+        "uv lock && uv pip install --python python3 --target ../libs tiny==1.0 extra==1.0",
         &of_uv,
     );
     let (outside, libraries) = (outside.to_str().unwrap(), root.join("../libs"));
 
-    let of_shell = "your shell's Python has tiny 1.0, extra";
+    let of_shell = "your shell's Python has extra 1.0, tiny 1.0";
     for (line, variables, warning) in [
         (
             "python3 t.py",

@@ -2,6 +2,7 @@
 
 mod builds;
 mod locked;
+mod unchosen;
 mod warnings;
 
 use std::collections::BTreeMap;
@@ -11,7 +12,7 @@ use types::{EnvironmentFile, EnvironmentKind, EnvironmentSpec, EnvironmentSpecV1
 
 pub(super) use self::builds::is_other_build;
 pub(crate) use self::locked::managed_python;
-pub(super) use self::warnings::shell_python_warning;
+pub(super) use self::unchosen::unchosen_warning;
 pub(crate) use self::warnings::{
     activation_warning, inactive_warning, outside_warning, second_python_warning,
 };
@@ -21,7 +22,7 @@ use super::imports::{Code, Needs};
 use super::live::{self, Installed, Live};
 use super::local::Local;
 use super::requirements::joined;
-use super::shell::{before_bin, has_uv, makes_environment, shell_code, shell_words};
+use super::shell::{before_bin, has_uv, makes_environment, shell_code, shell_words, starts_of};
 use super::{EnvironmentOptions, Found, uv_run};
 
 /// The list of the active environment's packages, beside the project's own.
@@ -44,8 +45,14 @@ impl Active {
     pub(crate) fn find(root: &Path, working_directory: &str, command: &[String]) -> Option<Self> {
         let code = shell_code(&root.join(working_directory), command);
         let runs_uv = has_uv(&code, "run");
-        let is_locked = || uv_run::is_locked(root, working_directory);
-        if makes_environment(&code) || uv_run::starts(command) || runs_uv && is_locked() {
+        let starts = starts_of(&code, working_directory);
+        let is_locked = || starts.iter().any(|start| uv_run::is_locked(root, start));
+        let names_environment = || {
+            let mut places = shell_words(&code).filter_map(before_bin);
+            places.any(|place| !["", "/usr"].contains(&place))
+        };
+        let uses_new = makes_environment(&code) && (runs_uv || names_environment());
+        if uses_new || uv_run::starts(command) || runs_uv && is_locked() {
             return None;
         }
 
@@ -58,9 +65,8 @@ impl Active {
                 link: Some(path),
             });
         }
-        if let Some(python) =
-            uv_run::python_without_lock(root, working_directory).filter(|_| runs_uv)
-        {
+        let mut starts = starts.iter().filter(|_| runs_uv);
+        if let Some(python) = starts.find_map(|start| uv_run::python_without_lock(root, start)) {
             return Self::of(python, root, true);
         }
         let directories = std::env::split_paths(&std::env::var_os("PATH")?).collect::<Vec<_>>();
@@ -102,9 +108,7 @@ fn named_environment(code: &str, root: &Path, working_directory: &str) -> Option
     }
 
     let words = Vec::from_iter(shell_words(code));
-    let entered = words.windows(2).filter(|pair| pair[0] == "cd");
-    let mut starts = Vec::from_iter(entered.flat_map(|pair| joined(working_directory, pair[1])));
-    starts.push(working_directory.to_owned());
+    let starts = starts_of(code, working_directory);
 
     // A variable may hold the directory alone, as in `VENV=.venv` and `$VENV/bin/python`.
     let bare = words.iter().filter(|_| code.contains("/bin"));

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use super::requirements::joined;
+
 const NOT_SHELL: [&str; 7] = [".py", ".txt", ".csv", ".tsv", ".json", ".jsonl", ".md"];
 const MAX_SCRIPT_BYTES: u64 = 1 << 20;
 
@@ -26,6 +28,14 @@ pub(super) fn makes_environment(code: &str) -> bool {
 pub(super) fn shell_words(code: &str) -> impl Iterator<Item = &str> {
     let words = code.split(|letter: char| letter.is_whitespace() || "\"';&|=():".contains(letter));
     words.filter(|word| !word.is_empty())
+}
+
+/// The directories that it changes to, and then the one in which it starts, all from the root of the code.
+pub(super) fn starts_of(code: &str, working_directory: &str) -> Vec<String> {
+    let words = Vec::from_iter(shell_words(code));
+    let entered = words.windows(2).filter(|pair| pair[0] == "cd");
+    let entered = entered.flat_map(|pair| joined(working_directory, pair[1]));
+    Vec::from_iter(entered.chain([working_directory.to_owned()]))
 }
 
 /// The environment in a word such as `.venv/bin` or `.venv/bin/python`.

@@ -3,53 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use types::EnvironmentKind;
-
 use super::Active;
-use crate::environment::declared::{fits, requirements_of};
-use crate::environment::live::{self, Live};
+use crate::environment::live::Live;
 use crate::environment::shell::{before_bin, has_uv, makes_environment, shell_code, shell_words};
-use crate::environment::{Code, Found};
-
-/// Names the imported packages of the shell's Python that the job may lack, if the command uses that Python and it was not chosen.
-pub(in crate::environment) fn shell_python_warning(
-    found: &Found,
-    root: &Path,
-    code: &Code,
-) -> Option<String> {
-    let spec = found.spec.as_ref().filter(|_| code.active.is_none())?;
-    let text = shell_code(&code.start, &code.command);
-    let is_used = |line: &str| match has_uv(line, "run") {
-        true => {
-            std::env::var_os("VIRTUAL_ENV").is_some()
-                && (line.contains("--active") || line.contains("--no-project"))
-        }
-        false => shell_words(line).any(|word| {
-            let word = word.trim_start_matches('@');
-            word.starts_with("python") || word.ends_with(".py") || word.ends_with(".ipynb")
-        }),
-    };
-    if spec.kind == EnvironmentKind::Live || makes_environment(&text) || !text.lines().any(is_used)
-    {
-        return None;
-    }
-
-    let live = live::needed(&code.needs(root), code).ok()?; // Then the code does not run in it.
-    let wanted = requirements_of(spec, &live.python);
-    let different = live.packages.iter().filter(|package| {
-        let is_pinned =
-            |version: &String| version.starts_with("==") && fits(version, &package.version);
-        !package.modules.is_empty()
-            && package.directory().is_none()
-            && !wanted.get(&package.name).is_some_and(is_pinned)
-    });
-    let names =
-        Vec::from_iter(different.map(|package| format!("{} {}", package.name, package.version)));
-    (!names.is_empty()).then(|| format!(
-        "your shell's Python has {}, which the job may lack or get in other versions; --env-mode live uses yours",
-        api::abridged(&names)
-    ))
-}
 
 /// Names the packages that the code may import, and that a lock lacks. Code often works without them, but differently.
 pub(super) fn unlocked_warning(
