@@ -96,7 +96,7 @@ pub(super) fn may_have_result(line: &[u8]) -> bool {
 pub(super) fn has_named_fraction(line: &[u8]) -> bool {
     static FIELD: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(
-            r#"(?-u)[\w.)\]\x80-\xBF] *[:=][ \t]*(?:\[[ ']*)?-?\d*\.\d+(?:e-?\d+)?(?:[\s,;|'\]]|$)|['"]: -?\d+\.\d*[1-9]\d\d"#,
+            r#"(?-u)[\w.)\]\x80-\xBF] *(?:[:=]|\.\.+)[ \t]*(?:\[[ ']*)?-?\d*\.\d+(?:e-?\d+)?(?:[\s,;|'\]]|$)|['"]: -?\d+\.\d*[1-9]\d\d|[\xE3-\xE9][\x80-\xBF]{2} ?\d+\.\d{3}"#,
         )
         .expect("the tests compile it")
     });

@@ -46,6 +46,8 @@ static JOINED: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)([a-z])-(\d+\.
 /// As in `acc0.535` and `f10.535`. Shorter fractions are thresholds, as in `ap0.75`.
 static GLUED: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)((?:^|[ ,;|])(?:f1|[a-z_]+))(\d+\.\d{3,})\b((?u:[^._])|$)"));
+/// As in `agreement...0.535`.
+static DOTS: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)([a-z])\.\.+(\d)"));
 /// As in `('loss', 0.5)`.
 static PAIR: LazyLock<Regex> = LazyLock::new(|| compiled(r"(\('[^']+'),"));
 /// It repeats results that other lines report, or is a layer of a printed model.
@@ -138,6 +140,7 @@ impl Unread {
         let plain = without_other_numbers(&normalized(line).replace('│', "|"));
         let plain = JOINED.replace_all(&plain, "$1 $2");
         let plain = GLUED.replace_all(&plain, "$1 $2$3");
+        let plain = DOTS.replace_all(&plain, "$1: $2");
         let plain = PAIR.replace_all(&plain, "$1:");
         // In a later column, a split is the mode of a layer, as in Lightning's summary of a model.
         let has_split = plain.split('|').take(3).flat_map(parts).any(is_split);
@@ -445,6 +448,8 @@ mod tests {
         ),
         ("Got 91N / 1000 correct (91.N0)", "91.20"),
         ("Epoch N loss-0.9", "0.9"),
+        ("准确率0.617N", "0.6172"),
+        ("Epoch N loss 0.5\nagreement...0.617N", "0.6171"),
         ("Epoch N loss 0.5 F10.535", "0.535"),
         ("Epoch N loss 0.5 tau0.535, ap0.75 0.5", "0.535"),
         ("python eval.py --kl 0.5 seed=1 gave acc 0.9375", "0.9375"),

@@ -95,6 +95,9 @@ static SPACED_AT: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)([a-z]) @ (
 /// `- loss - 0.91`, where the same dash separates the fields and a name from its value.
 static DASHED: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)( - (?:[a-z]+[ _])?(?:loss|acc|accuracy)) - (\d*\.\d)"));
+/// `accuracy...0.91`, `acc.0.91` and `val/acc/0.91`.
+static DOTTED: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)\b([a-z][\w@]*)(?:\.+|/)(\d+\.\d+(?:[ ,;|%]|\r?$))"));
 /// `loss at step 100: 0.5`.
 static AT_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
@@ -277,6 +280,10 @@ pub(in crate::curves) fn without_other_numbers(line: &str) -> String {
     let line = AT_K.replace_all(&line, "$1@$2:");
     let line = SPACED_AT.replace_all(&line, "$1@$2");
     let line = DASHED.replace_all(&line, "$1: $2");
+    let line = DOTTED.replace_all(&line, |found: &Captures<'_>| match is_result(&found[1]) {
+        true => format!("{} {}", &found[1], &found[2]),
+        false => found[0].to_owned(),
+    });
     let line = EVALUATION_AFTER.replace(&line, "$1 at $3 $2");
     let line = AFTER.replace(&line, "at $2 $1:");
     let line = numbers::plain(&TIME.replace_all(&line, "|"));

@@ -41,6 +41,11 @@ fn results_are_found_among_other_separators_and_counters() {
         ("Epoch 1: 1 - dice: 0.5", "one_minus_dice@1=0.5"),
         ("Epoch 1: 100 - acc: 5.5", "hundred_minus_acc@1=5.5"),
         ("Epoch 1: mse 24 h 0.5", ""),
+        (
+            "Epoch 1 Validation accuracy...0.75",
+            "validation_accuracy@1=0.75",
+        ),
+        ("Epoch 1 Acc.0.5 val/acc/0.75", "acc@1=0.5 val/acc@1=0.75"),
         ("Epoch 1 - dice: 0.5", "dice@1=0.5"),
         ("Epoch 1: MSE [1e-3] 2", ""),
         ("Epoch 1: mAP [0.5] 0.25 loss [0.75] 3 s", "loss@1=0.75"),
