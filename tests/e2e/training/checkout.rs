@@ -31,6 +31,17 @@ fn git_answers_as_in_the_checkout_without_the_contents_of_excluded_files() {
     let secret = "! test -e private.env && ! git show HEAD:private.env";
     follow(&node, &code, &["--", "sh", "-c", secret]).success();
 
+    let questions = "git describe --dirty; git status -s; git diff; git diff --cached --name-status; git diff HEAD --stat";
+    for change in [
+        "git checkout -q .; echo n > new.py; git add new.py",
+        "echo m >> new.py",
+        "echo s > a/b.txt; git add a; git rm -q --cached c.txt; seq 300000 > large; git add large",
+    ] {
+        shell(&code, change);
+        let job = follow(&node, &code, &["--", "sh", "-ec", questions]);
+        assert_eq!(job.success(), shell(&code, questions), "{change}");
+    }
+
     // dulwich, which DVC uses, fails on an empty `packed-refs`.
     shell(&code, "git tag -d v1.2");
     let empty = ["--", "find", ".git", "-type", "f", "-empty"];

@@ -1,9 +1,9 @@
 //! A minimal `.git` directory for the job, made by git itself: commits, tags, the trees of `HEAD` and an index.
 //!
-//! It holds no file contents except the old versions of changed files, so it is small and reveals nothing that
+//! It holds no file contents except the old and staged versions of changed files, so it is small and reveals nothing that
 //! `.musterignore` leaves out. Unchanged files are marked assume-unchanged, which keeps git from looking for their objects.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
@@ -16,6 +16,7 @@ use crate::error::Error;
 /// An older tag is not found by `git describe`. So many commits take about 1 MB.
 const COMMITS: &str = "--max-count=5000";
 const MAX_PACK_BYTES: u64 = 256 << 20;
+const MAX_STAGED_BYTES: u64 = 1 << 20;
 /// The job's git may be older than the user's.
 pub(super) const PLAIN_INDEX: [&str; 8] = [
     "-c",
@@ -30,6 +31,8 @@ pub(super) const PLAIN_INDEX: [&str; 8] = [
 
 /// Paths in the tree, and their contents.
 type Files = Vec<(String, Vec<u8>)>;
+/// Paths, and their modes and objects as `git update-index --index-info` takes them.
+type Staged = BTreeMap<String, String>;
 
 /// The files to add to the tree.
 #[derive(Debug, Default)]
@@ -139,10 +142,14 @@ impl Repository {
             });
         let shallow: Vec<u8> = cut.flat_map(|id| id.bytes().chain([b'\n'])).collect();
         files.extend((!shallow.is_empty()).then(|| ("shallow".to_owned(), shallow)));
-        let unchanged = self.trees_and_changes(is_left_out, &mut objects)?;
+        let staged = self.staged(&is_left_out, &mut objects)?;
+        let unchanged = self.trees_and_changes(is_left_out, &staged, &mut objects)?;
         let scratch =
             tempfile::tempdir().map_err(|source| failed(&std::env::temp_dir(), source))?;
-        files.push(("index".to_owned(), self.index(&unchanged, scratch.path())?));
+        files.push((
+            "index".to_owned(),
+            self.index(&unchanged, &staged, scratch.path())?,
+        ));
         files.extend(self.pack(&objects, scratch.path())?);
         Ok(files)
     }
@@ -197,10 +204,39 @@ impl Repository {
         Ok(config)
     }
 
+    /// The staged changes, as the mode and object of each path. Adds their contents to `objects`.
+    fn staged(
+        &self,
+        is_left_out: impl Fn(&str) -> bool,
+        objects: &mut BTreeSet<String>,
+    ) -> Result<Staged, Error> {
+        let arguments = "diff-index --cached --raw -z --no-renames --no-abbrev --ita-visible-in-index --diff-filter=ADMT HEAD";
+        let listing = self.text(&Vec::from_iter(arguments.split(' ')))?;
+        let (mut fields, mut staged) = (listing.split('\0'), Staged::new());
+        while let Some((facts, path)) = fields.next().zip(fields.next()) {
+            if let [_, mode, _, id, _] = facts.split(' ').collect::<Vec<_>>()[..]
+                && !is_left_out(path)
+            {
+                // git reads a large file from the working tree, where it is anyway.
+                let is_large = self
+                    .root
+                    .join(path)
+                    .metadata()
+                    .is_ok_and(|file| file.len() > MAX_STAGED_BYTES);
+                if !["000000", "160000"].contains(&mode) && !is_large {
+                    objects.insert(id.to_owned());
+                }
+                staged.insert(path.to_owned(), format!("{mode} {id}"));
+            }
+        }
+        Ok(staged)
+    }
+
     /// Adds the trees and the old contents of changed files to `objects`. Returns the other paths, each ending in NUL.
     fn trees_and_changes(
         &self,
         is_left_out: impl Fn(&str) -> bool,
+        staged: &Staged,
         objects: &mut BTreeSet<String>,
     ) -> Result<Vec<u8>, Error> {
         objects.insert(self.text(&["rev-parse", "HEAD^{tree}"])?.trim().to_owned());
@@ -215,6 +251,7 @@ impl Repository {
         let changed: BTreeSet<&str> = changed
             .split('\0')
             .filter(|path| !is_left_out(path))
+            .chain(staged.keys().map(String::as_str))
             .collect();
         let mut unchanged = Vec::new();
         for entry in git(
@@ -238,14 +275,19 @@ impl Repository {
         Ok(unchanged)
     }
 
-    fn index(&self, unchanged: &[u8], scratch: &Path) -> Result<Vec<u8>, Error> {
+    fn index(&self, unchanged: &[u8], staged: &Staged, scratch: &Path) -> Result<Vec<u8>, Error> {
         let path = scratch.join("index");
-        let steps: [(&[&str], &[u8]); 2] = [
+        let entries = staged
+            .iter()
+            .flat_map(|(path, entry)| [entry, "\t", path, "\0"]);
+        let entries = String::from_iter(entries);
+        let steps: [(&[&str], &[u8]); 3] = [
             (&["read-tree", "--no-recurse-submodules", "HEAD"], &[]),
             (
                 &["update-index", "--assume-unchanged", "-z", "--stdin"],
                 unchanged,
             ),
+            (&["update-index", "-z", "--index-info"], entries.as_bytes()),
         ];
         for (arguments, stdin) in steps {
             let input = Input {
