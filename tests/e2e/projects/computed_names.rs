@@ -42,6 +42,53 @@ fn a_variable_behind_a_computed_name_is_named() {
 }
 
 #[test]
+fn a_variable_that_is_named_in_settings_or_configures_python_is_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let files = [
+        ("y.yaml", "lr: 0.1"),
+        (
+            "keys.py",
+            "import os\n[os.getenv(line[:2]) for line in open('y.yaml')]",
+        ),
+        (
+            "whole.py",
+            "import os, string\nstring.Template(open('y.yaml').read()).safe_substitute(os.environ)",
+        ),
+        ("plain.py", "import os\nlr = os.getenv('OTHER')"),
+    ];
+    let root = checkout(&lab, &files);
+    let shell = [
+        ("lr", "0.4"),
+        ("PYTHONWARNINGS", "ignore"),
+        ("PYTHONSTARTUP", "x"),
+    ];
+    for (line, options) in [
+        ("python3 keys.py", "`--env PYTHONWARNINGS --env lr`"),
+        ("python3 whole.py", "`--env PYTHONWARNINGS --env lr`"),
+        ("python3 plain.py", "`--env PYTHONWARNINGS`"),
+    ] {
+        let said = ran(&node, &root, line, &shell).said;
+        assert!(said.contains(options), "{line}: {said}");
+    }
+}
+
+#[test]
+fn an_ignored_sample_in_a_listed_start_directory_is_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "import os\nprint([name for name in os.listdir('.') if name.startswith('site_')])";
+    let files = [
+        (".gitignore", "site_b.csv"),
+        ("site_a.csv", ""),
+        ("site_b.csv", ""),
+        ("t.py", script),
+    ];
+    let said = ran(&node, &checkout(&lab, &files), "python3 t.py", &[]).said;
+    assert!(said.contains("`--include site_b.csv`"), "{said}");
+}
+
+#[test]
 fn two_names_of_one_temporary_file_in_the_command_get_a_warning() {
     let lab = Lab::new();
     let node = lab.one();

@@ -95,6 +95,7 @@ struct Scan<'a> {
     hard_links: BTreeMap<(u64, u64), BTreeSet<PathBuf>>,
     /// A module lists some directory.
     has_listing: bool,
+    lists_start: bool,
 }
 
 fn nearest_directories(code: &Capture) -> Vec<PathBuf> {
@@ -208,6 +209,7 @@ impl<'a> Scan<'a> {
             imported: BTreeSet::new(),
             hard_links: BTreeMap::new(),
             has_listing: false,
+            lists_start: false,
         }
     }
 

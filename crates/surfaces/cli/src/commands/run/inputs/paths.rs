@@ -102,7 +102,7 @@ impl Scan<'_> {
         let inside = entries.map(|entry| entry.path()).take(MAX_FILES);
         let (submitted, mut ignored): (Vec<_>, Vec<_>) =
             inside.partition(|entry| self.is_submitted(entry));
-        ignored.retain(|entry| !is_output_in(path, entry));
+        ignored.retain(|entry| !is_output_in(path, entry) && !entry.join("pyvenv.cfg").exists());
         if submitted.len() <= 2 && !ignored.is_empty() {
             self.read.extend(ignored);
             let directories = submitted

@@ -148,7 +148,7 @@ impl Scan<'_> {
     /// Notes the files that a module selects by their extension from a listing of the start directory.
     pub(super) fn add_filtered_listings(&mut self, directory: &Path, text: &str) {
         self.has_listing |= lists_directory(text) || LOADERS.iter().any(|call| text.contains(call));
-        let text = ["Path()", "Path('.')", "Path.cwd()"]
+        let text = ["Path()", "Path('.')", "Path.cwd()", "Path(__file__).parent"]
             .iter()
             .fold(text.replace('"', "'"), |text, here| {
                 text.replace(&format!("{here}.iterdir()"), "listdir()")
@@ -156,6 +156,7 @@ impl Scan<'_> {
         for (call, pattern) in LISTINGS {
             let calls = text.split(call).skip(1);
             for rest in calls.filter(|rest| is_start_directory(rest, &text)) {
+                self.lists_start = true;
                 let is_filter = |line: &&str| {
                     ["if ", "filter(", "endswith("]
                         .iter()
@@ -183,7 +184,7 @@ impl Scan<'_> {
         let mut seen = BTreeSet::new();
         for directory in self.directories.iter().filter(|_| self.has_listing) {
             let name = relative(&self.code.root, directory);
-            if self.start.starts_with(directory)
+            if self.start.starts_with(directory) && !(self.lists_start && *directory == self.start)
                 || has_output_word(&name)
                 || name.split('/').any(|part| DOCUMENTS.contains(&part))
                 || self.written.contains(directory)

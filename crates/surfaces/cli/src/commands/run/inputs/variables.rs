@@ -16,11 +16,9 @@ const READERS: [&str; 6] = [
     "oc.env:",
 ];
 /// Python or its libraries read these, and they change results.
-const OF_RUNTIME: [&str; 11] = [
-    "PYTHONCOERCECLOCALE",
-    "PYTHONUTF8",
-    "PYTHONHASHSEED",
-    "PYTHONOPTIMIZE",
+const OF_RUNTIME: [&str; 9] = [
+    "PYTHON_GIL",
+    "PYTHON_CPU_COUNT",
     "CUBLAS_WORKSPACE_CONFIG",
     "NVIDIA_TF32_OVERRIDE",
     "TF_DETERMINISTIC_OPS",
@@ -29,6 +27,9 @@ const OF_RUNTIME: [&str; 11] = [
     "KERAS_BACKEND",
     "JAX_ENABLE_X64",
 ];
+/// After `PYTHON`, these name the interpreter's variables that change no result, or that are handled elsewhere.
+const INCIDENTAL_OF_PYTHON: &str =
+    "PATH HOME USERBASE NOUSERSITE STARTUP BREAKPOINT DONTWRITEBYTECODE PYCACHEPREFIX FAULTHANDLER";
 /// The variables that configure a package start with its name, or with one of these words.
 const OF_LIBRARIES: [(&str, &str); 8] = [
     ("cv2", "OPENCV"),
@@ -113,9 +114,15 @@ fn names_of_runtime(imported: &BTreeSet<String>) -> Vec<String> {
     };
     Vec::from_iter(
         exported()
-            .filter(is_setting)
+            .filter(|name| is_setting(name) || is_of_interpreter(name))
             .chain(OF_RUNTIME.map(str::to_owned)),
     )
+}
+
+fn is_of_interpreter(name: &str) -> bool {
+    let is_incidental = |rest| INCIDENTAL_OF_PYTHON.split(' ').any(|known| known == rest);
+    let rest = name.strip_prefix("PYTHON").filter(|rest| !rest.is_empty());
+    rest.is_some_and(|rest| !rest.contains('_') && !is_incidental(rest))
 }
 
 /// `TZ`, if a module converts between local times and Unix times.
@@ -171,6 +178,11 @@ impl Scan<'_> {
             let is_used = |name: &String| modules.iter().any(|text| is_mentioned(name, text));
             self.variables.extend(exported().filter(is_used));
         }
+        if modules.iter().any(|text| reads_any_name(text)) {
+            let is_word =
+                |name: &String| sources.iter().any(|(_, text)| has_identifier(text, name));
+            self.variables.extend(exported().filter(is_word));
+        }
         if modules.iter().any(|text| reads_computed_name(text)) {
             let texts = sources.iter().map(|(_, text)| text).chain(command);
             let known = BTreeSet::from_iter(texts.flat_map(|text| words_of(text)));
@@ -195,6 +207,21 @@ impl Scan<'_> {
 
 fn reads_variables(text: &str) -> bool {
     READER_WORDS.iter().any(|word| text.contains(word))
+}
+
+/// Whether a module reads variables whose names come from elsewhere, as in `getenv(key)`, `expandvars(text)` or `Parser(os.environ)`.
+fn reads_any_name(text: &str) -> bool {
+    let mut arguments = READERS.iter().flat_map(|reader| text.split(reader).skip(1));
+    let passed = text.replace("env=os.environ", "");
+    arguments.any(|rest| !rest.trim_start().starts_with(['"', '\'']))
+        || ["expandvars", "environ)", "environ,"]
+            .iter()
+            .any(|form| passed.contains(form))
+}
+
+fn has_identifier(text: &str, name: &str) -> bool {
+    let mut words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+    name != "_" && words.any(|word| word == name)
 }
 
 /// Whether a module, or its option parser, builds the name of a variable from parts, as in `env.get(key.upper())`.
