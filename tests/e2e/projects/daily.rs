@@ -481,6 +481,26 @@ fn a_clone_warns_if_it_may_replace_the_positional_argument_after_a_switch() {
 }
 
 #[test]
+fn a_clone_of_a_clone_names_a_script_only_if_it_has_changed() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("t.sh", "")]);
+    let copy: SubmitReply = node.ask(&["clone", &ran(&node, &root, "sh t.sh", &[]).id]);
+    for is_changed in [false, true] {
+        if is_changed {
+            std::fs::write(root.join("t.sh"), "true").unwrap();
+        }
+        let mut clone = node.client(&["clone", &copy.id, "--", "sh", "t.sh", "1"]);
+        let said = crate::harness::run(clone.current_dir(&root), "muster clone").err;
+        assert_eq!(
+            said.contains("t.sh may be absent or older"),
+            is_changed,
+            "{said}"
+        );
+    }
+}
+
+#[test]
 fn an_estimate_never_exceeds_the_node_on_which_the_job_ran() {
     let lab = Lab::new();
     let mut node = lab.machine("a");

@@ -31,8 +31,32 @@ fn values(changes: &CloneRequest, sweep: &str) -> BTreeSet<(String, bool)> {
     values
 }
 
+/// Copies of copies that are followed to the submission of their code.
+const MAX_COPIES: usize = 16;
+
+/// `None` if it cannot be read, which the submission reports.
+async fn detail(id: &str, session: &Session) -> Option<ExperimentDetail> {
+    let path = format!("/experiments/{}", encode(id));
+    let bytes = session.client.get(&path).await.into_iter().next()?;
+    parse(&bytes, "an experiment").into_iter().next()
+}
+
+/// When the code of an experiment was submitted, which for a copy is before its own submission. 0 if that is unknown.
+async fn code_time_ms(mut experiment: ExperimentDetail, session: &Session) -> u64 {
+    for _ in 0..MAX_COPIES {
+        let Some(origin) = &experiment.origin else {
+            return experiment.summary.submitted_at;
+        };
+        match detail(&origin.experiment, session).await {
+            Some(earlier) => experiment = earlier,
+            None => break,
+        }
+    }
+    0
+}
+
 /// Whether the job may have something else at a path that exists here.
-fn may_differ(path: &Path, original: &ExperimentDetail) -> bool {
+fn may_differ(path: &Path, original: &ExperimentDetail, code_time_ms: u64) -> bool {
     let root = Path::new("/checkout");
     let start = root.join(&original.working_directory);
     let whole = normalized(&start.join(path));
@@ -46,11 +70,10 @@ fn may_differ(path: &Path, original: &ExperimentDetail) -> bool {
     let is_newer = |path: &Path| {
         path.metadata().is_ok_and(|file| {
             i128::from(file.ctime()) * 1_000 + i128::from(file.ctime_nsec()) / 1_000_000
-                > i128::from(original.summary.submitted_at)
+                > i128::from(code_time_ms)
         })
     };
-    // The code of a copy is older than the copy.
-    is_absent || original.origin.is_some() || find_below(path, is_newer).is_some()
+    is_absent || find_below(path, is_newer).is_some()
 }
 
 pub(in crate::commands) async fn warn(
@@ -79,13 +102,9 @@ pub(in crate::commands) async fn warn(
     if paths.is_empty() {
         return;
     }
-    // The submission reports why the original cannot be read.
-    let bytes = session
-        .client
-        .get(&format!("/experiments/{}", encode(id)))
-        .await;
-    if let Ok(original) = bytes.and_then(|bytes| parse(&bytes, "an experiment")) {
-        paths.retain(|path| may_differ(Path::new(path), &original));
+    if let Some(original) = detail(id, session).await {
+        let time_ms = code_time_ms(original.clone(), session).await;
+        paths.retain(|path| may_differ(Path::new(path), &original, time_ms));
     }
     if !paths.is_empty() {
         session.terminal.warn(&format!(
