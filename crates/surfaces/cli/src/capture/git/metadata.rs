@@ -16,6 +16,7 @@ use crate::error::Error;
 /// An older tag is not found by `git describe`. So many commits take about 1 MB.
 const COMMITS: &str = "--max-count=5000";
 const MAX_PACK_BYTES: u64 = 256 << 20;
+/// Of all staged contents.
 const MAX_STAGED_BYTES: u64 = 1 << 20;
 /// The job's git may be older than the user's.
 pub(super) const PLAIN_INDEX: [&str; 8] = [
@@ -212,18 +213,15 @@ impl Repository {
     ) -> Result<Staged, Error> {
         let arguments = "diff-index --cached --raw -z --no-renames --no-abbrev --ita-visible-in-index --diff-filter=ADMT HEAD";
         let listing = self.text(&Vec::from_iter(arguments.split(' ')))?;
-        let (mut fields, mut staged) = (listing.split('\0'), Staged::new());
+        let (mut fields, mut staged, mut bytes) = (listing.split('\0'), Staged::new(), 0);
         while let Some((facts, path)) = fields.next().zip(fields.next()) {
             if let [_, mode, _, id, _] = facts.split(' ').collect::<Vec<_>>()[..]
                 && !is_left_out(path)
             {
-                // git reads a large file from the working tree, where it is anyway.
-                let is_large = self
-                    .root
-                    .join(path)
-                    .metadata()
-                    .is_ok_and(|file| file.len() > MAX_STAGED_BYTES);
-                if !["000000", "160000"].contains(&mode) && !is_large {
+                // Beyond the limit, git reads a file from the working tree, where it is anyway.
+                let size = self.root.join(path).metadata().map_or(0, |file| file.len());
+                if !["000000", "160000"].contains(&mode) && bytes + size <= MAX_STAGED_BYTES {
+                    bytes += size;
                     objects.insert(id.to_owned());
                 }
                 staged.insert(path.to_owned(), format!("{mode} {id}"));
