@@ -89,6 +89,34 @@ fn an_ignored_sample_in_a_listed_start_directory_is_named() {
 }
 
 #[test]
+fn a_directory_that_the_code_lists_is_an_input_whatever_the_names() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (line, option) in [
+        (
+            "results = glob.glob('../testset/*.txt')",
+            "--include ../testset",
+        ),
+        ("label_out = glob.glob('photos/*/*')", "--include photos"),
+        ("HELD_OUT = 'photos'", "--include photos"),
+        ("ImageFolder('outputs')", "--include outputs"),
+        ("list(Path('outputs').rglob('*.*'))", "--include outputs"),
+    ] {
+        let files = [
+            (".gitignore", "*.png"),
+            ("../testset/a.txt", ""),
+            ("photos/cat/a.jpg", ""),
+            ("photos/cat/b.png", ""),
+            ("outputs/cat/a.jpg", ""),
+            ("outputs/cat/b.png", ""),
+            ("t.py", line),
+        ];
+        let said = ran(&node, &checkout(&lab, &files), "python3 t.py", &[]).said;
+        assert!(said.contains(option), "{line}: {said}");
+    }
+}
+
+#[test]
 fn two_names_of_one_temporary_file_in_the_command_get_a_warning() {
     let lab = Lab::new();
     let node = lab.one();

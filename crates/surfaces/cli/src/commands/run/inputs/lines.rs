@@ -64,11 +64,21 @@ fn is_output_word(word: &str) -> bool {
 }
 
 pub(super) fn has_output_word(text: &str) -> bool {
-    let mut words = text.split(|letter: char| !letter.is_ascii_alphabetic());
+    let words = Vec::from_iter(text.split(|letter: char| !letter.is_ascii_alphabetic()));
+    // As in `held_out` and `out_of_domain`.
+    let is_of_data = |at: usize| {
+        let is_any = |word: Option<&&str>, list: &[&str]| {
+            word.is_some_and(|word| list.contains(&&*word.to_ascii_lowercase()))
+        };
+        words[at].eq_ignore_ascii_case("out")
+            && (is_any(words[..at].last(), &["held", "hold", "left", "leave"])
+                || is_any(words.get(at + 1), &["of"]))
+    };
+    let has_word = (0..words.len()).any(|at| is_output_word(words[at]) && !is_of_data(at));
     let has_mode = text
         .split(['"', '\''])
         .any(|part| WRITING_MODES.contains(&part));
-    text.contains(".to_") || has_mode || words.any(is_output_word)
+    text.contains(".to_") || has_mode || has_word
 }
 
 /// The parts of a line that describe the path `text`: not a comment or the other arguments, nor the variable for the result of a call on data.
@@ -139,8 +149,7 @@ pub(super) fn is_loaded(path: &Path, text: &str, context: &str) -> bool {
     // Programs create the directory of their data in case they must download it, and keep caches in it.
     has(["load", "read"])
         || is_appended && is_table
-        || has(["listdir(", "iterdir("])
-        || context.contains(").glob(")
+        || super::patterns::reads_directory(context)
         || text.contains("pretrain") && path.is_file() && !has(["save", "dump"])
         || has(["exists", "isfile"]) && text.contains('.') && path.is_file()
         || (has(["makedirs", "mkdir"])
@@ -176,6 +185,8 @@ mod tests {
             ("add('--out', type=str, default='data/x')", true),
             ("open('data/x', encoding='utf8', mode='w')", true),
             ("out = Path('data/x')", true),
+            ("HELD_OUT_DIR = 'data/x'", false),
+            ("add('--out-of-domain', default='data/x')", false),
             ("frame.round(decimals=2).to_csv('data/x')", true),
         ] {
             assert_eq!(

@@ -71,6 +71,11 @@ pub(super) fn lists_directory(line: &str) -> bool {
         .any(|call| line.contains(call))
 }
 
+/// Whether code lists a directory, or has a library do so.
+pub(super) fn reads_directory(code: &str) -> bool {
+    lists_directory(code) || LOADERS.iter().any(|call| code.contains(call))
+}
+
 /// Whether the arguments of a call begin with the start directory, or with a variable or option that `module` sets to it.
 fn is_start_directory(arguments: &str, module: &str) -> bool {
     let is_start = |text: &str| START_DIRECTORY.iter().any(|start| text.starts_with(start));
@@ -147,7 +152,7 @@ impl Scan<'_> {
 
     /// Notes the files that a module selects by their extension from a listing of the start directory.
     pub(super) fn add_filtered_listings(&mut self, directory: &Path, text: &str) {
-        self.has_listing |= lists_directory(text) || LOADERS.iter().any(|call| text.contains(call));
+        self.has_listing |= reads_directory(text);
         let text = ["Path()", "Path('.')", "Path.cwd()", "Path(__file__).parent"]
             .iter()
             .fold(text.replace('"', "'"), |text, here| {
