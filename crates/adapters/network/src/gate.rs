@@ -117,6 +117,11 @@ impl<B: NetworkBehaviour> Gate<B> {
         *self.holds.entry(peer).or_default() += 1;
     }
 
+    /// Whether a join request from or to the peer is under way.
+    pub(crate) fn is_held(&self, peer: &PeerId) -> bool {
+        self.holds.contains_key(peer)
+    }
+
     /// The join request is done; true if no other with this peer is under way.
     pub(crate) fn release(&mut self, peer: PeerId) -> bool {
         if let Some(holds) = self.holds.get_mut(&peer) {

@@ -58,11 +58,18 @@ pub(crate) struct Link {
 pub(crate) struct Connection {
     pub(crate) id: ConnectionId,
     pub(crate) address: Multiaddr,
-    made: Instant,
+    pub(crate) made: Instant,
     /// When it was made, or its last ping was answered.
     heard: Instant,
     /// Of the process at the other end, once it said so.
-    life: Option<String>,
+    pub(crate) life: Option<String>,
+}
+
+/// Connections that a member's earlier processes left open.
+pub(crate) struct Superseded {
+    pub(crate) stale: Vec<Connection>,
+    /// The connection that shows it.
+    pub(crate) newest: Connection,
 }
 
 impl Link {
@@ -114,23 +121,32 @@ impl Links {
             .is_some_and(|link| !std::mem::replace(&mut link.up, true))
     }
 
-    /// Notes which process is at the other end of a connection. Returns the earlier connections that others made, which
-    /// have ended then, though nothing closed them, each with its process; and when this one was made.
-    pub(crate) fn lives(
-        &self,
-        peer: &PeerId,
-        id: ConnectionId,
-        life: &str,
-    ) -> Option<(Vec<(ConnectionId, String)>, Instant)> {
+    /// Notes which process is at the other end of a connection.
+    pub(crate) fn identified(&self, peer: &PeerId, id: ConnectionId, life: &str) {
         let mut links = self.lock();
-        let connections = &mut links.get_mut(peer)?.connections;
+        let connections = links.get_mut(peer).map(|link| &mut link.connections);
+        if let Some(connection) = connections.into_iter().flatten().find(|one| one.id == id) {
+            connection.life = Some(life.to_owned());
+        }
+    }
+
+    /// The connections that precede the peer's newest identified one, and belong to another process. So do those that stay
+    /// unidentified: a process can end between its handshake and its identification.
+    pub(crate) fn superseded(&self, peer: &PeerId) -> Option<Superseded> {
+        let links = self.lock();
         // In the order in which they were made.
-        let at = connections.iter().position(|one| one.id == id)?;
-        connections[at].life = Some(life.to_owned());
-        let earlier = connections[..at].iter();
-        let known = earlier.filter_map(|one| Some((one.id, one.life.clone()?)));
-        let of_others = known.filter(|(_, said)| said != life);
-        Some((of_others.collect(), connections[at].made))
+        let connections = &links.get(peer)?.connections;
+        let at = connections.iter().rposition(|one| one.life.is_some())?;
+        let newest = &connections[at];
+        let is_stale = |one: &&Connection| match &one.life {
+            Some(_) => one.life != newest.life,
+            None => one.made.elapsed() >= SETTLED,
+        };
+        let stale = Vec::from_iter(connections[..at].iter().filter(is_stale).cloned());
+        (!stale.is_empty()).then(|| Superseded {
+            stale,
+            newest: newest.clone(),
+        })
     }
 
     /// Connections to a peer that were made before then.

@@ -6,6 +6,9 @@
 #[path = "network/gate.rs"]
 mod gate;
 #[cfg(test)]
+#[path = "network/restart.rs"]
+mod restart;
+#[cfg(test)]
 #[path = "network/sparse.rs"]
 mod sparse;
 

@@ -12,6 +12,7 @@ use crate::admission::PlaneKind;
 use crate::dialer::{DialError, ForCall, Waiting};
 use crate::event::Event;
 use crate::identity::node_id;
+use crate::links::Superseded;
 
 /// A ping without answer, 5 s after the last, and a moment: libp2p's own count would take twice as long.
 const SILENCE: Duration = Duration::from_secs(12);
@@ -150,7 +151,9 @@ impl Plane {
         else {
             return;
         };
-        self.close_of_the_dead(*peer, *connection_id, &info.agent_version);
+        self.links
+            .identified(peer, *connection_id, &info.agent_version);
+        self.close_superseded(*peer);
         if self.links.came_up(peer) {
             self.dialer.came_up(peer);
             let node = node_id(peer);
@@ -162,26 +165,25 @@ impl Plane {
     /// Closes what the member's processes before this one left open: nothing else tells of their end on QUIC, and calls
     /// would be sent there until their pings are missed. A process that was taken for ended and is back is one of two copies
     /// under one key: each would cut off the other for ever.
-    fn close_of_the_dead(&mut self, peer: PeerId, id: ConnectionId, life: &str) {
-        let Some((of_the_dead, made)) = self.links.lives(&peer, id, life) else {
+    fn close_superseded(&mut self, peer: PeerId) {
+        let Some(Superseded { mut stale, newest }) = self.links.superseded(&peer) else {
             return;
         };
-        if of_the_dead.is_empty() {
-            return;
-        }
+        // A connection that carries a join request is alive, although it never identifies itself.
+        let is_joining = self.swarm.behaviour().gate.is_held(&peer);
+        stale.retain(|connection| connection.life.is_some() || !is_joining);
         let ended = self.state.ended.entry(peer).or_default();
-        if ended.iter().any(|other| other == life) {
+        if stale.is_empty() || newest.life.is_some_and(|life| ended.contains(&life)) {
             return;
         }
         tracing::info!(peer_id = %peer, "started again, closing the connections of its last process");
-        for (id, life) in of_the_dead {
-            self.swarm.close_connection(id);
-            if !ended.contains(&life) {
-                ended.push_back(life);
-            }
+        for connection in stale {
+            self.swarm.close_connection(connection.id);
+            ended.extend(connection.life.filter(|life| !ended.contains(life)));
         }
         ended.drain(..ended.len().saturating_sub(MAX_ENDED));
-        self.close_bulk(Command::DisconnectOlder { peer, than: made });
+        let than = newest.made;
+        self.close_bulk(Command::DisconnectOlder { peer, than });
     }
 
     fn close_bulk(&self, command: Command) {
@@ -207,6 +209,9 @@ impl Plane {
             tracing::info!(peer_id = %peer, "no ping answered, closing the connection");
             self.swarm.close_connection(id);
             self.close_bulk(Command::Disconnect(peer));
+        }
+        for peer in self.links.up_peers() {
+            self.close_superseded(peer);
         }
     }
 
