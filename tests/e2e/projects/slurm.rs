@@ -35,6 +35,11 @@ fn a_job_array_is_a_sweep_whose_jobs_have_slurms_variables_and_srun() {
             "{log}"
         );
     }
+    let compared = node.muster(&["compare", &sweep.experiments[0], &sweep.experiments[1]]);
+    let page = compared.success();
+    let row = page.lines().find(|line| line.contains("ARRAY_TASK_ID"));
+    let cells = Vec::from_iter(row.unwrap().split_whitespace());
+    assert_eq!(cells, ["env", "SLURM_ARRAY_TASK_ID", "1", "5"], "{page}");
 }
 
 #[test]

@@ -22,12 +22,18 @@ pub struct ComparedView {
     pub origin: Option<OriginView>,
     /// Program and arguments, with places for parameters.
     pub command: Vec<String>,
+    /// The command with the values of its parameters.
+    #[serde(default)]
+    pub filled_command: Vec<String>,
     /// Sub-directory of the source tree.
     pub working_directory: String,
     /// Parameters.
     pub parameters: Vec<(String, String)>,
-    /// Variables.
+    /// Variables, with places for parameters.
     pub variables: Vec<(String, String)>,
+    /// The variables with the values of its parameters.
+    #[serde(default)]
+    pub filled_variables: Vec<(String, String)>,
     /// The packages that it ran in: `host`, or what they are made from and the hash of its description.
     pub environment: String,
     /// What was installed in them, name and version.

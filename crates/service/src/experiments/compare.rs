@@ -168,6 +168,13 @@ impl Handle {
             let version = format!("{} ({})", data.version, data.tree);
             (data.name.clone(), version)
         });
+        let variables = spec.variables.iter();
+        let variables = variables.map(|(name, value)| {
+            (
+                name.clone(),
+                types::fill_parameters(value, &spec.parameters),
+            )
+        });
         ComparedView {
             id: experiment.id.to_string(),
             name: spec.name.clone(),
@@ -179,9 +186,11 @@ impl Handle {
             user: experiment.author.user.clone(),
             origin: spec.origin.map(origin_view),
             command: spec.command.clone(),
+            filled_command: spec.filled_command(),
             working_directory: spec.working_directory.clone(),
             parameters: spec.parameters_and_arguments(),
             variables: spec.variables.clone(),
+            filled_variables: variables.collect(),
             environment: match &spec.environment {
                 Environment::Host => "host".to_owned(),
                 Environment::Locked(lock) => format!("{} ({})", lock.summary, lock.spec),

@@ -76,10 +76,10 @@ fn lines(experiments: &[ComparedView]) -> Vec<Line> {
             format!("{} of {}", origin.how, origin.experiment)
         })
     });
-    line("command", &|one| or_none(command_line(&one.command)));
+    line("command", &|one| or_none(command_line(&one.filled_command)));
     line("directory", &|one| or_none(one.working_directory.clone()));
     pair_lines(experiments, &mut line, "param", |one| &one.parameters);
-    pair_lines(experiments, &mut line, "env", |one| &one.variables);
+    pair_lines(experiments, &mut line, "env", |one| &one.filled_variables);
     line("packages", &|one| or_none(short_hash(&one.environment)));
     package_lines(experiments, &mut line);
     data_lines(experiments, &mut line);
@@ -318,9 +318,11 @@ mod tests {
             user: "ana".into(),
             origin: None,
             command: vec!["python3".into(), "train.py".into()],
+            filled_command: vec!["python3".into(), "train.py".into()],
             working_directory: String::new(),
             parameters: vec![("lr".into(), lr.into())],
             variables: vec![],
+            filled_variables: vec![],
             environment: "host".into(),
             installed: vec![("numpy".into(), "2.0".into()), ("torch".into(), lr.into())],
             cost_microdollars: 0,

@@ -14,14 +14,14 @@ const MAX_DETAILED = 8;
 function setupOf(one: Schemas["ComparedView"]): Record<string, unknown> {
   const prefixed = (prefix: string, pairs: string[][] = []) => pairs.map(([name, value]) => [prefix + name, value]);
   return {
-    command: commandLine(one.command),
+    command: commandLine(one.filled_command ?? one.command),
     commit: one.source?.revision,
     resources: one.resources,
     GPUs: one.facts?.gpus.map((gpu) => gpu.model).join(", "),
     driver: one.facts?.driver,
     Python: one.facts?.python,
     ...Object.fromEntries([
-      ...prefixed("$", one.variables),
+      ...prefixed("$", one.filled_variables),
       ...prefixed("data set ", one.data),
       ...prefixed("", one.inputs),
       ...prefixed("package ", one.installed),
