@@ -47,12 +47,15 @@ pub(super) fn verdict(path: &str, original: &str, repeat: &str) -> Option<&'stat
 /// Whether a JSON value is a string that may differ between runs with the same results: a path, a time, an id or a host.
 fn describes_run(name: &str, text: &str) -> bool {
     const LAST_WORDS: &str = "id uuid hash run experiment job host hostname node machine user device gpu path dir directory file filename url uri";
+    const RESULTS: &str = "label labels class classes category pred preds predicted prediction predictions answer answers text caption";
     let words = words_of(name);
     let last = words.iter().rfind(|word| *word != "name");
-    text.starts_with('"')
-        && (text.contains('/')
-            || text.bytes().filter(u8::is_ascii_digit).count() >= 4
-            || last.is_some_and(|last| LAST_WORDS.split(' ').any(|word| word == last)))
+    let ends_in = |list: &str| {
+        let is_last = |word| last.is_some_and(|last| last == word);
+        list.split(' ').any(is_last)
+    };
+    let looks_so = text.contains('/') || text.bytes().filter(u8::is_ascii_digit).count() >= 4;
+    text.starts_with('"') && (ends_in(LAST_WORDS) || looks_so && !ends_in(RESULTS))
 }
 
 /// The JSON parser rounds those beyond 64 bits.
@@ -160,6 +163,9 @@ mod tests {
         for (form, expected) in [
             (r#"{"predictions": ["X"]}"#, Some(DIFFERENT)),
             (r#"{"class_name": "X"}"#, Some(DIFFERENT)),
+            (r#"{"predictions": ["n01440764 X"]}"#, Some(DIFFERENT)),
+            (r#"{"label": "pet/X"}"#, Some(DIFFERENT)),
+            (r#"{"labels_file": "runs/X"}"#, None),
             (r#"{"host_name": "X"}"#, None),
             (r#"{"saved": "X-20260301"}"#, None),
         ] {
