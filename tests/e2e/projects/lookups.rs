@@ -560,6 +560,14 @@ fn plugins_extended_results_and_the_time_zone_are_inputs() {
             None,
         ),
         ("datetime.fromtimestamp(row.time).hour", Some("--env TZ")),
+        ("iter_modules(['more'])", Some("--include more/mine.py")),
+        (
+            "results = 'photos'\nload(results)",
+            Some("--include photos"),
+        ),
+        ("SITES = ['photos']", Some("--include photos")),
+        ("print(counts[0]['photos'])", None),
+        ("results = 'photos'\nsave(model, results)", None),
     ] {
         let files = [
             ("t.py", code),
@@ -569,6 +577,9 @@ fn plugins_extended_results_and_the_time_zone_are_inputs() {
             ("results.json", "[]"),
             ("study.db", "1"),
             ("w01.json", "1"),
+            ("more/a.py", ""),
+            ("more/mine.py", "1"),
+            ("photos/a.json", "1"),
             ("outputs/folds.json", "[]"),
         ];
         let said = ran(

@@ -191,11 +191,11 @@ impl Scan<'_> {
             let uses = Vec::from_iter(text.lines().filter(is_use))
                 .join(" ")
                 .replace(&name, "");
+            let is_only_read =
+                (uses.contains("load") || uses.contains("read")) && !has_output_word(&uses);
             let is_input = match path.read_dir() {
-                Ok(mut entries) => has_listing(&uses) && entries.next().is_some(),
-                Err(_file) => {
-                    (uses.contains("load") || uses.contains("read")) && !has_output_word(&uses)
-                }
+                Ok(mut entries) => (is_only_read || has_listing(&uses)) && entries.next().is_some(),
+                Err(_file) => is_only_read,
             };
             if is_input {
                 self.written.remove(&path);

@@ -38,6 +38,13 @@ fn is_command(literal: &str, line: &str) -> bool {
     literal.contains(' ') && starts_program
 }
 
+/// Whether the code ends as `config[` does, rather than with the start of a list.
+fn opens_subscript(code: &str) -> bool {
+    let is_of_value = |letter: char| letter.is_alphanumeric() || "_])".contains(letter);
+    code.strip_suffix('[')
+        .is_some_and(|value| value.ends_with(is_of_value))
+}
+
 impl Scan<'_> {
     /// An ignored module, such as `local_settings.py`, is an input too.
     pub(super) fn follow_module(&mut self, directory: &Path, module: &str) {
@@ -298,7 +305,7 @@ impl Scan<'_> {
             }
             // A key of a dict is no path.
             let is_key = !literal.contains(['/', '.'])
-                && (before.ends_with('[')
+                && (opens_subscript(before)
                     || line.contains(&format!("{literal}\":"))
                     || line.contains(&format!("{literal}':")));
             match before.ends_with("config_name=") && !literal.contains('.') {
