@@ -6,7 +6,7 @@ use regex::bytes::Regex;
 
 const RESULTS: &str = "loss losses acc accuracy err error mse rmse mae mape nll ppl perplexity auc auroc auprc ap ar map f iou \
     miou dice dsc precision prec recall psnr ssim fid bleu rouge wer cer reward rew return score r kl kld elbo top cost entropy \
-    mrr ndcg bpc sensitivity specificity kappa pearson spearman roc aucpr merror rmsle rse mcc nmi ari ece brier silhouette lpips smape wmape \
+    mrr ndcg bpc sensitivity specificity kappa pearson spearman roc aucpr merror rmsle rse mcc nmi ari ece brier silhouette lpips smape wmape mspe \
     rae corr crps likelihood correlation fitness bpd logp xent bce crossentropy eer srcc plcc gauc ce mdice meaniou accurancy accy tpr fpr";
 /// These are results only with a number, as in `f1`, `r2` and `top5`.
 const NUMBERED: [&str; 3] = ["f", "r", "top"];
@@ -42,8 +42,9 @@ pub(super) fn is_result(name: &str) -> bool {
             || stem.ends_with("accuracy")
             || ["errd", "errg"].contains(&stem)
     };
-    // Without its cut-off, a hit rate is too like hours and cache hits.
-    let is_hit_rate = name.contains('@') && parts(name).any(|part| is_among(part, "hr hit hits"));
+    // Without its cut-off, a hit rate is too like hours and cache hits, and `p` or `r` may mean anything.
+    let is_hit_rate =
+        name.contains('@') && parts(name).any(|part| is_among(part, "hr hit hits p r"));
     let is_rate = ["success_rate", "win_rate"]
         .iter()
         .any(|rate| name.ends_with(rate));

@@ -290,6 +290,8 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
             && parts(last_word).any(|part| is_counter(part.trim_end_matches('s')));
         // As in `1.2 K` parameters.
         let is_thousands = name.is_none() && after.starts_with(" k ");
+        // As in `epoch 1 errors: 91`.
+        let is_only_field = has_counter && used.is_empty() && is_tally(last_word, before);
         // An error has the unit of its target, as in `MAE: 0.67m`.
         if (!has_unit(after)
             || name
@@ -298,7 +300,9 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
             && !is_thousands
             && !before.ends_with("{:")
             && !after.starts_with("%|")
-            && (name.is_some() || is_count || !is_other && (is_fraction || may_count))
+            && (name.is_some()
+                || is_count
+                || !is_other && (is_fraction || may_count || is_only_field))
         {
             unused.push(Unused {
                 slot,
@@ -323,6 +327,14 @@ fn ends_with_minus(text: &str) -> bool {
 
 fn is_counter(word: &str) -> bool {
     word.ends_with("step") || is_among(word, COUNTERS)
+}
+
+/// Whether the text `before` a whole number ends with `word` and a sign, as a field other than a counter does.
+fn is_tally(word: &str, before: &str) -> bool {
+    let name = before.trim_end().strip_suffix([':', '=']);
+    !word.is_empty()
+        && !parts(word).any(is_counter)
+        && name.is_some_and(|name| name.trim_end().ends_with(word))
 }
 
 /// In `accuracy for class: plane is 49.6`, the verb refers to the result at the start of the field.
@@ -358,10 +370,11 @@ pub(super) fn names_no_result(word: &str, is_unit: bool, before: &str) -> bool {
 /// Whether a name with a word of settings may be that of a result, as `sharpe_ratio` is.
 fn may_be_measured(name: &str) -> bool {
     ends_in_result(name)
+        || name.contains('@')
         || ["n-", "k-", "loss_"]
             .iter()
             .any(|start| name.starts_with(start))
-        || parts(name).any(|part| part.starts_with("coef") || is_among(part, "ratio margin"))
+        || parts(name).any(|part| part.starts_with("coef") || is_among(part, "ratio margin delta"))
 }
 
 /// Whether the `rate` that ends this text is a setting or a speed, unlike a success rate.
@@ -408,7 +421,11 @@ fn has_unit(after: &str) -> bool {
     let unit = words.next().unwrap_or_default();
     // In `0.5 step 3`, the word starts another field.
     let rest = after[unit.len()..].trim_start_matches([' ', ':', '=']);
-    is_among(unit, UNITS) && !rest.starts_with(|letter: char| letter.is_ascii_digit())
+    // So it does in `0.5 g_loss` and `0.5 k@10`.
+    let is_in_name = rest.starts_with(['_', '@']) && !rest.starts_with("_per");
+    is_among(unit, UNITS)
+        && !is_in_name
+        && !rest.starts_with(|letter: char| letter.is_ascii_digit())
 }
 
 #[cfg(test)]
@@ -448,6 +465,10 @@ mod tests {
         ),
         ("Got 91N / 1000 correct (91.N0)", "91.20"),
         ("Epoch N loss-0.9", "0.9"),
+        ("K@5:0.N1 K@10:0.N3", "0.21, 0.23"),
+        ("epoch N real: 0.N1 g_loss: 0.5", "0.21"),
+        ("Epoch N errors: 9N", "92"),
+        ("Epoch N loss delta 0.N", "0.2"),
         ("准确率0.617N", "0.6172"),
         ("Epoch N loss 0.5\nagreement...0.617N", "0.6171"),
         ("Epoch N loss 0.5 F10.535", "0.535"),
@@ -554,6 +575,8 @@ mod tests {
             "ERROR: Python 3.11 is too old",
             "{'loss': 0.N, 'grad_norm': 1.N, 'epoch': 0.N}",
             "Downloading: 1N.5%",
+            "Epoch: N, Steps: N40, seen: N00 samples",
+            "epoch N loss 0.5, 1N.5 samples_per_second",
             "loss 0.5\n  (drop): Dropout(p=0.N, inplace=False)",
             "Epoch[N] Time cost=1N.5",
             "Class mAP50): 100%|###|",

@@ -159,6 +159,8 @@ fn an_index_or_a_scaled_number_is_no_value() {
 fn a_complement_and_an_indented_evaluation_keep_their_meaning() {
     for (lines, expected) in [
         ("Epoch 2, 1 - dice: 0.25", "one_minus_dice@2=0.25"),
+        ("Epoch 2, R@1: 0.25", "r@1@2=0.25"),
+        ("Epoch 2, mspe: 0.25", "mspe@2=0.25"),
         ("Epoch 1 - dice: 0.25", "dice@1=0.25"),
         ("Validation results:\n  loss: 0.5", "loss@0=0.5"),
     ] {
