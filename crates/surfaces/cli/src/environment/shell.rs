@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::requirements::joined;
 
-const NOT_SHELL: [&str; 7] = [".py", ".txt", ".csv", ".tsv", ".json", ".jsonl", ".md"];
+const NOT_SCRIPTS: [&str; 6] = [".txt", ".csv", ".tsv", ".json", ".jsonl", ".md"];
 const MAX_SCRIPT_BYTES: u64 = 1 << 20;
 
 /// Whether it runs uv with this subcommand.
@@ -40,6 +40,8 @@ pub(super) fn starts_of(code: &str, working_directory: &str) -> Vec<String> {
 
 /// The environment in a word such as `.venv/bin` or `.venv/bin/python`.
 pub(super) fn before_bin(word: &str) -> Option<&str> {
+    // As after the colon of `${PYTHON:-.venv/bin/python}`.
+    let word = word.trim_start_matches('-').trim_end_matches('}');
     let inner = word.rsplit_once("/bin/").map(|(prefix, _)| prefix);
     word.strip_suffix("/bin").or(inner)
 }
@@ -47,17 +49,13 @@ pub(super) fn before_bin(word: &str) -> Option<&str> {
 /// The command, the interpreter of its program, and the scripts or the Makefile that it names, without comments.
 pub(super) fn shell_code(start: &Path, command: &[String]) -> String {
     let words = command.iter().flat_map(|word| word.split_whitespace());
-    let scripts = words
-        .take(8)
-        .filter(|word| {
-            !NOT_SHELL.iter().any(|ending| word.ends_with(ending)) && !word.contains("bin/")
-        })
-        .map(|word| start.join(word));
-    let scripts = scripts.filter(|path| {
-        path.metadata()
-            .is_ok_and(|file| file.is_file() && file.len() <= MAX_SCRIPT_BYTES)
+    let scripts = words.take(8).filter(|word| {
+        !NOT_SCRIPTS.iter().any(|ending| word.ends_with(ending)) && !word.contains("bin/")
     });
-    let texts = scripts.flat_map(|path| formats::text::read(&path)); // Others are no scripts.
+    let texts = scripts.map(|name| match script(&start.join(name)) {
+        text if name.ends_with(".py") => started_interpreters(&text),
+        text => text,
+    });
     let interpreter = command.first().map(|program| shebang(&start.join(program)));
     let text = Vec::from_iter(
         [command.join(" ")]
@@ -74,16 +72,38 @@ pub(super) fn shell_code(start: &Path, command: &[String]) -> String {
     .join("\n")
 }
 
-/// The interpreter of a script. Empty for any other program.
-fn shebang(program: &Path) -> String {
-    let is_small = program
+/// Empty for anything but a small text file.
+fn script(path: &Path) -> String {
+    let is_small = path
         .metadata()
         .is_ok_and(|file| file.is_file() && file.len() <= MAX_SCRIPT_BYTES);
     if !is_small {
         return String::new();
     }
-    let text = formats::text::read(program).unwrap_or_default();
-    text.lines()
+    formats::text::read(path).unwrap_or_default()
+}
+
+/// The paths such as `.venv/bin/python` that Python code starts: whole strings, and the starts of commands for a shell.
+fn started_interpreters(code: &str) -> String {
+    let is_launcher = ["subprocess", "os.system(", "os.exec"]
+        .iter()
+        .any(|call| code.contains(call));
+    let lines = code.lines().filter(|_| is_launcher);
+    let paths = lines.flat_map(|line| {
+        let line = line.split('#').next().unwrap_or_default();
+        let is_command = line.contains("system(") || line.contains("shell=True");
+        let literals = line.split(['"', '\'']).skip(1).step_by(2);
+        literals
+            .filter(move |literal| is_command || !literal.contains(' '))
+            .filter_map(|literal| literal.split(' ').next())
+    });
+    Vec::from_iter(paths.filter(|path| path.contains("/bin/python"))).join("\n")
+}
+
+/// The interpreter of a script. Empty for any other program.
+fn shebang(program: &Path) -> String {
+    script(program)
+        .lines()
         .next()
         .and_then(|line| line.strip_prefix("#!"))
         .unwrap_or_default()
