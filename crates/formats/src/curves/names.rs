@@ -7,7 +7,7 @@ use regex::bytes::Regex;
 const RESULTS: &str = "loss losses acc accuracy err error mse rmse mae mape nll ppl perplexity auc auroc auprc ap ar map f iou \
     miou dice dsc precision prec recall psnr ssim fid bleu rouge wer cer reward rew return score r kl kld elbo top cost entropy \
     mrr ndcg bpc sensitivity specificity kappa pearson spearman roc aucpr merror rmsle rse mcc nmi ari ece brier silhouette lpips smape wmape mspe \
-    rae corr crps likelihood correlation fitness bpd logp xent bce crossentropy eer srcc plcc gauc ce mdice meaniou accurancy accy tpr fpr";
+    rae corr crps likelihood correlation fitness bpd logp logprob xent bce crossentropy eer srcc plcc gauc ce mdice meaniou accurancy accy tpr fpr";
 /// These are results only with a number, as in `f1`, `r2` and `top5`.
 const NUMBERED: [&str; 3] = ["f", "r", "top"];
 /// These may be joined to the name of a result, as in `valAcc` and `AvgError`.
@@ -85,7 +85,7 @@ pub(super) fn may_have_result(line: &[u8]) -> bool {
                 false => word.to_owned(),
             });
         Regex::new(&format!(
-            r"(?i-u)epoch|\bround\b|\bcorrect\b|\bval\b|valid|eval|test|train|baseline|(?:success|win).rate|@[0-9]|(?:iter\w*|step|episode) [0-9]+[, ]+[a-z_ ]+-?[0-9]*\.[0-9]|{}",
+            r"(?i-u)epoch|\bround\b|\bcorrect\b|\bval\b|valid|eval|test|train|baseline|best |(?:success|win).rate|@[0-9]|(?:iter\w*|step|episode) [0-9]+[, ]+[a-z_ ]+-?[0-9]*\.[0-9]|{}",
             Vec::from_iter(words).join("|")
         ))
         .expect("they are plain words")

@@ -243,6 +243,7 @@ impl TextCurves {
             self.steps.compare_progress(counters.own, epochs);
         }
         let current = self.epoch;
+        let rest = self.headings.label_best(rest, counters.own, current);
         let scalars = self.read_results(&counters, &rest, is_of_keras(&lower));
         self.follows_result = !scalars.is_empty();
         // The lines after `Best so far: epoch 1, acc 0.9` are still of the current epoch.

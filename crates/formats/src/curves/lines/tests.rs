@@ -392,6 +392,14 @@ fn marks_and_remarks_neither_merge_curves_nor_move_their_steps() {
             "baseline/accuracy@0=0.11 loss@1=0.5 accuracy@1=0.75",
         ),
         (
+            "epoch: 0\nloss: 0.5\nBest Result:\n\tRecall@20: 0.25\tEpoch: 0\nepoch: 1\nloss: 0.25\nBest Result:\n\tRecall@20: 0.75\tEpoch: 1",
+            "loss@0=0.5 best/recall@20@0=0.25 loss@1=0.25 best/recall@20@1=0.75",
+        ),
+        (
+            "epoch 1 acc 0.5\nBest results:\nacc: 0.5\nf1: 0.25\nepoch 2 acc 0.25",
+            "acc@1=0.5 best/acc@1=0.5 best/f1@1=0.25 acc@2=0.25",
+        ),
+        (
             "Training the baseline\nloss: 0.75\nloss: 0.5",
             "loss@0=0.75 loss@1=0.5",
         ),

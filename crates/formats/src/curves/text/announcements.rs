@@ -1,11 +1,18 @@
 //! Lines without results that announce an epoch or an evaluation.
 
 use super::alone::Counter;
+use super::headings::BEST;
 use super::mentions::Mention;
 use super::{TextCurves, is_noise};
 use crate::curves::names::{is_among, is_evaluation, parts};
 use crate::curves::series::BASELINE;
 use crate::curves::steps::Position;
+
+/// As in `Best results so far:`.
+fn is_best_heading(words: &[&str]) -> bool {
+    let is_plain = |word: &&str| is_among(word, "result results metrics performance scores so far");
+    matches!(words, [BEST, rest @ ..] if !rest.is_empty() && rest.iter().all(is_plain))
+}
 
 impl TextCurves {
     /// Notes the counter of a lower-case line that has nothing else.
@@ -71,6 +78,8 @@ impl TextCurves {
                 self.headings.set(None);
             } else if has_any(BASELINE) && words.len() <= 5 && line.trim_end().ends_with(':') {
                 self.headings.set(Some(BASELINE));
+            } else if is_best_heading(&words) && !has_number && own == Position::default() {
+                self.headings.set(Some(BEST));
             }
             return;
         };

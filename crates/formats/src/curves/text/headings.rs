@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::curves::steps::Position;
 
+pub(super) const BEST: &str = "best";
 /// Of one heading.
 const MAX_NAMES: usize = 256;
 
@@ -30,6 +31,21 @@ impl Headings {
             names: BTreeSet::new(),
             has_batches: false,
         });
+    }
+
+    /// Moves the heading `Best result:` into the line below it, if that names an epoch up to the `current` one.
+    pub(super) fn label_best(
+        &mut self,
+        line: String,
+        own: Position,
+        current: Option<i64>,
+    ) -> String {
+        let looks_back = own.step.is_none() && own.epoch.is_some() && own.epoch <= current;
+        let is_new_best = |heading: &mut Heading| heading.split == BEST && heading.names.is_empty();
+        match self.current.take_if(|one| looks_back && is_new_best(one)) {
+            Some(_) => format!("{BEST}: {}", line.trim_start()),
+            None => line,
+        }
     }
 
     /// The split of a heading, if no line with results has followed it yet.
