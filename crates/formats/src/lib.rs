@@ -6,6 +6,7 @@ pub mod events;
 pub mod log_directory;
 pub mod metric_pattern;
 pub mod path_pattern;
+pub mod settings;
 pub mod table;
 pub mod text;
 pub mod weights;

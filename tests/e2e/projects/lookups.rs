@@ -60,6 +60,39 @@ fn a_path_that_the_job_looks_for_is_named_with_an_option_that_works() {
 }
 
 #[test]
+fn settings_above_the_checkout_are_named_if_the_code_searches_there() {
+    let Some(lab) = lab() else { return };
+    let node = lab.one();
+    let files = [
+        ("t.sh", "n=site; test -f ../$n.cfg; true"),
+        (
+            "up.py",
+            "from pathlib import Path\nfor d in Path.cwd().parents: list(d.glob('lab.t*'))",
+        ),
+        (
+            "loop.py",
+            "import os\nd = os.getcwd()\nwhile d != '/' and 'lab.toml' not in os.listdir(d):\n  d = os.path.dirname(d)",
+        ),
+        ("plain.py", "print('lab.toml')"),
+        ("../site.cfg", "1"),
+        ("../other.cfg", "1"),
+        ("../data/a.csv", "1"),
+        ("../../lab.toml", "1"),
+    ];
+    let root = checkout(&lab, &files);
+    // This gives a job of the node's own user a private parent directory, as other jobs have.
+    let job = ran(&node, &root, "--include ../data sh t.sh", &[]);
+    let log = node.muster(&["why", &job.id]).success();
+    assert!(log.contains("looked for ../site.cfg,"), "{log}");
+    assert!(log.contains("move") && !log.contains("--include"), "{log}");
+    for (script, is_named) in [("up.py", true), ("loop.py", true), ("plain.py", false)] {
+        let said = ran(&node, &root, &format!("python3 {script}"), &[]).said;
+        let has_name = said.contains("will not have ../../lab.toml");
+        assert_eq!(has_name, is_named, "{script}: {said}");
+    }
+}
+
+#[test]
 fn a_module_that_the_job_fails_to_import_is_named_however_its_name_came_about() {
     let Some(lab) = lab() else { return };
     let node = lab.one();

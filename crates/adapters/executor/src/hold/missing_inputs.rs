@@ -76,6 +76,8 @@ pub(super) struct MissingInputs {
     absent: Vec<Watched>,
     /// The names of those that it has, and whether each is likely an input.
     created: BTreeMap<String, bool>,
+    /// The way from the start directory to the checkout's parent, such as `../`.
+    parent: String,
 }
 
 impl MissingInputs {
@@ -119,6 +121,7 @@ impl MissingInputs {
         Ok(Self {
             absent: all.collect(),
             created: BTreeMap::new(),
+            parent: from_start(&order.working_directory, "../"),
         })
     }
 
@@ -152,6 +155,7 @@ impl MissingInputs {
     /// A warning about the likely inputs that the job has created.
     pub(super) fn replacements(&self) -> Option<String> {
         describe(
+            &self.parent,
             "created its own",
             &Vec::from_iter(
                 self.created
@@ -165,6 +169,7 @@ impl MissingInputs {
     pub(super) fn summary(&self) -> Option<String> {
         let reported = self.absent.iter().filter(|one| one.is_reported);
         describe(
+            &self.parent,
             "looked for",
             &Vec::from_iter(reported.map(|one| one.name.as_str())),
         )
@@ -191,7 +196,7 @@ impl MissingInputs {
                 names.push(one.name.as_str());
             }
         }
-        describe("looked for", &names)
+        describe(&self.parent, "looked for", &names)
     }
 }
 
@@ -220,7 +225,7 @@ fn from_start(start: &str, path: &str) -> String {
     Vec::from_iter(up.chain(path.split('/').skip(common))).join("/")
 }
 
-fn describe(action: &str, names: &[&str]) -> Option<String> {
+fn describe(parent: &str, action: &str, names: &[&str]) -> Option<String> {
     names.first()?;
     let option = |name: &&str| format!("--include {}", shlex::try_quote(name).unwrap_or_default());
     let named = &names[..names.len().min(MAX_NAMED)];
@@ -228,9 +233,18 @@ fn describe(action: &str, names: &[&str]) -> Option<String> {
         0 => String::new(),
         count => format!(" and {count} more"),
     };
+    // `--include` takes only directories from beside the checkout.
+    let (files, others): (Vec<&str>, Vec<_>) = named
+        .iter()
+        .partition(|name| name.starts_with(parent) && formats::settings::is_settings(name));
+    let options = Vec::from_iter(others.iter().map(option)).join(" ");
+    let remedies = [
+        (!others.is_empty()).then(|| format!("add `{options}` to `muster run`")),
+        (!files.is_empty()).then(|| format!("move {} into the checkout", files.join(", "))),
+    ];
     Some(format!(
-        "the job {action} {}{more}, which you have but did not submit; if it is an input, add `{}` to `muster run`",
+        "the job {action} {}{more}, which you have but did not submit; if it is an input, {}",
         named.join(", "),
-        Vec::from_iter(named.iter().map(option)).join(" ")
+        Vec::from_iter(remedies.into_iter().flatten()).join(" and ")
     ))
 }

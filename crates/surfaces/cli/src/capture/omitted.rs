@@ -32,11 +32,12 @@ impl Capture {
         let outer =
             Vec::from_iter(directories.flat_map(|(_, prefix)| self.omitted_in(prefix, &rules)));
 
-        // `--include` takes only directories from there.
+        // Other files there are mostly unrelated, and their names may be private.
         let mut beside = self.omitted_in("../", &rules);
         beside.retain(|path| {
             let is_root = self.root.ends_with(&path["../".len()..]);
-            !is_root && !path.starts_with("../.") && self.root.join(path).is_dir()
+            let is_wanted = formats::settings::is_settings(path) || self.root.join(path).is_dir();
+            !is_root && is_wanted && (!path.starts_with("../.") || path == "../.env")
         });
 
         // A job may create a directory such as `checkpoints`, and then look for a file in it.

@@ -24,6 +24,7 @@ mod settings;
 mod shell;
 mod source;
 mod temporary;
+mod upward;
 mod variables;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,7 +51,6 @@ const MAX_JSON_BYTES: u64 = 16 << 10;
 const MAX_DIRECTORIES: usize = 200;
 const MAX_NAMED: usize = 20;
 const MAX_PLACES: usize = 8;
-const SETTINGS: [&str; 8] = ["json", "yaml", "yml", "toml", "ini", "cfg", "conf", "env"];
 
 /// What the code names.
 pub(super) struct Named {
@@ -334,6 +334,7 @@ impl<'a> Scan<'a> {
             self.add_read_constants(&text);
             self.add_variables_of_chosen_files(directory, text.split(['"', '\'']));
             self.add_filtered_listings(directory, &text);
+            self.add_files_above(&text);
         } else {
             self.add_variables_of_chosen_files(directory, text.split([' ', '\n', '"', '\'']));
             let bare = variables::bare_names_in_shell(&text);

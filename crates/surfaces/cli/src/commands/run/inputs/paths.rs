@@ -3,8 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::lines::{context_of, has_output_word, is_loaded, is_output_in};
-use super::source::extension;
-use super::{MAX_FILES, SETTINGS, Scan, normalized, patterns};
+use super::{MAX_FILES, Scan, normalized, patterns};
 
 impl Scan<'_> {
     /// Notes a text that may be a relative path. `context` shows whether the code writes to it.
@@ -31,7 +30,7 @@ impl Scan<'_> {
         {
             return;
         }
-        let is_setting = SETTINGS.contains(&extension(Path::new(text))) || text == ".env";
+        let is_setting = formats::settings::is_settings(text);
         let elsewhere = self
             .directories
             .iter()

@@ -3,8 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::lines::{has_output_word, identifier};
-use super::source::extension;
-use super::{MAX_FILES, SETTINGS, Scan};
+use super::{MAX_FILES, Scan};
 
 /// Of one directory. More are annotations, which must not crowd out the code.
 const MAX_LISTED: usize = 30;
@@ -32,7 +31,7 @@ impl Scan<'_> {
 
     pub(super) fn follow_settings_among(&mut self, paths: impl Iterator<Item = PathBuf>) {
         for path in paths
-            .filter(|path| SETTINGS.contains(&extension(path)))
+            .filter(|path| formats::settings::is_settings(&path.to_string_lossy()))
             .take(MAX_LISTED)
         {
             self.follow(&path);
