@@ -566,6 +566,13 @@ fn the_metrics_point_to_the_warnings_in_the_log() {
         let said = answer.out + &answer.err;
         assert_eq!(said.contains("the log has warnings"), is_warned, "{said}");
     }
+    for (cell, is_warned) in [("0.5", false), ("high", true)] {
+        let script = format!(r"printf 'epoch,acc\n1,0.25\n2,{cell}\n3,0.75\n' >log.csv");
+        let job = ran(&node, &checkout(&lab, &[("t.sh", &script)]), "sh t.sh", &[]);
+        let answer = node.muster(&["metrics", &job.id]);
+        let said = answer.out + &answer.err;
+        assert_eq!(said.contains("about the files"), is_warned, "{said}");
+    }
 }
 
 #[test]

@@ -31,6 +31,8 @@ use crate::metric_pattern::MetricPattern;
 pub const PREFIX: &str = "metric:";
 /// In the evidence of a successful attempt, so that readers of its curves are sent to its log.
 pub const WARNED: &str = "the log has warnings about the printed metrics";
+/// The same for its tables and event files.
+pub const WARNED_OF_FILES: &str = "the log has warnings about the files of metrics";
 /// Most metrics whose steps are counted: more names are a mistake.
 const MAX_COUNTED: usize = 10_000;
 
@@ -159,6 +161,7 @@ impl LineMetrics {
             && self.wrapped.is_none()
             && !self.text.boxes.is_open()
             && !self.text.columns.is_open()
+            && !self.overwritten.counts_epochs
             && !is_lone_counter(line)
             && !names::may_have_result(line);
         if is_plain {
@@ -225,6 +228,7 @@ impl LineMetrics {
         if (text.contains(':') || !self.patterns.is_empty())
             && let Some(is_valid) = self.read_stated(&text, line)
         {
+            self.finish_overwritten(&previous);
             self.read_start(&text, line);
             return is_valid;
         }
@@ -238,7 +242,7 @@ impl LineMetrics {
         // Spaces erase the line, as does the control sequence.
         let overwrites = !text.is_empty() || line.text.contains(' ') || line.text.ends_with('K');
         if overwrites && self.patterns.is_empty() {
-            self.overwritten.see(&previous);
+            self.read_overwritten(&previous, &text);
         }
         if line.is_redrawn && !overwritten::is_report(&text) {
             self.redrawn[usize::from(line.is_stdout)] = if overwrites {
@@ -266,6 +270,22 @@ impl LineMetrics {
             self.replaced.see(&text, &[]);
         }
         true
+    }
+
+    fn read_overwritten(&mut self, line: &str, next: &str) {
+        if !self.overwritten.ends_epoch(line, next) {
+            return self.overwritten.see(line);
+        }
+        let scalars = self.text.read(line).into_iter();
+        self.found
+            .extend(scalars.map(|scalar| (scalar, Form::Text)));
+    }
+
+    /// For a line that no further state follows.
+    fn finish_overwritten(&mut self, line: &str) {
+        if self.overwritten.counts_epochs {
+            self.read_overwritten(line, "");
+        }
     }
 
     /// Reads the results before the dict or the `metric:` of a line.
@@ -296,6 +316,9 @@ impl LineMetrics {
             self.add(values, step, Form::Counted);
         }
         if now_ms == u64::MAX {
+            for line in std::mem::take(&mut self.redrawn) {
+                self.finish_overwritten(&line);
+            }
             (self.found).extend(self.keras.finish().map(|scalar| (scalar, Form::Text)));
         }
         for (point, form) in &self.found {

@@ -10,6 +10,7 @@ use ::records::{
     AttemptSpan, Bounds, Bucket, MediaSeries, Page, Plan, Point, Repeats, Stream, Survey, Timeline,
 };
 use ::tracking::{Entity, Id};
+use formats::curves::lines::{WARNED, WARNED_OF_FILES};
 use futures::future::BoxFuture;
 use state_machine::{Attempt, Experiment};
 use types::{CauseKind, Record, RecordBody, Role, Source};
@@ -71,7 +72,7 @@ fn is_unreported(attempt: &Attempt) -> bool {
 
 fn log_notice(attempt: &Attempt) -> Option<String> {
     let mut evidence = attempt.end.as_ref()?.cause.evidence.iter();
-    let line = evidence.find(|line| *line == formats::curves::lines::WARNED)?;
+    let line = evidence.find(|line| [WARNED, WARNED_OF_FILES].contains(&line.as_str()))?;
     Some(format!("{line}: muster logs {}", attempt.token.experiment))
 }
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use diagnosis::{LossWatch, Said};
-use formats::curves::lines::Form;
+use formats::curves::lines::{Form, WARNED, WARNED_OF_FILES};
 use types::codec::Requires;
 use types::{ConsoleStream, Media, MetricPoint, RecordBody, Source, StopRule};
 
@@ -49,8 +49,8 @@ pub(super) struct Console {
     artifacts: Keeper,
     /// The kinds of warnings that are shown once, and were.
     warned: BTreeSet<&'static str>,
-    /// The reader of printed metrics has warned of something.
-    pub(super) has_line_warnings: bool,
+    /// The lines of evidence that point to the warnings about metrics.
+    pub(super) notices: BTreeSet<&'static str>,
     /// What the metrics say of losses.
     pub(super) losses: LossWatch,
     tail: Tail,
@@ -89,7 +89,7 @@ impl Console {
             of_clients: BTreeSet::new(),
             awaits_rule_metric: order.stop_rule.is_some(),
             artifacts,
-            has_line_warnings: false,
+            notices: BTreeSet::new(),
             warned: BTreeSet::new(),
             losses: LossWatch::default(),
             tail: Tail::default(),
@@ -199,7 +199,7 @@ impl Console {
                     );
                 }
                 Told::Warning(line) => {
-                    self.has_line_warnings = true;
+                    self.notices.insert(WARNED);
                     say(recorder, &line);
                 }
                 Told::Unread(_) => {}
@@ -228,6 +228,8 @@ impl Console {
             self.take_media(Source::File, media, recorder);
         }
         if let Some(line) = batch.warning {
+            self.notices
+                .extend(line.starts_with("warning").then_some(WARNED_OF_FILES));
             say(recorder, &line);
         }
         let mut unread = batch.unread_logs;
@@ -239,6 +241,7 @@ impl Console {
             let remedy =
                 "print them too, or write CSV or JSON lines with an `epoch` or `step` column";
             let line = format!("warning: the results in {paths:.400} give no curves: {remedy}");
+            self.notices.insert(WARNED_OF_FILES);
             say(recorder, &self.hide(&line));
         }
         for mut last in batch.kept_rows.into_iter().filter(|_| self.records_sources) {
@@ -369,7 +372,9 @@ impl Console {
                 && !["epoch", "iter"].contains(&&*name.to_ascii_lowercase())
                 && self.warned.insert("steps")
             {
-                self.has_line_warnings |= !matches!(source, Source::File | Source::Table);
+                let is_of_file = matches!(source, Source::File | Source::Table);
+                self.notices
+                    .insert(if is_of_file { WARNED_OF_FILES } else { WARNED });
                 say(
                     recorder,
                     &format!(
@@ -439,7 +444,7 @@ impl Console {
             .filter(|_| self.points.is_empty());
         let unread = of_bars.or(of_rows).filter(|_| self.of_clients.is_empty());
         for line in self.sources.warning().into_iter().chain(unread) {
-            self.has_line_warnings = true;
+            self.notices.insert(WARNED);
             say(recorder, &line);
         }
         self.warn_of_unused_rule(recorder);

@@ -19,10 +19,20 @@ const BAR_PARTS: [&str; 10] = [
 
 /// Whether the program itself prints it for a step, as it would with a line break.
 pub(super) fn is_report(line: &str) -> bool {
-    may_have_result(line.as_bytes())
-        && !line.contains(|letter| ('\u{2500}'..='\u{25ff}').contains(&letter) || letter == '\u{8}')
-        && !BAR_PARTS.iter().any(|part| line.contains(part))
-        && position_in(line).step.is_some()
+    own_position(line).step.is_some()
+}
+
+/// The counters of a line that may have results. A progress bar has none.
+fn own_position(line: &str) -> Position {
+    let is_own = may_have_result(line.as_bytes())
+        && !line
+            .contains(|letter| ('\u{2500}'..='\u{25ff}').contains(&letter) || letter == '\u{8}')
+        && !BAR_PARTS.iter().any(|part| line.contains(part));
+    if is_own {
+        position_in(line)
+    } else {
+        Position::default()
+    }
 }
 
 #[derive(Debug, Default)]
@@ -40,9 +50,21 @@ pub(super) struct Overwritten {
     states: usize,
     /// How often those changed within a bar, which loses a point.
     pub(super) lost_points: usize,
+    /// The line of one epoch has overwritten that of another.
+    pub(super) counts_epochs: bool,
 }
 
 impl Overwritten {
+    /// Whether `line`, which `next` overwrites, is the last state of its epoch.
+    pub(super) fn ends_epoch(&mut self, line: &str, next: &str) -> bool {
+        let Some(epoch) = own_position(line).epoch else {
+            return false;
+        };
+        let next = own_position(next).epoch;
+        self.counts_epochs |= next.is_some_and(|next| next > epoch);
+        self.counts_epochs && next != Some(epoch)
+    }
+
     pub(super) fn see(&mut self, line: &str) {
         self.find_names(line);
         self.is_pending = self.is_pending && !line.contains(" 0%|") || self.has_result(line);
@@ -194,6 +216,14 @@ pub(super) mod tests {
             ("step 1 loss 0.5\rstep 2 loss 0.4\rdone\n", &[1, 2]),
             ("step 1 loss 0.5\rstep 2 loss 0.4\r", &[1, 2]),
             ("epoch 1 loss 0.5\repoch 1 loss 0.4\n", &[1]),
+            ("\repoch 1 loss 0.5\repoch 2 loss 0.4\n", &[1, 2]),
+            ("epoch 1 loss 0.5\repoch 2 loss 0.4\r", &[1, 2]),
+            (
+                "epoch 1 loss 9\repoch 1 loss 5\repoch 2 loss 4\repoch 2 loss 3\rdone\n",
+                &[1, 2],
+            ),
+            ("epoch 1 loss 5\repoch 2 loss 4\rmetric: a=1\n", &[1, 0, 2]),
+            ("epoch 1 loss 0.5\rsaving\repoch 1 loss 0.4\n", &[1]),
             ("step 1/3 [=>..] loss 0.5\rstep 2/3 [==>.] loss 0.4\n", &[2]),
             ("step 1 loss 0.5: 1it [00:01, 1.0it/s]\r", &[]),
         ] {

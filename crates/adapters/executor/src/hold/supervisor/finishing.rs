@@ -47,8 +47,8 @@ impl Supervisor {
                 .take()
                 .filter(|_| !was_killed),
         );
-        let has_warned = self.console.has_line_warnings && !was_killed;
-        explanations.extend(has_warned.then(|| formats::curves::lines::WARNED.to_owned()));
+        let notices = self.console.notices.iter().filter(|_| !was_killed);
+        explanations.extend(notices.map(ToString::to_string));
         let ran_ms = boottime_ms().saturating_sub(self.job.started_boottime_ms);
         if let Err(error) = self.recorder.finish() {
             self.fail_records(&error);
