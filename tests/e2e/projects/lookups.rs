@@ -276,6 +276,12 @@ fn inputs_that_a_program_silently_does_without_are_named() {
         ),
         ("from dynaconf import Dynaconf", Some("--env DYNACONF_LR")),
         (
+            "H = Path.home()\nL = H / '.lab'\nL / 'a.ini'",
+            Some("a.ini"),
+        ),
+        ("os.listdir('..')", Some("lists the directory above")),
+        ("os.system(f\"find . -name y.*\")", Some("data/a/y.db")),
+        (
             "create_study(storage=f'sqlite:///{name}.db')",
             Some("--include study.db"),
         ),

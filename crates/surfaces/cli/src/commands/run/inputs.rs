@@ -170,6 +170,7 @@ pub(super) fn named_by(
     warnings.extend(scan.library_settings_warning(&request.command));
     warnings.extend(scan.library_warning());
     warnings.extend(scan.checkout_name_warning());
+    warnings.extend(scan.parent_listing_warning());
     warnings.extend(scan.alias_warning(&request.command));
     warnings.extend(scan.checkout_path_warning());
     warnings.extend(scan.shared_memory_warning(&request.command));

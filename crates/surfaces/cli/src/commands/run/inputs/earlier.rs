@@ -194,7 +194,10 @@ impl Scan<'_> {
             let is_only_read =
                 (uses.contains("load") || uses.contains("read")) && !has_output_word(&uses);
             let is_input = match path.read_dir() {
-                Ok(mut entries) => (is_only_read || has_listing(&uses)) && entries.next().is_some(),
+                Ok(mut entries) => {
+                    let is_read = is_only_read && !has_output_word(end) || has_listing(&uses);
+                    is_read && entries.next().is_some()
+                }
                 Err(_file) => is_only_read,
             };
             if is_input {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::Scan;
-use super::lines::{has_output_word, is_loaded};
+use super::lines::{has_output_word, identifier, is_loaded};
 use super::source::source_of;
 
 /// What stands for the home directory in Python and shell code.
@@ -43,9 +43,10 @@ fn has_settings(path: &Path) -> bool {
     })
 }
 
-/// The file that the words after the home directory name, however the code joins them.
-fn file_named(home: &Path, rest: &str) -> Option<String> {
-    let mut name = String::new();
+/// The path from the home directory that the words after the directory `base` name, however the code joins them.
+/// That of a directory is empty, or ends in a slash.
+fn path_named(home: &Path, base: &str, rest: &str) -> Option<String> {
+    let mut name = base.to_owned();
     for part in rest.split(SEPARATORS).filter(|part| !part.is_empty()) {
         name += part;
         if !home.join(&name).is_dir() {
@@ -53,7 +54,40 @@ fn file_named(home: &Path, rest: &str) -> Option<String> {
         }
         name.push('/');
     }
-    None
+    Some(name)
+}
+
+/// The files in the home directory that a module or script reads, also through variables that hold a directory there.
+fn inputs_in(home: &Path, text: &str) -> Vec<String> {
+    let mut bases = BTreeMap::from(SPELLINGS.map(|word| (word, String::new())));
+    let mut inputs = Vec::new();
+    for line in text.lines().map(str::trim) {
+        let rests = bases
+            .iter()
+            .filter(|_| !line.starts_with('#'))
+            .flat_map(|(word, base)| line.split(word).skip(1).map(move |rest| (base, rest)));
+        let paths = rests.filter_map(|(base, rest)| path_named(home, base, rest));
+        let (directories, files): (Vec<_>, Vec<_>) =
+            paths.partition(|name| name.is_empty() || name.ends_with('/'));
+        let is_input = |name: &String| {
+            // Batch scripts load the profile and the environment of whoever runs them.
+            let is_setup = ["shrc", "profile", "bin/", ".cache/"]
+                .iter()
+                .any(|part| name.contains(part));
+            !is_setup && (!has_output_word(line) || is_loaded(&home.join(name), name, line))
+        };
+        inputs.extend(files.into_iter().filter(is_input));
+
+        let variable = identifier(line);
+        let is_assigned = line[variable.len()..].trim_start().starts_with('=');
+        if let Some(directory) = directories.into_iter().next()
+            && is_assigned
+            && !variable.is_empty()
+        {
+            bases.insert(variable, directory);
+        }
+    }
+    inputs
 }
 
 impl Scan<'_> {
@@ -109,27 +143,8 @@ impl Scan<'_> {
 
     pub(super) fn home_warning(&self) -> Option<String> {
         let home = std::env::home_dir()?;
-        let mut names = BTreeSet::new();
-        for file in &self.files {
-            let text = source_of(file).1;
-            for line in text
-                .lines()
-                .filter(|line| !line.trim_start().starts_with('#'))
-            {
-                let rests = SPELLINGS.iter().flat_map(|word| line.split(word).skip(1));
-                let is_input = |name: &String| {
-                    // Batch scripts load the profile and the environment of whoever runs them.
-                    let is_setup = ["shrc", "profile", "bin/", ".cache/"]
-                        .iter()
-                        .any(|part| name.contains(part));
-                    !is_setup && (!has_output_word(line) || is_loaded(&home.join(name), name, line))
-                };
-                let found = rests
-                    .filter_map(|rest| file_named(&home, rest))
-                    .filter(is_input);
-                names.extend(found.map(|name| format!("~/{name}")));
-            }
-        }
+        let inputs = (self.files.iter()).flat_map(|file| inputs_in(&home, &source_of(file).1));
+        let names = BTreeSet::from_iter(inputs.map(|name| format!("~/{name}")));
         names.first()?;
         Some(format!(
             "the code names {}, but `~` is the job's home on its node; unless that has the file too, move it into the checkout",

@@ -178,6 +178,13 @@ impl Scan<'_> {
         let words = command.split([' ', '\t', '=', '"', '\'']);
         let words = Vec::from_iter(words.filter(|word| !word.is_empty()));
         let end_of_names = words.iter().position(|word| NO_INPUTS.contains(word));
+        let searches_start = words.windows(2).any(|pair| pair == ["find", "."])
+            && !words.iter().any(|word| ["-delete", "rm"].contains(word));
+        for pair in words.windows(2).filter(|_| searches_start) {
+            if ["-name", "-iname"].contains(&pair[0]) {
+                self.glob(&self.start.clone(), &format!("**/{}", pair[1]));
+            }
+        }
         // A command may itself be a path, and a line may continue the arguments of the one before.
         for (at, word) in words.iter().enumerate() {
             let before = at.checked_sub(1).map_or("", |at| words[at]);

@@ -1,9 +1,20 @@
-//! The files that code finds by searching one parent directory after another.
+//! What code finds by searching or listing the directories above the checkout.
 
 use super::Scan;
 use super::lines::identifier;
 use super::patterns::entries_of;
+use super::source::source_of;
 use crate::capture::glob_matches;
+
+/// With single quotes.
+const LISTINGS_OF_PARENT: [&str; 6] = [
+    "listdir('..')",
+    "scandir('..')",
+    "walk('..')",
+    "Path('..').iterdir(",
+    "listdir(os.pardir)",
+    "cwd().parent.iterdir(",
+];
 
 /// Whether a line visits the parents of a path, as `for d in here.parents:` and `d = os.path.dirname(d)` do.
 fn goes_up(line: &str) -> bool {
@@ -17,6 +28,19 @@ fn goes_up(line: &str) -> bool {
 }
 
 impl Scan<'_> {
+    /// The node cannot notice what a listing lacks.
+    pub(super) fn parent_listing_warning(&self) -> Option<String> {
+        let lists_parent = |text: String| {
+            let text = text.replace('"', "'").replace("'../'", "'..'");
+            LISTINGS_OF_PARENT.iter().any(|call| text.contains(call))
+        };
+        let has_sibling = (self.included.iter()).any(|path| !path.starts_with(&self.code.root));
+        let mut texts = self.files.iter().map(|file| source_of(file).1);
+        (self.start == self.code.root && !has_sibling && texts.any(lists_parent)).then(|| {
+            "the code lists the directory above the checkout, where a job has only the directories that you add with `--include ../NAME`".to_owned()
+        })
+    }
+
     /// Notes the nearest file above the checkout for each name or pattern of such a module that the checkout has no file for.
     pub(super) fn add_files_above(&mut self, text: &str) {
         let lines = text.lines().filter_map(|line| line.split('#').next());
