@@ -41,6 +41,10 @@ impl FromStr for MetricPattern {
 }
 
 impl MetricPattern {
+    pub(crate) fn has_step(&self) -> bool {
+        self.0.capture_names().any(|name| name == Some(STEP))
+    }
+
     /// The name and text of each named group of the first match.
     #[must_use]
     pub fn fields<'a>(&'a self, line: &'a str) -> Vec<(&'a str, &'a str)> {

@@ -39,6 +39,14 @@ mod tests {
     use crate::curves::lines::{Line, LineMetrics};
 
     #[test]
+    fn a_long_list_names_plain_curves_first_and_counts_the_rest() {
+        let names = Vec::from_iter((10..99).map(|number| format!("best/map@{number}")));
+        let list = crate::curves::names::listed(names.iter().map(String::as_str).chain(["recall"]));
+        assert!(list.starts_with("recall, best/map@10, "), "{list}");
+        assert!(list.ends_with("best/map@39 and 59 more"), "{list}");
+    }
+
+    #[test]
     fn groups_that_share_a_curve_are_noticed_in_every_form() {
         for (form, is_mixed) in [
             ("epoch O site I auc 0.I", true),

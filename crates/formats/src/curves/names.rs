@@ -7,7 +7,7 @@ use regex::bytes::Regex;
 const RESULTS: &str = "loss losses acc accuracy err error mse rmse mae mape nll ppl perplexity auc auroc auprc ap ar map f iou \
     miou dice dsc precision prec recall psnr ssim fid bleu rouge wer cer reward rew return score r kl kld elbo top cost entropy \
     mrr ndcg bpc sensitivity specificity kappa pearson spearman roc aucpr merror rmsle rse mcc nmi ari ece brier silhouette lpips smape wmape mspe \
-    rae corr crps likelihood correlation fitness bpd logp logprob xent bce crossentropy eer srcc plcc gauc ce mdice meaniou accurancy accy tpr fpr";
+    rae corr crps likelihood correlation fitness bpd logp logprob xent bce crossentropy eer srcc plcc gauc ce mdice meaniou accurancy accy tpr fpr tnr fnr";
 /// These are results only with a number, as in `f1`, `r2` and `top5`.
 const NUMBERED: [&str; 3] = ["f", "r", "top"];
 /// These may be joined to the name of a result, as in `valAcc` and `AvgError`.
@@ -138,4 +138,22 @@ pub(super) fn split_field(line: &str) -> Option<&str> {
         split_of_flag(name, value).or(is_split(value).then_some(value))
     })?;
     (!split.starts_with("train")).then_some(split)
+}
+
+/// Whole names for a warning, and the count of those that do not fit. Plain names come first, since users look at those.
+pub(super) fn listed<'a>(names: impl Iterator<Item = &'a str>) -> String {
+    const MAX_BYTES: usize = 400;
+    let mut names = Vec::from_iter(names);
+    names.sort_by_key(|name| name.contains('/'));
+    let mut bytes = 0;
+    let fits = |name: &&&str| {
+        bytes += name.len() + ", ".len();
+        bytes <= MAX_BYTES
+    };
+    let count = names.iter().take_while(fits).count();
+    let shown = names[..count].join(", ");
+    match names.len() - count {
+        0 => shown,
+        more => format!("{shown} and {more} more"),
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::names::is_among;
+use super::names::{is_among, is_result, listed};
 use super::steps::starts_over;
 use crate::events::Scalar;
 use crate::log_directory::is_later_sibling;
@@ -93,18 +93,37 @@ impl Curves {
         });
         let names = Vec::from_iter(self.numbered.iter().map(String::as_str));
         let restart = names.last().map(|last| {
-            let names = names.join(", ");
-            format!("the steps of {names:.400} start over, or lines of several kinds have these names, so some points are in curves such as {last}/2; --metric-pattern can read them otherwise")
+            let names = listed(names.iter().copied());
+            format!("the steps of {names} start over, or lines of several kinds have these names, so some points are in curves such as {last}/2; --metric-pattern can read them otherwise")
         });
-        let counted = Vec::from_iter(self.counted.iter().map(String::as_str)).join(", ");
+        let counted = listed(self.counted.iter().map(String::as_str));
         let counted = (!counted.is_empty()).then(|| {
-            format!("no step was found for the printed {counted:.400}, so the points are numbered from 0 or from their last step, also if they are of different models or splits; print `step N` beside them, or use --metric-pattern")
+            format!("no step was found for the printed {counted}, so the points are numbered from 0 or from their last step, also if they are of different models or splits; print `step N` beside them, or use --metric-pattern")
         });
         disorder
             .into_iter()
             .chain(counted)
             .chain(restart)
             .chain(self.group_warning())
+            .chain(self.scatter_warning())
+    }
+
+    /// An unknown counter or timestamp before a result, as in `E12 loss`, gives each point a name of its own.
+    fn scatter_warning(&self) -> Option<String> {
+        const MIN_CURVES: usize = 4;
+        let mut by_form = BTreeMap::<String, Vec<&str>>::new();
+        for curve in self.curves.values() {
+            let start = curve.tag.split('_').next().unwrap_or_default();
+            if curve.first_step == curve.last_step && !is_result(start) && !start.contains('/') {
+                let form = curve.tag.replace(char::is_numeric, "");
+                by_form.entry(form).or_default().push(&curve.tag);
+            }
+        }
+        let names = by_form.values().find(|names| names.len() >= MIN_CURVES)?;
+        Some(format!(
+            "{} have one point each; if their number is a step or a time, use --metric-pattern",
+            listed(names.iter().copied())
+        ))
     }
 
     fn group_warning(&self) -> Option<String> {

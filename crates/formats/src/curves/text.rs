@@ -12,6 +12,7 @@ mod headings;
 mod mentions;
 mod order;
 mod position;
+mod prefix;
 mod simplify;
 mod stated;
 mod units;
@@ -222,7 +223,7 @@ impl TextCurves {
     }
 
     fn read_part(&mut self, line: &str) -> Vec<Scalar> {
-        let lower = normalized(line);
+        let lower = announcements::translated(normalized(&prefix::separated(line)));
         self.read_lone_counter(&lower);
         let may_have_result = may_have_result(lower.as_bytes());
         if !may_have_result && !has_named_fraction(lower.as_bytes()) {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::LineMetrics;
 use crate::curves::fields::Fields;
+use crate::curves::names::listed;
 use crate::curves::text::{TextCurves, plain_number};
 
 pub(super) const COUNTED_REDRAWS: &str = "--metric-pattern has no `step` and matches a progress bar, so its steps count how often the bar was drawn";
@@ -26,8 +27,8 @@ impl Replaced {
     }
 
     pub(super) fn warning(&self) -> Option<String> {
-        let names = Vec::from_iter(self.names.iter().map(String::as_str)).join(", ");
-        (!names.is_empty()).then(|| format!("--metric-pattern replaces the reading of ordinary lines, so the printed {names:.200} give no points; add patterns for those"))
+        let names = listed(self.names.iter().map(String::as_str));
+        (!names.is_empty()).then(|| format!("--metric-pattern replaces the reading of ordinary lines, so the printed {names} give no points; add patterns for those"))
     }
 }
 
@@ -74,6 +75,15 @@ impl LineMetrics {
 #[cfg(test)]
 mod tests {
     use super::super::{Line, LineMetrics};
+
+    #[test]
+    fn a_pattern_with_a_step_is_not_called_counted_in_a_later_attempt() {
+        let mut earlier = crate::curves::lines::Counting::default();
+        earlier.follow("x".to_owned(), 5);
+        let pattern = r"(?<step>\d) (?<x>\S+)".parse().unwrap();
+        let metrics = LineMetrics::only_patterns(vec![pattern]).counting(earlier);
+        assert_eq!(metrics.disorder(), [""; 0]);
+    }
 
     #[test]
     fn results_beside_a_match_and_counted_steps_are_named() {

@@ -2,8 +2,9 @@
 
 use super::LineMetrics;
 use super::patterns::COUNTED_REDRAWS;
-use crate::curves::names;
+use crate::curves::names::{self, listed};
 use crate::curves::steps::INVERTED;
+use crate::metric_pattern::MetricPattern;
 
 const COUNTED_DICTS: &str = "some printed dicts have no step, so the points of each name are numbered from 0, unless a log file such as trainer_state.json has their steps";
 const SEVERAL_TRIALS: &str = "this job's own curves are of several Hydra trials; compare the trials in its child runs, which `muster ls --all` lists";
@@ -50,12 +51,13 @@ impl LineMetrics {
         if self.steps.is_inverted || self.text.steps.is_inverted {
             return vec![INVERTED.to_owned()];
         }
-        let names = Vec::from_iter(self.mixtures.mixed.iter().map(String::as_str)).join(", ");
+        let names = listed(self.mixtures.mixed.iter().map(String::as_str));
         let mixed = (!names.is_empty()).then(|| {
-            format!("one step has several values of {names:.400}; if they are of different splits or groups, give them different names")
+            format!("one step has several values of {names}; if they are of different splits or groups, give them different names")
         });
         let is_counted = self.has_only_patterns
             && !self.has_counted_redraws
+            && !self.patterns.iter().all(MetricPattern::has_step)
             && self.counts.values().any(|count| *count > 1);
         let counted = is_counted.then(|| {
             "--metric-pattern has no `step` group, so its points are numbered from 0".to_owned()

@@ -1,6 +1,6 @@
 //! Which files may be logs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use regex::Regex;
@@ -44,6 +44,7 @@ pub fn may_hold_curves(path: &str) -> bool {
         "csv" | "tsv" | "jsonl" | "ndjson" | "log" => true,
         "txt" if is_named_like_result(path) => true,
         "json" if is_result(&stem_and_extension(path).0.to_ascii_lowercase()) => true,
+        "yaml" | "yml" => is_history(path),
         "txt" | "json" => is_named_like_log(path) || path.ends_with(TRAINER_STATE),
         _ => false,
     }
@@ -82,7 +83,37 @@ pub fn series_in(path: &str, text: &str) -> BTreeSet<String> {
     let results = names
         .into_iter()
         .filter(|name| is_result(&name.to_ascii_lowercase()));
-    results.collect()
+    let results = BTreeSet::from_iter(results);
+    if results.is_empty() {
+        series_in_any_format(path, text)
+    } else {
+        results
+    }
+}
+
+/// The results that recur with a fraction in a text whose counter recurs too, or the one that names a file of bare numbers.
+fn series_in_any_format(path: &str, text: &str) -> BTreeSet<String> {
+    const MIN_POINTS: usize = 3;
+    static FIELD: LazyLock<Regex> =
+        LazyLock::new(|| compiled(r#"(?-u)([A-Za-z][\w/@]*)['"]? ?[:=] *-?\d+(\.\d)?"#));
+    let name = stem_and_extension(path).0;
+    let is_numeric = |byte: u8| byte.is_ascii_whitespace() || b"0123456789.,;eE+-".contains(&byte);
+    // Wider rows are samples or a matrix.
+    let is_narrow = |line: &str| line.matches('.').count() <= 2;
+    let is_bare = text.bytes().all(is_numeric) && text.lines().all(is_narrow);
+    let mut counts = BTreeMap::<&str, usize>::new();
+    for found in FIELD.captures_iter(text) {
+        let key = found.get(1).map_or("", |key| key.as_str());
+        *counts.entry(key).or_default() += usize::from(found.get(2).is_some() || may_count(key));
+    }
+    counts.retain(|_, count| *count >= MIN_POINTS);
+    if !counts.keys().any(|key| may_count(key)) {
+        counts.clear();
+    }
+    let own = (is_bare && text.lines().count() >= MIN_POINTS).then_some(name);
+    let names = counts.into_keys().chain(own);
+    let results = names.filter(|name| is_result(&name.to_ascii_lowercase()));
+    results.map(str::to_owned).collect()
 }
 
 fn may_count(name: &str) -> bool {

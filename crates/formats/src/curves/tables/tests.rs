@@ -670,6 +670,15 @@ fn an_unread_history_is_noticed_in_each_layout_of_pandas() {
             "auc",
         ),
         ("history.csv", "auc\n0.75\n0.5\n", "auc"),
+        ("val_acc.csv", "1,0.25\n2,0.5\n3,0.75\n", "val_acc"),
+        ("val_acc.txt", "0.25\n0.5\n0.75\n", "val_acc"),
+        ("a.jsonl", &"{'epoch': 1, 'auc': 0.5}\n".repeat(3), "auc"),
+        (
+            "a.log",
+            &r#"INFO {"epoch": 1, "auc": 0.5}"#.repeat(3),
+            "auc",
+        ),
+        ("history.yaml", &"- epoch: 1\n  auc: 0.5\n".repeat(3), "auc"),
         ("log.csv", "loss,auc\n0.5,0.5\n0.25,0.75\n", "auc loss"),
         (
             "results.json",

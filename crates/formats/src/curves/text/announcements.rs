@@ -8,6 +8,27 @@ use crate::curves::names::{is_among, is_evaluation, parts};
 use crate::curves::series::BASELINE;
 use crate::curves::steps::Position;
 
+/// Below a heading with one of these, numbers are no results.
+const SETTINGS: &str = "config configuration settings args arguments options parameters params";
+
+/// As in `04 Jan 18:53 INFO valid result:` and `Test (900 samples):`, where the message starts with its split.
+fn is_labelled_heading(line: &str, split: &str) -> bool {
+    let starts_with_split = |text: &str| parts(text).find(|word| !is_noise(word)) == Some(split);
+    line.trim_end().ends_with(':')
+        && !parts(line).any(|word| is_among(word, SETTINGS))
+        && super::prefix::messages_of(line).any(starts_with_split)
+}
+
+/// A heading in Chinese, with its split in English.
+pub(super) fn translated(line: String) -> String {
+    let is_heading =
+        line.trim_end().ends_with(':') && !line.contains('.') && !super::COUNTER.is_match(&line);
+    let split = [("测试", "test"), ("验证", "validation")]
+        .into_iter()
+        .find(|(word, _)| is_heading && line.contains(word));
+    split.map_or(line, |(_, split)| format!("{split}:"))
+}
+
 /// As in `Best results so far:`.
 fn is_best_heading(words: &[&str]) -> bool {
     let is_plain = |word: &&str| is_among(word, "result results metrics performance scores so far");
@@ -73,7 +94,9 @@ impl TextCurves {
                 self.headings.set(None);
             }
         }
-        let Some(split) = words.iter().rfind(|word| is_evaluation(word)) else {
+        // In `test evaluation`, the first word is the more exact.
+        let splits = words.iter().rev().filter(|word| is_evaluation(word));
+        let Some(split) = splits.min_by_key(|word| word.starts_with("eval")) else {
             if line.contains("train") {
                 self.headings.set(None);
             } else if has_any(BASELINE) && words.len() <= 5 && line.trim_end().ends_with(':') {
@@ -86,7 +109,8 @@ impl TextCurves {
         if own.total.is_none() && self.epoch.is_none() && !has_any("saved saving") {
             self.step = self.step.max(own.step);
         }
-        let is_heading = words.len() <= 5 && !is_of_training && !is_end && !has_number;
+        let is_heading = words.len() <= 5 && !is_of_training && !is_end && !has_number
+            || !is_end && is_labelled_heading(line, split);
         self.headings.set(is_heading.then_some(split));
     }
 }

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::curves::names::listed;
 use crate::events::Scalar;
 
 #[derive(Debug, Default)]
@@ -64,9 +65,9 @@ impl Order {
                 && self.has_results;
             *first > 0 && is_periodic || lacks_last || first == last && self.fits_next_epoch(*first)
         });
-        let names = Vec::from_iter(leading.map(|(name, _)| name.as_str())).join(", ");
+        let names = listed(leading.map(|(name, _)| name.as_str()));
         (!names.is_empty()).then(|| {
-            format!("the values of {names:.400} seem to come before the line of their epoch or step; if so, they have that of the line before: print the counter first, or in the same line")
+            format!("the values of {names} seem to come before the line of their epoch or step; if so, they have that of the line before: print the counter first, or in the same line")
         })
     }
 
@@ -98,9 +99,9 @@ impl Order {
             seen.is_some_and(|seen| (1..self.epochs_seen).contains(seen))
                 || **count > 2 && **count == self.epochs_seen
         });
-        let names = Vec::from_iter(leading.map(|(name, _)| name.as_str())).join(", ");
+        let names = listed(leading.map(|(name, _)| name.as_str()));
         (!names.is_empty()).then(|| {
-            format!("the values of {names:.400} come before the line of their epoch, so their steps are up to one epoch too low; print the epoch first, or in the same line")
+            format!("the values of {names} come before the line of their epoch, so their steps are up to one epoch too low; print the epoch first, or in the same line")
         })
     }
 }

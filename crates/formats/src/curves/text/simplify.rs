@@ -15,9 +15,12 @@ use crate::curves::names::{is_among, is_result, is_split, parts};
 
 static TIME: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)(\d{1,4}[-/]\d\d?([-/]\d{2,4})?[ T]|\b[iwe]\d{4,8} )?\d\d?:\d\d(:\d\d([.,]\d+)?)?",
+        r"(?-u)(\d{1,4}[-/]\d\d?([-/]\d{2,4})?[ T]|\b[iwe]\d{4,8} |^\[?2\d(\d\d)?[01]\d[0-3]\d )?\d\d?:\d\d(:\d\d([.,]\d+)?)?|\b(\d{4}-\d\d-|[a-z]{3})\d\d[_t]\d\d-\d\d-\d\d\b|\b20\d{6}[_t-]\d{6}\b",
     )
 });
+/// `5-shot acc`. A name cannot start with a digit.
+static LEADING_NUMBER: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)(^|[ \t,|])((?:\d+-[a-z]+ )+)([a-z]\w*)( ?[:=]| +\d*\.\d)"));
 /// The level, module, function and line in the prefix of a logger.
 static LINE_NUMBER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
@@ -239,6 +242,16 @@ fn with_condition(found: &Captures<'_>) -> String {
     }
 }
 
+/// Moves the words of [`LEADING_NUMBER`] behind the name.
+fn with_numbers_last(found: &Captures<'_>) -> String {
+    let (whole, [before, words, name, after]) = found.extract();
+    let words = words.trim_end().replace('-', "").replace(' ', "_");
+    match is_result(name) {
+        true => format!("{before}{name}_{words}{after}"),
+        false => whole.to_owned(),
+    }
+}
+
 fn complement(found: &Captures<'_>) -> String {
     let (_, [before, whole, name]) = found.extract();
     let whole = if whole == "1" { "one" } else { "hundred" };
@@ -334,6 +347,7 @@ pub(super) fn simplified(line: &str) -> String {
         }
     });
     let line = COMPLEMENT.replace_all(&line, complement);
+    let line = LEADING_NUMBER.replace_all(&line, with_numbers_last);
     let line = NEGATED.replace_all(&line, "${1}neg_$2");
     let line = splits::beside_names(&line);
     let line = WINDOW.replace_all(&line, "${1}_last$2$3");

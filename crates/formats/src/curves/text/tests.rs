@@ -3,6 +3,7 @@ mod ignored;
 mod mentions;
 mod names;
 mod phrasings;
+mod prefixes;
 mod rounds;
 
 use super::*;

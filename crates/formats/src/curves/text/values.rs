@@ -369,7 +369,9 @@ fn name_of(written: &str, has_counter: bool) -> Option<String> {
     if let Some(at) = words.iter().rposition(|word| is_among(word, PROSE)) {
         // `change in loss` and `std of the reward` are other quantities than their last word.
         let link = at - usize::from(at > 0 && is_among(words[at], "the a an"));
-        let is_derived = link > 0 && is_among(words[link], "of in to from than");
+        let is_derived = link > 0
+            && (is_among(words[link], "of in to from than")
+                || words[link] == "at" && is_result(words[link - 1]));
         let qualifier = is_derived.then(|| [words[link - 1], words[link]]);
         words.splice(..=at, qualifier.into_iter().flatten());
         words.retain(|_| has_counter);

@@ -1,0 +1,66 @@
+//! A logging prefix changes neither names nor steps.
+
+use super::read;
+use crate::curves::text::TextCurves;
+
+/// `#` is the epoch.
+const PREFIXES: [&str; 17] = [
+    "04 Jan 18:53    INFO ",
+    "Mon Jan  4 18:53:2# 2027 ",
+    "01/04 06:53:2# PM ",
+    "I0104 18:53:20.566 14023 main.py:40] ",
+    "[01/04 18:53:20 d2.engine]: ",
+    "01/04/2027 18:53:20 - INFO - __main__ - ",
+    "2027-01-04 18:53:20.566 | INFO     | __main__:main:40 - ",
+    "[2027-01-04 18:53:20 swin](main.py 40): INFO ",
+    "2027-01-04 18:53:20,566 P2 INFO ",
+    "2027-01-04 18:53:20,566 Thread-# INFO ",
+    "18:53:20 MainProcess INFO ",
+    "(worker pid=4312) ",
+    "[rank0]: ",
+    "Jan04_18-53-2# ",
+    "2027-01-04_18-53-2# ",
+    "20270104T18532# ",
+    "270104 18:53:2# ",
+];
+
+#[test]
+fn results_and_headings_are_read_after_any_prefix() {
+    let log = |prefix: &str| {
+        let lines = "Epoch #\ntrain loss: 0.#1\nValidation:\nacc: 0.#2\nTest result:\nacc: 0.#3";
+        let lines = String::from_iter(lines.lines().map(|line| format!("{prefix}{line}\n")));
+        lines.replace('#', "1") + &lines.replace('#', "2")
+    };
+    let expected = read(&log(""));
+    let wrong = PREFIXES.map(|prefix| (prefix, read(&log(prefix))));
+    let wrong = Vec::from_iter(wrong.iter().filter(|(_, points)| *points != expected));
+    assert!(wrong.is_empty(), "{expected}: {wrong:#?}");
+}
+
+#[test]
+fn single_points_whose_names_differ_in_a_number_get_a_warning() {
+    for (form, count) in [("E# loss 0.#", 1), ("top#_acc 0.#", 0)] {
+        let mut curves = TextCurves::new(false);
+        for number in ["1", "2", "3", "4"] {
+            curves.read(&form.replace('#', number));
+        }
+        assert_eq!(curves.warnings().count(), count, "{form}");
+    }
+}
+
+#[test]
+fn a_final_test_has_its_own_curve_under_any_heading() {
+    for (validation, test) in [
+        ("Validation:", "Test (900 samples):"),
+        (
+            "Validation:",
+            "Test results for model A on cifar10, seed 1:",
+        ),
+        ("Running val evaluation", "Running test evaluation"),
+        ("验证集结果：", "测试集结果："),
+    ] {
+        let log =
+            format!("epoch 1 loss 2\n{validation}\nacc: 0.5\nepoch 2 loss 1\n{test}\nacc: 0.75");
+        assert_eq!(read(&log), "loss@1=2 acc@1=0.5 loss@2=1 test/acc@2=0.75");
+    }
+}
