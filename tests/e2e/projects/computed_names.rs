@@ -124,3 +124,54 @@ fn two_names_of_one_temporary_file_in_the_command_get_a_warning() {
     let said = ran(&node, &root, "sh t.sh /tmp/m.pt /var/tmp/m.pt", &[]).said;
     assert!(said.contains("can be the same path"), "{said}");
 }
+
+#[test]
+fn variables_are_named_however_the_code_that_reads_them_is_reached() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let files = [
+        ("exp/fit.py", "import os\nos.getenv('FOLD')"),
+        ("exp/Makefile", "all:\n\tpython3 fit.py"),
+        ("exp.mk", "all:\n\tpython3 exp/fit.py"),
+        ("Makefile", "include exp.mk"),
+        ("test.mk", "ifdef FOLD\nendif\nall:"),
+        ("list.sh", "head -1 commands.txt | bash"),
+        ("name.sh", "python3 exp/$1.py"),
+        ("module.py", "import_module('exp.' + name)"),
+        ("exec.py", "exec(open(name).read())"),
+        ("hocon.py", "parse_file('app.conf')"),
+        ("app.conf", "lr = ${?FOLD}"),
+        ("template.py", "expandvars(open('paths.txt').read())"),
+        ("paths.txt", "data/$FOLD"),
+        ("plain.sh", "echo FOLD 1\npython3 plain.py $1"),
+        ("plain.py", "import_module('json')\nmodel.eval()"),
+    ];
+    let root = checkout(&lab, &files);
+    let scripts = "list.sh name.sh module.py exec.py hocon.py template.py plain.sh".split(' ');
+    let makes = ["make", "make -f exp.mk", "make -C exp", "make -f test.mk"];
+    for line in scripts
+        .map(|name| format!("true {name}"))
+        .chain(makes.map(str::to_owned))
+    {
+        let line = format!("--env-mode none {line}");
+        let said = ran(&node, &root, &line, &[("FOLD", "2")]).said;
+        let is_named = said.contains("--env FOLD");
+        assert_eq!(is_named, !line.contains("plain"), "{line}: {said}");
+    }
+}
+
+#[test]
+fn credentials_in_a_dotenv_file_that_git_does_not_ignore_get_a_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (text, ignored, is_warned) in [
+        ("export HUB_TOKEN=abc123", "", true),
+        ("HUB_TOKEN=abc123", ".env", false),
+        ("HUB_TOKEN=\nRATE=1", "", false),
+    ] {
+        let root = checkout(&lab, &[(".env", text), (".gitignore", ignored)]);
+        let said = ran(&node, &root, "true", &[]).said;
+        assert_eq!(said.contains("HUB_TOKEN"), is_warned, "{said}");
+        assert!(!said.contains("abc123"), "{said}");
+    }
+}

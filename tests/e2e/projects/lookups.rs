@@ -318,6 +318,9 @@ fn variables_that_a_shell_script_reads_without_their_dollar_sign_are_named() {
         "awk 'BEGIN { print ENVIRON[\"FOLD\"] }'",
         "name=FOLD\necho ${!name}",
         "echo $((2 * FOLD))",
+        "[[ -v FOLD ]]",
+        "env | grep -q ^FOLD=",
+        "perl -e 'print $ENV{FOLD}'",
     ] {
         let root = checkout(&lab, &[("t.sh", script)]);
         let said = ran(&node, &root, "bash t.sh", &[("FOLD", "2")]).said;

@@ -38,6 +38,7 @@ pub(crate) use active::{
 pub(crate) use describe::python_for;
 pub(crate) use imports::Code;
 pub(crate) use live::active_python;
+pub(crate) use shell::Make;
 
 /// What `--env-mode` says.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]

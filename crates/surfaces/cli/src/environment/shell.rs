@@ -1,7 +1,7 @@
 //! The shell code that a command runs, as far as it shows which environment the command uses.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::requirements::joined;
 
@@ -110,19 +110,54 @@ fn shebang(program: &Path) -> String {
         .to_owned()
 }
 
+/// A call of `make`.
+pub(crate) struct Make<'a> {
+    /// In which it runs its rules.
+    pub(crate) directory: PathBuf,
+    pub(crate) file: PathBuf,
+    goals: BTreeSet<&'a str>,
+}
+
+impl<'a> Make<'a> {
+    pub(crate) fn of(start: &Path, command: impl IntoIterator<Item = &'a str>) -> Option<Self> {
+        let mut words = command.into_iter();
+        words.next().filter(|program| *program == "make")?;
+        let (mut directory, mut name, mut goals) = (start.to_owned(), None, BTreeSet::new());
+        while let Some(word) = words.next() {
+            let (option, attached) = match word.split_once('=') {
+                Some((option, value)) => (option, Some(value)),
+                None => (word, None),
+            };
+            match option {
+                "-C" | "--directory" => directory.push(attached.or_else(|| words.next())?),
+                "-f" | "--file" | "--makefile" => name = attached.or_else(|| words.next()),
+                _ if word.starts_with('-') || attached.is_some() => {}
+                goal => drop(goals.insert(goal)),
+            }
+        }
+        let usual = ["GNUmakefile", "makefile", "Makefile"];
+        let name = name.or_else(|| {
+            usual
+                .into_iter()
+                .find(|name| directory.join(name).is_file())
+        })?;
+        Some(Self {
+            file: directory.join(name),
+            directory,
+            goals,
+        })
+    }
+}
+
 /// The Makefile of a `make` command.
 fn makefile(start: &Path, command: &[String]) -> Option<String> {
-    let (_, arguments) = command
-        .split_first()
-        .filter(|(program, _)| *program == "make")?;
-    let text = formats::text::read(&start.join("Makefile")).ok()?; // make reports that.
-    let goals = arguments
-        .iter()
-        .filter(|word| !word.starts_with('-') && !word.contains('='));
-    Some(without_other_rules(
-        &text,
-        goals.map(String::as_str).collect(),
-    ))
+    let make = Make::of(start, command.iter().map(String::as_str))?;
+    let text = formats::text::read(&make.file).ok()?; // make reports that.
+    let rules = without_other_rules(&text, make.goals);
+    Some(match make.directory.strip_prefix(start) {
+        Ok(below) if below != Path::new("") => format!("cd {}\n{rules}", below.display()),
+        _ => rules,
+    })
 }
 
 /// Leaves out the rules that no goal leads to. Those with a pattern or a variable in their target stay.

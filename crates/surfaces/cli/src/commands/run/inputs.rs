@@ -8,6 +8,7 @@ mod build_rules;
 mod checkout_name;
 mod chosen;
 mod command;
+mod credentials;
 mod directories;
 pub(super) mod earlier;
 mod file_system;
@@ -85,6 +86,8 @@ struct Scan<'a> {
     read: BTreeSet<PathBuf>,
     read_by_libraries: BTreeSet<PathBuf>,
     written: BTreeSet<PathBuf>,
+    /// Small submitted files that the code names. They may be templates.
+    texts: BTreeSet<PathBuf>,
     /// The first path or expression that depends on the name of the checkout.
     use_of_name: Option<String>,
     variables: BTreeSet<String>,
@@ -133,6 +136,7 @@ pub(super) fn named_by(
         scan.all_files();
     }
     scan.add_earlier_models(&request.command);
+    scan.add_variables_of_unnamed_code();
     scan.add_dotenv();
     scan.add_plugins();
     scan.add_cached_files();
@@ -159,6 +163,7 @@ pub(super) fn named_by(
             .then(|| "PYTHONPATH".to_owned()),
     );
     let mut warnings = variable_warnings(&(&scan.variables - &scan.assigned));
+    warnings.extend(credentials::dotenv_warning(code));
     warnings.extend(scan.file_time_warning(request));
     warnings.extend(scan.order_warning(request));
     warnings.extend(scan.hard_link_warning());
@@ -204,6 +209,7 @@ impl<'a> Scan<'a> {
             read: BTreeSet::new(),
             read_by_libraries: BTreeSet::new(),
             written: BTreeSet::new(),
+            texts: BTreeSet::new(),
             use_of_name: None,
             variables: BTreeSet::new(),
             assigned: BTreeSet::new(),
@@ -278,6 +284,7 @@ impl<'a> Scan<'a> {
             "config",
             "properties",
             "args",
+            "mk",
         ]
         .contains(&extension(&path))
             || is_script(&path);

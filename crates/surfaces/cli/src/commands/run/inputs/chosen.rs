@@ -1,10 +1,43 @@
-//! Settings that the code chooses by a computed name, as in `configs/{name}.yaml`. Any file of that form may be the one.
+//! Settings and code that are chosen by a computed name, as in `configs/{name}.yaml`. Any file of that form may be the one.
 
 use std::path::{Path, PathBuf};
 
 use super::patterns::entries_of;
 use super::source::{extension, source_of};
-use super::{MAX_JSON_BYTES, Scan};
+use super::{MAX_FILE_BYTES, MAX_FILES, MAX_JSON_BYTES, Scan};
+
+/// These run the module or the code that their first argument names.
+const LOADERS: [&str; 5] = [
+    "import_module(",
+    "__import__(",
+    "run_module(",
+    "run_path(",
+    " exec(",
+];
+/// These run the commands in their input.
+const RUNNERS: [&str; 5] = ["| bash", "|bash", "| sh ", "xargs ", "parallel "];
+
+/// Whether a module or script starts code whose name it does not state.
+fn starts_unnamed_code(kind: &str, text: &str) -> bool {
+    let is_computed = |arguments: &str| {
+        let mut parts = arguments.splitn(3, ['"', '\'']);
+        parts.next() != Some("") || !parts.nth(1).unwrap_or_default().starts_with([')', ','])
+    };
+    let is_computed_script = |word: &str| {
+        let name = word.rsplit('/').next().unwrap_or(word);
+        name.contains('$') && ["py", "sh"].contains(&extension(Path::new(name)))
+    };
+    let lines = text.lines().filter_map(|line| line.split('#').next());
+    lines
+        .map(|line| format!(" {line} "))
+        .any(|line| match kind {
+            "py" => (LOADERS.iter()).any(|call| line.split(call).skip(1).any(is_computed)),
+            _ => {
+                RUNNERS.iter().any(|runner| line.contains(runner))
+                    || line.split([' ', '"']).any(is_computed_script)
+            }
+        })
+}
 
 impl Scan<'_> {
     /// The files with this extension in the directory `below`, which starts at the script's directory or at the start directory.
@@ -39,6 +72,28 @@ impl Scan<'_> {
                     self.add_variables_of(&source_of(&file).1);
                 }
             }
+        }
+    }
+
+    /// Notes the variables of all submitted scripts, if any of them may be started.
+    pub(super) fn add_variables_of_unnamed_code(&mut self) {
+        let mut sources = self.files.iter().map(|file| source_of(file));
+        if !sources.any(|(kind, text)| starts_unnamed_code(kind, &text)) {
+            return;
+        }
+        let paths = self
+            .code
+            .captured_paths()
+            .map(|path| self.code.root.join(path));
+        let others = paths.filter(|path| {
+            ["py", "sh"].contains(&extension(path))
+                && !self.files.contains(path)
+                && path
+                    .metadata()
+                    .is_ok_and(|file| file.len() <= MAX_FILE_BYTES)
+        });
+        for path in Vec::from_iter(others.take(MAX_FILES)) {
+            self.add_variables_of(&source_of(&path).1);
         }
     }
 

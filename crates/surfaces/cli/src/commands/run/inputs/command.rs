@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use api::SubmitRequest;
 
-use super::{MAX_FILES, MAX_NAMED, Scan};
+use super::{MAX_FILES, MAX_NAMED, Scan, normalized};
+use crate::environment::Make;
 
 /// The command with its parameters filled in, and once more with each value that the sweep lists.
 pub(super) fn commands(request: &SubmitRequest, sweep: &str) -> BTreeSet<Vec<String>> {
@@ -73,8 +74,13 @@ impl Scan<'_> {
                 }
             }
         }
-        if command.first().is_some_and(|program| program == "make") {
-            self.files.push(start.join("Makefile"));
+        self.follow_make(command.iter().map(String::as_str));
+    }
+
+    pub(super) fn follow_make<'a>(&mut self, command: impl Iterator<Item = &'a str>) {
+        if let Some(make) = Make::of(&self.start, command) {
+            self.add_place(&make.directory);
+            self.add_file(normalized(&make.file));
         }
     }
 }

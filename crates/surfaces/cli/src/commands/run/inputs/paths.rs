@@ -1,9 +1,10 @@
 //! Decides whether a text in the code is the path of an input.
 
+use std::fs::Metadata;
 use std::path::{Path, PathBuf};
 
 use super::lines::{context_of, has_output_word, is_loaded, is_output_in};
-use super::{MAX_FILES, Scan, normalized, patterns};
+use super::{MAX_FILES, MAX_JSON_BYTES, Scan, normalized, patterns};
 
 impl Scan<'_> {
     /// Notes a text that may be a relative path. `context` shows whether the code writes to it.
@@ -63,6 +64,10 @@ impl Scan<'_> {
             self.written.insert(path);
         } else if self.is_submitted(&path) {
             self.follow(&path);
+            let is_small = |file: Metadata| file.is_file() && file.len() <= MAX_JSON_BYTES;
+            if self.texts.len() < MAX_FILES && path.metadata().is_ok_and(is_small) {
+                self.texts.insert(path.clone());
+            }
             if is_listed {
                 self.follow_settings_in(&path);
             }

@@ -121,6 +121,11 @@ fn with_wildcards(template: &str) -> Option<String> {
 impl Scan<'_> {
     /// Notes the files that a pattern without a fixed directory finds, such as `*.csv`, and that are not submitted.
     pub(super) fn glob(&mut self, directory: &Path, pattern: &str) {
+        // A class of characters may be any.
+        let fixed = pattern
+            .split('[')
+            .map(|piece| piece.split_once(']').map_or(piece, |(_, rest)| rest));
+        let pattern = &Vec::from_iter(fixed).join("?");
         let below = pattern.trim_start_matches("./").trim_start_matches("../");
         let base = normalized(&self.start.join(&pattern[..pattern.len() - below.len()]));
         let parts = Vec::from_iter(below.split('/'));

@@ -9,7 +9,7 @@ use crate::commands::run::included::{normalized, relative};
 /// What scripts write for the directory in which they start.
 const HERE: [&str; 4] = ["PWD", "pwd", "SLURM_SUBMIT_DIR", "PBS_O_WORKDIR"];
 
-const SHELLS: [&str; 5] = ["sh", "bash", "zsh", "source", "."];
+const SHELLS: [&str; 7] = ["sh", "bash", "zsh", "source", ".", "include", "-include"];
 /// A bare word after these commands is no input, even if a directory has its name.
 const NO_INPUTS: [&str; 7] = ["echo", "printf", "mkdir", "rm", "module", "conda", "pip"];
 
@@ -178,6 +178,7 @@ impl Scan<'_> {
         let words = command.split([' ', '\t', '=', '"', '\'']);
         let words = Vec::from_iter(words.filter(|word| !word.is_empty()));
         let end_of_names = words.iter().position(|word| NO_INPUTS.contains(word));
+        self.follow_make(words.iter().copied());
         let searches_start = words.windows(2).any(|pair| pair == ["find", "."])
             && !words.iter().any(|word| ["-delete", "rm"].contains(word));
         for pair in words.windows(2).filter(|_| searches_start) {

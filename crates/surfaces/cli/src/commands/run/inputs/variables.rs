@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::credentials::is_credential;
 use super::lines::identifier;
 use super::source::source_of;
 use super::{MAX_FILE_BYTES, Scan};
@@ -61,18 +62,6 @@ const PROVIDED_PREFIXES: [&str; 8] = [
     "LC_",
     "XDG_",
     "BASH",
-];
-/// A part of the name ends in one, as in `APIKEY` but not in `KEYPOINTS` or `MAX_TOKENS`.
-const CREDENTIAL_WORDS: [&str; 9] = [
-    "TOKEN",
-    "KEY",
-    "KEYS",
-    "SECRET",
-    "SECRETS",
-    "PASSWORD",
-    "PASSWD",
-    "CREDENTIAL",
-    "CREDENTIALS",
 ];
 
 /// Python that has none of these reads no variable.
@@ -179,8 +168,11 @@ impl Scan<'_> {
             self.variables.extend(exported().filter(is_used));
         }
         if modules.iter().any(|text| reads_any_name(text)) {
-            let is_word =
-                |name: &String| sources.iter().any(|(_, text)| has_identifier(text, name));
+            let templates = Vec::from_iter(self.texts.iter().map(|file| source_of(file)));
+            let is_word = |name: &String| {
+                sources.iter().any(|(_, text)| has_identifier(text, name))
+                    || templates.iter().any(|(_, text)| is_mentioned(name, text))
+            };
             self.variables.extend(exported().filter(is_word));
         }
         if modules.iter().any(|text| reads_computed_name(text)) {
@@ -327,13 +319,15 @@ pub(super) fn names_in_python(text: &str) -> Vec<String> {
     Vec::from_iter(exported().filter(is_selected))
 }
 
-/// The words of a shell script that may name a variable without `$`: in arithmetic, after `printenv`, in awk, or through `${!name}`.
+/// The words of a shell script that may name a variable without `$`: in arithmetic, a test or another language, or through `${!name}`.
 pub(super) fn bare_names_in_shell(text: &str) -> impl Iterator<Item = String> {
     let is_indirect = text.contains("${!");
     let lines = text.lines().filter(move |line| {
-        let reads = ["printenv", "ENVIRON[", "(("]
-            .iter()
-            .any(|form| line.contains(form));
+        let reads = [
+            "printenv", "env |", "env|", "ENV", "((", " -v ", "ifdef ", "ifndef ", "${?",
+        ]
+        .iter()
+        .any(|form| line.contains(form));
         (is_indirect || reads) && !line.trim_start().starts_with('#')
     });
     let words = lines.flat_map(|line| {
@@ -359,13 +353,6 @@ fn settings_fields(text: &str) -> Vec<&str> {
     fields
 }
 
-fn has_password(url: &str) -> bool {
-    let login = url
-        .split_once("://")
-        .and_then(|(_, rest)| rest.split('/').next()?.rsplit_once('@'));
-    login.is_some_and(|(login, _)| login.contains(':'))
-}
-
 pub(super) fn variable_warnings(names: &BTreeSet<String>) -> Vec<String> {
     let is_provided = |name: &str| {
         let is_listed = PROVIDED.split_ascii_whitespace().any(|known| known == name);
@@ -378,11 +365,8 @@ pub(super) fn variable_warnings(names: &BTreeSet<String>) -> Vec<String> {
     let exported = names.iter().filter(|name| {
         !is_provided(name) && std::env::var_os(name).is_some_and(|value| !value.is_empty())
     });
-    let (credentials, settings): (Vec<_>, Vec<_>) = exported.partition(|name| {
-        let mut parts = name.split(|letter: char| !letter.is_ascii_alphabetic());
-        parts.any(|part| CREDENTIAL_WORDS.iter().any(|word| part.ends_with(word)))
-            || std::env::var(name).is_ok_and(|value| has_password(&value))
-    });
+    let (credentials, settings): (Vec<_>, Vec<_>) =
+        exported.partition(|name| is_credential(name, &std::env::var(name).unwrap_or_default()));
     let warning = |(names, option, first): (Vec<&String>, &str, &str)| {
         let options = Vec::from_iter(names.iter().map(|name| format!("{option} {name}"))).join(" ");
         let names = Vec::from_iter(names.into_iter().cloned()).join(", ");
