@@ -17,6 +17,7 @@ const COMMENTS: &str = "best better improv sav skip overflow checkpoint stop pat
 /// Another label in one of these fields is another result. In a field such as `stage`, it may continue the curve.
 const SUBJECTS: &str = "model models arch architecture backbone network net classifier estimator method algo algorithm variant \
     dataset data corpus benchmark env environment site center hospital experiment exp config baseline name fold seed trial run";
+const REMARK: &str = "preceding line";
 const BLANKS: &str = "nan inf infinity none null";
 
 /// `'site': 'a'`, `"train": false` or `site=a`.
@@ -33,6 +34,8 @@ static HEADING: LazyLock<Regex> =
 #[derive(Debug, Default)]
 pub(super) struct Labels {
     heading: Option<[String; 2]>,
+    /// The split that the previous line named, if it had no results.
+    remark: Option<&'static str>,
     /// By curve and field, the labels in the order of their first use.
     seen: BTreeMap<[String; 2], Vec<String>>,
     pub(super) warning: Option<String>,
@@ -46,6 +49,8 @@ impl Labels {
         {
             self.heading = Some(found.extract().1.map(str::to_owned));
         }
+        let own = split_in(line);
+        let above = std::mem::replace(&mut self.remark, own.filter(|_| curves.is_empty()));
         if curves.is_empty() || self.warning.is_some() || line.len() > MAX_COUNTED_LINE_BYTES {
             return;
         }
@@ -54,7 +59,14 @@ impl Labels {
             .chain(NUMBERED.captures_iter(line))
             .map(|found| found.extract().1.map(str::to_owned));
         let ending = ["ending".to_owned(), format!("`{}`", ending_of(line))];
-        let fields = fields.chain(self.heading.clone()).chain([ending]);
+        // A line with an epoch follows the evaluation of the one before.
+        let remark =
+            above.filter(|_| own.is_none() && !line.to_ascii_lowercase().contains("epoch"));
+        let remark = remark.map(|split| [REMARK, split].map(str::to_owned));
+        let fields = fields
+            .chain(self.heading.clone())
+            .chain([ending])
+            .chain(remark);
         for (field, label) in BTreeMap::from_iter(fields.map(<(_, _)>::from)) {
             for curve in curves {
                 self.add(curve, &field, &label);
@@ -78,10 +90,11 @@ impl Labels {
             return;
         }
         let lower = field.to_ascii_lowercase();
-        let is_subject = is_among(
-            lower.trim_end_matches("_name").trim_end_matches("_id"),
-            SUBJECTS,
-        );
+        let is_subject = field == REMARK
+            || is_among(
+                lower.trim_end_matches("_name").trim_end_matches("_id"),
+                SUBJECTS,
+            );
         let change = if labels.iter().any(|known| known == label) {
             Some(format!("alternates between {:.200}", labels.join(", ")))
         } else {
@@ -93,6 +106,16 @@ impl Labels {
         });
         labels.push(label.to_owned());
     }
+}
+
+/// `None` if the line names neither of the splits for evaluation, or both.
+fn split_in(line: &str) -> Option<&'static str> {
+    static SPLIT: LazyLock<Regex> =
+        LazyLock::new(|| compiled(r"(?i-u)\b(?:(test(?:ing)?)|val|valid(?:ation|ating)?|dev)\b"));
+    let found = SPLIT.captures_iter(line);
+    let mut splits = found.map(|found| found.get(1).map_or("validation", |_| "test"));
+    let first = splits.next()?;
+    splits.all(|other| other == first).then_some(first)
 }
 
 fn is_comment(text: &str) -> bool {

@@ -47,6 +47,25 @@ mod tests {
     }
 
     #[test]
+    fn results_below_remarks_on_different_splits_are_noticed() {
+        for (last, count) in [("test", 1), ("val", 0)] {
+            let log = format!(
+                "epoch 1 loss 2\nLoaded 5 validation samples\nacc: 0.5\nepoch 2 loss 1\nLoaded 9 {last} samples\nacc: 0.75\n"
+            );
+            let mut metrics = LineMetrics::default();
+            for text in log.lines() {
+                metrics.read(Line {
+                    text,
+                    is_stdout: true,
+                    is_redrawn: false,
+                    at_ms: 0,
+                });
+            }
+            assert_eq!(metrics.disorder().len(), count, "{last}");
+        }
+    }
+
+    #[test]
     fn groups_that_share_a_curve_are_noticed_in_every_form() {
         for (form, is_mixed) in [
             ("epoch O site I auc 0.I", true),

@@ -244,6 +244,7 @@ impl TextCurves {
             self.steps.compare_progress(counters.own, epochs);
         }
         let current = self.epoch;
+        let rest = self.headings.without_prefix(rest);
         let rest = self.headings.label_best(rest, counters.own, current);
         let scalars = self.read_results(&counters, &rest, is_of_keras(&lower));
         self.follows_result = !scalars.is_empty();

@@ -11,12 +11,14 @@ use crate::curves::steps::Position;
 /// Below a heading with one of these, numbers are no results.
 const SETTINGS: &str = "config configuration settings args arguments options parameters params";
 
-/// As in `04 Jan 18:53 INFO valid result:` and `Test (900 samples):`, where the message starts with its split.
-fn is_labelled_heading(line: &str, split: &str) -> bool {
+/// As in `04 Jan 18:53 INFO valid result:` and `Test (900 samples):`, where the message starts with its split. Returns the text before that.
+fn prefix_of_heading<'a>(line: &'a str, split: &str) -> Option<&'a str> {
     let starts_with_split = |text: &str| parts(text).find(|word| !is_noise(word)) == Some(split);
-    line.trim_end().ends_with(':')
-        && !parts(line).any(|word| is_among(word, SETTINGS))
-        && super::prefix::messages_of(line).any(starts_with_split)
+    let is_heading =
+        line.trim_end().ends_with(':') && !parts(line).any(|word| is_among(word, SETTINGS));
+    let messages =
+        super::prefix::messages_of(line).filter(|text| is_heading && starts_with_split(text));
+    line.strip_suffix(messages.last()?)
 }
 
 /// A heading in Chinese, with its split in English.
@@ -109,8 +111,10 @@ impl TextCurves {
         if own.total.is_none() && self.epoch.is_none() && !has_any("saved saving") {
             self.step = self.step.max(own.step);
         }
-        let is_heading = words.len() <= 5 && !is_of_training && !is_end && !has_number
-            || !is_end && is_labelled_heading(line, split);
-        self.headings.set(is_heading.then_some(split));
+        let prefix = prefix_of_heading(line, split).filter(|_| !is_end);
+        let is_heading = words.len() <= 5 && !is_of_training && !is_end && !has_number;
+        self.headings
+            .set((is_heading || prefix.is_some()).then_some(split));
+        self.headings.set_prefix(prefix.unwrap_or_default());
     }
 }

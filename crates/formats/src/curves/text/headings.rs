@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::curves::names::{is_split, parts};
 use crate::curves::steps::Position;
 
 pub(super) const BEST: &str = "best";
@@ -11,6 +12,8 @@ const MAX_NAMES: usize = 256;
 #[derive(Debug)]
 struct Heading {
     split: String,
+    /// Its logging prefix without digits, if that has a split too, as the name of a function `train` has.
+    prefix: String,
     /// Of the results below it so far.
     names: BTreeSet<String>,
     /// The lines below it count their own batches.
@@ -28,9 +31,40 @@ impl Headings {
     pub(super) fn set(&mut self, split: Option<&str>) {
         self.current = split.map(|split| Heading {
             split: split.to_owned(),
+            prefix: String::new(),
             names: BTreeSet::new(),
             has_batches: false,
         });
+    }
+
+    pub(super) fn set_prefix(&mut self, prefix: &str) {
+        if let Some(heading) = self
+            .current
+            .as_mut()
+            .filter(|_| parts(prefix).any(is_split))
+        {
+            heading.prefix = prefix.replace(char::is_numeric, "");
+        }
+    }
+
+    /// What a line shares with the start of its heading says nothing about its split.
+    pub(super) fn without_prefix(&self, line: String) -> String {
+        // The next heading keeps its own.
+        let heading = self
+            .current
+            .as_ref()
+            .filter(|_| !line.trim_end().ends_with(':'));
+        let prefix = heading.map_or("", |heading| &heading.prefix);
+        let mut letters = line
+            .char_indices()
+            .filter(|(_, letter)| !letter.is_numeric());
+        let mut expected = prefix.chars();
+        let has_prefix =
+            expected.all(|own| letters.next().is_some_and(|(_, letter)| letter == own));
+        match letters.next().filter(|_| has_prefix && !prefix.is_empty()) {
+            Some((at, _)) => format!("| {}", &line[at..]),
+            None => line,
+        }
     }
 
     /// Moves the heading `Best result:` into the line below it, if that names an epoch up to the `current` one.

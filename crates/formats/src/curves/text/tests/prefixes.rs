@@ -4,7 +4,7 @@ use super::read;
 use crate::curves::text::TextCurves;
 
 /// `#` is the epoch.
-const PREFIXES: [&str; 17] = [
+const PREFIXES: [&str; 19] = [
     "04 Jan 18:53    INFO ",
     "Mon Jan  4 18:53:2# 2027 ",
     "01/04 06:53:2# PM ",
@@ -17,6 +17,8 @@ const PREFIXES: [&str; 17] = [
     "2027-01-04 18:53:20,566 Thread-# INFO ",
     "18:53:20 MainProcess INFO ",
     "(worker pid=4312) ",
+    "(train_fn pid=4312) ",
+    "2027-01-04 18:53:20.566 | INFO     | __main__:train:4# - ",
     "[rank0]: ",
     "Jan04_18-53-2# ",
     "2027-01-04_18-53-2# ",
