@@ -13,13 +13,18 @@ use crate::error::Error;
 
 /// A copy of the index without these marks, if any file has one. Files that a sparse checkout lacks keep theirs.
 pub(super) fn unmarked_index(directory: &Path) -> Result<Option<TempPath>, Error> {
-    let listed = git(directory, &["ls-files", "-z", "-v"], LISTING_LIMIT_BYTES)?;
+    let listed = git(
+        directory,
+        &["ls-files", "-z", "-v", "--stage"],
+        LISTING_LIMIT_BYTES,
+    )?;
     let mut marked = Vec::new();
     for record in listed.split(|byte| *byte == 0) {
-        if let [b'S' | b's' | b'h', b' ', path @ ..] = record
+        if let [b'S' | b's' | b'h', b' ', entry @ ..] = record
+            && let Some(path) = entry.splitn(2, |byte| *byte == b'\t').nth(1)
             && directory.join(OsStr::from_bytes(path)).is_file()
         {
-            marked.extend([path, b"\0"].concat());
+            marked.extend([entry, b"\0"].concat());
         }
     }
     if marked.is_empty() {
@@ -32,16 +37,26 @@ pub(super) fn unmarked_index(directory: &Path) -> Result<Option<TempPath>, Error
         ANSWER_LIMIT_BYTES,
     )?;
     let index = directory.join(OsStr::from_bytes(index.trim_ascii_end()));
-    let copy = tempfile::NamedTempFile::new()
-        .and_then(|copy| std::fs::copy(&index, &copy).map(|_| copy.into_temp_path()));
-    let copy = copy.map_err(|source| failed(&index, source))?;
-    for mark in ["--no-skip-worktree", "--no-assume-unchanged"] {
-        let arguments = [&PLAIN_INDEX[..], &["update-index", mark, "-z", "--stdin"]].concat();
+    let copy = copy_with_time(&index).map_err(|source| failed(&index, source))?;
+    // New entries have no marks, and no sizes and times that could hide a change.
+    for (options, stdin) in [
+        (["-z", "--index-info"], &marked[..]),
+        (["-q", "--refresh"], &[]),
+    ] {
+        let arguments = [&PLAIN_INDEX[..], &["update-index", "--unmerged"], &options].concat();
         let input = Input {
-            stdin: &marked,
+            stdin,
             index: Some(&copy),
         };
         git_with(directory, &arguments, ANSWER_LIMIT_BYTES, input)?;
     }
     Ok(Some(copy))
+}
+
+/// git compares the content of files that are as new as their index.
+fn copy_with_time(index: &Path) -> std::io::Result<TempPath> {
+    let copy = tempfile::NamedTempFile::new()?;
+    std::fs::copy(index, &copy)?;
+    copy.as_file().set_modified(index.metadata()?.modified()?)?;
+    Ok(copy.into_temp_path())
 }
