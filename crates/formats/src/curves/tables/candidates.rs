@@ -172,9 +172,22 @@ fn json_series(path: &str, text: &str) -> Vec<String> {
 /// All columns, if one may be a counter and rises from row to row, or if the rows of a log need none.
 fn column_series(path: &str, text: &str) -> Vec<String> {
     let rows = Vec::from_iter(table::rows(text, table::delimiter_of(text)));
-    let Some((header, rows)) = rows.split_first().filter(|(_, rows)| rows.len() > 1) else {
+    let Some((header, rows)) = rows.split_first() else {
         return Vec::new();
     };
+    // Each row is a curve, and the header counts its points.
+    let steps = Vec::from_iter(
+        header
+            .cells()
+            .skip(1)
+            .map_while(|cell| cell.parse::<u64>().ok()),
+    );
+    if steps.len() > 2 && steps.is_sorted() && is_named_like_log(path) {
+        return Vec::from_iter(rows.iter().map(|row| row.text(0).to_owned()));
+    }
+    if rows.len() < 2 {
+        return Vec::new();
+    }
     // pandas' unnamed index may also number models or classes, which rarely have a loss or a result of training.
     let has_loss = header
         .cells()

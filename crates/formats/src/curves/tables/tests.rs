@@ -671,6 +671,11 @@ fn an_unread_history_is_noticed_in_each_layout_of_pandas() {
         ),
         ("history.csv", "auc\n0.75\n0.5\n", "auc"),
         ("val_acc.csv", "1,0.25\n2,0.5\n3,0.75\n", "val_acc"),
+        (
+            "history.csv",
+            ",0,1,2\nloss,0.5,0.4,0.3\nlr,1,1,1\n",
+            "loss",
+        ),
         ("val_acc.txt", "0.25\n0.5\n0.75\n", "val_acc"),
         ("a.jsonl", &"{'epoch': 1, 'auc': 0.5}\n".repeat(3), "auc"),
         (

@@ -20,9 +20,9 @@ static COUNT: LazyLock<Regex> = LazyLock::new(|| {
         r"(?-u)(^|[ \t|,;(\[])(?:n_(epoch|iter|episode)|num_(update)s|(?:total_(?:time)?|num_time)(step)s)[ :=]+(\d+)([ \t|,;:/)\]])",
     )
 });
-/// `steps: 2k`. Without the suffix, it may be the length of an episode.
+/// `steps: 2k` or `steps: 1e+06`. Without the suffix, it may be the length of an episode.
 static THOUSANDS: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r"(?-u)(^|[,;|] *|\d +)steps ?[:=] *([\d.]+k)\b"));
+    LazyLock::new(|| compiled(r"(?-u)(^|[,;|] *|\d +)steps ?[:=] *([\d.]+(?:k|e\+?\d+))\b"));
 /// `it 10/20` and `itrs 10/20`. Without a total, they may be a unit or a setting.
 static SHORT: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)(^|[ \t|,;(\[])(?:it|itrs)[ :=]+(\d+ */ *\d)"));

@@ -161,6 +161,8 @@ fn a_complement_and_an_indented_evaluation_keep_their_meaning() {
         ("Epoch 2, 1 - dice: 0.25", "one_minus_dice@2=0.25"),
         ("Epoch 2, R@1: 0.25", "r@1@2=0.25"),
         ("Epoch 2, mspe: 0.25", "mspe@2=0.25"),
+        ("Epoch 2, fscore: 0.25", "fscore@2=0.25"),
+        ("steps: 1e+06, reward: 0.25", "reward@1000000=0.25"),
         ("Epoch 2, FPR at TPR 95: 0.25", "fpr_at_tpr_95@2=0.25"),
         ("Epoch 2, test 5-shot acc 0.25", "test_acc_5shot@2=0.25"),
         ("Epoch 2 5-way 1-shot acc 0.25", "acc_5way_1shot@2=0.25"),
