@@ -93,6 +93,34 @@ fn settings_above_the_checkout_are_named_if_the_code_searches_there() {
 }
 
 #[test]
+fn many_ignored_files_beside_submitted_samples_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (code, is_named) in [
+        ("exists(line.replace('.png', '.npy'))", true),
+        ("path.parent.glob(path.stem + '.*')", true),
+        ("open(line)", false),
+    ] {
+        let root = checkout(
+            &lab,
+            &[(".gitignore", "*.npy"), ("t.py", code), ("scans/0.png", "")],
+        );
+        for name in (0..20).flat_map(|at| [format!("{at}.png"), format!("{at}.npy")]) {
+            std::fs::write(root.join("scans").join(name), "1").unwrap();
+        }
+        let job = ran(&node, &root, "true t.py", &[]);
+        assert_eq!(
+            job.said.contains("--include scans"),
+            is_named,
+            "{}",
+            job.said
+        );
+        let page = node.muster(&["show", &job.id]).success();
+        assert!(page.contains("scans/*.npy"), "{page}");
+    }
+}
+
+#[test]
 fn a_module_that_the_job_fails_to_import_is_named_however_its_name_came_about() {
     let Some(lab) = lab() else { return };
     let node = lab.one();

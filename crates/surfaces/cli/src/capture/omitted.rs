@@ -11,7 +11,7 @@ const MAX_BYTES: usize = 2 << 10;
 const MAX_DIRECTORIES: usize = 500;
 /// Read of one directory.
 const MAX_ENTRIES: usize = 1_000;
-/// More entries of one type in a directory are samples. Programs find those by listing, and their names may identify people.
+/// More entries of one type in a directory are samples. Their names may identify people, so a pattern stands for them.
 const MAX_SIMILAR: usize = 16;
 /// Tools look for these, and work without them.
 const OF_TOOLS: &str = ".git __pycache__ .cache .ipynb_checkpoints .pytest_cache .mypy_cache .ruff_cache .DS_Store .idea .vscode \
@@ -88,11 +88,35 @@ impl Capture {
                 && !(self.included.iter()).any(|above| whole.starts_with(above))
                 && !is_of_tool(&whole)
         };
-        let few = by_type
-            .into_values()
-            .filter(|paths| paths.len() <= MAX_SIMILAR);
-        few.flatten().filter(may_be_input).collect()
+        let (mut names, mut patterns) = (Vec::new(), Vec::new());
+        for ((is_hidden, extension), paths) in by_type {
+            let is_many = paths.len() > MAX_SIMILAR;
+            if let Some(extension) = extension
+                && is_many
+                && !is_hidden
+                && paths.iter().any(may_be_input)
+            {
+                patterns.push(format!("{prefix}*.{}", extension.display()));
+            }
+            let paths = if is_many { unnumbered(paths) } else { paths };
+            names.extend(paths.into_iter().filter(may_be_input));
+        }
+        [names, patterns].concat()
     }
+}
+
+/// The few paths that belong to no long series such as `case-1.dcm`, `case-2.dcm`. None if there are many.
+fn unnumbered(mut paths: BTreeSet<String>) -> BTreeSet<String> {
+    let form = |path: &str| path.replace(char::is_numeric, "");
+    let mut counts = BTreeMap::<_, usize>::new();
+    for path in &paths {
+        *counts.entry(form(path)).or_default() += 1;
+    }
+    paths.retain(|path| counts[&form(path)] <= MAX_SIMILAR);
+    if paths.len() > MAX_SIMILAR {
+        paths.clear();
+    }
+    paths
 }
 
 fn is_of_tool(path: &Path) -> bool {

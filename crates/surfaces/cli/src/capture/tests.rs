@@ -568,5 +568,38 @@ fn the_names_of_samples_and_excluded_files_are_not_submitted() {
     }
     let mut omitted = place.capture().omitted_paths();
     omitted.retain(|path| !path.starts_with("../"));
-    assert_eq!(omitted, ["scans", ".env", "scans/labels.csv"]);
+    assert_eq!(
+        omitted,
+        ["scans", ".env", "scans/labels.csv", "scans/*.dcm"]
+    );
+
+    place.write("scans/atlas.dcm", "");
+    let omitted = place.capture().omitted_paths();
+    assert!(
+        omitted.contains(&"scans/atlas.dcm".to_owned()),
+        "{omitted:?}"
+    );
+}
+
+#[test]
+fn a_hidden_change_that_keeps_size_and_time_is_in_the_diff() {
+    let place = Place::checkout();
+    let path = place.path().join("rate.yaml");
+    let write = |text| {
+        place.write("rate.yaml", text);
+        let file = std::fs::File::options().write(true).open(&path).unwrap();
+        let time = std::time::UNIX_EPOCH + std::time::Duration::from_secs(1 << 30);
+        file.set_modified(time).unwrap();
+    };
+    write("0.1\n");
+    place.git(&["config", "core.trustctime", "false"]);
+    place.git(&["add", "rate.yaml"]);
+    place.git(&["commit", "-m", "rate"]);
+    place.git(&["update-index", "--skip-worktree", "rate.yaml"]);
+    assert_eq!(place.capture().decoded().1.unwrap().diff, None);
+
+    write("0.2\n");
+    let captured = place.capture();
+    let diff = captured.memory(&captured.decoded().1.unwrap().diff.unwrap());
+    assert!(diff.contains("+0.2"), "{diff}");
 }

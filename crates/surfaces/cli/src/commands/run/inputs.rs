@@ -23,6 +23,7 @@ mod programs;
 mod python;
 mod settings;
 mod shell;
+mod sidecars;
 mod source;
 mod temporary;
 mod upward;
@@ -141,6 +142,7 @@ pub(super) fn named_by(
     scan.add_plugins();
     scan.add_cached_files();
     scan.add_ignored_samples();
+    scan.add_sidecars();
 
     let given = request
         .variables
