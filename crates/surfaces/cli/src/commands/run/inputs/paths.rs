@@ -6,6 +6,15 @@ use std::path::{Path, PathBuf};
 use super::lines::{context_of, has_output_word, is_loaded, is_output_in};
 use super::{MAX_FILES, MAX_JSON_BYTES, Scan, normalized, patterns};
 
+fn is_in_environment_or_git(path: &Path) -> bool {
+    path.ancestors().any(|above| {
+        ["pyvenv.cfg", "conda-meta"]
+            .iter()
+            .any(|mark| above.join(mark).exists())
+            || above.ends_with(".git")
+    })
+}
+
 impl Scan<'_> {
     /// Notes a text that may be a relative path. `context` shows whether the code writes to it.
     pub(super) fn path(&mut self, directory: &Path, text: &str, context: &str) {
@@ -48,13 +57,7 @@ impl Scan<'_> {
         else {
             return;
         };
-        let is_environment = path.ancestors().any(|above| {
-            ["pyvenv.cfg", "conda-meta"]
-                .iter()
-                .any(|mark| above.join(mark).exists())
-                || above.ends_with(".git")
-        });
-        if is_environment {
+        if is_in_environment_or_git(&path) {
             return;
         }
         self.see_hard_link(&path);
