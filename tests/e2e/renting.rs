@@ -437,7 +437,10 @@ fn a_member_that_sleeps_is_woken_for_what_only_it_can_run_and_stays_a_member() {
     fs::write(file("awake"), "").unwrap();
     let done = a.wait_end(&id);
     assert_eq!(done.summary.state, "finished", "{:?}", done.cause);
-    let woken = history(&a);
+    // A short job can end before the leader has matched the machine with its member.
+    let woken = wait_history(&a, "it has its member", |woken| {
+        woken.iter().all(|one| !one.node.is_empty())
+    });
     assert_eq!((woken.len(), woken[0].node.as_str()), (1, "b"), "{woken:?}");
 
     // Nothing more to do: it sleeps again, and is given back by that.
