@@ -49,6 +49,21 @@ fn git_answers_as_in_the_checkout_without_the_contents_of_excluded_files() {
 }
 
 #[test]
+fn git_answers_as_in_a_checkout_without_commits() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let code = lab.path().join("code");
+    write(&code, &[("a/b.txt", "b\n"), ("c.txt", "c\n")]);
+    let questions = "git branch --show-current; git ls-files; git status -s; git diff; git diff --cached; \
+        test \"$(git rev-parse --show-toplevel)\" = \"$PWD\"; ! git rev-parse -q --verify HEAD";
+    for change in ["git init -q -b study", "git add a; echo new >> a/b.txt"] {
+        shell(&code, change);
+        let job = follow(&node, &code, &["--", "sh", "-ec", questions]);
+        assert_eq!(job.success(), shell(&code, questions), "{change}");
+    }
+}
+
+#[test]
 fn absolute_paths_lead_to_the_submitted_code() {
     let lab = Lab::new();
     let node = lab.one();

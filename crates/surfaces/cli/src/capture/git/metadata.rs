@@ -30,6 +30,9 @@ pub(super) const PLAIN_INDEX: [&str; 8] = [
     "core.untrackedCache=false",
 ];
 
+/// git requires the directory `refs`, also where no branch has a commit.
+const OWN_REFERENCE: &str = "refs/muster/submitted";
+
 /// Paths in the tree, and their contents.
 type Files = Vec<(String, Vec<u8>)>;
 /// Paths, and their modes and objects as `git update-index --index-info` takes them.
@@ -113,18 +116,22 @@ impl Repository {
         Ok(String::from_utf8_lossy(&output).into_owned())
     }
 
-    /// Empty before the first commit.
     fn files(&self, is_left_out: impl Fn(&str) -> bool) -> Result<Files, Error> {
         let short = self.text(&["rev-parse", "--verify", "--quiet", "--short", "HEAD"])?;
-        if short.is_empty() {
-            return Ok(Files::new());
-        }
-        let history = self.text(&["rev-list", "--parents", COMMITS, "HEAD"])?;
+        let history = match short.is_empty() {
+            true => String::new(),
+            false => self.text(&["rev-list", "--parents", COMMITS, "HEAD"])?,
+        };
         let commits: BTreeSet<&str> = history
             .lines()
             .filter_map(|line| line.split(' ').next())
             .collect();
-        let head = history.split_whitespace().next().unwrap_or_default();
+        // Before the first commit, changes are relative to the empty tree.
+        let head = match history.split_whitespace().next() {
+            Some(commit) => commit.to_owned(),
+            None => self.text(&["hash-object", "-t", "tree", "/dev/null"])?,
+        };
+        let head = head.trim();
         let mut objects: BTreeSet<String> = commits.iter().map(|id| (*id).to_owned()).collect();
         let mut files = self.references(head, &commits, &mut objects)?;
         files.push((
@@ -143,13 +150,13 @@ impl Repository {
             });
         let shallow: Vec<u8> = cut.flat_map(|id| id.bytes().chain([b'\n'])).collect();
         files.extend((!shallow.is_empty()).then(|| ("shallow".to_owned(), shallow)));
-        let staged = self.staged(&is_left_out, &mut objects)?;
-        let unchanged = self.trees_and_changes(is_left_out, &staged, &mut objects)?;
+        let staged = self.staged(head, &is_left_out, &mut objects)?;
+        let unchanged = self.trees_and_changes(head, is_left_out, &staged, &mut objects)?;
         let scratch =
             tempfile::tempdir().map_err(|source| failed(&std::env::temp_dir(), source))?;
         files.push((
             "index".to_owned(),
-            self.index(&unchanged, &staged, scratch.path())?,
+            self.index(head, &unchanged, &staged, scratch.path())?,
         ));
         files.extend(self.pack(&objects, scratch.path())?);
         Ok(files)
@@ -175,8 +182,8 @@ impl Repository {
         let branch = self.text(&["symbolic-ref", "--quiet", "HEAD"])?;
         let commit = format!("{head}\n");
         let (head, reference) = match branch.trim() {
-            // git requires the directory `refs`.
-            "" => (commit.clone(), "refs/muster/submitted"),
+            "" => (commit.clone(), OWN_REFERENCE),
+            name if commits.is_empty() => (format!("ref: {name}\n"), OWN_REFERENCE),
             name => (format!("ref: {name}\n"), name),
         };
         let files = [("HEAD", head), (reference, commit), ("packed-refs", packed)];
@@ -188,7 +195,10 @@ impl Repository {
     }
 
     fn config(&self, head: &str, short: &str) -> Result<String, Error> {
-        let mut config = format!("[core]\n\tabbrev = {}\n", short.len());
+        let mut config = "[core]\n".to_owned();
+        if !short.is_empty() {
+            writeln!(config, "\tabbrev = {}", short.len()).expect("a string takes any text");
+        }
         config += match head.len() {
             64 => "\trepositoryformatversion = 1\n[extensions]\n\tobjectformat = sha256\n",
             _ => "\trepositoryformatversion = 0\n",
@@ -208,11 +218,12 @@ impl Repository {
     /// The staged changes, as the mode and object of each path. Adds their contents to `objects`.
     fn staged(
         &self,
+        head: &str,
         is_left_out: impl Fn(&str) -> bool,
         objects: &mut BTreeSet<String>,
     ) -> Result<Staged, Error> {
-        let arguments = "diff-index --cached --raw -z --no-renames --no-abbrev --ita-visible-in-index --diff-filter=ADMT HEAD";
-        let listing = self.text(&Vec::from_iter(arguments.split(' ')))?;
+        let arguments = "diff-index --cached --raw -z --no-renames --no-abbrev --ita-visible-in-index --diff-filter=ADMT";
+        let listing = self.text(&Vec::from_iter(arguments.split(' ').chain([head, "--"])))?;
         let (mut fields, mut staged, mut bytes) = (listing.split('\0'), Staged::new(), 0);
         while let Some((facts, path)) = fields.next().zip(fields.next()) {
             if let [_, mode, _, id, _] = facts.split(' ').collect::<Vec<_>>()[..]
@@ -233,14 +244,16 @@ impl Repository {
     /// Adds the trees and the old contents of changed files to `objects`. Returns the other paths, each ending in NUL.
     fn trees_and_changes(
         &self,
+        head: &str,
         is_left_out: impl Fn(&str) -> bool,
         staged: &Staged,
         objects: &mut BTreeSet<String>,
     ) -> Result<Vec<u8>, Error> {
-        objects.insert(self.text(&["rev-parse", "HEAD^{tree}"])?.trim().to_owned());
+        let tree = self.text(&["rev-parse", &format!("{head}^{{tree}}")])?;
+        objects.insert(tree.trim().to_owned());
         let changed = self.text(&[
             "diff",
-            "HEAD",
+            head,
             "--name-only",
             "--no-renames",
             "--no-ext-diff",
@@ -254,7 +267,7 @@ impl Repository {
         let mut unchanged = Vec::new();
         for entry in git(
             &self.root,
-            &["ls-tree", "-r", "-t", "-z", "HEAD"],
+            &["ls-tree", "-r", "-t", "-z", head],
             LISTING_LIMIT_BYTES,
         )?
         .split_inclusive(|byte| *byte == 0)
@@ -273,14 +286,20 @@ impl Repository {
         Ok(unchanged)
     }
 
-    fn index(&self, unchanged: &[u8], staged: &Staged, scratch: &Path) -> Result<Vec<u8>, Error> {
+    fn index(
+        &self,
+        head: &str,
+        unchanged: &[u8],
+        staged: &Staged,
+        scratch: &Path,
+    ) -> Result<Vec<u8>, Error> {
         let path = scratch.join("index");
         let entries = staged
             .iter()
             .flat_map(|(path, entry)| [entry, "\t", path, "\0"]);
         let entries = String::from_iter(entries);
         let steps: [(&[&str], &[u8]); 3] = [
-            (&["read-tree", "--no-recurse-submodules", "HEAD"], &[]),
+            (&["read-tree", "--no-recurse-submodules", head], &[]),
             (
                 &["update-index", "--assume-unchanged", "-z", "--stdin"],
                 unchanged,
