@@ -54,6 +54,14 @@ fn has_several_settings(word: &str) -> bool {
     !word.starts_with('-') && pieces.next().is_some_and(is_plain) && pieces.any(is_setting)
 }
 
+/// As `fold==3` is.
+fn is_comparison(word: &str) -> bool {
+    !word.starts_with('-')
+        && word
+            .split_once('=')
+            .is_some_and(|(_, rest)| rest.starts_with('='))
+}
+
 fn is_path(word: &str) -> bool {
     word.contains(['.', '/'])
 }
@@ -95,7 +103,7 @@ fn value_length(option: Option<&str>, rest: &[String]) -> (usize, bool) {
         let is_positional = option.is_some_and(is_switch) && is_path(word);
         let is_named = word
             .split_once('=')
-            .is_some_and(|(name, _)| is_name(name.trim_start_matches('+')));
+            .is_some_and(|(name, _)| is_name(name.trim_start_matches('+')) && !is_comparison(word));
         !(word.starts_with('-') || is_positional || is_named)
     };
     let is_text = |word: &String| {
@@ -144,6 +152,7 @@ fn arguments(command: &[String]) -> Vec<Argument<'_>> {
             && !is_code
             && !is_value
             && !has_several_settings(word)
+            && !is_comparison(word)
         {
             at = words.end;
             // Of a repeated number or setting the last one counts. Any other repeated option may collect its values.
@@ -307,6 +316,8 @@ mod tests {
                 "model.depth=3 lr=2",
             ),
             ("python -m lab.train --seed 1", "seed=1"),
+            ("python a.py --expr k==3 n==2", ""),
+            ("python a.py --expr k==3 --sign==", "expr=k==3 sign=="),
             ("python a.py --top-k 1 --top_k 2", "top_k=2"),
             (
                 "python a.py --verbose data.csv --cuda 0 --no-eval in/",
