@@ -446,7 +446,7 @@ fn telemetry_that_the_shell_switches_off_is_off_in_the_job() {
 fn a_results_directory_is_kept_and_a_model_in_a_cache_is_named() {
     let lab = Lab::new();
     let node = lab.one();
-    let script = "for file in .cache/best.pt .cache/emb.npy store/CACHEDIR.TAG store/model.pt ~/.cache/study/last.pt ~/.cache/torch/hub/checkpoints/resnet-f37072fd.pth ~/.cache/torch/hub/checkpoints/finetuned.pth $TMPDIR/results/trees.json \
+    let script = "for file in .cache/best.pt .cache/emb.npy store/CACHEDIR.TAG store/model.pt store/plot.png node_modules/results.csv node_modules/a/a.json ~/.cache/study/last.pt ~/.cache/torch/hub/checkpoints/resnet-f37072fd.pth ~/.cache/torch/hub/checkpoints/finetuned.pth $TMPDIR/results/trees.json \
 $TMPDIR/results/0/.hydra/config.yaml $TMPDIR/lgb_model.txt $TMPDIR/flow/m.pt $TMPDIR/flow/figures/1.jpg
 do mkdir -p $(dirname $file); echo w >$file; done; stat -Lc %a data/labels.csv";
     let files = [
@@ -464,7 +464,8 @@ do mkdir -p $(dirname $file); echo w >$file; done; stat -Lc %a data/labels.csv";
     let listed = node.muster(&["get", &job.id, "--list"]).success();
     for text in [
         "not kept: .cache/best.pt, .cache/emb.npy (",
-        "not kept: store/model.pt (",
+        "not kept: store/model.pt, store/plot.png (",
+        "not kept: node_modules/results.csv (",
         "not kept: ~/.cache/study/last.pt, ~/.cache/torch/hub/checkpoints/finetuned.pth (",
         "@tmp/results/trees.json",
         "@tmp/flow/figures/1.jpg",

@@ -77,13 +77,18 @@ impl ToHolder {
     }
 }
 
-/// Runs the command and returns when nobody is left.
-pub(super) fn run(command: &mut Command, holder: &mut ToHolder) -> io::Result<()> {
+/// Runs the command and returns when nobody is left. It calls `at_exit` before it reports the command's end.
+pub(super) fn run(
+    command: &mut Command,
+    holder: &mut ToHolder,
+    at_exit: impl Fn(),
+) -> io::Result<()> {
     let main = command.spawn()?.id();
     loop {
         match wait(WaitOptions::empty()) {
             Ok(Some((pid, status))) if pid.as_raw_pid().cast_unsigned() == main => {
                 if let Some(news) = News::of(status) {
+                    at_exit();
                     holder.tell(news)?;
                 }
             }

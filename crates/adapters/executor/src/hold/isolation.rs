@@ -26,11 +26,10 @@ use crate::attempt::workspace_plan::DataMount;
 use crate::sandbox::gpu_devices::{self, DEVICES};
 use crate::sandbox::protection::Confinement;
 use crate::workspace::data::PARENT_MARK;
+use crate::workspace::outputs::shared_memory::SHARED_MEMORY;
 
 /// Room for the cover: some directory names.
 const COVER_OPTIONS: &str = "size=64k,mode=0755";
-/// Where programs share memory by names.
-const SHARED_MEMORY: &str = "/dev/shm";
 /// Where the machine's `/dev` is, within a job's copy of it.
 const ORIGINAL_DEVICES: &str = ".host";
 /// Directories for everybody's temporary files.

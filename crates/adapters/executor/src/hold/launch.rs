@@ -24,6 +24,7 @@ use crate::sandbox::gpu_devices;
 use crate::sandbox::probe::ROLE_VARIABLE;
 use crate::sandbox::protection::Confinement;
 use crate::secrets::delivery;
+use crate::workspace::outputs::shared_memory;
 
 /// Exit code of a job process that never became the command, as shells have it.
 pub(super) const NOT_LAUNCHED: u8 = 127;
@@ -186,9 +187,24 @@ fn become_job(
         .current_dir(working_directory);
     command.stdin(input(order).map_err(|error| failed(&error))?);
     command.envs(delivery::variables(secrets));
-    let error = match &mut holder {
+    run_command(command, holder, confinement, &kept[1])
+}
+
+fn run_command(
+    mut command: Command,
+    holder: Option<ToHolder>,
+    confinement: &Confinement,
+    temporary: &Path,
+) -> Result<(), LaunchError> {
+    let at_exit = || {
+        if !confinement.shares_memory {
+            // It fails only where the job has filled or deleted its own directory.
+            drop(shared_memory::list_models(temporary));
+        }
+    };
+    let error = match holder {
         None => command.exec(),
-        Some(holder) => match init::run(&mut command, holder) {
+        Some(mut holder) => match init::run(&mut command, &mut holder, at_exit) {
             Ok(()) => return Ok(()),
             Err(error) => error,
         },

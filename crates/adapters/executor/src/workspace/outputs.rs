@@ -6,6 +6,7 @@ mod home;
 mod links;
 mod outside;
 mod priority;
+pub(crate) mod shared_memory;
 pub(crate) mod walk;
 
 use std::collections::BTreeMap;
@@ -194,6 +195,7 @@ pub(crate) fn find_with(
         if let Some(((home, node_directory), start)) = elsewhere.home.zip(plan.written) {
             selection.name_models_at_home(home, start, node_directory);
         }
+        selection.name_models_in_shared_memory(elsewhere.temporary);
         selection.name_deletions((work, below), elsewhere.temporary, plan);
     }
     selection.finish(outputs.limit_bytes())

@@ -100,7 +100,7 @@ const MAX_NAME_BYTES: usize = 200;
 const MAX_OWN_CACHE_DEPTH: usize = 3;
 /// Files whose format is told from their content. More are an unpacked data set.
 const MAX_OPENED: usize = 500;
-const BELOW_START: &str = "save results below the working directory";
+pub(super) const BELOW_START: &str = "save results below the working directory";
 
 fn directory_of(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(directory, _)| directory)
@@ -147,6 +147,12 @@ fn is_named_like_result(path: &str) -> bool {
     (is_data || RESULT_WORDS.split(' ').any(|word| name.contains(word)))
         && !is_code
         && !is_download(path)
+}
+
+fn is_table(path: &str) -> bool {
+    [".csv", ".tsv", ".npy", ".parquet"]
+        .iter()
+        .any(|ending| path.ends_with(ending))
 }
 
 fn is_of_tool(path: &str) -> bool {
@@ -211,7 +217,7 @@ pub(crate) fn is_scratch(path: &str) -> bool {
 }
 
 /// The files that are wanted, and neither empty nor hidden. A model or result counts wherever it is.
-fn files_in(
+pub(super) fn files_in(
     directory: &Path,
     below: &str,
     is_wanted: impl Fn(&str) -> bool,
@@ -358,12 +364,7 @@ impl Selection {
         node_directory: &Path,
     ) {
         // Other programs of the account write there too, so only the formats that are typical of results count.
-        let is_result = |path: &str| {
-            is_surely_model(path)
-                || [".csv", ".tsv", ".npy", ".parquet"]
-                    .iter()
-                    .any(|ending| path.ends_with(ending))
-        };
+        let is_result = |path: &str| is_surely_model(path) || is_table(path);
         let mut has_model_format = content_test((home, ""), is_serialized);
         let mut models = super::home::files_since(home, start, node_directory);
         models.retain(|path| {
@@ -386,14 +387,15 @@ impl Selection {
         let found = super::home::files_since(cache, start, Path::new(""));
         let mut has_model_format = content_test((cache, ""), is_serialized);
         let inside = found.iter().map(|path| &path[cache.as_os_str().len()..]);
+        let is_of_tool = super::walk::is_of_tool(cache);
         let is_trained = |path: &&str| {
             // The directories of tools are full of files that are named like results.
-            if !name.ends_with(".cache") {
-                return may_be_own_model(path);
+            if is_of_tool {
+                return may_be_own_model(path) || directory_of(path).is_empty() && is_table(path);
             }
             is_trained_model(path)
                 || is_saved_among_downloads(path)
-                || may_be_own_model(path) && path.contains("/model.")
+                || may_be_own_model(path) && (path.contains("/model.") || !name.ends_with(".cache"))
                 || path.matches('/').count() <= MAX_OWN_CACHE_DEPTH
                     && (is_named_like_result(path)
                         || may_be_own(path) && (is_surely_model(path) || has_model_format(path)))
@@ -411,7 +413,7 @@ impl Selection {
         );
     }
 
-    fn name_outside(&mut self, paths: &[String], place: &str, remedy: &str) {
+    pub(super) fn name_outside(&mut self, paths: &[String], place: &str, remedy: &str) {
         if let Some(names) = listed(paths) {
             self.leave_out(&format!("{names} ({place}): {remedy}"));
         }

@@ -32,6 +32,15 @@ const COMPILED: [&str; 3] = [".pyc", ".nbi", ".nbc"];
 /// Entries that mark their directory as a virtual environment or a cache.
 const CACHE_MARKERS: [&str; 3] = ["pyvenv.cfg", "conda-meta", "CACHEDIR.TAG"];
 
+/// Whether a skipped directory is an environment or the cache of a known tool.
+pub(super) fn is_of_tool(cache: &std::path::Path) -> bool {
+    let mut names = CACHE_DIRECTORIES.iter().filter(|name| **name != ".cache");
+    names.any(|name| cache.ends_with(name))
+        || ["pyvenv.cfg", "conda-meta", ".rustc_info.json"]
+            .iter()
+            .any(|mark| cache.join(mark).exists())
+}
+
 /// A file, link or empty directory.
 #[derive(Debug)]
 pub(crate) struct Found {
