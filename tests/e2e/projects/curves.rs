@@ -521,6 +521,25 @@ fn a_job_without_curves_names_a_log_in_another_format() {
 }
 
 #[test]
+fn results_in_a_file_for_each_epoch_get_a_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (name, is_named) in [
+        ("out/epoch_$e", true),
+        ("out/metrics_step${e}00", true),
+        ("out/epoch$e/metrics", true),
+        ("out/results_fold$e", false),
+    ] {
+        let script = format!(
+            "for e in 1 2 3; do echo epoch $e loss 0.5; mkdir -p out/epoch$e; echo '{{\"val_acc\": 0.5}}' > {name}.json; done"
+        );
+        let job = ran(&node, &checkout(&lab, &[("t.sh", &script)]), "sh t.sh", &[]);
+        let log = node.muster(&["logs", &job.id]).err;
+        assert_eq!(log.contains("give no curves"), is_named, "{name}: {log}");
+    }
+}
+
+#[test]
 fn results_that_are_only_in_overwritten_lines_get_a_warning() {
     let lab = Lab::new();
     let node = lab.one();

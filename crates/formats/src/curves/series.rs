@@ -106,6 +106,18 @@ impl Curves {
             .chain(restart)
             .chain(self.group_warning())
             .chain(self.scatter_warning())
+            .chain(self.time_warning())
+    }
+
+    /// A number before a result may be its step, or the Unix time of a logger.
+    fn time_warning(&self) -> Option<String> {
+        const SECONDS: std::ops::Range<i64> = 1_600_000_000..4_000_000_000;
+        let is_time = |step: i64| SECONDS.contains(&step) || SECONDS.contains(&(step / 1_000));
+        let curves = self.curves.values().filter(|one| is_time(one.first_step));
+        let names = listed(curves.map(|curve| curve.tag.as_str()));
+        (!names.is_empty()).then(|| {
+            format!("the steps of {names} look like Unix times; if they are, print `step N` beside the values, or use --metric-pattern")
+        })
     }
 
     /// An unknown counter or timestamp before a result, as in `E12 loss`, gives each point a name of its own.

@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use self::ambiguous::Ambiguous;
 use self::candidates::{is_named_like_log, stem_and_extension};
-pub use self::candidates::{may_hold_curves, resembles_log, series_in};
+pub use self::candidates::{may_hold_curves, resembles_log, series_across_files, series_in};
 use self::counters::STEP_COLUMNS;
 pub(super) use self::counters::position;
 use self::gaps::Gaps;

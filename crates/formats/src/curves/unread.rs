@@ -175,6 +175,7 @@ impl Unread {
             && has_named_fraction(plain.as_bytes());
         let is_of_evaluation =
             has_split && parts(&plain).any(is_evaluation) && !parts(&plain).any(is_setting);
+        let is_late_evaluation = is_of_evaluation && self.has_results && used.is_empty();
         let is_late_result = self.has_results && has_result;
         let first = self.shapes.entry(shape.clone()).or_default();
         let is_suspect = |number: &&Unused<'_>| {
@@ -186,7 +187,7 @@ impl Unread {
             // Final results are printed only once.
             let is_beside_result =
                 (!used.is_empty() || is_of_evaluation || is_late_result && is_long(number.text))
-                    && digits > 2
+                    && (digits > 2 || digits > 1 && is_late_evaluation)
                     && number.text.contains('.');
             has_changed
                 || is_beside_result
@@ -470,6 +471,7 @@ mod tests {
         ("Epoch N errors: 9N", "92"),
         ("Epoch N loss delta 0.N", "0.2"),
         ("准确率0.617N", "0.6172"),
+        ("loss 0.5\ntest l1 0.31", "0.31"),
         ("Epoch N loss 0.5\nagreement...0.617N", "0.6171"),
         ("Epoch N loss 0.5 F10.535", "0.535"),
         ("Epoch N loss 0.5 tau0.535, ap0.75 0.5", "0.535"),

@@ -17,6 +17,10 @@ const LOG_NAMES: &str = "log logs metric metrics result results history progress
 /// Further words in the names of text files that may be tables. Most other text files are samples or labels.
 const RUN_NAMES: &str = "run exp experiment trial fold seed training record records report out output performance epochs log result results";
 
+/// A name with a number, and the start of its fraction.
+static FIELD: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r#"(?-u)([A-Za-z][\w/@]*)['"]? ?[:=] *-?\d+(\.\d)?"#));
+
 pub(super) fn stem_and_extension(path: &str) -> (&str, &str) {
     let name = path.rsplit('/').next().unwrap_or(path);
     name.rsplit_once('.').unwrap_or((name, ""))
@@ -37,6 +41,26 @@ fn is_named_like_result(path: &str) -> bool {
     })
 }
 
+/// As `epoch_3.json` and `step300/metrics.json` are.
+fn is_of_one_step(path: &str) -> bool {
+    static COUNTER: LazyLock<Regex> = LazyLock::new(|| {
+        compiled(
+            r"(?i-u)(?:epoch|step|iter|iteration|episode|round|generation)[-_=]?\d+(?:[-_/](?:metrics?|results?|scores|eval))?\.json$",
+        )
+    });
+    COUNTER.is_match(path)
+}
+
+/// The results in a file that is one of several, each for an epoch or a step.
+#[must_use]
+pub fn series_across_files(path: &str, text: &str) -> BTreeSet<String> {
+    let fields = FIELD.captures_iter(text).filter(|_| is_of_one_step(path));
+    let names = fields.map(|found| found[1].to_owned());
+    names
+        .filter(|name| is_result(&name.to_ascii_lowercase()))
+        .collect()
+}
+
 /// Whether a file of this name may hold curves.
 #[must_use]
 pub fn may_hold_curves(path: &str) -> bool {
@@ -44,6 +68,7 @@ pub fn may_hold_curves(path: &str) -> bool {
         "csv" | "tsv" | "jsonl" | "ndjson" | "log" => true,
         "txt" if is_named_like_result(path) => true,
         "json" if is_result(&stem_and_extension(path).0.to_ascii_lowercase()) => true,
+        "json" if is_of_one_step(path) => true,
         "yaml" | "yml" => is_history(path),
         "txt" | "json" => is_named_like_log(path) || path.ends_with(TRAINER_STATE),
         _ => false,
@@ -94,8 +119,6 @@ pub fn series_in(path: &str, text: &str) -> BTreeSet<String> {
 /// The results that recur with a fraction in a text whose counter recurs too, or the one that names a file of bare numbers.
 fn series_in_any_format(path: &str, text: &str) -> BTreeSet<String> {
     const MIN_POINTS: usize = 3;
-    static FIELD: LazyLock<Regex> =
-        LazyLock::new(|| compiled(r#"(?-u)([A-Za-z][\w/@]*)['"]? ?[:=] *-?\d+(\.\d)?"#));
     let name = stem_and_extension(path).0;
     let is_numeric = |byte: u8| byte.is_ascii_whitespace() || b"0123456789.,;eE+-".contains(&byte);
     // Wider rows are samples or a matrix.

@@ -35,21 +35,28 @@ pub(super) struct DoubtfulCounters {
     by_curve: BTreeMap<String, Counter>,
 }
 
-/// Whether a lower-case line with these counters calls its step a step or a batch.
-fn is_plainly_named(line: &str, own: Position) -> bool {
+/// Whether a word before the step of a lower-case line may change its meaning.
+fn is_qualified(line: &str, own: Position) -> bool {
     let is_step = |text: &str| own.step.is_some_and(|step| text.parse() == Ok(step));
-    let is_qualified = QUALIFIED.captures_iter(line).any(|found| {
+    QUALIFIED.captures_iter(line).any(|found| {
         let (_, [word, value]) = found.extract();
         is_step(value) && !is_among(word, PLAIN_WORDS) && !is_split(word) && !is_noise(word)
-    });
-    !is_qualified && COUNTER.find_iter(line).count() > usize::from(own.epoch.is_some())
+    })
+}
+
+/// Whether a lower-case line with these counters calls its step a step or a batch. Without a total, `batch 16` may be a size.
+fn is_plainly_named(line: &str, own: Position) -> bool {
+    let counters = COUNTER.captures_iter(line);
+    let plain = counters.filter(|found| &found["name"] != "batch" || own.total.is_some());
+    !is_qualified(line, own) && plain.count() > usize::from(own.epoch.is_some())
 }
 
 impl DoubtfulCounters {
     /// `line` is simplified, has the counters `own`, and gave `point`. `epoch` is the current one.
     pub(super) fn see(&mut self, line: &str, own: Position, epoch: Option<i64>, point: &Scalar) {
-        // A finished count is no part of the step.
-        let is_step = own.step.is_some() && own.total != own.step;
+        // A finished count is no part of the step, unless unfinished ones precede it.
+        let is_step =
+            own.step.is_some() && (own.total != own.step || self.by_curve.contains_key(&point.tag));
         if !is_step || epoch.is_none() || self.by_curve.len() == MAX_CURVES {
             return;
         }
@@ -60,8 +67,8 @@ impl DoubtfulCounters {
             is_doubtful: false,
         });
         let last = std::mem::replace(&mut counter.last, now);
-        counter.counts_batches |=
-            last.epoch == epoch && last.step != now.step || now.step == Some(0);
+        counter.counts_batches |= last.epoch == epoch && last.step != now.step
+            || now.step == Some(0) && !is_qualified(line, own);
         if last.epoch < epoch && !counter.counts_batches {
             counter.is_doubtful |= !is_plainly_named(line, own)
                 || last.step == now.step && BEFORE_EPOCH.is_match(line);

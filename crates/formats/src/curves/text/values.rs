@@ -169,6 +169,9 @@ fn all_values_in(
         }
         let words = found.name("name").map_or("", |name| name.as_str());
         let words = own_words(words, &line[result_end..whole.start()]);
+        let words = without_unit(words, line)
+            .filter(|_| count > 1 && before == " ")
+            .unwrap_or(words);
         // At the start of a summary, `best` describes the results after it as a split does.
         let best =
             (!has_counter && count == 1 && words.trim_start_matches("new ").starts_with("best "))
@@ -277,6 +280,16 @@ fn own_words<'a>(words: &'a str, gap: &str) -> &'a str {
     // `min` is a unit after a number that is no result, and otherwise a minimum.
     let is_unit = ends_with_digit(gap.trim_end());
     (words.strip_prefix("min ").filter(|_| is_unit)).unwrap_or(words)
+}
+
+/// The words after a number without the first, if that is a known unit, or also follows the last number of the line.
+fn without_unit<'a>(words: &'a str, line: &str) -> Option<&'a str> {
+    const UNITS: &str = "mm cm km um nm px pixels voxels deg degrees rad nats bits kg mg ml mmhg bpm hz khz ev mev kcal/mol \
+        years months days pp pts";
+    let (first, rest) = words.split_once(' ')?;
+    let start = line.trim_end().strip_suffix(first);
+    let ends_line = start.is_some_and(|start| ends_with_digit(start.trim_end()));
+    (is_among(first, UNITS) || ends_line && !is_split(first) && !is_result(first)).then_some(rest)
 }
 
 fn ends_with_digit(text: &str) -> bool {

@@ -43,7 +43,7 @@ static FRACTION: LazyLock<Regex> = LazyLock::new(|| {
 static LEADING: LazyLock<Regex> = LazyLock::new(|| {
     compiled(concat!(
         r"(?-u)^(?:(?:(epoch|iteration|step|episode)s|i) ?[:=] *)?(\d+)",
-        r"(:?[ \t,|]+\[?(?:(?:train|training|avg|mean|d|g) )?([a-z][\w@/]*) ?[:= ] *-?\d*\.\d)",
+        r"(:?[ \t,|]+\[?(?:(?:train|training|avg|mean|d|g) )?([a-z][\w@/]*) ?[:= ] *(?:tensor\()?-?\d*\.\d)",
     ))
 });
 
@@ -72,7 +72,8 @@ static CHINESE: LazyLock<Regex> = LazyLock::new(|| compiled("ç¬¬ ?([0-9]+) ?(?:è
 pub(super) fn plain(line: &str) -> String {
     let line = CHINESE
         .replace(line, "|epoch $1|")
-        .replace("round number", "round");
+        .replace("round number", "round")
+        .replace("epoche ", "epoch ");
     let line = match line.contains("epoch") {
         true => OUTER.replace_all(&line, "$1 $2 "),
         false => line.as_str().into(),

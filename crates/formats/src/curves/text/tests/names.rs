@@ -21,6 +21,36 @@ fn a_field_with_a_split_is_a_result_beside_a_counter() {
 }
 
 #[test]
+fn the_unit_of_a_value_is_no_part_of_the_next_name() {
+    for (line, expected) in [
+        (
+            "epoch 1 val MAE 12.5 mm RMSE 1.5 mm",
+            "val_mae@1=12.5 val_rmse@1=1.5",
+        ),
+        ("epoch 1 nll 2.5 nats ppl 12", "nll@1=2.5 ppl@1=12"),
+        ("epoch 1 mae 2.5 mmol/l rmse 3 mmol/l", "mae@1=2.5 rmse@1=3"),
+        (
+            "epoch 1 d loss 2.5 g loss 3 g acc 1",
+            "d_loss@1=2.5 g_loss@1=3 g_acc@1=1",
+        ),
+        ("epoch 1 loss 2.5, px acc 0.5", "loss@1=2.5 px_acc@1=0.5"),
+    ] {
+        assert_eq!(read(line), expected);
+    }
+}
+
+#[test]
+fn a_leading_counter_is_read_after_a_tab_and_before_a_tensor() {
+    for (line, expected) in [
+        ("\t1001/100000: loss: 0.5", "loss@1001=0.5"),
+        ("200 Training Loss: tensor(0.5)", "training_loss@200=0.5"),
+        ("Epoche 21\nloss sum: 0.5", "loss_sum@21=0.5"),
+    ] {
+        assert_eq!(read(line), expected);
+    }
+}
+
+#[test]
 fn a_unit_or_a_container_does_not_hide_a_result() {
     for (line, expected) in [
         (

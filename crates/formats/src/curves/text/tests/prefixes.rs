@@ -51,6 +51,21 @@ fn single_points_whose_names_differ_in_a_number_get_a_warning() {
 }
 
 #[test]
+fn a_unix_time_that_became_the_step_gets_a_warning() {
+    for (form, count) in [
+        ("[179900000#] loss 0.#", 1),
+        ("179900000#123 loss 0.#", 1),
+        ("step #000000000 loss 0.#", 0),
+    ] {
+        let mut curves = TextCurves::new(false);
+        for number in ["1", "2", "3"] {
+            curves.read(&form.replace('#', number));
+        }
+        assert_eq!(curves.warnings().count(), count, "{form}");
+    }
+}
+
+#[test]
 fn a_final_test_has_its_own_curve_under_any_heading() {
     for (validation, test) in [
         ("Validation:", "Test (900 samples):"),

@@ -31,6 +31,13 @@ fn a_doubtful_batch_that_never_changes_within_an_epoch_gets_a_warning() {
         ("Epoch N (9N/100) acc 0.5", true),
         ("Epoch N loss 0.5\nCorrect (9N/100) acc 0.5", true),
         ("Epoch N | worst batch 1N | loss 0.5", true),
+        ("epoch N loss 0.5 batch N6", true),
+        ("epoch N loss 0.5 patience step 0", true),
+        (
+            "Epoch: [N][10/20] loss 0.5\nEpoch: [N][20/20] loss 0.5",
+            false,
+        ),
+        ("Epoch N, batch 0, loss 0.5", false),
         ("Epoch N, global step N00, loss 0.5", false),
         ("Epoch [N/3], Step [2/5], Loss: 0.5", false),
         ("Train Epoch: N [0/60 (0%)] Loss: 0.5", false),

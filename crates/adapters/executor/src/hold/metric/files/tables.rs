@@ -177,15 +177,25 @@ impl Tables {
             .keys()
             .filter(|path| !self.followed.contains_key(*path));
         // Numbered files of samples must not crowd out the log.
-        let mut kinds = BTreeSet::new();
-        let unread = unread.filter(|path| kinds.insert(path.replace(char::is_numeric, "")));
-        let logs = unread.take(MAX_CANDIDATES).filter_map(|path| {
-            let text = self.text_of(path, START_BYTES, Job::Exited);
-            let text = text.lines + &text.rest;
-            let series = tables::series_in(path, &text);
-            (!series.is_empty() || tables::resembles_log(path, &text))
-                .then(|| (path.clone(), series))
-        });
+        let mut kinds = BTreeMap::new();
+        for path in unread {
+            let kind = kinds.entry(path.replace(char::is_numeric, ""));
+            kind.and_modify(|(_, has_more)| *has_more = true)
+                .or_insert((path, false));
+        }
+        let logs = kinds
+            .into_values()
+            .take(MAX_CANDIDATES)
+            .filter_map(|(path, has_more)| {
+                let text = self.text_of(path, START_BYTES, Job::Exited);
+                let text = text.lines + &text.rest;
+                let mut series = tables::series_in(path, &text);
+                if has_more {
+                    series.extend(tables::series_across_files(path, &text));
+                }
+                (!series.is_empty() || tables::resembles_log(path, &text))
+                    .then(|| (path.clone(), series))
+            });
         logs.collect()
     }
 
