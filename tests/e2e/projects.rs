@@ -8,9 +8,11 @@ mod environment;
 mod file_system;
 mod inputs;
 mod last_checkpoint;
+mod listings;
 mod lookups;
 mod places;
 mod resuming;
+mod shell_settings;
 mod slurm;
 mod written_inputs;
 

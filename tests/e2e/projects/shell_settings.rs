@@ -1,0 +1,164 @@
+//! Inputs from the submitter's shell and home: variables, libraries' settings and standard input.
+
+use super::{checkout, ran};
+use crate::harness::Lab;
+
+#[test]
+fn variables_that_a_shell_script_reads_without_their_dollar_sign_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for script in [
+        "echo $(printenv FOLD)",
+        "awk 'BEGIN { print ENVIRON[\"FOLD\"] }'",
+        "name=FOLD\necho ${!name}",
+        "echo $((2 * FOLD))",
+        "[[ -v FOLD ]]",
+        "env | grep -q ^FOLD=",
+        "perl -e 'print $ENV{FOLD}'",
+    ] {
+        let root = checkout(&lab, &[("t.sh", script)]);
+        let said = ran(&node, &root, "bash t.sh", &[("FOLD", "2")]).said;
+        assert!(said.contains("--env FOLD"), "{script}: {said}");
+    }
+}
+
+#[test]
+fn exported_settings_of_imported_libraries_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("t.py", "def fit():\n  import sklearn, torch")]);
+    let names = [
+        "SKLEARN_ASSUME_FINITE",
+        "PYTORCH_JIT",
+        "JAX_PLATFORMS",
+        "PYTORCH_VERSION",
+        "TORCH_EXTENSIONS_DIR",
+    ];
+    let said = ran(&node, &root, "python3 t.py", &names.map(|name| (name, "1"))).said;
+    assert!(
+        said.contains("`--env PYTORCH_JIT --env SKLEARN_ASSUME_FINITE`"),
+        "{said}"
+    );
+}
+
+#[test]
+fn exported_settings_of_numerical_backends_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let names = [
+        "OPENBLAS_CORETYPE",
+        "MKL_CBWR",
+        "ONEDNN_MAX_CPU_ISA",
+        "MKL_INTERFACE_LAYER",
+        "KMP_DUPLICATE_LIB_OK",
+    ];
+    let said = |script| {
+        let root = checkout(&lab, &[("t.py", script)]);
+        ran(&node, &root, "python3 t.py", &names.map(|name| (name, "1"))).said
+    };
+
+    let numeric = said("def fit():\n  import scipy.linalg");
+    assert!(
+        numeric.contains("`--env MKL_CBWR --env ONEDNN_MAX_CPU_ISA --env OPENBLAS_CORETYPE`"),
+        "{numeric}"
+    );
+    let plain = said("import json");
+    assert!(!plain.contains("--env"), "{plain}");
+}
+
+#[test]
+fn piped_input_gets_a_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for text in ["", "1\n"] {
+        let (reader, mut writer) = std::io::pipe().unwrap();
+        std::io::Write::write_all(&mut writer, text.as_bytes()).unwrap();
+        let mut command = node.client(&["run", "--no-source", "true"]);
+        let said = super::run(command.stdin(reader), "muster run").err;
+        assert_eq!(said.contains("standard input"), !text.is_empty(), "{said}");
+    }
+}
+
+#[test]
+fn plugins_extended_results_and_the_time_zone_are_inputs() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (code, expected) in [
+        ("import plugins", None),
+        ("sqlite3.connect(f'{name}.db')", Some("--include study.db")),
+        (
+            "print(exists('w%02d.json' % i))",
+            Some("--include w01.json"),
+        ),
+        ("open(f'w{i}.json', 'w')", None),
+        ("time.localtime(row.time).tm_hour", Some("--env TZ")),
+        (
+            "out = 'outputs'\np = join(out, 'folds.json')\nif not exists(p):\n  dump(1, open(p, 'w'))\nload(open(p))",
+            Some("--include outputs/folds.json"),
+        ),
+        (
+            "import pkgutil, plugins\npkgutil.iter_modules(plugins.__path__)",
+            Some("--include plugins/mine.py"),
+        ),
+        (
+            "p = 'results.json'\nr = load(open(p)) if exists(p) else []\ndump(r, open(p, 'w'))",
+            Some("--include results.json"),
+        ),
+        (
+            "p = 'results.json'\ndump(r, open(p, 'w'))\nload(open(p))",
+            None,
+        ),
+        ("datetime.fromtimestamp(row.time).hour", Some("--env TZ")),
+        ("iter_modules(['more'])", Some("--include more/mine.py")),
+        (
+            "results = 'photos'\nload(results)",
+            Some("--include photos"),
+        ),
+        ("SITES = ['photos']", Some("--include photos")),
+        ("print(counts[0]['photos'])", None),
+        ("results = 'photos'\nsave(model, results)", None),
+    ] {
+        let files = [
+            ("t.py", code),
+            (".gitignore", "mine.py\n*.json\n*.db"),
+            ("plugins/__init__.py", ""),
+            ("plugins/mine.py", "1"),
+            ("results.json", "[]"),
+            ("study.db", "1"),
+            ("w01.json", "1"),
+            ("more/a.py", ""),
+            ("more/mine.py", "1"),
+            ("photos/a.json", "1"),
+            ("outputs/folds.json", "[]"),
+        ];
+        let said = ran(
+            &node,
+            &checkout(&lab, &files),
+            "--env-mode none python3 t.py",
+            &[("TZ", "JST-9")],
+        )
+        .said;
+        assert!(
+            expected.map_or(!said.contains("warning"), |text| said.contains(text)),
+            "{code}: {said}"
+        );
+    }
+}
+
+#[test]
+fn the_settings_of_a_library_in_the_home_directory_are_named_unless_they_are_its_defaults() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("t.py", "if False:\n    import keras\n")]);
+    let home = lab.path().join("home");
+    std::fs::create_dir_all(home.join(".keras")).unwrap();
+    std::fs::write(home.join(".theanorc"), "floatX = float64").unwrap();
+    for (precision, is_named) in [("float32", false), ("float64", true)] {
+        let settings = serde_json::json!({"floatx": precision, "epsilon": "1e-07", "backend": "tensorflow", "image_data_format": "channels_last"});
+        std::fs::write(home.join(".keras/keras.json"), settings.to_string()).unwrap();
+        let variables = [("HOME", home.to_str().unwrap())];
+        let said = ran(&node, &root, "--env-mode none python3 t.py", &variables).said;
+        assert_eq!(said.contains("~/.keras/keras.json"), is_named, "{said}");
+        assert!(!said.contains("theano"), "{said}");
+    }
+}
