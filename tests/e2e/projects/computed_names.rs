@@ -147,8 +147,11 @@ fn variables_are_named_however_the_code_that_reads_them_is_reached() {
         ("plain.py", "import_module('json')\nmodel.eval()"),
     ];
     let root = checkout(&lab, &files);
+    for number in 0..300 {
+        std::fs::write(root.join(format!("exp/a{number}.py")), "").unwrap();
+    }
     let scripts = "list.sh name.sh module.py exec.py hocon.py template.py plain.sh".split(' ');
-    let makes = ["make", "make -f exp.mk", "make -C exp", "make -f test.mk"];
+    let makes = ["make", "make -f exp.mk", "make -sCexp", "make -ftest.mk"];
     for line in scripts
         .map(|name| format!("true {name}"))
         .chain(makes.map(str::to_owned))
@@ -157,6 +160,75 @@ fn variables_are_named_however_the_code_that_reads_them_is_reached() {
         let said = ran(&node, &root, &line, &[("FOLD", "2")]).said;
         let is_named = said.contains("--env FOLD");
         assert_eq!(is_named, !line.contains("plain"), "{line}: {said}");
+    }
+}
+
+#[test]
+fn variables_are_named_whatever_the_language_or_the_start_of_the_code() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let files = [
+        ("a.pl", "print $ENV{FOLD};"),
+        ("a.awk", "BEGIN { print ENVIRON[\"FOLD\"] }"),
+        ("a.js", "console.log(process.env.FOLD)"),
+        ("a.R", "source('b.R')"),
+        ("b.R", "Sys.getenv(\"FOLD\")"),
+        ("a.jl", "get(ENV, \"FOLD\", 1)"),
+        ("a.rb", "ENV.fetch('FOLD', 1)"),
+        ("perl.py", "os.system('perl a.pl')"),
+        ("fit/__main__.py", "import os\nos.getenv('FOLD')"),
+        ("exec.py", "eval(open('conf.inc').read())"),
+        ("conf.inc", "os.getenv('FOLD')"),
+        ("plain.lua", "FOLD = 1"),
+    ];
+    let root = checkout(&lab, &files);
+    let scripts = "a.pl a.awk a.js a.R a.jl a.rb perl.py exec.py plain.lua".split(' ');
+    for line in scripts.chain(["python3 fit", "xargs -a commands"]) {
+        let line = format!("--env-mode none true {line}");
+        let said = ran(&node, &root, &line, &[("FOLD", "2")]).said;
+        let is_named = said.contains("--env FOLD");
+        assert_eq!(is_named, !line.contains("plain"), "{line}: {said}");
+    }
+}
+
+#[test]
+fn a_table_that_the_code_appends_to_is_an_input() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (name, code, expected) in [
+        ("t.sh", "echo 2 >> ../results/all.csv", "../results"),
+        ("t.sh", "echo 2 | tee -a out/own.csv", "out"),
+        (
+            "t.sh",
+            "T=../results/all.csv\necho 2 >>\"$T\"",
+            "../results",
+        ),
+        ("t.sh", "echo 2 >>top.tsv", "top.tsv"),
+        (
+            "t.py",
+            "path = join(args.save, 'all.csv')\nopen(path, 'a')",
+            "../results",
+        ),
+        ("t.sh", "echo 2 > ../results/all.csv", ""),
+        ("t.sh", "echo 2 >> out/log.txt", ""),
+    ] {
+        let files = [
+            (".gitignore", "out\n*.tsv"),
+            ("../results/all.csv", "1"),
+            ("out/own.csv", "1"),
+            ("out/log.txt", "1"),
+            ("top.tsv", "1"),
+            (name, code),
+        ];
+        let save = if name == "t.py" {
+            " --save ../results"
+        } else {
+            ""
+        };
+        let line = format!("--env-mode none true {name}{save}");
+        let said = ran(&node, &checkout(&lab, &files), &line, &[]).said;
+        let is_named = said.contains(&format!("`--include {expected}"));
+        assert_eq!(is_named, !expected.is_empty(), "{code}: {said}");
     }
 }
 

@@ -229,3 +229,42 @@ fn a_checkpoint_among_inputs_is_not_stored_while_it_is_open() {
     node.muster(&["stop", id.trim()]).success();
     node.wait_end(id.trim());
 }
+
+#[test]
+fn an_included_directory_lacks_what_the_checkout_excludes() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(
+        &lab,
+        &[
+            (".gitignore", "data"),
+            ("data/.env", "API_TOKEN=abc123"),
+            ("data/a.npy", "1"),
+            ("data/site/patients.csv", "1"),
+        ],
+    );
+    for (rules, has_patients) in [
+        ("data/site/patients.csv", false),
+        ("data/\n*.csv", false),
+        ("site/", false),
+        ("data/", true),
+        ("/patients.csv", true),
+    ] {
+        std::fs::write(root.join(".musterignore"), rules).unwrap();
+        let job = ran(&node, &root, "--include data find -L data -type f", &[]);
+        assert!(job.log.contains("a.npy"), "{rules}: {}", job.log);
+        assert_eq!(job.log.contains("patients"), has_patients, "{rules}");
+        assert_eq!(
+            job.said.contains("data/site/patients.csv"),
+            !has_patients,
+            "{}",
+            job.said
+        );
+        assert!(job.said.contains("API_TOKEN"), "{}", job.said);
+    }
+
+    std::fs::write(root.join(".musterignore"), "data/*").unwrap();
+    let mut command = node.client(&["run", "--include", "data", "true"]);
+    let refusal = crate::harness::run(command.current_dir(&root), "muster run").err;
+    assert!(refusal.contains("excludes everything in data"), "{refusal}");
+}

@@ -5,6 +5,7 @@ mod entries;
 mod git;
 mod hash;
 mod ignore;
+mod included;
 mod lfs;
 mod listing;
 mod omitted;
@@ -21,13 +22,10 @@ use crate::error::Error;
 use crate::terminal::Progress;
 use entries::{FoundFile, FoundKind};
 use git::Checkout;
-use ignore::IgnoreRules;
 pub(crate) use ignore::glob_matches;
+use ignore::{IgnoreRules, ignore_rules};
 use listing::{ListedPath, Listing};
 use stat_cache::StatCache;
-
-/// The file whose lines leave things out.
-const IGNORE_FILE: &str = ".musterignore";
 
 /// The end of the warning about the checkout's own path in its code.
 pub(crate) const LEADS_TO_NODE: &str =
@@ -48,6 +46,8 @@ pub(crate) struct CaptureOptions {
     pub(crate) command: Vec<String>,
     /// Files to capture even if they are ignored, and directories that the job gets as data sets, as absolute paths.
     pub(crate) included: Vec<PathBuf>,
+    /// For a directory that `--include` names: the command's working directory, and the absolute path without its links resolved.
+    pub(crate) included_as: Option<(PathBuf, PathBuf)>,
 }
 
 /// A snapshot of code.
@@ -211,6 +211,7 @@ fn capture_of(
     let root = checkout.as_ref().map_or(directory, Checkout::root);
     let rules = ignore_rules(root, &options.included)?;
     let mut listing = list(options, (directory, checkout.as_ref()), &rules, is_data)?;
+    let excluded = included::remove_excluded(options, &mut listing)?;
     let (mut found, mut warnings) =
         entries::look_at(root, &listing, &rules, (is_data, &options.included))?;
     listing.paths.retain(|path| path.untracked && !is_data);
@@ -250,7 +251,7 @@ fn capture_of(
             metadata.join().expect("git's thread does not panic"),
         ))
     })?;
-    warnings.extend(cache.save());
+    warnings.extend(excluded.into_iter().chain(cache.save()));
 
     let working_directory = relative(root, directory)?;
     let mut assembly = Assembly::default();
@@ -439,38 +440,6 @@ pub(crate) fn link_above<'a>(root: &Path, path: &'a Path) -> Option<&'a Path> {
         .skip(1)
         .take_while(|above| above.starts_with(root));
     inside.filter(|above| above.is_symlink()).last()
-}
-
-fn ignore_rules(root: &Path, included: &[PathBuf]) -> Result<IgnoreRules, Error> {
-    let path = root.join(IGNORE_FILE);
-    let mut text = match formats::text::read(&path) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
-        read => read.map_err(|source| Error::Source {
-            step: "read",
-            path,
-            source,
-        })?,
-    };
-    for file in included.iter().filter(|path| !path.is_dir()) {
-        if let Some(link) = link_above(root, file) {
-            return Err(Error::Environment {
-                problem: format!("{} is behind the link {}", file.display(), link.display()),
-                hint: "give --include the link".to_owned(),
-            });
-        }
-        let inside = file
-            .strip_prefix(root)
-            .map_err(|_outside| Error::Environment {
-                problem: format!("{} is outside the checkout", file.display()),
-                hint: "move it into the checkout, or give --include a directory beside that"
-                    .to_owned(),
-            })?;
-        // No pattern can have these characters, and the file is listed anyway.
-        if !inside.to_string_lossy().contains(['[', '\\']) {
-            text.push_str(&format!("\n!/{}", inside.display()));
-        }
-    }
-    IgnoreRules::parse(&text)
 }
 
 fn canonical(path: &Path) -> Result<PathBuf, Error> {

@@ -1,6 +1,11 @@
 //! `.musterignore`: what is left out. A small part of gitignore's language, with the same meaning.
 
+use std::path::{Path, PathBuf};
+
+use super::link_above;
 use crate::error::Error;
+
+pub(super) const IGNORE_FILE: &str = ".musterignore";
 
 /// The lines of a `.musterignore`.
 #[derive(Debug, Default)]
@@ -68,11 +73,17 @@ impl IgnoreRules {
 
     /// The path is left out, by itself or with a directory above it.
     pub(super) fn leave_out(&self, path: &str, is_directory: bool) -> bool {
+        self.leave_out_below(0, path, is_directory)
+    }
+
+    /// The same, whatever the rules say of its first `depth` directories.
+    pub(super) fn leave_out_below(&self, depth: usize, path: &str, is_directory: bool) -> bool {
         if self.rules.is_empty() {
             return false;
         }
         let parts: Vec<&str> = path.split('/').collect();
-        (1..=parts.len()).any(|end| self.matches(&parts[..end], is_directory || end < parts.len()))
+        (depth + 1..=parts.len())
+            .any(|end| self.matches(&parts[..end], is_directory || end < parts.len()))
     }
 
     /// The last rule that matches decides.
@@ -84,6 +95,39 @@ impl IgnoreRules {
             .find(|rule| (is_directory || !rule.directory) && parts_match(&rule.parts, parts));
         matching.is_some_and(|rule| !rule.keep)
     }
+}
+
+/// The rules in `root`, with exceptions for the files among `included`.
+pub(super) fn ignore_rules(root: &Path, included: &[PathBuf]) -> Result<IgnoreRules, Error> {
+    let path = root.join(IGNORE_FILE);
+    let mut text = match formats::text::read(&path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
+        read => read.map_err(|source| Error::Source {
+            step: "read",
+            path,
+            source,
+        })?,
+    };
+    for file in included.iter().filter(|path| !path.is_dir()) {
+        if let Some(link) = link_above(root, file) {
+            return Err(Error::Environment {
+                problem: format!("{} is behind the link {}", file.display(), link.display()),
+                hint: "give --include the link".to_owned(),
+            });
+        }
+        let inside = file
+            .strip_prefix(root)
+            .map_err(|_outside| Error::Environment {
+                problem: format!("{} is outside the checkout", file.display()),
+                hint: "move it into the checkout, or give --include a directory beside that"
+                    .to_owned(),
+            })?;
+        // No pattern can have these characters, and the file is listed anyway.
+        if !inside.to_string_lossy().contains(['[', '\\']) {
+            text.push_str(&format!("\n!/{}", inside.display()));
+        }
+    }
+    IgnoreRules::parse(&text)
 }
 
 impl Rule {

@@ -64,6 +64,7 @@ impl Place {
 
     fn options(&self) -> CaptureOptions {
         CaptureOptions {
+            included_as: None,
             included: Vec::new(),
             command: Vec::new(),
             directory: self.path().to_owned(),

@@ -242,13 +242,14 @@ async fn change(
 
 /// Adds a version, unless the newest has the same content. Returns the node's answer.
 pub(super) async fn store(
-    directory: &std::path::Path,
+    (directory, included_as): (&std::path::Path, Option<(PathBuf, PathBuf)>),
     (name, copies, kept_versions): (&str, Option<u32>, Option<u32>),
     session: &Session,
 ) -> Result<(Capture, ::bytes::Bytes), Error> {
     let limit = |text| parse_bytes(text).unwrap_or(u64::MAX);
     let options = CaptureOptions {
         included: Vec::new(),
+        included_as,
         command: Vec::new(),
         directory: directory.to_owned(),
         max_file_bytes: limit(MAX_FILE),
@@ -281,7 +282,8 @@ async fn put(
     (name, copies, kept_versions): (&str, Option<u32>, Option<u32>),
     session: &Session,
 ) -> Result<(), Error> {
-    let (captured, answer) = store(directory, (name, copies, kept_versions), session).await?;
+    let (captured, answer) =
+        store((directory, None), (name, copies, kept_versions), session).await?;
     let view: DataView = parse(&answer, "a list of data sets")?;
     if let Some(copies) = copies.filter(|copies| *copies > view.storage_nodes) {
         session.terminal.warn(&format!(

@@ -242,6 +242,7 @@ async fn store_code(
     session: &Session,
 ) -> Result<Capture, Error> {
     let options = CaptureOptions {
+        included_as: None,
         directory: directory(arguments.source.directory())?,
         max_file_bytes: arguments.source.max_file_size,
         max_tree_bytes: arguments.source.max_tree_size,

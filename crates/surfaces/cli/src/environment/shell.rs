@@ -118,21 +118,47 @@ pub(crate) struct Make<'a> {
     goals: BTreeSet<&'a str>,
 }
 
+/// The name of an option of make that requires a value, and that value if it is in the same word.
+fn option_with_value(word: &str) -> Option<(&str, Option<&str>)> {
+    const LONG: &str =
+        "directory file makefile eval include-dir old-file assume-old what-if new-file assume-new";
+    if let Some(long) = word.strip_prefix("--") {
+        let (name, value) = long
+            .split_once('=')
+            .map_or((long, None), |(name, value)| (name, Some(value)));
+        return LONG
+            .split(' ')
+            .any(|known| known == name)
+            .then_some((name, value));
+    }
+    // The rest of the word after `-O` is its optional value.
+    let letters = word.strip_prefix('-')?;
+    let at = letters
+        .split('O')
+        .next()?
+        .find(['C', 'f', 'E', 'I', 'o', 'W'])?;
+    let (name, value) = letters[at..].split_at(1);
+    Some((name, Some(value).filter(|value| !value.is_empty())))
+}
+
 impl<'a> Make<'a> {
     pub(crate) fn of(start: &Path, command: impl IntoIterator<Item = &'a str>) -> Option<Self> {
         let mut words = command.into_iter();
         words.next().filter(|program| *program == "make")?;
         let (mut directory, mut name, mut goals) = (start.to_owned(), None, BTreeSet::new());
         while let Some(word) = words.next() {
-            let (option, attached) = match word.split_once('=') {
-                Some((option, value)) => (option, Some(value)),
-                None => (word, None),
+            let Some((option, attached)) = option_with_value(word) else {
+                // The number after `-j` or `-l` is optional.
+                let is_goal =
+                    !word.starts_with('-') && !word.contains('=') && word.parse::<f64>().is_err();
+                goals.extend(is_goal.then_some(word));
+                continue;
             };
+            let value = attached.or_else(|| words.next())?;
             match option {
-                "-C" | "--directory" => directory.push(attached.or_else(|| words.next())?),
-                "-f" | "--file" | "--makefile" => name = attached.or_else(|| words.next()),
-                _ if word.starts_with('-') || attached.is_some() => {}
-                goal => drop(goals.insert(goal)),
+                "C" | "directory" => directory.push(value),
+                "f" | "file" | "makefile" => name = Some(value),
+                _ => {}
             }
         }
         let usual = ["GNUmakefile", "makefile", "Makefile"];
@@ -212,6 +238,20 @@ fn without_other_rules<'a>(text: &'a str, mut goals: BTreeSet<&'a str>) -> Strin
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn options_are_read_as_make_reads_them() {
+        for (command, expected) in [
+            ("make -Cexp -fa.mk fit", "exp/a.mk fit"),
+            ("make -sC exp --file=a.mk -j 4", "exp/a.mk "),
+            ("make -f a.mk -j fit -l 2.5 -o old -Ilib X=1", "a.mk fit"),
+            ("make --jobs 4 --makefile a.mk --old-file old", "a.mk "),
+        ] {
+            let make = super::Make::of("".as_ref(), command.split(' ')).unwrap();
+            let goals = Vec::from_iter(make.goals).join(" ");
+            assert_eq!(format!("{} {goals}", make.file.display()), expected);
+        }
+    }
+
     #[test]
     fn only_the_rules_that_a_goal_leads_to_are_kept() {
         let text = ".PHONY: lint\nPY := python\ntrain: data\n\tA\n\n\t$(MAKE) plot\ndata:\n\tB\nplot:\n\tC\nlint:\n\tD\n%.pt:\n\tF";

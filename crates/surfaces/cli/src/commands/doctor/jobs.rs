@@ -195,6 +195,7 @@ async fn upload_scripts(session: &Session) -> Result<SourceView, Error> {
         source,
     })?;
     let options = CaptureOptions {
+        included_as: None,
         included: Vec::new(),
         directory: directory.path().to_owned(),
         max_file_bytes: u64::MAX,

@@ -35,7 +35,12 @@ pub(super) async fn store(
             continue;
         }
         let name = name_of(&real);
-        let (captured, answer) = data::store(&real, (&name, None, None), session).await?;
+        let source = (&*real, Some((start.clone(), path.clone())));
+        let (captured, answer) = data::store(source, (&name, None, None), session).await?;
+        let prefix = format!("{}/", relative(&start, &path));
+        if let Some(warning) = super::inputs::dotenv_warning(&captured, &prefix) {
+            session.terminal.warn(&warning);
+        }
         let versions = parse::<DataView>(&answer, "a list of data sets")?
             .versions
             .into_iter();

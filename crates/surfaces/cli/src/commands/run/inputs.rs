@@ -4,6 +4,7 @@
 
 mod absolute;
 mod advice;
+mod appended;
 mod build_rules;
 mod checkout_name;
 mod chosen;
@@ -14,6 +15,7 @@ pub(super) mod earlier;
 mod file_system;
 mod file_times;
 mod home;
+mod languages;
 mod libraries;
 mod lines;
 mod manifests;
@@ -36,6 +38,7 @@ use api::SubmitRequest;
 
 pub(super) use self::absolute::{SHARED_MEMORY, SHARED_MEMORY_WARNING};
 pub(super) use self::advice::{includable, too_far, warnings_of};
+pub(super) use self::credentials::dotenv_warning;
 use self::directories::OutputDirectories;
 pub(super) use self::lines::is_output_in;
 use self::source::{extension, is_script, source_of};
@@ -89,6 +92,8 @@ struct Scan<'a> {
     written: BTreeSet<PathBuf>,
     /// Small submitted files that the code names. They may be templates.
     texts: BTreeSet<PathBuf>,
+    /// The extensions of the started scripts that are neither Python nor shell code.
+    languages: BTreeSet<String>,
     /// The first path or expression that depends on the name of the checkout.
     use_of_name: Option<String>,
     variables: BTreeSet<String>,
@@ -137,10 +142,12 @@ pub(super) fn named_by(
         scan.all_files();
     }
     scan.add_earlier_models(&request.command);
-    scan.add_variables_of_unnamed_code();
+    scan.add_variables_of_unnamed_code(&request.command);
+    scan.add_variables_of_other_languages();
     scan.add_dotenv();
     scan.add_plugins();
     scan.add_cached_files();
+    scan.add_appended_tables(&request.command);
     scan.add_ignored_samples();
     scan.add_sidecars();
 
@@ -165,7 +172,7 @@ pub(super) fn named_by(
             .then(|| "PYTHONPATH".to_owned()),
     );
     let mut warnings = variable_warnings(&(&scan.variables - &scan.assigned));
-    warnings.extend(credentials::dotenv_warning(code));
+    warnings.extend(dotenv_warning(code, ""));
     warnings.extend(scan.file_time_warning(request));
     warnings.extend(scan.order_warning(request));
     warnings.extend(scan.hard_link_warning());
@@ -212,6 +219,7 @@ impl<'a> Scan<'a> {
             read_by_libraries: BTreeSet::new(),
             written: BTreeSet::new(),
             texts: BTreeSet::new(),
+            languages: BTreeSet::new(),
             use_of_name: None,
             variables: BTreeSet::new(),
             assigned: BTreeSet::new(),
@@ -269,6 +277,7 @@ impl<'a> Scan<'a> {
 
     fn follow(&mut self, path: &Path) {
         let path = normalized(path);
+        self.see_language(&path);
         let is_text = [
             "py",
             "sh",

@@ -52,6 +52,7 @@ fn pack(
     spec: &mut EnvironmentSpecV1,
 ) -> Result<BTreeSet<PathBuf>, Error> {
     let options = CaptureOptions {
+        included_as: None,
         command: Vec::new(),
         included: Vec::new(),
         directory: directory.into(),

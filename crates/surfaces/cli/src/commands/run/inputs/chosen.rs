@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::patterns::entries_of;
 use super::source::{extension, source_of};
-use super::{MAX_FILE_BYTES, MAX_FILES, MAX_JSON_BYTES, Scan};
+use super::{MAX_FILE_BYTES, MAX_JSON_BYTES, Scan};
 
 /// These run the module or the code that their first argument names.
 const LOADERS: [&str; 5] = [
@@ -76,9 +76,11 @@ impl Scan<'_> {
     }
 
     /// Notes the variables of all submitted scripts, if any of them may be started.
-    pub(super) fn add_variables_of_unnamed_code(&mut self) {
+    pub(super) fn add_variables_of_unnamed_code(&mut self, command: &[String]) {
         let mut sources = self.files.iter().map(|file| source_of(file));
-        if !sources.any(|(kind, text)| starts_unnamed_code(kind, &text)) {
+        if !sources.any(|(kind, text)| starts_unnamed_code(kind, &text))
+            && !starts_unnamed_code("sh", &command.join(" "))
+        {
             return;
         }
         let paths = self
@@ -92,7 +94,7 @@ impl Scan<'_> {
                     .metadata()
                     .is_ok_and(|file| file.len() <= MAX_FILE_BYTES)
         });
-        for path in Vec::from_iter(others.take(MAX_FILES)) {
+        for path in Vec::from_iter(others) {
             self.add_variables_of(&source_of(&path).1);
         }
     }

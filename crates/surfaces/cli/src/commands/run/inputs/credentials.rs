@@ -31,8 +31,15 @@ pub(super) fn is_credential(name: &str, value: &str) -> bool {
 }
 
 /// For a `.env` that git neither tracks nor ignores. It is submitted like any such file, because the code may load it.
-pub(super) fn dotenv_warning(code: &Capture) -> Option<String> {
+///
+/// `prefix` is the path of an included directory, or empty for the code.
+pub(in super::super) fn dotenv_warning(code: &Capture, prefix: &str) -> Option<String> {
     let is_dotenv = |path: &&str| matches!(path.rsplit('/').next(), Some(".env" | ".env.local"));
+    let lists = if prefix.is_empty() {
+        ".gitignore or .musterignore"
+    } else {
+        ".musterignore"
+    };
     code.captured_paths().filter(is_dotenv).find_map(|path| {
         let SourceTree::V1 { git, .. } = code.decoded_tree()?;
         let is_untracked = git.is_none_or(|git| git.untracked.iter().any(|other| other == path));
@@ -45,7 +52,7 @@ pub(super) fn dotenv_warning(code: &Capture) -> Option<String> {
         }));
         (is_untracked && !names.is_empty()).then(|| {
             format!(
-                "{path} is submitted with {}, which others can then read; add it to .gitignore or .musterignore, and use `--secret`",
+                "{prefix}{path} is submitted with {}, which others can then read; add it to {lists}, and use `--secret`",
                 api::abridged(&names)
             )
         })

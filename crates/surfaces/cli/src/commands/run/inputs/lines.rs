@@ -131,24 +131,26 @@ pub(in super::super) fn is_output_in(directory: &Path, entry: &Path) -> bool {
     }
 }
 
+pub(super) fn opens_to_append(line: &str) -> bool {
+    let mut parts = line.split(['"', '\'']);
+    parts.any(|part| ["a", "a+", "at"].contains(&part))
+}
+
+/// Whether a file is named like one with rows of results, unlike a console log.
+pub(super) fn is_table(path: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or(path);
+    [".csv", ".tsv", ".jsonl"]
+        .iter()
+        .any(|ending| name.ends_with(ending))
+        || name.ends_with(".txt") && !name.contains("log")
+}
+
 /// Whether the line `context` reads or continues the file or directory at `path`, which it names as `text`.
 pub(super) fn is_loaded(path: &Path, text: &str, context: &str) -> bool {
     let has = |words: [&str; 2]| words.iter().any(|word| context.contains(word));
-    let is_appended = context
-        .split(['"', '\''])
-        .any(|part| ["a", "a+", "at"].contains(&part));
-    let is_table = [".csv", ".tsv", ".jsonl"]
-        .iter()
-        .any(|ending| text.ends_with(ending))
-        || path.extension().is_some_and(|ending| ending == "txt")
-            && !path
-                .file_name()
-                .unwrap_or_default()
-                .to_string_lossy()
-                .contains("log");
     // Programs create the directory of their data in case they must download it, and keep caches in it.
     has(["load", "read"])
-        || is_appended && is_table
+        || opens_to_append(context) && is_table(text)
         || super::patterns::reads_directory(context)
         || text.contains("pretrain") && path.is_file() && !has(["save", "dump"])
         || has(["exists", "isfile"]) && text.contains('.') && path.is_file()

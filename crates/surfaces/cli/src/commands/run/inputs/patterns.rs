@@ -3,17 +3,22 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use formats::path_pattern::PathPattern;
+
 use super::lines::has_output_word;
 use super::{MAX_FILES, Scan};
-use crate::capture::glob_matches;
 use crate::commands::run::included::{normalized, relative};
 
 /// Directory entries that are compared with one pattern.
 const MAX_GLOB_ENTRIES: usize = 20_000;
 
 /// The paths below `directory` that the parts of a pattern match. As in the shell, hidden files do not; nor do environments.
-fn matches(directory: &Path, parts: &[&str], budget: &mut usize) -> Vec<PathBuf> {
-    let [part, rest @ ..] = parts else {
+fn matches(
+    directory: &Path,
+    parts: &[(&str, Option<PathPattern>)],
+    budget: &mut usize,
+) -> Vec<PathBuf> {
+    let [(part, pattern), rest @ ..] = parts else {
         return vec![directory.to_owned()];
     };
     let is_recursive = *part == "**";
@@ -30,9 +35,12 @@ fn matches(directory: &Path, parts: &[&str], budget: &mut usize) -> Vec<PathBuf>
         };
         *budget = left;
         let name = entry.file_name();
-        let name = name.as_encoded_bytes();
+        let name = &*name.to_string_lossy();
+        let is_match = pattern
+            .as_ref()
+            .map_or(name == *part, |pattern| pattern.matches(name));
         let is_skipped = is_recursive && !entry.file_type().is_ok_and(|kind| kind.is_dir());
-        if !name.starts_with(b".") && !is_skipped && glob_matches(part.as_bytes(), name) {
+        if !name.starts_with('.') && !is_skipped && is_match {
             found.extend(matches(
                 &entry.path(),
                 if is_recursive { parts } else { rest },
@@ -41,6 +49,22 @@ fn matches(directory: &Path, parts: &[&str], budget: &mut usize) -> Vec<PathBuf>
         }
     }
     found
+}
+
+/// The pattern that matches the same names in any case.
+pub(super) fn in_any_case(pattern: &str) -> String {
+    let mut is_in_class = false;
+    String::from_iter(pattern.chars().map(|letter| {
+        is_in_class = letter == '[' || is_in_class && letter != ']';
+        match letter.is_ascii_alphabetic() && !is_in_class {
+            true => format!(
+                "[{}{}]",
+                letter.to_ascii_lowercase(),
+                letter.to_ascii_uppercase()
+            ),
+            false => letter.to_string(),
+        }
+    }))
 }
 
 /// The first entries of a directory, and none of anything else.
@@ -121,16 +145,15 @@ fn with_wildcards(template: &str) -> Option<String> {
 impl Scan<'_> {
     /// Notes the files that a pattern without a fixed directory finds, such as `*.csv`, and that are not submitted.
     pub(super) fn glob(&mut self, directory: &Path, pattern: &str) {
-        // A class of characters may be any.
-        let fixed = pattern
-            .split('[')
-            .map(|piece| piece.split_once(']').map_or(piece, |(_, rest)| rest));
-        let pattern = &Vec::from_iter(fixed).join("?");
         let below = pattern.trim_start_matches("./").trim_start_matches("../");
         let base = normalized(&self.start.join(&pattern[..pattern.len() - below.len()]));
-        let parts = Vec::from_iter(below.split('/'));
+        let parts = Vec::from_iter(
+            below
+                .split('/')
+                .map(|part| (part, PathPattern::parse(part))),
+        );
         // The pattern shows that the code reads from a directory that is named like an output. Other directories are named anyway.
-        let is_fixed = !parts[0].contains(['*', '?']);
+        let is_fixed = parts[0].1.is_none();
         // Wildcards alone also find environments and results.
         if is_fixed && !has_output_word(below) || !below.contains(char::is_alphanumeric) {
             return;

@@ -79,13 +79,15 @@ impl Scan<'_> {
         }
     }
 
-    /// Follows a module after `-m`, and a script of any name after a shell.
+    /// Follows a module after `-m`, a script of any name after a shell, and a directory after Python.
     pub(super) fn follow_started(&mut self, before: &str, word: &str) {
         let path = normalized(&self.start.join(word));
         if before == "-m" {
             self.follow_module(&self.start.clone(), word);
         } else if SHELLS.contains(&before) && path.is_file() {
             self.add_file(path);
+        } else if before.contains("python") {
+            self.add_file(path.join("__main__.py"));
         }
     }
 
@@ -182,9 +184,12 @@ impl Scan<'_> {
         let searches_start = words.windows(2).any(|pair| pair == ["find", "."])
             && !words.iter().any(|word| ["-delete", "rm"].contains(word));
         for pair in words.windows(2).filter(|_| searches_start) {
-            if ["-name", "-iname"].contains(&pair[0]) {
-                self.glob(&self.start.clone(), &format!("**/{}", pair[1]));
-            }
+            let name = match pair[0] {
+                "-name" => pair[1].to_owned(),
+                "-iname" => super::patterns::in_any_case(pair[1]),
+                _ => continue,
+            };
+            self.glob(&self.start.clone(), &format!("**/{name}"));
         }
         // A command may itself be a path, and a line may continue the arguments of the one before.
         for (at, word) in words.iter().enumerate() {
