@@ -1,5 +1,7 @@
 //! Inputs whose names are partly computed, or stand only in the command.
 
+use service::view::SubmitReply;
+
 use super::{checkout, ran};
 use crate::harness::Lab;
 
@@ -179,15 +181,61 @@ fn variables_are_named_whatever_the_language_or_the_start_of_the_code() {
         ("fit/__main__.py", "import os\nos.getenv('FOLD')"),
         ("exec.py", "eval(open('conf.inc').read())"),
         ("conf.inc", "os.getenv('FOLD')"),
+        ("loop.sh", "for f in *.py; do python3 \"$f\"; done"),
+        ("spec.py", "spec_from_file_location(name, path)"),
         ("plain.lua", "FOLD = 1"),
     ];
     let root = checkout(&lab, &files);
-    let scripts = "a.pl a.awk a.js a.R a.jl a.rb perl.py exec.py plain.lua".split(' ');
+    let scripts =
+        "a.pl a.awk a.js a.R a.jl a.rb perl.py exec.py loop.sh spec.py plain.lua".split(' ');
     for line in scripts.chain(["python3 fit", "xargs -a commands"]) {
         let line = format!("--env-mode none true {line}");
         let said = ran(&node, &root, &line, &[("FOLD", "2")]).said;
         let is_named = said.contains("--env FOLD");
         assert_eq!(is_named, !line.contains("plain"), "{line}: {said}");
+    }
+}
+
+#[test]
+fn show_lists_what_any_submitted_code_names_and_the_job_lacks() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let files = [
+        ("t.py", "save('../results/best.json')\nos.system('sh t.sh')"),
+        ("t.sh", "true 2>/dev/null"),
+        ("other.py", "os.getenv('FOLD'), os.environ['HOME']"),
+        ("other.sh", "echo ${RATE:-1} $ABSENT"),
+        ("README.md", "echo $UNUSED"),
+        ("../results/best.json", "1"),
+        ("../private/a", "1"),
+    ];
+    let variables = [("FOLD", "1"), ("RATE", "2"), ("UNUSED", "3")];
+    let line = "--env-mode none true t.py";
+    let job = ran(&node, &checkout(&lab, &files), line, &variables);
+    assert!(!job.said.contains("warning"), "{}", job.said);
+    let clone: SubmitReply = node.ask(&["clone", &job.id, "--env", "RATE=2"]);
+    for (id, names) in [(job.id, "$FOLD, $RATE"), (clone.id, "$FOLD")] {
+        let page = node.muster(&["show", &id]).success();
+        let line = format!("not submitted ../results, {names}\n");
+        assert!(page.contains(&line), "{page}");
+    }
+}
+
+#[test]
+fn a_file_that_a_script_tests_for_is_an_input() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (code, is_named) in [
+        ("[ -f out/done_1 ] || touch out/done_1", true),
+        (
+            "if [[ ! -s \"out/done_$i\" ]]; then save out/done_1; fi",
+            true,
+        ),
+        ("rm -f out/done_1; [ -f out/other ] || [ -d out ]", false),
+    ] {
+        let files = [(".gitignore", "out"), ("out/done_1", "1"), ("t.sh", code)];
+        let said = ran(&node, &checkout(&lab, &files), "true t.sh", &[]).said;
+        assert_eq!(said.contains("`--include out"), is_named, "{code}: {said}");
     }
 }
 

@@ -265,7 +265,8 @@ pub struct ExperimentDetail {
     /// The models that it logged.
     #[serde(default)]
     pub models: Vec<LoggedModelView>,
-    /// Ignored paths that the submitter's checkout had, relative to its root. The list has a size limit.
+    /// Ignored paths that the submitter's checkout had, relative to its root, and then the paths beside it and the
+    /// variables, as `$NAME`, that any submitted code names. The list has a size limit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_submitted: Vec<String>,
 }

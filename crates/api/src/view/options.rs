@@ -38,6 +38,9 @@ macro_rules! options {
             /// The log warns if the job looks for one. A directory beside the code is created empty if it has a final slash. Below data level 9 they are dropped.
             #[serde(default, skip_serializing_if = "is_default")]
             pub omitted_paths: Vec<String>,
+            /// What else any submitted code names and only the submitter has, such as `../results` or `$FOLD`. It is only shown, and dropped likewise.
+            #[serde(default, skip_serializing_if = "is_default")]
+            pub omitted_names: Vec<String>,
             /// Refuse instead of waiting when no node of the cluster could ever run it.
             #[serde(default)]
             pub fail_if_impossible: bool,

@@ -182,6 +182,8 @@ pub struct ExperimentSpec {
     /// Paths that the submitter has and the code lacks, relative to its root. The log warns if the job looks for one.
     /// One such as `../results/`, with a final slash, is created as an empty directory.
     pub omitted_paths: Since<9, Vec<String>>,
+    /// What else any submitted code names and only the submitter has, such as `../results` or `$FOLD`. It is only shown.
+    pub omitted_names: Since<9, Vec<String>>,
 }
 
 impl ExperimentSpec {

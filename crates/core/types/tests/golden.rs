@@ -137,6 +137,7 @@ fn spec() -> ExperimentSpec {
         sandbox: types::Sandbox::default(),
         after: Default::default(),
         omitted_paths: Default::default(),
+        omitted_names: Default::default(),
         outputs: types::Outputs {
             disabled: Default::default(),
             paths: vec!["out/model.pt".to_owned()],

@@ -286,7 +286,7 @@ impl Handle {
             parent: None,
             executed_as: None,
             changed_registry: false,
-            not_submitted: super::spec_views::not_submitted(&spec.omitted_paths),
+            not_submitted: super::spec_views::not_submitted(spec),
             models: Vec::new(),
         }
     }

@@ -65,6 +65,7 @@ pub(crate) fn spec_of(request: SubmitRequest) -> Result<ExperimentSpec, ServiceE
     check_words(&request.variables, &request.command)?;
     Ok(ExperimentSpec {
         omitted_paths: omitted_paths_of(request.omitted_paths)?,
+        omitted_names: Since(request.omitted_names),
         begins_from: None,
         after: Since::default(), // Resolved by the leader.
         name,

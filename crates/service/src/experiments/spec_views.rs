@@ -125,6 +125,7 @@ pub(crate) fn request_of(spec: &ExperimentSpec) -> SubmitRequest {
         environment: environment_view(&spec.environment),
         terminal: spec.sandbox.terminal,
         omitted_paths: spec.omitted_paths.to_vec(),
+        omitted_names: spec.omitted_names.to_vec(),
         working_directory: spec.working_directory.clone(),
         variables: spec.variables.clone(),
         secrets: spec.sandbox.secrets.iter().map(secret_request).collect(),
@@ -156,8 +157,15 @@ pub(crate) fn request_of(spec: &ExperimentSpec) -> SubmitRequest {
     }
 }
 
-/// The outermost of these paths within the checkout.
-pub(super) fn not_submitted(paths: &[String]) -> Vec<String> {
+/// The outermost omitted paths within the checkout, and the omitted names that no clone has supplied since.
+pub(super) fn not_submitted(spec: &ExperimentSpec) -> Vec<String> {
+    let paths = &spec.omitted_paths;
+    let is_supplied = |name: &str| {
+        let variables = spec.variables.iter().map(|(variable, _)| variable);
+        let secrets = spec.sandbox.secrets.iter().map(|secret| &secret.variable);
+        (variables.chain(secrets)).any(|variable| name.strip_prefix('$') == Some(variable))
+    };
+    let names = spec.omitted_names.iter().filter(|name| !is_supplied(name));
     let is_outermost = |path: &&str| {
         path.rsplit_once('/')
             .is_none_or(|(parent, _)| !paths.iter().any(|other| other == parent))
@@ -166,5 +174,10 @@ pub(super) fn not_submitted(paths: &[String]) -> Vec<String> {
         .iter()
         .map(String::as_str)
         .filter(|path| !path.starts_with("../"));
-    Vec::from_iter(inside.filter(is_outermost).map(str::to_owned))
+    Vec::from_iter(
+        inside
+            .filter(is_outermost)
+            .map(str::to_owned)
+            .chain(names.cloned()),
+    )
 }

@@ -45,6 +45,7 @@ impl Handle {
         // The user did not ask for them, so they must not block submissions during an upgrade.
         if self.data_level() < 9 {
             request.omitted_paths.clear();
+            request.omitted_names.clear();
         }
         if let Some(source) = &request.source {
             let tree = source

@@ -285,7 +285,7 @@ fn own_words<'a>(words: &'a str, gap: &str) -> &'a str {
 /// The words after a number without the first, if that is a known unit, or also follows the last number of the line.
 fn without_unit<'a>(words: &'a str, line: &str) -> Option<&'a str> {
     const UNITS: &str = "mm cm km um nm px pixels voxels deg degrees rad nats bits kg mg ml mmhg bpm hz khz ev mev kcal/mol \
-        years months days pp pts";
+        years months days pp pts m meters percent pct mmol mmol/l mg/dl";
     let (first, rest) = words.split_once(' ')?;
     let start = line.trim_end().strip_suffix(first);
     let ends_line = start.is_some_and(|start| ends_with_digit(start.trim_end()));

@@ -97,9 +97,10 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
         session.terminal.warn(&warning);
     }
     match submit_and_report(request.clone(), &arguments, &key, session).await {
-        // A node of release 0.2 rejects the field.
-        Err(Error::Refused { view, .. }) if view.message.contains("`omitted_paths`") => {
+        // A node of release 0.2 rejects these fields.
+        Err(Error::Refused { view, .. }) if view.message.contains("`omitted_") => {
             request.omitted_paths.clear();
+            request.omitted_names.clear();
             submit_and_report(request, &arguments, &key, session).await
         }
         result => result,

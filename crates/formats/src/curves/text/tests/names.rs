@@ -27,8 +27,12 @@ fn the_unit_of_a_value_is_no_part_of_the_next_name() {
             "epoch 1 val MAE 12.5 mm RMSE 1.5 mm",
             "val_mae@1=12.5 val_rmse@1=1.5",
         ),
+        (
+            "epoch 1 mae 2.5 m acc 9 percent r2 0.5",
+            "mae@1=2.5 acc@1=9 r2@1=0.5",
+        ),
         ("epoch 1 nll 2.5 nats ppl 12", "nll@1=2.5 ppl@1=12"),
-        ("epoch 1 mae 2.5 mmol/l rmse 3 mmol/l", "mae@1=2.5 rmse@1=3"),
+        ("epoch 1 mae 2.5 kwh rmse 3 kwh", "mae@1=2.5 rmse@1=3"),
         (
             "epoch 1 d loss 2.5 g loss 3 g acc 1",
             "d_loss@1=2.5 g_loss@1=3 g_acc@1=1",

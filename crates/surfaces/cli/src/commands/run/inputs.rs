@@ -19,6 +19,7 @@ mod languages;
 mod libraries;
 mod lines;
 mod manifests;
+mod omitted;
 mod paths;
 mod patterns;
 mod programs;
@@ -68,6 +69,8 @@ pub(super) struct Named {
     /// Directories that exist here, and that the code writes into without making them.
     pub(super) output_directories: BTreeSet<PathBuf>,
     pub(super) imported: BTreeSet<String>,
+    /// For [`SubmitRequest::omitted_names`].
+    pub(super) omitted: Vec<String>,
 }
 
 struct Scan<'a> {
@@ -90,6 +93,8 @@ struct Scan<'a> {
     read: BTreeSet<PathBuf>,
     read_by_libraries: BTreeSet<PathBuf>,
     written: BTreeSet<PathBuf>,
+    /// A script does something else if one of these files exists.
+    tested: BTreeSet<PathBuf>,
     /// Small submitted files that the code names. They may be templates.
     texts: BTreeSet<PathBuf>,
     /// The extensions of the started scripts that are neither Python nor shell code.
@@ -173,27 +178,15 @@ pub(super) fn named_by(
     );
     let mut warnings = variable_warnings(&(&scan.variables - &scan.assigned));
     warnings.extend(dotenv_warning(code, ""));
-    warnings.extend(scan.file_time_warning(request));
-    warnings.extend(scan.order_warning(request));
-    warnings.extend(scan.hard_link_warning());
-    warnings.extend(scan.program_warning(request));
-    warnings.extend(scan.outdated_target_warning(&request.command));
-    warnings.extend(scan.local_checkpoint_warning(request));
-    warnings.extend(scan.unused_prerequisite_warning(request));
-    warnings.extend(scan.home_warning());
-    warnings.extend(scan.library_settings_warning(&request.command));
-    warnings.extend(scan.library_warning());
-    warnings.extend(scan.checkout_name_warning());
-    warnings.extend(scan.parent_listing_warning());
-    warnings.extend(scan.alias_warning(&request.command));
-    warnings.extend(scan.checkout_path_warning());
-    warnings.extend(scan.shared_memory_warning(&request.command));
+    warnings.extend(scan.other_warnings(request));
+    let output_directories = std::mem::take(&mut scan.output_directories).needed();
     Named {
-        paths: &scan.read - &scan.written,
+        paths: &(&scan.read - &scan.written) | &scan.tested,
+        omitted: scan.omitted_names(&output_directories),
         temporary: scan.temporary_inputs(&request.command),
         warnings,
         imported: scan.imported,
-        output_directories: scan.output_directories.needed(),
+        output_directories,
     }
 }
 
@@ -218,6 +211,7 @@ impl<'a> Scan<'a> {
             read: BTreeSet::new(),
             read_by_libraries: BTreeSet::new(),
             written: BTreeSet::new(),
+            tested: BTreeSet::new(),
             texts: BTreeSet::new(),
             languages: BTreeSet::new(),
             use_of_name: None,
@@ -228,6 +222,26 @@ impl<'a> Scan<'a> {
             has_listing: false,
             lists_start: false,
         }
+    }
+
+    fn other_warnings(&self, request: &SubmitRequest) -> Vec<String> {
+        let mut warnings = Vec::new();
+        warnings.extend(self.file_time_warning(request));
+        warnings.extend(self.order_warning(request));
+        warnings.extend(self.hard_link_warning());
+        warnings.extend(self.program_warning(request));
+        warnings.extend(self.outdated_target_warning(&request.command));
+        warnings.extend(self.local_checkpoint_warning(request));
+        warnings.extend(self.unused_prerequisite_warning(request));
+        warnings.extend(self.home_warning());
+        warnings.extend(self.library_settings_warning(&request.command));
+        warnings.extend(self.library_warning());
+        warnings.extend(self.checkout_name_warning());
+        warnings.extend(self.parent_listing_warning());
+        warnings.extend(self.alias_warning(&request.command));
+        warnings.extend(self.checkout_path_warning());
+        warnings.extend(self.shared_memory_warning(&request.command));
+        warnings
     }
 
     /// Whether the job has it, with its code or in an included directory.

@@ -7,15 +7,27 @@ use super::source::{extension, source_of};
 use super::{MAX_FILE_BYTES, MAX_JSON_BYTES, Scan};
 
 /// These run the module or the code that their first argument names.
-const LOADERS: [&str; 5] = [
+const LOADERS: [&str; 7] = [
     "import_module(",
+    "spec_from_file_location(",
+    "pydoc.locate(",
     "__import__(",
     "run_module(",
     "run_path(",
     " exec(",
 ];
-/// These run the commands in their input.
-const RUNNERS: [&str; 5] = ["| bash", "|bash", "| sh ", "xargs ", "parallel "];
+/// These run the commands in their input, or the script in a variable.
+const RUNNERS: [&str; 9] = [
+    "| bash",
+    "|bash",
+    "| sh ",
+    "xargs ",
+    "parallel ",
+    " sh $",
+    " bash $",
+    " python $",
+    " python3 $",
+];
 
 /// Whether a module or script starts code whose name it does not state.
 fn starts_unnamed_code(kind: &str, text: &str) -> bool {
@@ -33,7 +45,8 @@ fn starts_unnamed_code(kind: &str, text: &str) -> bool {
         .any(|line| match kind {
             "py" => (LOADERS.iter()).any(|call| line.split(call).skip(1).any(is_computed)),
             _ => {
-                RUNNERS.iter().any(|runner| line.contains(runner))
+                let bare = line.replace('"', "");
+                RUNNERS.iter().any(|runner| bare.contains(runner))
                     || line.split([' ', '"']).any(is_computed_script)
             }
         })

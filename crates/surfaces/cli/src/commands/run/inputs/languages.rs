@@ -1,5 +1,6 @@
 //! The variables that code in other languages reads. Its paths and imports are not followed.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use super::lines::identifier;
@@ -9,16 +10,25 @@ use super::{MAX_FILE_BYTES, Scan};
 const LANGUAGES: &str =
     "pl pm awk js mjs cjs ts r jl rb lua m tcl php go rs c cc cpp cu java scala nf smk";
 
+/// Whether a file is a script or module in any language, or a template for one.
+pub(super) fn is_code(path: &Path) -> bool {
+    let kind = extension(path).to_ascii_lowercase();
+    let mut kinds = LANGUAGES
+        .split(' ')
+        .chain("py sh bash sbatch slurm mk in tpl".split(' '));
+    kinds.any(|known| known == kind)
+        || path.ends_with("Makefile")
+        || kind.is_empty() && path.metadata().is_ok_and(|file| file.mode() & 0o111 != 0)
+}
+
 /// As in `$ENV{A}`, `ENVIRON["A"]`, `process.env.A`, `Sys.getenv("A")`, `get(ENV, "A")` and `env::var("A")`.
-fn variables_in(text: &str) -> impl Iterator<Item = &str> {
+pub(super) fn variables_in(text: &str) -> impl Iterator<Item = &str> {
     let rests = ["env", "ENV", "Env"]
         .into_iter()
         .flat_map(|word| text.split(word).skip(1));
     rests.filter_map(|rest| {
-        let mut suffixes = ["iron", "IRON", ".fetch", ".get", "::var"].iter();
-        let rest = suffixes
-            .find_map(|suffix| rest.strip_prefix(suffix))
-            .unwrap_or(rest);
+        let suffixes = ["iron", "IRON", ".fetch", ".get", "::var"].iter();
+        let rest = suffixes.fold(rest, |rest, suffix| rest.trim_start_matches(suffix));
         let rest = rest.strip_prefix(['{', '[', '(', '.', ','])?;
         Some(identifier(rest.trim_start_matches([' ', '"', '\''])))
     })

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use super::lines::{context_of, has_output_word, is_loaded, is_output_in};
 use super::{MAX_FILES, MAX_JSON_BYTES, Scan, normalized, patterns};
 
-fn is_in_environment_or_git(path: &Path) -> bool {
+pub(super) fn is_in_environment_or_git(path: &Path) -> bool {
     path.ancestors().any(|above| {
         ["pyvenv.cfg", "conda-meta"]
             .iter()

@@ -1,9 +1,11 @@
 //! What a shell script starts and reads.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::Scan;
 use super::lines::{has_output_word, identifier};
+use super::paths::is_in_environment_or_git;
+use super::patterns::{entries_of, in_any_case};
 use crate::commands::run::included::{normalized, relative};
 
 /// What scripts write for the directory in which they start.
@@ -186,10 +188,16 @@ impl Scan<'_> {
         for pair in words.windows(2).filter(|_| searches_start) {
             let name = match pair[0] {
                 "-name" => pair[1].to_owned(),
-                "-iname" => super::patterns::in_any_case(pair[1]),
+                "-iname" => in_any_case(pair[1]),
                 _ => continue,
             };
             self.glob(&self.start.clone(), &format!("**/{name}"));
+        }
+        if words.iter().any(|word| ["[", "[[", "test"].contains(word)) {
+            let tests = words
+                .windows(2)
+                .filter(|pair| ["-e", "-f", "-s"].contains(&pair[0]));
+            tests.for_each(|pair| self.add_tested(without_variable(pair[1])));
         }
         // A command may itself be a path, and a line may continue the arguments of the one before.
         for (at, word) in words.iter().enumerate() {
@@ -199,6 +207,24 @@ impl Scan<'_> {
             if (word.contains(['/', '.']) || may_be_name) && !before.contains('>') {
                 self.argument(before, without_variable(word));
             }
+        }
+    }
+
+    /// Notes the first file that a test may find here, and not in the job. A variable in its name may have any value.
+    fn add_tested(&mut self, word: &str) {
+        let (directory, name) = word.rsplit_once('/').unwrap_or(("", word));
+        let start = name.split('$').next().unwrap_or_default();
+        let is_named = |path: &PathBuf| {
+            let own = path.file_name().unwrap_or_default().to_string_lossy();
+            own == name || start != name && !start.is_empty() && own.starts_with(start)
+        };
+        if !word.starts_with('/') {
+            let directory = normalized(&self.start.join(directory));
+            let paths = std::iter::once(directory.join(name)).chain(entries_of(&directory));
+            let mut files = paths.filter(|path| is_named(path) && path.is_file());
+            let lacking =
+                files.find(|path| !self.is_available(path) && !is_in_environment_or_git(path));
+            self.tested.extend(lacking);
         }
     }
 

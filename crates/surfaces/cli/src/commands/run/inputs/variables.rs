@@ -353,18 +353,18 @@ fn settings_fields(text: &str) -> Vec<&str> {
     fields
 }
 
+/// Whether the submitter's shell has a variable, and no node provides it.
+pub(super) fn is_only_in_shell(name: &str) -> bool {
+    let is_provided = PROVIDED.split_ascii_whitespace().any(|known| known == name)
+        || name.to_ascii_lowercase().ends_with("_proxy")
+        || PROVIDED_PREFIXES
+            .iter()
+            .any(|prefix| name.starts_with(prefix) && name != "SLURM_ARRAY_TASK_ID");
+    !is_provided && std::env::var_os(name).is_some_and(|value| !value.is_empty())
+}
+
 pub(super) fn variable_warnings(names: &BTreeSet<String>) -> Vec<String> {
-    let is_provided = |name: &str| {
-        let is_listed = PROVIDED.split_ascii_whitespace().any(|known| known == name);
-        is_listed
-            || name.to_ascii_lowercase().ends_with("_proxy")
-            || PROVIDED_PREFIXES
-                .iter()
-                .any(|prefix| name.starts_with(prefix) && name != "SLURM_ARRAY_TASK_ID")
-    };
-    let exported = names.iter().filter(|name| {
-        !is_provided(name) && std::env::var_os(name).is_some_and(|value| !value.is_empty())
-    });
+    let exported = names.iter().filter(|name| is_only_in_shell(name));
     let (credentials, settings): (Vec<_>, Vec<_>) =
         exported.partition(|name| is_credential(name, &std::env::var(name).unwrap_or_default()));
     let warning = |(names, option, first): (Vec<&String>, &str, &str)| {
