@@ -221,7 +221,7 @@ impl Unread {
             line.trim()
         );
         // A short number equals some logged value too easily.
-        match numbers.iter().all(|number| is_long(number)) {
+        match (numbers.iter().flat_map(|number| number.split('e').next())).all(is_long) {
             true => self.pending.add(warning, numbers),
             false => self.warnings.push(warning),
         }

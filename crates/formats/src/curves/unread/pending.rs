@@ -11,7 +11,7 @@ const MAX_CURVES: usize = 100;
 #[derive(Debug)]
 struct Warning {
     text: String,
-    /// As printed, without an exponent.
+    /// As printed.
     numbers: Vec<String>,
     since_ms: Option<u64>,
 }
@@ -65,8 +65,10 @@ impl Pending {
 
 /// The value may have been logged with only 32 bits.
 fn is_printed_as(value: f64, text: &str) -> bool {
-    let decimals = text.split_once('.').map_or(0, |(_, rest)| rest.len());
+    let mantissa = text.split('e').next().unwrap_or(text);
+    let decimals = mantissa.split_once('.').map_or(0, |(_, rest)| rest.len());
     format!("{value:.decimals$}") == text
+        || text.contains('e') && format!("{value:.decimals$e}").parse::<f64>() == text.parse()
         || text
             .parse()
             .is_ok_and(|number: f64| (number - value).abs() <= number.abs() * 2e-7)
@@ -81,12 +83,17 @@ mod tests {
         let mut pending = Pending::default();
         pending.add("logged".to_owned(), &["0.7614"]);
         pending.add("partly".to_owned(), &["0.7614", "0.7615"]);
+        pending.add("exponent".to_owned(), &["7.6142e-01"]);
+        pending.add("other exponent".to_owned(), &["7.6142e-02"]);
         pending.add("final".to_owned(), &["0.9125"]);
         pending.add("by chance".to_owned(), &["0.8125"]);
         assert!(pending.take(5).is_empty());
         for value in [0.761_418, 0.77, 0.78, 0.8125, 0.912_54] {
             pending.see_logged("auc", value);
         }
-        assert_eq!(pending.take(5 + TIMEOUT_MS), ["partly", "by chance"]);
+        assert_eq!(
+            pending.take(5 + TIMEOUT_MS),
+            ["partly", "other exponent", "by chance"]
+        );
     }
 }
