@@ -336,6 +336,26 @@ printf 'epoch,loss\n4,9.9\n' > results.csv";
 }
 
 #[test]
+fn values_that_all_have_one_step_get_a_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "for e in 1 2 3; do echo metric: loss=0.$e lr=0.1 step=0; echo metric: acc=0.$e step=$e; done";
+    let job = ran(&node, &checkout(&lab, &[("t.sh", script)]), "sh t.sh", &[]);
+    for (arguments, is_warned) in [
+        ("", true),
+        (" loss", true),
+        (" loss --by-time", false),
+        (" lr", false),
+        (" acc --from 2 --to 2", false),
+    ] {
+        let line = format!("metrics {}{arguments}", job.id);
+        let said = node.muster(&Vec::from_iter(line.split(' '))).err;
+        assert_eq!(said.contains("have one step"), is_warned, "{line}: {said}");
+        assert!(!said.contains("lr"), "{said}");
+    }
+}
+
+#[test]
 fn a_printed_name_that_is_too_long_is_reported() {
     let lab = Lab::new();
     let node = lab.one();

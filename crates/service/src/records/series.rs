@@ -58,6 +58,10 @@ impl Handle {
             None => drop(all.insert(name.to_owned(), Bucket::of(point))),
         })
         .await?;
+        let stacked = all
+            .iter()
+            .filter(|(_, bucket)| is_at_one_step(&points_view(bucket)));
+        let stacked = one_step_warning(&Vec::from_iter(stacked.map(|(name, _)| name.as_str())));
         let metrics = all.into_iter().map(|(name, bucket)| MetricSummary {
             name,
             points: points_view(&bucket),
@@ -67,7 +71,7 @@ impl Handle {
             attempt: run.attempt,
             rank: run.rank,
             metrics: metrics.collect(),
-            warnings: warnings(&run, None),
+            warnings: Vec::from_iter(warnings(&run, None).into_iter().chain(stacked)),
         })
     }
 
@@ -101,6 +105,10 @@ impl Handle {
             Axis::Step => "step",
             Axis::Time => "time",
         };
+        let points = Vec::from_iter(buckets.buckets().map(points_view));
+        let is_stacked = options.by == Axis::Step
+            && matches!(&points[..], [only] if only.count == buckets.seen && is_at_one_step(only));
+        let stacked = one_step_warning(&[name]).filter(|_| is_stacked);
         Ok(SeriesView {
             experiment: run.id.to_string(),
             attempt: run.attempt,
@@ -108,8 +116,8 @@ impl Handle {
             name: name.to_owned(),
             by: by.to_owned(),
             total: buckets.seen,
-            points: buckets.buckets().map(points_view).collect(),
-            warnings: warnings(&run, Some(name)),
+            points,
+            warnings: Vec::from_iter(warnings(&run, Some(name)).into_iter().chain(stacked)),
         })
     }
 
@@ -201,6 +209,19 @@ fn warnings(run: &Run<'_>, metric: Option<&str>) -> Vec<String> {
         .chain(edited)
         .chain(run.log_notice.clone())
         .collect()
+}
+
+/// `TensorBoard` and `MLflow` give step 0 to a value without one. Two values may be a result and its correction.
+fn is_at_one_step(points: &PointsView) -> bool {
+    points.count > 2 && points.first_step == points.last_step && points.min < points.max
+}
+
+fn one_step_warning(names: &[&str]) -> Option<String> {
+    names.first()?;
+    Some(format!(
+        "all values of {} have one step, so they form a curve only by time; log a step with each, or read printed lines with --metric-pattern",
+        api::abridged(names)
+    ))
 }
 
 fn require_metric(run: &Run<'_>, name: &str) -> Result<(), ServiceError> {
