@@ -46,8 +46,12 @@ pub fn is_of_pytorch(start: &[u8]) -> bool {
 #[must_use]
 pub fn is_serialized(start: &[u8]) -> bool {
     // The last two are gzip and zlib, with which joblib compresses.
-    const MAGIC: [&[u8]; 6] = [
+    const MAGIC: [&[u8]; 10] = [
         ZIP_MAGIC,
+        b"{\"learner\":", // XGBoost
+        b"{L\0\0\0\0\0\0\0\x07learner",
+        b"tree\nversion=", // LightGBM
+        b"CBM1",           // CatBoost
         b"\x89HDF",
         b"\x93NUMPY",
         b"GGUF",

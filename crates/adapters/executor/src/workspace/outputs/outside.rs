@@ -363,8 +363,15 @@ impl Selection {
         start: SystemTime,
         node_directory: &Path,
     ) {
-        // Other programs of the account write there too, so only the formats that are typical of results count.
-        let is_result = |path: &str| is_surely_model(path) || is_table(path);
+        // Other programs of the account write there too, so only the formats and names that are typical of results count.
+        let is_result = |path: &str| {
+            let name = &path[directory_of(path).len()..];
+            let mut words = RESULT_WORDS
+                .split(' ')
+                .filter(|word| !word.starts_with('.'));
+            let has_word = words.any(|word| name.contains(word)) || name.ends_with(".png");
+            is_surely_model(path) || is_table(path) || has_word && is_named_like_result(name)
+        };
         let mut has_model_format = content_test((home, ""), is_serialized);
         let mut models = super::home::files_since(home, start, node_directory);
         models.retain(|path| {
@@ -438,15 +445,22 @@ mod tests {
     #[test]
     fn new_models_and_tables_in_a_real_home_are_named() {
         let home = tempfile::tempdir().unwrap();
-        let names = ["m.pt", "scores.csv", "notes.txt"];
-        for name in names {
-            std::fs::write(home.path().join(name), "1").unwrap();
+        let files = [
+            ("m.pt", "1"),
+            ("a.csv", "1"),
+            ("metrics.json", "1"),
+            ("a.json", r#"{"learner":{"attributes":{}"#),
+            ("a.txt", "tree\nversion=v4\n"),
+            ("notes.txt", "tree"),
+        ];
+        for (name, text) in files {
+            std::fs::write(home.path().join(name), text).unwrap();
         }
         let mut selection = super::Selection::default();
         selection.name_models_at_home(home.path(), std::time::UNIX_EPOCH, "".as_ref());
         assert_eq!(
-            names.map(|name| selection.left_out[0].contains(name)),
-            [true, true, false]
+            files.map(|(name, _)| selection.left_out[0].contains(name)),
+            [true, true, true, true, true, false]
         );
     }
 }
