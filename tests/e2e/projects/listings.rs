@@ -381,3 +381,32 @@ fn the_files_of_a_quoted_list_are_inputs() {
     let said = crate::harness::run(command.current_dir(root), "muster run").err;
     assert!(said.contains("--include local.yaml"), "{said}");
 }
+
+#[test]
+fn code_that_lists_the_directory_above_the_checkout_gets_a_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (code, is_warned) in [
+        (
+            "Path(__file__).resolve().parent.parent.glob('site_*/a.csv')",
+            true,
+        ),
+        (
+            "R = Path(__file__).parents[1]\nfor site in R.iterdir(): pass",
+            true,
+        ),
+        ("Path(\"..\").rglob('a.csv')", true),
+        (
+            "glob.glob(join(dirname(os.getcwd()), 'site_*', '*.csv'))",
+            true,
+        ),
+        ("os.walk(os.pardir)", true),
+        ("Path(__file__).parent.iterdir()", false),
+        ("os.listdir(join('..', 'site_a'))", false),
+    ] {
+        let root = checkout(&lab, &[("t.py", code), ("../site_a/a.csv", "1")]);
+        let said = ran(&node, &root, "--env-mode none true t.py", &[]).said;
+        let has_warning = said.contains("lists the directory above");
+        assert_eq!(has_warning, is_warned, "{code}: {said}");
+    }
+}

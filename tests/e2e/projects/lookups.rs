@@ -200,3 +200,32 @@ fn an_input_that_was_looked_for_before_its_directory_existed_is_noticed() {
     let log = node.muster(&["logs", &id]).err;
     assert!(log.contains("created its own saved, which"), "{log}");
 }
+
+#[test]
+fn a_directory_among_many_is_named() {
+    let Some(lab) = lab() else { return };
+    let node = lab.one();
+    let script =
+        "import glob, sys\n_, a, b = sys.argv\nglob.glob(a.replace(':', '.') + '_' + b + '/*')";
+    let root = checkout(&lab, &[("t.py", script), (".gitignore", "subject_*")]);
+    let projects = ('a'..='z').map(|letter| format!("../{letter}{letter}_lab"));
+    let series = (1..=20).flat_map(|at| [format!("subject_{at}"), format!("../site_{at}")]);
+    for directory in projects.chain(series) {
+        std::fs::create_dir(root.join(&directory)).unwrap();
+        std::fs::write(root.join(directory).join("a.npy"), "1").unwrap();
+    }
+    let job = ran(
+        &node,
+        &root,
+        "--include ../aa_lab python3 t.py ::/zz lab",
+        &[],
+    );
+    assert_eq!(advice(&node, &job.id), "--include ../zz_lab");
+
+    let job = ran(&node, &root, "python3 t.py ../site 7", &[]);
+    let page = node.muster(&["show", &job.id]).success();
+    assert!(
+        page.contains("not submitted subject_*, ../site_7\n"),
+        "{page}"
+    );
+}

@@ -162,3 +162,22 @@ fn the_settings_of_a_library_in_the_home_directory_are_named_unless_they_are_its
         assert!(!said.contains("theano"), "{said}");
     }
 }
+
+#[test]
+fn inline_code_in_any_language_and_exported_functions_are_inputs() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let variables = [("RATE", "9"), ("BASH_FUNC_prep%%", "() { :\n}")];
+    for (script, expected) in [
+        ("node -e \"console.log(process.env.RATE??1)\"", "--env RATE"),
+        ("jq -n 'env.RATE // 1'", "--env RATE"),
+        ("cd .; prep 2>/dev/null || true", "the function prep"),
+        ("prep() { :; }\nprep", ""),
+        ("echo prep", ""),
+    ] {
+        let root = checkout(&lab, &[("t.sh", script)]);
+        let said = ran(&node, &root, "true t.sh", &variables).said;
+        assert!(said.contains(expected), "{script}: {said}");
+        assert_eq!(said.contains("warning"), !expected.is_empty(), "{said}");
+    }
+}

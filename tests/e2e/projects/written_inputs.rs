@@ -268,3 +268,21 @@ fn an_included_directory_lacks_what_the_checkout_excludes() {
     let refusal = crate::harness::run(command.current_dir(&root), "muster run").err;
     assert!(refusal.contains("excludes everything in data"), "{refusal}");
 }
+
+#[test]
+fn a_directory_that_no_job_can_get_is_neither_advised_nor_uploaded() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(
+        &lab,
+        &[("t.sh", ""), ("../other/a", "1"), ("../../far/a", "1")],
+    );
+    let said = ran(&node, &root, "true --root ..", &[]).said;
+    assert!(said.contains("`--include ../NAME`"), "{said}");
+    for path in ["..", "../../far"] {
+        let mut command = node.client(&["run", "--include", path, "true"]);
+        let refusal = crate::harness::run(command.current_dir(&root), "muster run").err;
+        assert!(refusal.contains("cannot be included"), "{refusal}");
+    }
+    assert!(!node.muster(&["data", "ls"]).out.contains('@'));
+}

@@ -154,6 +154,7 @@ pub(crate) fn capture_plain(
     options: &CaptureOptions,
     progress: &Progress,
 ) -> Result<Capture, Error> {
+    included::check_place(options)?;
     let directory = canonical(&options.directory)?;
     capture_of(options, (&directory, None), progress, true)
 }

@@ -1,10 +1,33 @@
-//! The checkout's `.musterignore` also applies inside a directory that `--include` names.
+//! A directory that `--include` names: where it may be, and what the checkout's `.musterignore` excludes inside it.
+
+use std::path::{Path, PathBuf};
 
 use super::CaptureOptions;
 use super::git::Checkout;
 use super::ignore::{IGNORE_FILE, ignore_rules};
 use super::listing::Listing;
 use crate::error::Error;
+
+fn root_of(start: &Path) -> PathBuf {
+    Checkout::around(start).map_or_else(|| start.to_owned(), |checkout| checkout.root().to_owned())
+}
+
+/// Refuses a directory that a job cannot have in its place.
+pub(super) fn check_place(options: &CaptureOptions) -> Result<(), Error> {
+    let Some((start, directory)) = &options.included_as else {
+        return Ok(());
+    };
+    let root = root_of(start);
+    let parent = root.parent().unwrap_or(&root);
+    match directory.starts_with(parent) && directory != parent {
+        true => Ok(()),
+        false => Err(Error::Environment {
+            problem: format!("{} cannot be included", directory.display()),
+            hint: "give --include a directory in the checkout or beside it, such as ../data"
+                .to_owned(),
+        }),
+    }
+}
 
 /// Returns a warning that names what it removed. The option overrides only a rule for the directory as a whole.
 pub(super) fn remove_excluded(
@@ -14,8 +37,7 @@ pub(super) fn remove_excluded(
     let Some((start, directory)) = &options.included_as else {
         return Ok(None);
     };
-    let checkout = Checkout::around(start);
-    let root = checkout.as_ref().map_or(&**start, Checkout::root);
+    let root = &root_of(start);
     let Ok(inside) = directory.strip_prefix(root) else {
         return Ok(None);
     };

@@ -13,6 +13,8 @@ const MAX_DIRECTORIES: usize = 500;
 const MAX_ENTRIES: usize = 1_000;
 /// More entries of one type in a directory are samples. Their names may identify people, so a pattern stands for them.
 const MAX_SIMILAR: usize = 16;
+/// Of the entries beside the checkout, these many precede those inside omitted directories.
+const FIRST_BESIDE: usize = 32;
 /// Tools look for these, and work without them.
 const OF_TOOLS: &str = ".git __pycache__ .cache .ipynb_checkpoints .pytest_cache .mypy_cache .ruff_cache .DS_Store .idea .vscode \
     node_modules wandb mlruns mlflow.db lightning_logs";
@@ -40,6 +42,9 @@ impl Capture {
             !is_root && is_wanted && (!path.starts_with("../.") || path == "../.env")
         });
 
+        beside.sort_by_key(|path| !path.contains("data") && !formats::settings::is_settings(path));
+        let further = beside.split_off(beside.len().min(FIRST_BESIDE));
+
         // A job may create a directory such as `checkpoints`, and then look for a file in it.
         let real = outer
             .iter()
@@ -51,7 +56,12 @@ impl Capture {
             bytes += path.len() + 1;
             bytes <= MAX_BYTES
         };
-        let all = outer.iter().cloned().chain(beside).chain(inner);
+        let all = outer
+            .iter()
+            .cloned()
+            .chain(beside)
+            .chain(inner)
+            .chain(further);
         all.take_while(fits).collect()
     }
 
@@ -91,21 +101,27 @@ impl Capture {
         let (mut names, mut patterns) = (Vec::new(), Vec::new());
         for ((is_hidden, extension), paths) in by_type {
             let is_many = paths.len() > MAX_SIMILAR;
-            if let Some(extension) = extension
-                && is_many
-                && !is_hidden
-                && paths.iter().any(may_be_input)
-            {
-                patterns.push(format!("{prefix}*.{}", extension.display()));
+            if is_many && !is_hidden && paths.iter().any(may_be_input) {
+                let end = extension.map(|extension| format!(".{}", extension.display()));
+                let start = if end.is_some() {
+                    prefix
+                } else {
+                    common_words(&paths, prefix)
+                };
+                patterns.push(format!("{start}*{}", end.unwrap_or_default()));
             }
-            let paths = if is_many { unnumbered(paths) } else { paths };
+            let mut paths = if is_many { unnumbered(paths) } else { paths };
+            // Many names in the checkout are those of samples, but many beside it are those of other projects.
+            if paths.len() > MAX_SIMILAR && prefix != "../" {
+                paths.clear();
+            }
             names.extend(paths.into_iter().filter(may_be_input));
         }
         [names, patterns].concat()
     }
 }
 
-/// The few paths that belong to no long series such as `case-1.dcm`, `case-2.dcm`. None if there are many.
+/// The paths that belong to no long series such as `case-1.dcm`, `case-2.dcm`.
 fn unnumbered(mut paths: BTreeSet<String>) -> BTreeSet<String> {
     let form = |path: &str| path.replace(char::is_numeric, "");
     let mut counts = BTreeMap::<_, usize>::new();
@@ -113,10 +129,18 @@ fn unnumbered(mut paths: BTreeSet<String>) -> BTreeSet<String> {
         *counts.entry(form(path)).or_default() += 1;
     }
     paths.retain(|path| counts[&form(path)] <= MAX_SIMILAR);
-    if paths.len() > MAX_SIMILAR {
-        paths.clear();
-    }
     paths
+}
+
+/// The start that all paths share, up to a digit, as `subject_`. They all start with `prefix`.
+fn common_words<'a>(paths: &'a BTreeSet<String>, prefix: &'a str) -> &'a str {
+    let Some((first, last)) = paths.first().zip(paths.last()) else {
+        return prefix;
+    };
+    let pairs = first.char_indices().zip(last.chars());
+    let mut own = pairs.skip_while(|((at, _), _)| *at < prefix.len());
+    let end = own.find(|((_, one), other)| one != other || one.is_numeric());
+    &first[..end.map_or(first.len(), |((at, _), _)| at)]
 }
 
 fn is_of_tool(path: &Path) -> bool {

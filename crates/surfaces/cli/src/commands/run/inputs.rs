@@ -14,6 +14,7 @@ mod directories;
 pub(super) mod earlier;
 mod file_system;
 mod file_times;
+mod functions;
 mod home;
 mod languages;
 mod libraries;
@@ -110,6 +111,7 @@ struct Scan<'a> {
     /// A module lists some directory.
     has_listing: bool,
     lists_start: bool,
+    lists_parent: bool,
 }
 
 fn nearest_directories(code: &Capture) -> Vec<PathBuf> {
@@ -182,7 +184,7 @@ pub(super) fn named_by(
     let output_directories = std::mem::take(&mut scan.output_directories).needed();
     Named {
         paths: &(&scan.read - &scan.written) | &scan.tested,
-        omitted: scan.omitted_names(&output_directories),
+        omitted: scan.omitted_names(&output_directories, &request.command),
         temporary: scan.temporary_inputs(&request.command),
         warnings,
         imported: scan.imported,
@@ -221,6 +223,7 @@ impl<'a> Scan<'a> {
             hard_links: BTreeMap::new(),
             has_listing: false,
             lists_start: false,
+            lists_parent: false,
         }
     }
 
@@ -230,6 +233,7 @@ impl<'a> Scan<'a> {
         warnings.extend(self.order_warning(request));
         warnings.extend(self.hard_link_warning());
         warnings.extend(self.program_warning(request));
+        warnings.extend(self.function_warning(&request.command));
         warnings.extend(self.outdated_target_warning(&request.command));
         warnings.extend(self.local_checkpoint_warning(request));
         warnings.extend(self.unused_prerequisite_warning(request));
@@ -370,7 +374,8 @@ impl<'a> Scan<'a> {
             self.add_files_above(&text);
         } else {
             self.add_variables_of_chosen_files(directory, text.split([' ', '\n', '"', '\'']));
-            let bare = variables::bare_names_in_shell(&text);
+            let inline = languages::variables_in(&text).map(str::to_owned);
+            let bare = variables::bare_names_in_shell(&text).chain(inline);
             self.variables
                 .extend(bare.filter(|name| !self.assigned.contains(name)));
         }

@@ -9,9 +9,18 @@ use crate::commands::run::included::relative;
 /// More files of one directory are named by that directory.
 const MAX_SIBLINGS: usize = 10;
 
+/// Follows "the directory above the checkout".
+pub(super) const ONLY_INCLUDED: &str =
+    "where a job has only the directories that you add with `--include ../NAME`";
+
 /// A warning if `--include` cannot place this path.
 pub(in super::super) fn too_far((root, start): (&Path, &Path), path: &Path) -> Option<String> {
     let (name, parent) = (relative(start, path), root.parent()?);
+    if path == parent {
+        return Some(format!(
+            "{name} is the directory above the checkout, {ONLY_INCLUDED}"
+        ));
+    }
     let place = if !path.starts_with(parent) {
         "more than one level above the checkout"
     } else if path.parent() == Some(parent) && path.is_file() {

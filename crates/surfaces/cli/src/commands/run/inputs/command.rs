@@ -38,6 +38,8 @@ impl Scan<'_> {
         let start = self.start.clone();
         for (at, word) in command.iter().enumerate() {
             self.follow_words(word);
+            self.variables
+                .extend(super::languages::variables_in(word).map(str::to_owned));
             if at > 0 {
                 self.follow_started(&command[at - 1], word);
                 self.follow_settings(&command[at - 1], word);

@@ -5,8 +5,9 @@ use std::path::PathBuf;
 
 use super::languages::{is_code, variables_in};
 use super::lines::identifier;
+use super::patterns::entries_of;
 use super::source::{extension, source_of};
-use super::variables::is_only_in_shell;
+use super::variables::{is_only_in_shell, words_of};
 use super::{MAX_FILE_BYTES, Scan, relative};
 
 /// The list is part of the experiment, which every replica keeps in memory.
@@ -16,13 +17,18 @@ const MAX_SOURCE_BYTES: u64 = 8 << 20;
 
 impl Scan<'_> {
     /// Paths beside the checkout from its root, and then variables as `$NAME`.
-    pub(super) fn omitted_names(&self, output_directories: &BTreeSet<PathBuf>) -> Vec<String> {
-        let root = &self.code.root;
+    pub(super) fn omitted_names(
+        &self,
+        output_directories: &BTreeSet<PathBuf>,
+        command: &[String],
+    ) -> Vec<String> {
+        let (root, spelled) = (&self.code.root, self.spelled_siblings(command));
         let named = self
             .written
             .iter()
             .chain(&self.read)
-            .chain(output_directories);
+            .chain(output_directories)
+            .chain(&spelled);
         let lacking = named.filter(|path| {
             let is_empty = path
                 .read_dir()
@@ -46,6 +52,27 @@ impl Scan<'_> {
             .into_iter()
             .chain(variables.map(|name| format!("${name}")));
         names.take(MAX_NAMES).collect()
+    }
+
+    /// The directories beside the checkout whose names the job could put together from the words of its code and command.
+    fn spelled_siblings(&self, command: &[String]) -> Vec<PathBuf> {
+        let texts = self.files.iter().map(|file| source_of(file).1);
+        let code = Vec::from_iter(texts.chain(command.iter().cloned())).join(" ");
+        if !["..", "parent", "pardir", "dirname"]
+            .iter()
+            .any(|way| code.contains(way))
+        {
+            return Vec::new();
+        }
+        let known = BTreeSet::from_iter(words_of(&code));
+        let is_spelled = |path: &PathBuf| {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            !name.starts_with('.')
+                && path.is_dir()
+                && words_of(&name).all(|word| known.contains(&word))
+        };
+        let siblings = self.code.root.parent().into_iter().flat_map(entries_of);
+        siblings.filter(is_spelled).take(MAX_NAMES / 4).collect()
     }
 
     fn variables_of_all_code(&self) -> BTreeSet<String> {

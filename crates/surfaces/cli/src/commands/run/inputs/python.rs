@@ -272,6 +272,7 @@ impl Scan<'_> {
         let line = &with_literal_separators(line);
         let parts: Vec<_> = line.split(['"', '\'']).collect();
         let (base, up) = self.base_of(directory, line, &parts);
+        self.see_parent_listing(up.as_ref().map(|up| base.join(up)), line);
         for path in joined_paths(line, up.as_deref().unwrap_or_default(), &parts) {
             self.path(&base, &path, line);
         }

@@ -1,20 +1,12 @@
 //! What code finds by searching or listing the directories above the checkout.
 
-use super::Scan;
-use super::lines::identifier;
-use super::patterns::entries_of;
-use super::source::source_of;
-use crate::capture::glob_matches;
+use std::path::PathBuf;
 
-/// With single quotes.
-const LISTINGS_OF_PARENT: [&str; 6] = [
-    "listdir('..')",
-    "scandir('..')",
-    "walk('..')",
-    "Path('..').iterdir(",
-    "listdir(os.pardir)",
-    "cwd().parent.iterdir(",
-];
+use super::advice::ONLY_INCLUDED;
+use super::lines::identifier;
+use super::patterns::{entries_of, lists_directory};
+use super::{Scan, normalized};
+use crate::capture::glob_matches;
 
 /// Whether a line visits the parents of a path, as `for d in here.parents:` and `d = os.path.dirname(d)` do.
 fn goes_up(line: &str) -> bool {
@@ -28,17 +20,28 @@ fn goes_up(line: &str) -> bool {
 }
 
 impl Scan<'_> {
+    /// Notes a line of Python that lists the directory above the checkout. `known` is the directory that it derives its paths from.
+    pub(super) fn see_parent_listing(&mut self, known: Option<PathBuf>, line: &str) {
+        let Some(parent) = self.code.root.parent().filter(|_| lists_directory(line)) else {
+            return;
+        };
+        let literals = line.split(['"', '\'']).skip(1).step_by(2);
+        let (ups, names): (Vec<_>, Vec<_>) =
+            literals.partition(|text| ["..", "../"].contains(text));
+        let base = known.unwrap_or_else(|| self.start.clone());
+        let is_entry = |name: &&str| {
+            let first = name.split('/').find(|part| !part.is_empty());
+            first.is_some_and(|first| parent.join(first).exists())
+        };
+        self.lists_parent |=
+            normalized(&base.join(ups.join("/"))) == parent && !names.iter().any(is_entry);
+    }
+
     /// The node cannot notice what a listing lacks.
     pub(super) fn parent_listing_warning(&self) -> Option<String> {
-        let lists_parent = |text: String| {
-            let text = text.replace('"', "'").replace("'../'", "'..'");
-            LISTINGS_OF_PARENT.iter().any(|call| text.contains(call))
-        };
         let has_sibling = (self.included.iter()).any(|path| !path.starts_with(&self.code.root));
-        let mut texts = self.files.iter().map(|file| source_of(file).1);
-        (self.start == self.code.root && !has_sibling && texts.any(lists_parent)).then(|| {
-            "the code lists the directory above the checkout, where a job has only the directories that you add with `--include ../NAME`".to_owned()
-        })
+        (self.lists_parent && !has_sibling)
+            .then(|| format!("the code lists the directory above the checkout, {ONLY_INCLUDED}"))
     }
 
     /// Notes the nearest file above the checkout for each name or pattern of such a module that the checkout has no file for.

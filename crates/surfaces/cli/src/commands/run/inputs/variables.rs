@@ -123,7 +123,7 @@ pub(super) fn time_zone(text: &str) -> Option<String> {
         .then(|| "TZ".to_owned())
 }
 
-fn exported() -> impl Iterator<Item = String> {
+pub(super) fn exported() -> impl Iterator<Item = String> {
     std::env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned())
 }
 
@@ -232,7 +232,7 @@ fn reads_computed_name(text: &str) -> bool {
         || OF_PARSERS.iter().any(|option| text.contains(option))
 }
 
-fn words_of(text: &str) -> impl Iterator<Item = String> {
+pub(super) fn words_of(text: &str) -> impl Iterator<Item = String> {
     let words = text.split(|letter: char| !letter.is_ascii_alphanumeric());
     words
         .filter(|word| !word.is_empty())
