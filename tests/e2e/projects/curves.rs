@@ -87,6 +87,22 @@ fn a_stop_rule_sees_the_last_row_of_a_table() {
 }
 
 #[test]
+fn a_stop_rule_sees_printed_values_that_a_better_source_hides() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (rule, value) in [("loss > 2", "9"), ("loss is nan", "NaN")] {
+        let script = format!("echo metric: loss=0.5 step=1; echo step 2 loss {value}");
+        let id = node.submit(&["--stop-when", rule, "--", "sh", "-c", &script]);
+        node.wait_end(&id);
+        let why = node.muster(&["why", &id]).success();
+        assert!(
+            why.contains(&format!("(loss = {value} at step 2)")),
+            "{why}"
+        );
+    }
+}
+
+#[test]
 fn a_trainer_without_a_progress_bar_gets_the_steps_of_its_saved_history_if_that_is_complete() {
     let lab = Lab::new();
     let node = lab.one();

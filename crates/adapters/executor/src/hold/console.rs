@@ -1,6 +1,7 @@
 //! Console output: from the pipes into records.
 
 mod flood;
+mod precision;
 mod sources;
 mod stop_rule;
 mod tail;
@@ -362,7 +363,8 @@ impl Console {
         } = &scalar
         {
             if !self.sources.admits(name, source, *value_bits) {
-                return;
+                // A file may have only some of the printed steps, and pandas writes no NaN.
+                return self.apply_rule_to_hidden(name, *step, *value_bits);
             }
             if !self.of_clients.contains(name) {
                 self.judge(name, *step, *value_bits);

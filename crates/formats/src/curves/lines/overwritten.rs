@@ -122,7 +122,9 @@ impl Overwritten {
             has_named_fraction(line.as_bytes()) || line.matches('.').count() > usize::from(has_rate)
         };
         let letters = || String::from_iter(line.chars().filter(char::is_ascii_alphabetic));
-        if may_have_result(line.as_bytes()) && has_value() && self.kinds.insert(letters()) {
+        // A whole number gives fewer names, so a fraction gets its own try.
+        let kind = || format!("{}{}", letters(), if has_value() { "." } else { "" });
+        if may_have_result(line.as_bytes()) && self.kinds.insert(kind()) {
             let finished = line.split_once("%|").map(|(start, bar)| {
                 format!("{} 100%|#{bar}", start.trim_end_matches(char::is_numeric))
             });
@@ -191,6 +193,12 @@ pub(super) mod tests {
             let text = format!("Walk (Loss=56.07):   0%|   | 0/20 [00:00<?, {rate}]\r").repeat(2);
             assert_eq!(read(&text).overwritten(), ["loss"], "{rate}");
         }
+    }
+
+    #[test]
+    fn a_bar_with_whole_results_is_noticed() {
+        let text = "Unlabeled Accuracy:0:  33%|#  | 1/3 [00:01<00:02,  1.00it/s]\r".repeat(2);
+        assert_eq!(read(&text).overwritten(), ["unlabeled_accuracy"]);
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use types::{MetricPoint, Source};
 
+use super::precision::Precision;
 use crate::hold::metric::files::Timed;
 
 /// Values at each end of a metric among which a hidden one is looked for.
@@ -16,10 +17,12 @@ struct Best {
     last: f64,
     first: Vec<f64>,
     recent: VecDeque<f64>,
+    precision: Precision,
     /// The points of lesser sources.
     hidden: usize,
     first_hidden: Option<f64>,
     last_hidden: f64,
+    hidden_precision: Precision,
 }
 
 impl Best {
@@ -29,17 +32,27 @@ impl Best {
             .extend((self.first.len() < MAX_RECENT).then_some(value));
         self.recent.truncate(MAX_RECENT - 1);
         self.recent.push_front(value);
+        if self.count <= MAX_RECENT {
+            self.precision = self.precision.or_finer(Precision::of(value));
+        }
     }
 
     /// Whether it has this value near one of its ends, also as a percentage or in fewer digits.
     fn shows(&self, hidden: f64) -> bool {
-        let values = self.first.iter().chain(&self.recent);
-        values
-            .flat_map(|value| [*value, value * 100.0, value / 100.0])
-            .any(|value| {
-                let unit = last_digit(hidden).max(last_digit(value));
+        // Any small value would round to zero as a hundredth.
+        let scales = if hidden == 0.0 {
+            &[1.0][..]
+        } else {
+            &[1.0, 100.0, 0.01]
+        };
+        let of_hidden = self.hidden_precision.unit(hidden);
+        self.first.iter().chain(&self.recent).any(|value| {
+            let own = self.precision.unit(*value);
+            scales.iter().any(|scale| {
+                let (value, unit) = (value * scale, of_hidden.max(own * scale));
                 (value - hidden).abs() <= unit / 2.0 + value.abs() * 1e-6
             })
+        })
     }
 }
 
@@ -48,13 +61,6 @@ fn is_held_out(name: &str) -> bool {
     ["val", "test", "dev"]
         .iter()
         .any(|split| name.contains(split))
-}
-
-/// The unit of a number's last decimal digit.
-fn last_digit(value: f64) -> f64 {
-    let text = value.to_string();
-    let decimals = text.split_once('.').unwrap_or_default().1;
-    decimals.bytes().fold(1.0, |unit, _| unit / 10.0)
 }
 
 #[derive(Debug)]
@@ -95,11 +101,15 @@ impl Sources {
         if best.source.precedence() > source.precedence() {
             (best.hidden, best.last_hidden) = (best.hidden + 1, value);
             best.first_hidden.get_or_insert(value);
+            if best.hidden <= MAX_RECENT {
+                best.hidden_precision = best.hidden_precision.or_finer(Precision::of(value));
+            }
             return false;
         }
         if best.source.precedence() < source.precedence() {
             (best.hidden, best.last_hidden) = (best.hidden.max(best.count), best.last);
             best.first_hidden = best.first_hidden.or(best.first.first().copied());
+            best.hidden_precision = std::mem::take(&mut best.precision);
             best.first.clear();
             best.recent.clear();
         }
@@ -261,6 +271,26 @@ mod tests {
         sources.admits("loss", Source::Printed, 0.9_f64.to_bits());
         assert_eq!(sources.keep_covering(&mut points), None);
         assert!(matches!(&points[..], [(only, _)] if only.name == "acc"));
+    }
+
+    #[test]
+    fn a_round_value_is_as_precise_as_the_others_of_its_source() {
+        for (table, printed, is_warned) in [
+            ([0.31, 0.56], [0.31, 1.0], true),
+            ([0.3112, 0.5417], [0.3112, 0.5], true),
+            ([0.31, 0.41], [0.31, 0.0], true),
+            ([0.31, 1.0], [0.31, 0.83], true),
+            ([0.312, 0.999], [0.31, 1.0], false),
+            ([0.001_234, 12.34], [0.001_23, 12.3], false),
+        ] {
+            let mut sources = Sources::new(true);
+            for (source, values) in [(Source::Text, printed), (Source::Table, table)] {
+                for value in values {
+                    sources.admits("acc", source, f64::to_bits(value));
+                }
+            }
+            assert_eq!(sources.warning().is_some(), is_warned, "{printed:?}");
+        }
     }
 
     #[test]

@@ -8,6 +8,17 @@ impl Console {
     pub(super) fn judge(&mut self, name: &str, step: i64, value_bits: u64) {
         let value = f64::from_bits(value_bits);
         self.losses.see(name, step, value);
+        self.apply_rule(name, step, value);
+    }
+
+    /// For a value that a better source hides.
+    pub(super) fn apply_rule_to_hidden(&mut self, name: &str, step: i64, value_bits: u64) {
+        if !self.of_clients.contains(name) {
+            self.apply_rule(name, step, f64::from_bits(value_bits));
+        }
+    }
+
+    fn apply_rule(&mut self, name: &str, step: i64, value: f64) {
         self.awaits_rule_metric &= self
             .stop_rule
             .as_ref()
