@@ -587,3 +587,38 @@ fn a_name_wins_over_the_prefix_of_a_sweeps_id_and_a_sweep_is_called_one() {
     let refusal = node.muster(&["logs", "hp"]).err;
     assert!(refusal.contains("is a sweep"), "{refusal}");
 }
+
+#[test]
+fn a_field_that_no_experiment_has_gets_a_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let id = node.submit(&["--", "echo", "metric: loss=0.5 step=1"]);
+    node.wait_end(&id);
+    for (options, name) in [
+        ("--sort metrics.los --columns name", "metrics.los"),
+        ("--sort metrics.loss,-params.rate", "params.rate"),
+        ("--where metrics.los<1", "metrics.los"),
+        ("--where metrics.loss>1", ""),
+        ("--sort metrics.loss.min --columns name", ""),
+    ] {
+        let line = format!("ls --all {options}");
+        let said = node.muster(&Vec::from_iter(line.split(' '))).err;
+        let is_warned = said.contains(&format!("no experiment has {name}"));
+        assert_eq!(is_warned, !name.is_empty(), "{options}: {said}");
+    }
+}
+
+#[test]
+fn an_argument_file_that_may_override_a_parameter_gets_a_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("t.sh", ""), ("args", "--lr=0.5")]);
+    for (arguments, is_warned) in [
+        ("--lr 0.1 @args", true),
+        ("@args --lr 0.1", false),
+        ("--lr 0.1 --notify @team", false),
+    ] {
+        let said = ran(&node, &root, &format!("sh t.sh {arguments}"), &[]).said;
+        assert_eq!(said.contains("may override"), is_warned, "{said}");
+    }
+}

@@ -90,6 +90,10 @@ impl Handle {
         }
         let unknown_state = query.filters.iter().find_map(unknown_state_warning);
         let missing = self.refresh_metrics_for(&query).await?.len();
+        let tested = query.filters.iter().flat_map(Filter::fields);
+        let used = query.order.iter().map(|order| &order.field).chain(tested);
+        let used =
+            BTreeMap::from_iter(used.filter_map(|field| Some((heading(field)?, field.clone()))));
         let found = self.with_index(move |index, state| {
             let page = index.search(&query)?;
             let rest = Query {
@@ -132,7 +136,8 @@ impl Handle {
                     .then_some(warning)
                     .into_iter()
                     .chain(lost)
-                    .chain(unknown_state),
+                    .chain(unknown_state)
+                    .chain(self.unknown_field_warning(used, &rows).await?),
             ),
         };
         Ok(Answer {
@@ -140,6 +145,33 @@ impl Handle {
             age_ms,
             body,
         })
+    }
+
+    /// Names the parameters, metrics and tags among `used` that no experiment has. They are probably misspelled.
+    async fn unknown_field_warning(
+        &self,
+        mut used: BTreeMap<String, Field>,
+        rows: &[Row],
+    ) -> Result<Option<String>, ServiceError> {
+        used.retain(|_, field| !rows.iter().any(|row| has_field(&row.entity, field)));
+        if used.is_empty() {
+            return Ok(None);
+        }
+        let unknown = self.with_index(move |index, _| {
+            let mut names = Vec::new();
+            for (name, field) in used.clone() {
+                let filters = vec![Filter::Test(field, Operator::Exists, Vec::new())];
+                let page = index.search(&Query {
+                    filters,
+                    limit: 1,
+                    ..Query::default()
+                })?;
+                names.extend(page.entities.is_empty().then_some(name));
+            }
+            Ok(names)
+        });
+        let names = unknown.await?;
+        Ok((!names.is_empty()).then(|| format!("no experiment has {}", api::abridged(&names))))
     }
 
     /// Names the listed runs that had an open journal on a node which has left the cluster.
@@ -202,6 +234,16 @@ impl Handle {
         };
         add_tracked(&mut summary, &row.entity, row.project.clone());
         summary
+    }
+}
+
+/// As far as the parts that were loaded show.
+fn has_field(entity: &Entity, field: &Field) -> bool {
+    match field {
+        Field::Parameter(name) => entity.parameters.contains_key(name),
+        Field::Metric(name) | Field::Extreme(name, _) => entity.metrics.contains_key(name),
+        Field::Tag(name) => entity.tags.contains_key(name),
+        _ => true,
     }
 }
 

@@ -21,6 +21,7 @@ pub(crate) fn surprises(spec: &ExperimentSpec) -> Vec<String> {
         let value = spec.argument(name).unwrap_or_default();
         format!("the command gives {name} several times, and its parameter is only the one with the value {value}")
     }));
+    warnings.extend(argument_file_warning(spec));
     let paths = spec
         .outputs
         .paths
@@ -52,6 +53,24 @@ pub(crate) fn surprises(spec: &ExperimentSpec) -> Vec<String> {
         record it. Leave the variable out, and choose with --gpus and --gpu-model".to_owned()
     }));
     warnings
+}
+
+/// argparse reads more arguments from `@FILE`, and the last value of an option counts.
+fn argument_file_warning(spec: &ExperimentSpec) -> Option<String> {
+    let is_file = |pair: &[String]| {
+        pair[1].starts_with('@') && (!pair[0].starts_with('-') || pair[0].contains('='))
+    };
+    let at = spec.command.windows(2).rposition(is_file)? + 1;
+    let (before, file) = (spec.command[..at].to_vec(), &spec.command[at]);
+    let earlier = ExperimentSpec {
+        command: before,
+        ..ExperimentSpec::default()
+    }
+    .arguments();
+    let (name, _) = earlier.first()?;
+    Some(format!(
+        "the arguments in {file} may override earlier ones such as {name}, whose recorded values are then wrong; put {file} first"
+    ))
 }
 
 /// What looks like a place of a parameter and is none. Said only where there are parameters: without any, braces are
