@@ -622,3 +622,25 @@ fn an_argument_file_that_may_override_a_parameter_gets_a_warning() {
         assert_eq!(said.contains("may override"), is_warned, "{said}");
     }
 }
+
+#[test]
+fn the_state_and_the_details_of_an_experiment_are_of_one_moment() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for _ in 0..10 {
+        let id = node.submit(&["--project", "study", "--", "sleep", "0.2"]);
+        let path = format!("/api/v1/experiments/{id}");
+        let watch = || {
+            let started = std::time::Instant::now();
+            // Without a pause, so that some read spans the job's end.
+            while started.elapsed() < crate::harness::PATIENCE {
+                let detail: service::view::ExperimentDetail = node.poll(&path, &["show", &id]);
+                if detail.summary.state == "finished" {
+                    return assert!(detail.cause.is_some(), "{detail:?}");
+                }
+            }
+            panic!("{id} has not finished");
+        };
+        std::thread::scope(|scope| (0..4).for_each(|_| drop(scope.spawn(watch))));
+    }
+}

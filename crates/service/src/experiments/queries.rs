@@ -1,5 +1,7 @@
 //! Experiments as people see them.
 
+use std::sync::Arc;
+
 use std::collections::BTreeMap;
 
 use ::tracking::query::{Field, Query};
@@ -103,7 +105,7 @@ impl Handle {
             entity,
             experiment,
         } = self.find_subject(text, parts).await?;
-        let state = self.inner.consensus.state();
+        let (state, experiment) = (self.inner.consensus.state(), experiment.map(Arc::new));
         let mut body = match (&experiment, &entity) {
             (Some(experiment), _) => self.detail(&state, experiment),
             (None, Some(entity)) => self.detail(&state, &placeholder(entity, self.node_id())),
@@ -112,6 +114,7 @@ impl Handle {
         let ids = [
             Some(id),
             experiment
+                .as_ref()
                 .map(|one| one.id)
                 .filter(|execution| *execution != id),
         ];
@@ -119,7 +122,8 @@ impl Handle {
             .history(&state, ids.into_iter().flatten().collect())
             .await?;
         if let Some(entity) = entity {
-            self.add_tracked_detail(&state, &mut body, entity).await?;
+            self.add_tracked_detail(&state, &mut body, entity, experiment)
+                .await?;
         }
         Ok(Answer {
             index: state.applied().0,
@@ -179,11 +183,13 @@ impl Handle {
         Ok(views)
     }
 
+    /// `body` was made from `experiment`.
     async fn add_tracked_detail(
         &self,
         state: &ClusterState,
         body: &mut ExperimentDetail,
         entity: Entity,
+        experiment: Option<Arc<Experiment>>,
     ) -> Result<(), ServiceError> {
         let models =
             Query::all(Kind::Model, vec![Field::Parent.equals(entity.id)]).with(vec![Part::Tags]);
@@ -193,7 +199,9 @@ impl Handle {
                 index.search(&models)?,
             ))
         });
-        let (row, mut models) = found.await?;
+        let (mut row, mut models) = found.await?;
+        // A newer state would not match the attempts and the cause.
+        row.experiment = experiment;
         (models.entities).retain(|model| !model.tags.contains_key(Entity::DISCARDED_ATTEMPT));
         body.summary = self.summarise_row(state, &row);
         let entity = row.entity;
