@@ -98,6 +98,16 @@ test("comparisons keep similar values apart", async ({ page, node }) => {
   await expect(page.getByRole("row", { name: /^metrics.acc/ })).toContainText(/0\.999903.*0\.999904/);
 });
 
+test("parallel coordinates show a run that diverged or has no value", async ({ page, node }) => {
+  const command = ["sh", "-c", "test $MUSTER_PARAM_LOSS = x || echo metric: loss=$MUSTER_PARAM_LOSS step=1"];
+  const { id } = node.ask("run", "--sweep", "loss=0.5,0.25,nan,x", "--", ...command);
+  node.run("wait", id);
+  await open(page, `/compare?sweep=${id}&tab=parallel`);
+  await expect(page.locator("svg text title").last()).toHaveText("NaN, missing");
+  await expect(page.locator("polyline[points*=' ']")).toHaveCount(4);
+  await expect(page.locator("polyline[stroke=gray]")).toHaveCount(2);
+});
+
 test("a waiting job can be reordered and moved, a queue paused and a node drained", async ({ page, node }) => {
   node.run("queue", "create", "night");
   const ids = ["older", "newer"].map((name) => node.ask("run", "--name", name, "--gpus", "64", "--", "true").id);

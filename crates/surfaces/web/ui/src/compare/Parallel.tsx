@@ -10,6 +10,8 @@ import type { Compared } from "./ComparePage";
 
 const [WIDTH, HEIGHT, TOP, SIDE] = [1100, 380, 44, 90];
 const MAX_PARAMETERS = 9;
+/** Below each axis is a place for values that are missing or not finite, so that no line skips an axis. */
+const OFF_SCALE = -0.08;
 
 interface Scale {
   /** From 0 at the bottom to 1 at the top. */
@@ -19,7 +21,7 @@ interface Scale {
 
 /** Numbers that span several orders of magnitude get a log scale; other values are evenly spaced. */
 function scaleOf(all: unknown[]): Scale {
-  const values: unknown[] = [...new Set(all.filter((value) => value !== undefined))];
+  const values: unknown[] = [...new Set(all)];
   const numbers = values.map(Number).sort((one, other) => one - other);
   // Versions such as 3.1 and 3.10 are the same number.
   if (values.includes("") || !numbers.every(Number.isFinite) || new Set(numbers).size < values.length) {
@@ -35,6 +37,19 @@ function scaleOf(all: unknown[]): Scale {
     (value, index) => index === 0 || position(value) - position(numbers[index - 1]) > 0.05,
   );
   return { position, ticks: isSparse ? numbers : even };
+}
+
+/** The scale of a column, with one more tick that names what lies off it. */
+function axisOf(values: unknown[], isMetric: boolean): Scale {
+  const isOnScale = (value: unknown) => (isMetric ? typeof value === "number" : value !== undefined);
+  const scale = scaleOf(values.filter(isOnScale));
+  const others = [...new Set(values.filter((value) => !isOnScale(value)).map((value) => number(value) || "missing"))];
+  // A parameter may have the text "missing" as its value.
+  const tick = { toString: () => others.sort().join(", ") };
+  return {
+    position: (value) => (value !== tick && isOnScale(value) ? scale.position(value) : OFF_SCALE),
+    ticks: [...(values.some(isOnScale) ? scale.ticks : []), ...(others.length > 0 ? [tick] : [])],
+  };
 }
 
 /** Names of one family often differ only at their end. */
@@ -58,20 +73,13 @@ export function Parallel({ runs, columns }: Compared): ReactNode {
   const axes = names.map((name, index) => ({
     name,
     x: SIDE + (index * (WIDTH - 2 * SIDE)) / (names.length - 1),
-    ...scaleOf(valuesOf(name).filter((value) => name.startsWith("params.") || typeof value === "number")),
+    ...axisOf(valuesOf(name), name.startsWith("metrics.")),
   }));
   const y = (position: number) => TOP + (1 - position) * HEIGHT;
-  const lines = runs.flatMap((run) => {
-    const positions = axes.map((axis) =>
-      run.columns?.[axis.name] === undefined ? NaN : axis.position(run.columns[axis.name]),
-    );
-    const points = axes.flatMap((axis, index) =>
-      Number.isNaN(positions[index]) ? [] : [`${axis.x},${y(positions[index] ?? 0)}`],
-    );
-    const score = positions.at(-1) ?? NaN;
-    return [
-      { run, points: points.join(" "), stroke: Number.isNaN(score) ? "gray" : `hsl(${240 + 150 * score} 80% 58%)` },
-    ];
+  const lines = runs.map((run) => {
+    const points = axes.map((axis) => `${axis.x},${y(axis.position(run.columns?.[axis.name]))}`);
+    const score = axes.at(-1)?.position(run.columns?.[`metrics.${metric}`]) ?? OFF_SCALE;
+    return { run, points: points.join(" "), stroke: score < 0 ? "gray" : `hsl(${240 + 150 * score} 80% 58%)` };
   });
   const shown = runs.find((run) => run.id === hovered);
   return (
@@ -87,10 +95,11 @@ export function Parallel({ runs, columns }: Compared): ReactNode {
           {shown
             ? `${shown.name}: ${names.map((name) => `${shortName(name)} = ${number(shown.columns?.[name])}`).join(", ")}`
             : "Each line is an experiment. Click one to open it."}
+          {varying.length > MAX_PARAMETERS && ` ${MAX_PARAMETERS} of ${varying.length} differing parameters are shown.`}
         </span>
       </div>
       <div className="card parallel" tabIndex={0} role="region" aria-label="Parallel coordinates">
-        <svg viewBox={`0 0 ${WIDTH} ${HEIGHT + TOP + 20}`} role="img" aria-label={`Parameters against ${metric}`}>
+        <svg viewBox={`0 0 ${WIDTH} ${y(OFF_SCALE) + 20}`} role="img" aria-label={`Parameters against ${metric}`}>
           {lines.map(({ run, points, stroke }) => (
             <polyline
               key={run.id}

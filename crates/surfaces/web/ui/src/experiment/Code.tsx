@@ -54,7 +54,7 @@ export function Code({ detail }: { detail: Detail }): ReactNode {
                   rows={[
                     ["Repository", remote],
                     ["Branch", branch],
-                    ["Commit", commit ? <code>{commit}</code> : "The code did not come from a git checkout"],
+                    ["Commit", commit ? <code>{commit}</code> : "The code is from no git commit"],
                   ]}
                 />
                 {diff && <Diff text={diff} />}
