@@ -310,6 +310,8 @@ fn a_submitted_target_that_is_out_of_date_is_named() {
             "Snakefile",
             "rule a:\n  input: 'train.py'\n  output:\n    '{name}.dat'\n",
         ),
+        ("sub/fit.mk", "../model.dat: ../train.py\n\ttrue\n"),
+        ("sub/makefile", "all:\n\ttrue\n"),
         ("t.sh", "[ train.py -nt model.dat ]"),
         ("train.py", ""),
         ("model.dat", "1"),
@@ -320,7 +322,12 @@ fn a_submitted_target_that_is_out_of_date_is_named() {
     for (older, is_outdated) in [("model.dat", true), ("train.py", false)] {
         let file = std::fs::File::open(root.join(older)).unwrap();
         file.set_modified(std::time::UNIX_EPOCH).unwrap();
-        for line in ["true make", "true snakemake -c1"] {
+        assert!(!said("true make -C sub").contains("is older"));
+        for line in [
+            "true make",
+            "true make -C sub -f fit.mk",
+            "true snakemake -c1",
+        ] {
             let said = said(line);
             assert_eq!(
                 said.contains("model.dat is older than train.py"),

@@ -1,10 +1,12 @@
 //! The rules of make and Snakemake, which decide by file times whether a step runs. Submitted files do not keep those.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use super::source::source_of;
-use super::{Scan, relative};
+use super::{Scan, normalized, relative};
 use crate::capture::glob_matches;
+use crate::environment::Make;
 
 /// Each is compared with every submitted path.
 const MAX_RULES: usize = 100;
@@ -80,14 +82,18 @@ impl Scan<'_> {
         )
         .join("\n");
         let words = Vec::from_iter(code.split([' ', '\n', '\t', ';', '&']));
-        let read = |name: &str| formats::text::read(&self.start.join(name)).unwrap_or_default(); // It may not exist.
-        let (program, force, rules) = if words.contains(&"snakemake") {
-            let text = read("Snakefile") + "\n" + &read("workflow/Snakefile");
-            ("snakemake", "--forceall", rules_of_snakemake(&text))
-        } else if words.contains(&"make") {
-            ("make", "-B", rules_of_make(&read("Makefile")))
+        let read = |path: &Path| formats::text::read(&self.start.join(path)).unwrap_or_default(); // It may not exist.
+        let (program, force, rules, directory) = if words.contains(&"snakemake") {
+            let text = read("Snakefile".as_ref()) + "\n" + &read("workflow/Snakefile".as_ref());
+            let rules = rules_of_snakemake(&text);
+            ("snakemake", "--forceall", rules, self.start.clone())
         } else {
-            return None;
+            let make = code.split(['\n', ';', '&']).find_map(|line| {
+                let call = line.split_whitespace().skip_while(|word| *word != "make");
+                Make::of(&self.start, call)
+            })?;
+            let rules = rules_of_make(&read(&make.file));
+            ("make", "-B", rules, make.directory)
         };
         if words.contains(&force) {
             return None;
@@ -96,7 +102,7 @@ impl Scan<'_> {
         let paths = self
             .code
             .captured_paths()
-            .map(|path| relative(&self.start, &self.code.root.join(path)));
+            .map(|path| relative(&directory, &self.code.root.join(path)));
         let paths = Vec::from_iter(paths);
         let times = |patterns: &[String]| {
             let is_named = |path: &&String| {
@@ -107,23 +113,21 @@ impl Scan<'_> {
             // A source may be an ignored file.
             let named = paths.iter().filter(is_named).chain(patterns);
             Vec::from_iter(named.filter_map(|path| {
-                let file = self
-                    .start
-                    .join(path)
+                let path = normalized(&directory.join(path));
+                let file = path
                     .metadata()
                     .into_iter()
                     .find(std::fs::Metadata::is_file)?;
-                Some((file.modified().into_iter().next()?, path.clone()))
+                Some((file.modified().into_iter().next()?, path))
             }))
         };
         let (target, source) = rules.iter().take(MAX_RULES).find_map(|rule| {
             let targets = times(&rule.targets).into_iter();
-            let (made, target) = targets
-                .filter(|(_, path)| self.is_available(&self.start.join(path)))
-                .min()?;
+            let (made, target) = targets.filter(|(_, path)| self.is_available(path)).min()?;
             let (changed, source) = times(&rule.sources).into_iter().max()?;
             (made < changed).then_some((target, source))
         })?;
+        let [target, source] = [target, source].map(|path| relative(&self.start, &path));
         Some(format!(
             "{target} is older than {source}, but submitted files do not keep their times, so {program} may use it as it is; delete it, or give {program} `{force}`"
         ))
