@@ -87,6 +87,18 @@ fn a_stop_rule_sees_the_last_row_of_a_table() {
 }
 
 #[test]
+fn a_stop_rule_sees_a_line_that_is_read_after_the_command_has_exited() {
+    let lab = Lab::new();
+    let node = lab.one();
+    // The child prints once its parent has been reaped.
+    let script = "trap '' TERM; (while [ -e /proc/$$ ]; do :; done; echo metric: loss=9 step=2) &";
+    let id = node.submit(&["--stop-when", "loss > 2", "--", "sh", "-c", script]);
+    node.wait_end(&id);
+    let why = node.muster(&["why", &id]).success();
+    assert!(why.contains("(loss = 9 at step 2)"), "{why}");
+}
+
+#[test]
 fn a_stop_rule_sees_printed_values_that_a_better_source_hides() {
     let lab = Lab::new();
     let node = lab.one();

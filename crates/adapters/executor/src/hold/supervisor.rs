@@ -271,6 +271,10 @@ impl Supervisor {
         if now_ms >= self.job.started_boottime_ms + RULE_WARNING_MS {
             self.console.warn_of_unused_rule(&mut self.recorder);
         }
+        // `stop` ignores a command that has exited, so the rule is left for `apply_rule_to_last_points`.
+        if self.job.exit.is_some() {
+            return Ok(());
+        }
         match self.console.take_met_rule() {
             Some(rule) => {
                 let grace_ms = self.order.stop_grace_ms;
