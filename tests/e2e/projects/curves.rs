@@ -364,6 +364,26 @@ printf 'epoch,loss\n4,9.9\n' > results.csv";
 }
 
 #[test]
+fn printed_values_that_a_table_lacks_get_a_curve_of_their_own() {
+    let lab = Lab::new();
+    let node = lab.one();
+    // Only the first `fit` has a logger, which counts from 0.
+    let script = r"printf 'epoch,loss\n0,0.9\n1,0.8\n' > log.csv; sleep $1
+for e in 1:9 2:8 3:7; do echo epoch ${e%:*} loss 0.${e#*:}; done";
+    let root = checkout(&lab, &[("train.sh", script)]);
+    for line in ["sh train.sh 0", "sh train.sh 2"] {
+        let job = ran(&node, &root, line, &[]);
+        assert_eq!(points(&node, &[&job.id, "loss"]), "0=0.9 1=0.8");
+        assert_eq!(
+            points(&node, &[&job.id, "printed/loss"]),
+            "1=0.9 2=0.8 3=0.7"
+        );
+        let log = format!("{:?}", node.muster(&["logs", &job.id]));
+        assert!(log.contains("recorded as printed/loss"), "{log}");
+    }
+}
+
+#[test]
 fn values_that_all_have_one_step_get_a_warning() {
     let lab = Lab::new();
     let node = lab.one();

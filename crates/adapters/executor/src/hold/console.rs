@@ -2,6 +2,8 @@
 
 mod flood;
 mod precision;
+mod printed;
+mod scalars;
 mod sources;
 mod stop_rule;
 mod tail;
@@ -16,7 +18,7 @@ use bytes::Bytes;
 use diagnosis::{LossWatch, Said};
 use formats::curves::lines::{Form, WARNED, WARNED_OF_FILES};
 use types::codec::Requires;
-use types::{ConsoleStream, Media, MetricPoint, RecordBody, Source, StopRule};
+use types::{ConsoleStream, Media, RecordBody, Source, StopRule};
 
 use self::flood::{Allowance, Verdict};
 use self::sources::Sources;
@@ -45,6 +47,7 @@ pub(super) struct Console {
     lines: RecordLines,
     files: MetricFiles,
     sources: Sources,
+    printed: printed::Printed,
     /// Metrics that a tracking client logs.
     of_clients: BTreeSet<String>,
     artifacts: Keeper,
@@ -87,6 +90,7 @@ impl Console {
             lines,
             files,
             sources: Sources::new(*order.records_sources),
+            printed: printed::Printed::default(),
             of_clients: BTreeSet::new(),
             awaits_rule_metric: order.stop_rule.is_some(),
             artifacts,
@@ -300,109 +304,6 @@ impl Console {
         recorder.append_from(source, RecordBody::Media(Requires, Box::new(media)), at);
     }
 
-    /// Takes points that came by a request.
-    pub(super) fn take_points(&mut self, points: Vec<MetricPoint>, recorder: &mut Recorder) {
-        for point in points {
-            if let Some(scalar) = self.scalar_of(point, recorder) {
-                self.take_scalar(Source::Api, (scalar, None), recorder);
-            }
-        }
-    }
-
-    /// Checks points that a tracking client has stored elsewhere. From now on they alone count for their metrics.
-    pub(super) fn observe(&mut self, points: Vec<MetricPoint>) {
-        for point in points {
-            if self.of_clients.len() < points::MAX_NAMES {
-                self.of_clients.insert(point.name.clone());
-            }
-            self.lines.see_logged(&point);
-            self.judge(&point.name, point.step, point.value_bits);
-        }
-    }
-
-    /// `None` if its name is invalid, of which it warns once.
-    fn scalar_of(&mut self, mut point: MetricPoint, recorder: &mut Recorder) -> Option<RecordBody> {
-        if let Some((_, hidden)) = &self.hidden {
-            point.name = hidden.hide(&point.name).into_owned();
-        }
-        let is_valid = MetricPoint::is_name(&point.name);
-        if !is_valid && self.warned.insert("name") {
-            let (name, limit) = (
-                String::from_iter(point.name.chars().take(100)),
-                MetricPoint::MAX_NAME_BYTES,
-            );
-            let rule =
-                format!("a name has 1 to {limit} bytes and no control characters (shown once)");
-            say(
-                recorder,
-                &format!("warning: skipped the metric {name:?}: {rule}"),
-            );
-        }
-        is_valid.then_some(RecordBody::Scalar {
-            name: point.name,
-            step: point.step,
-            value_bits: point.value_bits,
-        })
-    }
-
-    /// Takes a point of a metric, wherever it came from.
-    fn take_scalar(
-        &mut self,
-        source: Source,
-        (scalar, at): Timed<RecordBody>,
-        recorder: &mut Recorder,
-    ) {
-        // Without a source in its record, such a point would mix with better ones.
-        if !self.records_sources && matches!(source, Source::Text | Source::Table) {
-            return;
-        }
-        if let RecordBody::Scalar {
-            name,
-            step,
-            value_bits,
-        } = &scalar
-        {
-            if !self.sources.admits(name, source, *value_bits) {
-                // A file may have only some of the printed steps, and pandas writes no NaN.
-                return self.apply_rule_to_hidden(name, *step, *value_bits);
-            }
-            if !self.of_clients.contains(name) {
-                self.judge(name, *step, *value_bits);
-            }
-            self.warn_of_uncovered_curve(name, *step, f64::from_bits(*value_bits), recorder);
-            if let Some(latest) = self.restarts.note(name, source, *step)
-                && !["epoch", "iter"].contains(&&*name.to_ascii_lowercase())
-                && self.warned.insert("steps")
-            {
-                let is_of_file = matches!(source, Source::File | Source::Table);
-                self.notices
-                    .insert(if is_of_file { WARNED_OF_FILES } else { WARNED });
-                say(
-                    recorder,
-                    &format!(
-                        "warning: {name:?} is logged at step {step} again after step {latest}: all points are in one curve, \
-                    whose last value is that of the highest step (shown once)"
-                    ),
-                );
-            }
-        }
-        let (keeps, said) = match self.points.judge(&scalar, boottime_ms()) {
-            points::Verdict::Keep(said) => (true, said),
-            points::Verdict::Drop(said) => (false, said),
-        };
-        if let Some(line) = said {
-            say(recorder, &line);
-        }
-        if keeps {
-            let source = if self.records_sources {
-                source
-            } else {
-                Source::Printed
-            };
-            recorder.append_from(source, scalar, at);
-        }
-    }
-
     /// The text without the job's secrets.
     pub(super) fn hide(&self, text: &str) -> String {
         self.hidden.as_ref().map_or_else(
@@ -445,7 +346,11 @@ impl Console {
             .unnamed_warning()
             .filter(|_| self.points.is_empty());
         let unread = of_bars.or(of_rows).filter(|_| self.of_clients.is_empty());
-        for line in self.sources.warning().into_iter().chain(unread) {
+        for line in self
+            .record_hidden_curves(recorder)
+            .into_iter()
+            .chain(unread)
+        {
             self.notices.insert(WARNED);
             say(recorder, &line);
         }

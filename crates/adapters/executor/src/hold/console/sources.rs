@@ -137,15 +137,16 @@ impl Sources {
             && ends.any(|value| value.is_finite() && !is_shown(value))
     }
 
-    /// Names the metrics whose best source may hold something else than a lesser one.
-    pub(super) fn warning(&self) -> Option<String> {
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.by_name.contains_key(name)
+    }
+
+    /// The metrics whose best source may hold something else than a lesser one.
+    pub(super) fn incomplete(&self) -> Vec<String> {
         let short = self.by_name.iter().filter(|(name, best)| {
             best.hidden > 2 * best.count || *name != "epoch" && self.hides_other_values(name, best)
         });
-        let names = Vec::from_iter(short.map(|(name, _)| name.as_str())).join(", ");
-        (!names.is_empty()).then(|| format!(
-            "warning: a pattern, table, dict or log file with other values or far fewer points hides other printed values of {names:.400}; give them different names, for example with --metric-pattern"
-        ))
+        short.map(|(name, _)| name.clone()).collect()
     }
 
     /// Names the results of overwritten lines that have no curve, or one of no more points than were `lost`. Any other source may have them under other names.
@@ -234,9 +235,9 @@ mod tests {
         ] {
             sources.admits("loss", source, f64::to_bits(value));
         }
-        assert!(sources.warning().is_some());
+        assert_eq!(sources.incomplete(), ["loss"]);
         sources.admits("val/loss", Source::Printed, f64::to_bits(0.878));
-        assert_eq!(sources.warning(), None);
+        assert!(sources.incomplete().is_empty());
     }
 
     #[test]
@@ -289,7 +290,7 @@ mod tests {
                     sources.admits("acc", source, f64::to_bits(value));
                 }
             }
-            assert_eq!(sources.warning().is_some(), is_warned, "{printed:?}");
+            assert_eq!(!sources.incomplete().is_empty(), is_warned, "{printed:?}");
         }
     }
 
@@ -308,7 +309,7 @@ mod tests {
                 for (source, value) in points {
                     sources.admits("acc", source, f64::to_bits(value));
                 }
-                assert_eq!(sources.warning().is_some(), is_warned, "{printed}");
+                assert_eq!(!sources.incomplete().is_empty(), is_warned, "{printed}");
             }
         }
     }
