@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 
 use super::fields::{Fields, bare};
-use super::names::is_result;
+use super::names::{is_among, is_result, parts};
 
 /// The names of nested objects are joined by `/`. One with a longer name is not looked into.
 const MAX_PREFIX_BYTES: usize = 256;
@@ -64,17 +64,28 @@ pub(super) fn whole(value: &Value) -> Option<i64> {
 }
 
 /// Strict JSON has no NaN, so loggers quote it, and some quote every result. Other quoted digits may be an id or a date.
-fn number(value: &Value, is_metric: impl FnOnce() -> bool) -> Option<f64> {
+fn number(value: &Value, is_metric: impl FnOnce(&str) -> bool) -> Option<f64> {
     let Some(text) = value.as_str() else {
         return value.as_f64();
     };
     let text = text
         .strip_prefix(MARK)
-        .or_else(|| is_metric().then_some(text))?;
+        .or_else(|| is_metric(bare(text)).then_some(text))?;
     bare(text).parse().ok() // It is other text.
 }
 
-/// The fields of an object. Its step is among their values. Quoted numbers count for results, and for the names that `is_known`.
+/// Whether the quoted value of a field has the form of a measurement, as NumPy's numbers have after `default=str`.
+fn is_measurement(name: &str, text: &str) -> bool {
+    const LABELS: &str = "version ver release python torch cuda id name tag label date time timestamp model text output answer \
+        prediction pred target";
+    let is_fraction = text.contains('.') || text.contains("e-") || text == "nan";
+    is_fraction
+        && !parts(name)
+            .last()
+            .is_some_and(|part| is_among(part, LABELS))
+}
+
+/// The fields of an object. Its step is among their values. Quoted numbers count if they are fractions, for results, and for the names that `is_known`.
 pub(super) fn fields(object: &Map<String, Value>, is_known: &dyn Fn(&str) -> bool) -> Fields {
     let mut fields = Fields::default();
     collect(object, "", is_known, &mut fields);
@@ -92,7 +103,10 @@ fn collect(
             "" => key.clone(),
             above => format!("{above}/{key}"),
         };
-        let is_metric = || is_known(&name) || is_result(&name.to_ascii_lowercase());
+        let is_metric = |text: &str| {
+            let lower = name.to_ascii_lowercase();
+            is_known(&name) || is_result(&lower) || is_measurement(&lower, text)
+        };
         if let Value::Object(inner) = value
             && name.len() <= MAX_PREFIX_BYTES
         {

@@ -45,10 +45,13 @@ pub(super) fn is_result(name: &str) -> bool {
     // Without its cut-off, a hit rate is too like hours and cache hits, and `p` or `r` may mean anything.
     let is_hit_rate =
         name.contains('@') && parts(name).any(|part| is_among(part, "hr hit hits p r"));
+    let has_cut_off = name
+        .rsplit_once('@')
+        .is_some_and(|(_, count)| count.parse::<u8>().is_ok());
     let is_rate = ["success_rate", "win_rate"]
         .iter()
         .any(|rate| name.ends_with(rate));
-    (is_hit_rate || is_rate || parts(name).any(names_one)) && !is_setting(name)
+    (is_hit_rate || has_cut_off || is_rate || parts(name).any(names_one)) && !is_setting(name)
 }
 
 /// Whether a lower-case name is that of a setting or a duration.

@@ -1,10 +1,12 @@
 //! Curves in tables with a row for each epoch or step: CSV, JSON lines, and the history of the Hugging Face Trainer.
 
 mod ambiguous;
+mod binary;
 mod candidates;
 mod counters;
 mod gaps;
 mod groups;
+mod header;
 mod numbers;
 mod rows;
 mod summaries;
@@ -26,6 +28,7 @@ use super::json;
 use super::names::{is_result, is_setting, is_split};
 use super::series::continues;
 use super::steps::{INVERTED, Position, Steps};
+use super::unread::names_no_result;
 use crate::events::Scalar;
 
 /// The Trainer writes its whole history into each checkpoint, under this name.
@@ -149,6 +152,9 @@ pub fn read(
     earlier: &Earlier,
     is_final: bool,
 ) -> Result<Content, RepeatedSteps> {
+    if binary::is_binary(path) {
+        return Ok(Content::default());
+    }
     let format = Format::of(path, text);
     let old_rows = earlier.rows;
     let mut reader = Reader {
@@ -444,8 +450,11 @@ impl Reader {
             self.first_groups.contains_key(name) || content.indexes.contains_key(name)
         };
         for (name, (text, line)) in &self.texts {
-            let is_value =
-                name.eq_ignore_ascii_case("value") || is_result(&name.to_ascii_lowercase());
+            let lower = name.to_ascii_lowercase();
+            let is_measured = numbers::starts_with_fraction(text)
+                && !self.content.points.is_empty()
+                && !names_no_result(&lower, false, "");
+            let is_value = lower == "value" || is_result(&lower) || is_measured;
             if is_curve(&self.content, name)
                 || is_value
                     && !is_curve(&self.content, text)

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::TRAINER_STATE;
+use super::{TRAINER_STATE, binary, header};
 use crate::curves::lines::LineMetrics;
 use crate::curves::names::{is_among, is_result, parts};
 use crate::curves::text::compiled;
@@ -66,11 +66,12 @@ pub fn series_across_files(path: &str, text: &str) -> BTreeSet<String> {
 pub fn may_hold_curves(path: &str) -> bool {
     match stem_and_extension(path).1.to_ascii_lowercase().as_str() {
         "csv" | "tsv" | "jsonl" | "ndjson" | "log" => true,
-        "txt" if is_named_like_result(path) => true,
+        _ if binary::is_binary(path) => binary::may_be_log(path),
+        "txt" | "dat" if is_named_like_result(path) => true,
         "json" if is_result(&stem_and_extension(path).0.to_ascii_lowercase()) => true,
         "json" if is_of_one_step(path) => true,
         "yaml" | "yml" => is_history(path),
-        "txt" | "json" => is_named_like_log(path) || path.ends_with(TRAINER_STATE),
+        "txt" | "dat" | "md" | "json" => is_named_like_log(path) || path.ends_with(TRAINER_STATE),
         _ => false,
     }
 }
@@ -94,13 +95,17 @@ pub fn resembles_log(path: &str, text: &str) -> bool {
     ]
     .iter()
     .any(|word| text.contains(word));
-    is_series && words().any(is_result) && words().filter(is_fraction).count() >= MIN_FRACTIONS
+    is_series
+        && !binary::is_binary(path)
+        && words().any(is_result)
+        && words().filter(is_fraction).count() >= MIN_FRACTIONS
 }
 
 /// The results that have several values in a log that gives no curves.
 #[must_use]
 pub fn series_in(path: &str, text: &str) -> BTreeSet<String> {
     let names = match stem_and_extension(path).1 {
+        _ if binary::is_binary(path) => return binary::series_in(path, text),
         "json" | "jsonl" | "ndjson" => json_series(path, text),
         "csv" | "tsv" => column_series(path, text),
         _ => repeated(LineMetrics::points_in(text).map(|point| point.tag)),
@@ -139,7 +144,7 @@ fn series_in_any_format(path: &str, text: &str) -> BTreeSet<String> {
     results.map(str::to_owned).collect()
 }
 
-fn may_count(name: &str) -> bool {
+pub(super) fn may_count(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let stems = [
         "epoch",
@@ -158,7 +163,7 @@ fn repeated(names: impl Iterator<Item = String>) -> Vec<String> {
     names.filter(|name| !seen.insert(name.clone())).collect()
 }
 
-fn is_history(path: &str) -> bool {
+pub(super) fn is_history(path: &str) -> bool {
     parts(&stem_and_extension(path).0.to_ascii_lowercase())
         .any(|part| is_among(part, "history curve curves"))
 }
@@ -194,7 +199,7 @@ fn json_series(path: &str, text: &str) -> Vec<String> {
 
 /// All columns, if one may be a counter and rises from row to row, or if the rows of a log need none.
 fn column_series(path: &str, text: &str) -> Vec<String> {
-    let rows = Vec::from_iter(table::rows(text, table::delimiter_of(text)));
+    let rows = Vec::from_iter(table::rows(text, header::delimiter_of(text)));
     let Some((header, rows)) = rows.split_first() else {
         return Vec::new();
     };

@@ -96,3 +96,11 @@ pub(super) fn wrapped_number(text: &str) -> Option<f64> {
     };
     inner.trim_matches(['[', ']', ' ']).parse().ok()
 }
+
+/// As `1.5 mm` and `[1.5 2.5]` do.
+pub(super) fn starts_with_fraction(text: &str) -> bool {
+    let mut words = text.trim_start_matches(['[', '(']).split([' ', ',']);
+    let first = words.next().unwrap_or_default();
+    let number = first.trim_end_matches(char::is_alphabetic);
+    number.contains('.') && number.parse::<f64>().is_ok()
+}

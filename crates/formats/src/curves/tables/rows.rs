@@ -1,11 +1,11 @@
 //! Splits the text of a table into rows of named cells.
 
 use std::borrow::Cow;
-use std::collections::HashSet;
 
 use serde_json::{Map, Value};
 
 use super::groups::NAME_COLUMNS;
+use super::header::{delimiter_of, is_next_header, make_unique, names_in, with_level};
 use super::numbers::{Numbers, wrapped_number};
 use super::summaries::Summaries;
 use super::{STEP_COLUMNS, TRAINER_STATE, stem_and_extension};
@@ -81,7 +81,7 @@ impl Format {
         let has_header = rest
             .trim_start_matches([' ', '"'])
             .starts_with(char::is_alphabetic);
-        let delimiter = table::delimiter_of(if has_header { rest } else { text });
+        let delimiter = delimiter_of(if has_header { rest } else { text });
         let header = table::rows(text, delimiter).next();
         let has = |list: &str| {
             let mut names = header.iter().flat_map(table::Row::cells);
@@ -92,12 +92,13 @@ impl Format {
             stem_and_extension(path) == ("metrics", "csv") && has("step") && !has_groups;
         // XGBoost and LightGBM cross-validate with a row for each round.
         let is_of_rounds = header.as_ref().is_some_and(|header| {
-            let mut names = header.cells().skip(1);
-            names.all(|name| {
-                ["-mean", "-std", "-stdv"]
-                    .iter()
-                    .any(|end| name.ends_with(end))
-            })
+            let mut names = header.cells().skip(1).peekable();
+            names.peek().is_some()
+                && names.all(|name| {
+                    ["-mean", "-std", "-stdv"]
+                        .iter()
+                        .any(|end| name.ends_with(end))
+                })
         });
         let stem = stem_and_extension(path).0.to_ascii_lowercase();
         let has_epoch_index = (stem.contains("history") || is_of_rounds)
@@ -273,73 +274,23 @@ pub(super) fn is_counter(name: &str) -> bool {
     counters.any(|counter| counter.eq_ignore_ascii_case(name))
 }
 
-/// A later stage may append a table with its own header.
-fn is_next_header(row: &table::Row, header: &[String]) -> bool {
-    let count = row.cells().count();
-    if (0..count).any(|column| row.number(column).is_some()) {
-        return false;
-    }
-    // pandas leaves the first name empty.
-    let names = Vec::from_iter(row.cells().skip_while(|cell| cell.is_empty()));
-    let is_name = |cell: &&str| {
-        cell.starts_with(char::is_alphabetic) && !is_missing(cell) && wrapped_number(cell).is_none()
-    };
-    let has_result = names
-        .iter()
-        .any(|name| is_result(&name.to_ascii_lowercase()));
-    names.iter().any(|name| is_counter(name))
-        || header.iter().any(|name| is_counter(name))
-            && (count == header.len() || has_result)
-            && names.iter().all(is_name)
-            && HashSet::<&&str>::from_iter(&names).len() == names.len()
-            && names.len() > 1
-}
-
-/// The names of a header's columns. Those that give no curve are empty.
-fn names_in(row: &table::Row, has_epoch_index: bool) -> Vec<String> {
-    let mut header = Vec::from_iter(row.cells().map(str::to_owned));
-    // pandas gives this name to an index that it has read back.
-    header
-        .iter_mut()
-        .filter(|name| name.starts_with("Unnamed: "))
-        .for_each(String::clear);
-    // NumPy's `savetxt` writes the header as a comment.
-    if let Some(name) = header
-        .first()
-        .and_then(|name| name.strip_prefix("# "))
-        .filter(|name| is_counter(name))
-    {
-        header[0] = name.to_owned();
-    }
-    if let Some(index) = header
-        .first_mut()
-        .filter(|name| has_epoch_index && name.is_empty())
-    {
-        "epoch".clone_into(index);
-    }
-    // A logger also starts the header with its time, which may have a comma, and with numbers such as its process id.
-    if header
-        .first()
-        .is_some_and(|name| name.matches(':').count() >= 2)
-    {
-        let prefix = header.iter_mut().take_while(|name| !is_counter(name));
-        prefix
-            .filter(|name| !name.starts_with(char::is_alphabetic))
-            .for_each(String::clear);
-    }
-    make_unique(header.iter_mut());
-    header
-}
-
 fn csv_rows(text: &str, delimiter: u8, has_epoch_index: bool) -> impl Iterator<Item = Row> {
     let mut header: Vec<String> = Vec::new();
+    // The header as it is written, until a row of values follows.
+    let mut above = Vec::new();
     let mut numbers = Numbers::new(delimiter);
     let mut summaries = Summaries::default();
     table::rows(text, delimiter).filter_map(move |cells| {
         let (line, count) = (cells.line, cells.cells().count());
+        if let Some(joined) = with_level(&std::mem::take(&mut above), &cells) {
+            above = joined;
+            header = names_in(above.clone(), has_epoch_index);
+            return None;
+        }
         if header.is_empty() || is_next_header(&cells, &header) {
             let had_counter = header.iter().any(|name| is_counter(name));
-            header = names_in(&cells, has_epoch_index);
+            above = Vec::from_iter(cells.cells().map(str::to_owned));
+            header = names_in(above.clone(), has_epoch_index);
             let fault = || format!("line {line} starts another table, which has no step or epoch and is skipped");
             let is_skipped = had_counter && !header.iter().any(|name| is_counter(name));
             return is_skipped.then(|| Row::faulty(line, "header", fault()));
@@ -379,18 +330,6 @@ fn csv_rows(text: &str, delimiter: u8, has_epoch_index: bool) -> impl Iterator<I
         }
         Some(row)
     })
-}
-
-/// Numbers repeated names as pandas does: `loss`, `loss.1`.
-fn make_unique<'a>(names: impl Iterator<Item = &'a mut String>) {
-    let mut used = HashSet::new();
-    for name in names.filter(|name| !name.is_empty()) {
-        let (length, mut number) = (name.len(), 0);
-        while !used.insert(name.clone()) {
-            number += 1;
-            *name = format!("{}.{number}", &name[..length]);
-        }
-    }
 }
 
 /// Whether a cell says that it has no value.

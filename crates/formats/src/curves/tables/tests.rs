@@ -1,6 +1,6 @@
 use super::*;
 
-fn points(path: &str, text: &str, old_rows: usize) -> String {
+pub(super) fn points(path: &str, text: &str, old_rows: usize) -> String {
     let content = read(
         path,
         text,
@@ -728,4 +728,14 @@ fn rows_out_of_order_get_a_warning_because_they_may_be_different_models() {
     let text = "lr,epoch,val_acc\n0.1,12,0.5\n0.01,30,0.6\n0.001,21,0.7\n";
     let content = read("results.csv", text, &Earlier::default(), true).unwrap();
     assert!(content.faults["order"].contains("line 4"));
+}
+
+#[test]
+fn a_quoted_fraction_of_any_name_is_a_point_and_one_with_a_unit_is_named() {
+    let text = r#"{"epoch": 1, "hd95": "1.5", "kid": "2e-05", "version": "3.10", "job": "0123", "commit": "12e45"}"#;
+    assert_eq!(points("log.jsonl", text, 0), "hd95@1=1.5 kid@1=0.00002");
+
+    let text = "epoch,loss,hd95,time,model\n1,0.5,1.5 mm,2.5s,v1.5\n";
+    let content = read("log.csv", text, &Earlier::default(), true).unwrap();
+    assert_eq!(Vec::from_iter(content.faults.keys()), ["cell hd95"]);
 }

@@ -20,7 +20,7 @@ struct Best {
     precision: Precision,
     /// The points of lesser sources.
     hidden: usize,
-    first_hidden: Option<f64>,
+    first_hidden: Vec<f64>,
     last_hidden: f64,
     hidden_precision: Precision,
 }
@@ -100,17 +100,16 @@ impl Sources {
         };
         if best.source.precedence() > source.precedence() {
             (best.hidden, best.last_hidden) = (best.hidden + 1, value);
-            best.first_hidden.get_or_insert(value);
             if best.hidden <= MAX_RECENT {
+                best.first_hidden.push(value);
                 best.hidden_precision = best.hidden_precision.or_finer(Precision::of(value));
             }
             return false;
         }
         if best.source.precedence() < source.precedence() {
             (best.hidden, best.last_hidden) = (best.hidden.max(best.count), best.last);
-            best.first_hidden = best.first_hidden.or(best.first.first().copied());
+            best.first_hidden.append(&mut best.first);
             best.hidden_precision = std::mem::take(&mut best.precision);
-            best.first.clear();
             best.recent.clear();
         }
         if best.source != source {
@@ -120,7 +119,7 @@ impl Sources {
         true
     }
 
-    /// Whether a lesser source began or ended with a value that the metric lacks, also under a split such as `val/`.
+    /// Whether a lesser source has a value that the metric lacks, also under a split such as `val/`.
     fn hides_other_values(&self, name: &str, best: &Best) -> bool {
         let ending = format!("/{name}");
         let is_shown = |value: f64| {
@@ -132,9 +131,17 @@ impl Sources {
                 || related
                     .any(|(_, other)| other.first.contains(&value) || other.recent.contains(&value))
         };
-        let mut ends = best.first_hidden.into_iter().chain([best.last_hidden]);
+        // Of a longer curve, only the ends are known.
+        let compared = if best.count <= 2 * MAX_RECENT {
+            MAX_RECENT
+        } else {
+            1
+        };
+        let first = best.first_hidden.iter().copied().take(compared);
         best.count <= best.hidden * MAX_RECENT / 2
-            && ends.any(|value| value.is_finite() && !is_shown(value))
+            && first
+                .chain([best.last_hidden])
+                .any(|value| value.is_finite() && !is_shown(value))
     }
 
     pub(super) fn has(&self, name: &str) -> bool {
@@ -238,6 +245,17 @@ mod tests {
         assert_eq!(sources.incomplete(), ["loss"]);
         sources.admits("val/loss", Source::Printed, f64::to_bits(0.878));
         assert!(sources.incomplete().is_empty());
+    }
+
+    #[test]
+    fn a_source_that_differs_only_in_the_middle_is_incomplete() {
+        let mut sources = Sources::new(true);
+        for (source, middle) in [(Source::Text, 0.75), (Source::Table, 0.61)] {
+            for value in [0.91, middle, 0.52] {
+                sources.admits("loss", source, f64::to_bits(value));
+            }
+        }
+        assert_eq!(sources.incomplete(), ["loss"]);
     }
 
     #[test]
