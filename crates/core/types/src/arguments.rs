@@ -75,7 +75,11 @@ fn option_of<'a>(word: &'a str, next: Option<&String>, has_script: bool) -> Opti
     // Hydra's `-m` is a switch before settings.
     let is_plain = next.is_some_and(|next| !next.contains('='));
     let has_value = |name: &str| {
-        has_script && (name.len() > 2 || is_plain && !["v", "vv", "q"].contains(&name))
+        // `-j4` has its value attached.
+        let is_complete = name.get(1..).is_some_and(is_number);
+        has_script
+            && !is_complete
+            && (name.len() > 2 || is_plain && !["v", "vv", "q"].contains(&name))
             || next.is_some_and(|next| is_number(next))
     };
     let is_short = |name: &&str| name.starts_with(char::is_alphabetic) && has_value(name);
@@ -316,6 +320,10 @@ mod tests {
                 "model.depth=3 lr=2",
             ),
             ("python -m lab.train --seed 1", "seed=1"),
+            (
+                "python a.py -j4 data/a -b128 data/b -l2 0.1 -l1=0.2",
+                "l2=0.1 l1=0.2",
+            ),
             ("python a.py --expr k==3 n==2", ""),
             ("python a.py --expr k==3 --sign==", "expr=k==3 sign=="),
             ("python a.py --top-k 1 --top_k 2", "top_k=2"),
