@@ -25,6 +25,18 @@ fn a_variable_behind_a_computed_name_is_named() {
             "alias.py",
             "from os import environ as E\nE.get('study_lr'.upper())",
         ),
+        (
+            "lower.py",
+            "import os\nstudy_lr = 0.1\n[key for key in os.environ if key.lower() in globals()]",
+        ),
+        (
+            "parser.py",
+            "import configparser, os\nconfigparser.ConfigParser(os.environ).defaults().get('study_lr')",
+        ),
+        (
+            "fields.py",
+            "import os\nSTUDY_LR = 0.1\n[key for key, _ in os.environ.items() if key in globals()]",
+        ),
         ("study.py", "dict(lr=0.1, default_env=True)"),
         ("t.sh", ". \"scripts/$1.env\""),
     ];
@@ -34,6 +46,9 @@ fn a_variable_behind_a_computed_name_is_named() {
         "python3 suffix.py",
         "python3 parts.py study",
         "python3 alias.py",
+        "python3 lower.py",
+        "python3 parser.py",
+        "python3 fields.py",
         "python3 study.py",
         "sh t.sh small",
         "python3 -c __import__('os').getenv('STUDY_LR')",

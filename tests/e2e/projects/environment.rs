@@ -89,6 +89,27 @@ fn builder(lab: &Lab, index: &Index) -> Node {
 }
 
 #[test]
+fn an_optional_import_that_only_the_job_has_is_named() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let path = environment(&index, &lab.path().join("venv"));
+    let optional = "import tiny\ntry:\n    import other\nexcept ImportError:\n    pass\n";
+    for (code, is_named) in [(optional, true), (SHOW, false)] {
+        let root = checkout(
+            &lab,
+            &[("requirements.txt", "tiny\nother\n"), ("t.py", code)],
+        );
+        let said = ran(&node, &root, "python t.py", &[("PATH", &path)]).said;
+        assert_eq!(
+            said.contains("other, which your environment lacks"),
+            is_named,
+            "{said}"
+        );
+    }
+}
+
+#[test]
 fn the_job_gets_the_active_versions_unless_the_files_rule_them_out() {
     let lab = Lab::new();
     let index = Index::new(&lab);

@@ -253,6 +253,7 @@ fn choose(
             .or_else(own)
             .or_else(used);
     }
+    (declared.warnings).extend(warnings::added_warning(live, &absent, &files));
     let combine = |own| combination(&declared, own, &conflicts, absent.is_empty());
     combine(&own)
         .or_else(combine(&used))

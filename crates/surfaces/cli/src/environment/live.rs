@@ -39,7 +39,7 @@ pub(super) struct Live {
     /// It is a virtual environment.
     apart: bool,
     /// Modules that were named and are not there.
-    missing: Vec<String>,
+    pub(super) missing: Vec<String>,
     /// The files of those that are there, but in no package.
     #[serde(default)]
     unpackaged: Vec<String>,

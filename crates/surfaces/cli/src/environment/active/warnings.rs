@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::Active;
+use crate::environment::declared::normalized;
 use crate::environment::live::Live;
 use crate::environment::shell::{before_bin, has_uv, makes_environment, shell_code, shell_words};
 
@@ -23,6 +24,18 @@ pub(super) fn unlocked_warning(
     (!names.is_empty()).then(|| {
         format!(
             "the code imports {}, which your environment has and {files} lacks; if the job needs it, lock it or use --env-mode live",
+            api::abridged(&names)
+        )
+    })
+}
+
+/// Names the declared packages that the environment lacks, and that the code may import. A direct run has worked without them.
+pub(super) fn added_warning(live: &Live, absent: &[&String], files: &str) -> Option<String> {
+    let names = live.missing.iter().map(|module| normalized(module));
+    let names = Vec::from_iter(names.filter(|name| absent.contains(&name)));
+    (!names.is_empty()).then(|| {
+        format!(
+            "the code imports {}, which your environment lacks and the job gets from {files}; --env-mode live uses only yours",
             api::abridged(&names)
         )
     })

@@ -175,6 +175,13 @@ impl Scan<'_> {
             };
             self.variables.extend(exported().filter(is_word));
         }
+        if modules.iter().any(|text| matches_in_any_case(text)) {
+            let is_setting = |name: &String| {
+                let name = name.to_ascii_lowercase();
+                sources.iter().any(|(_, text)| has_identifier(text, &name))
+            };
+            self.variables.extend(exported().filter(is_setting));
+        }
         if modules.iter().any(|text| reads_computed_name(text)) {
             let texts = sources.iter().map(|(_, text)| text).chain(command);
             let known = BTreeSet::from_iter(texts.flat_map(|text| words_of(text)));
@@ -204,11 +211,23 @@ fn reads_variables(text: &str) -> bool {
 /// Whether a module reads variables whose names come from elsewhere, as in `getenv(key)`, `expandvars(text)` or `Parser(os.environ)`.
 fn reads_any_name(text: &str) -> bool {
     let mut arguments = READERS.iter().flat_map(|reader| text.split(reader).skip(1));
-    let passed = text.replace("env=os.environ", "");
     arguments.any(|rest| !rest.trim_start().starts_with(['"', '\'']))
-        || ["expandvars", "environ)", "environ,"]
-            .iter()
-            .any(|form| passed.contains(form))
+        || text.contains("expandvars")
+        || takes_all_variables(text)
+}
+
+/// Whether a module goes through all variables, or passes them to other code than a subprocess.
+fn takes_all_variables(text: &str) -> bool {
+    let text = text.replace("env=os.environ", "");
+    let is_loop = |line: &str| line.contains("for ") && line.contains(" in os.environ");
+    let forms = ["environ)", "environ,", "environ.items(", "environ.keys("];
+    forms.iter().any(|form| text.contains(form)) || text.lines().any(is_loop)
+}
+
+/// Whether a module may match variables with its settings in lower case, as `ConfigParser(os.environ)` does.
+fn matches_in_any_case(text: &str) -> bool {
+    let forms = [".lower", ".casefold", "ConfigParser", "CaseInsensitive"];
+    takes_all_variables(text) && forms.iter().any(|form| text.contains(form))
 }
 
 fn has_identifier(text: &str, name: &str) -> bool {
