@@ -74,15 +74,16 @@ fn number(value: &Value, is_metric: impl FnOnce(&str) -> bool) -> Option<f64> {
     bare(text).parse().ok() // It is other text.
 }
 
-/// Whether the quoted value of a field has the form of a measurement, as NumPy's numbers have after `default=str`.
+/// Whether the quoted value of a field has the form of a measurement, as a `float32` has after `default=str`.
 fn is_measurement(name: &str, text: &str) -> bool {
-    const LABELS: &str = "version ver release python torch cuda id name tag label date time timestamp model text output answer \
-        prediction pred target";
-    let is_fraction = text.contains('.') || text.contains("e-") || text == "nan";
-    is_fraction
-        && !parts(name)
-            .last()
-            .is_some_and(|part| is_among(part, LABELS))
+    (text.contains('.') || text.contains("e-") || text == "nan") && !names_text(name)
+}
+
+/// Whether a field of this lower-case name holds text, whatever that looks like.
+pub(super) fn names_text(name: &str) -> bool {
+    const NAMES: &str = "version ver release python torch cuda id name tag label date time timestamp model text output answer \
+        prediction pred target message msg note comment hash commit job";
+    parts(name).last().is_some_and(|part| is_among(part, NAMES))
 }
 
 /// The fields of an object. Its step is among their values. Quoted numbers count if they are fractions, for results, and for the names that `is_known`.

@@ -9,6 +9,7 @@ mod groups;
 mod header;
 mod numbers;
 mod rows;
+mod skipped;
 mod summaries;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -18,7 +19,9 @@ use serde_json::Value;
 
 use self::ambiguous::Ambiguous;
 use self::candidates::{is_named_like_log, stem_and_extension};
-pub use self::candidates::{may_hold_curves, resembles_log, series_across_files, series_in};
+pub use self::candidates::{
+    may_hold_curves, resembles_log, series_across_files, series_beside_objects, series_in,
+};
 use self::counters::STEP_COLUMNS;
 pub(super) use self::counters::position;
 use self::gaps::Gaps;
@@ -28,7 +31,6 @@ use super::json;
 use super::names::{is_result, is_setting, is_split};
 use super::series::continues;
 use super::steps::{INVERTED, Position, Steps};
-use super::unread::names_no_result;
 use crate::events::Scalar;
 
 /// The Trainer writes its whole history into each checkpoint, under this name.
@@ -262,8 +264,8 @@ struct Reader {
     first_groups: HashMap<String, Option<String>>,
     /// For each column with a cell that is no number, the first such cell and its line.
     texts: BTreeMap<String, (String, u64)>,
-    /// The first row without a step that had each column.
-    stepless: BTreeMap<String, u64>,
+    /// The first row without a step that had each column, and the number of such rows.
+    stepless: BTreeMap<String, (u64, usize)>,
     repeats: Repeats,
     labels: super::labels::Labels,
     rivals: counters::Rivals,
@@ -333,27 +335,6 @@ impl Reader {
             if let Some(tag) = self.tag_of(name, step, line) {
                 self.content.add(tag, step, value);
             }
-        }
-    }
-
-    /// Notes a row that has no step.
-    fn skip(&mut self, row: Row) {
-        let has_result =
-            (row.numbers.iter()).any(|(name, _)| is_result(&name.to_ascii_lowercase()));
-        let is_count = |(name, text): &&(String, String)| {
-            rows::is_counter(name) && text.contains(|letter: char| letter.is_ascii_digit())
-        };
-        if let Some((name, text)) = row.texts.iter().find(is_count).filter(|_| has_result) {
-            let fault = || {
-                format!(
-                    "\"{text:.40}\" in line {} is no {name}, so its row is skipped",
-                    row.line
-                )
-            };
-            return self.content.note_fault("cell of a step", fault);
-        }
-        for (name, _) in row.numbers {
-            self.stepless.entry(name).or_insert(row.line);
         }
     }
 
@@ -442,64 +423,6 @@ impl Reader {
         }
         self.next_count = step.saturating_add(1);
         Some((step, column))
-    }
-
-    /// Notes what was skipped in the columns that are curves.
-    fn finish(mut self) -> Content {
-        let is_curve = |content: &Content, name: &String| {
-            self.first_groups.contains_key(name) || content.indexes.contains_key(name)
-        };
-        for (name, (text, line)) in &self.texts {
-            let lower = name.to_ascii_lowercase();
-            let is_measured = numbers::starts_with_fraction(text)
-                && !self.content.points.is_empty()
-                && !names_no_result(&lower, false, "");
-            let is_value = lower == "value" || is_result(&lower) || is_measured;
-            if is_curve(&self.content, name)
-                || is_value
-                    && !is_curve(&self.content, text)
-                    && text.contains(|c: char| c.is_ascii_digit())
-            {
-                let text = String::from_iter(text.chars().take(40));
-                let fault = || {
-                    format!(
-                        "{text:?} in line {line} is not a number, so it gives no point of {name:?}"
-                    )
-                };
-                self.content.note_fault(&format!("cell {name}"), fault);
-            }
-        }
-        let ended = self.gaps.as_ref().map(Gaps::ended).unwrap_or_default();
-        let ended = ended
-            .into_iter()
-            .filter(|(name, _)| !self.texts.contains_key(*name));
-        let ended =
-            Vec::from_iter(ended.map(|(name, line)| format!("{name:?} from line {line} on")));
-        if !ended.is_empty() {
-            let fault = || {
-                format!(
-                    "it has no value for {}, so the last value shown is an earlier one. The run may have diverged: pandas writes NaN as an empty cell, unless it gets `na_rep=\"nan\"`",
-                    ended.join(", ")
-                )
-            };
-            self.content.note_fault("ended", fault);
-        }
-        if let Some(fault) = self.labels.warning.take() {
-            self.content
-                .note_fault("mixed", || format!("{fault}, or name that column `subset`"));
-        }
-        if let Some(fault) = self.steps.estimate_warning() {
-            self.content.note_fault("estimate", || fault);
-        }
-        let has_points = !self.content.points.is_empty();
-        let stepless = self.stepless.iter().filter(|(name, _)| {
-            is_curve(&self.content, name) || has_points && is_result(&name.to_ascii_lowercase())
-        });
-        if let Some(line) = stepless.map(|(_, line)| *line).min() {
-            let fault = || format!("line {line} has no step or epoch, and is skipped");
-            self.content.note_fault("step", fault);
-        }
-        self.content
     }
 }
 

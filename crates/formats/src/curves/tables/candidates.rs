@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
+use super::rows::{Format, is_object_line};
 use super::{TRAINER_STATE, binary, header};
 use crate::curves::lines::LineMetrics;
 use crate::curves::names::{is_among, is_result, parts};
@@ -19,7 +20,7 @@ const RUN_NAMES: &str = "run exp experiment trial fold seed training record reco
 
 /// A name with a number, and the start of its fraction.
 static FIELD: LazyLock<Regex> =
-    LazyLock::new(|| compiled(r#"(?-u)([A-Za-z][\w/@]*)['"]? ?[:=] *-?\d+(\.\d)?"#));
+    LazyLock::new(|| compiled(r#"(?-u)([A-Za-z][\w/@]*)['"]? ?[:=] *"?-?\d+(\.\d)?"#));
 
 pub(super) fn stem_and_extension(path: &str) -> (&str, &str) {
     let name = path.rsplit('/').next().unwrap_or(path);
@@ -65,13 +66,13 @@ pub fn series_across_files(path: &str, text: &str) -> BTreeSet<String> {
 #[must_use]
 pub fn may_hold_curves(path: &str) -> bool {
     match stem_and_extension(path).1.to_ascii_lowercase().as_str() {
-        "csv" | "tsv" | "jsonl" | "ndjson" | "log" => true,
+        "csv" | "tsv" | "jsonl" | "ndjson" | "log" | "out" => true,
         _ if binary::is_binary(path) => binary::may_be_log(path),
-        "txt" | "dat" if is_named_like_result(path) => true,
+        "txt" | "dat" | "tab" | "md" if is_named_like_result(path) => true,
         "json" if is_result(&stem_and_extension(path).0.to_ascii_lowercase()) => true,
-        "json" if is_of_one_step(path) => true,
-        "yaml" | "yml" => is_history(path),
-        "txt" | "dat" | "md" | "json" => is_named_like_log(path) || path.ends_with(TRAINER_STATE),
+        "json" if is_of_one_step(path) || path.ends_with(TRAINER_STATE) => true,
+        "" | "txt" | "dat" | "tab" | "md" | "json" | "yaml" | "yml" | "toml" | "xml" | "html"
+        | "tex" => is_named_like_log(path),
         _ => false,
     }
 }
@@ -114,11 +115,62 @@ pub fn series_in(path: &str, text: &str) -> BTreeSet<String> {
         .into_iter()
         .filter(|name| is_result(&name.to_ascii_lowercase()));
     let results = BTreeSet::from_iter(results);
-    if results.is_empty() {
-        series_in_any_format(path, text)
-    } else {
-        results
+    let ways: [fn(&str, &str) -> BTreeSet<String>; 3] = [
+        series_in_any_format,
+        series_below_header,
+        series_without_header,
+    ];
+    let mut found = std::iter::once(results).chain(ways.iter().map(|way| way(path, text)));
+    found.find(|names| !names.is_empty()).unwrap_or_default()
+}
+
+/// The results that have several values in the other lines of a log whose JSON objects give curves.
+#[must_use]
+pub fn series_beside_objects(path: &str, text: &str) -> BTreeSet<String> {
+    let others = text
+        .split_inclusive('\n')
+        .filter(|line| !is_object_line(line));
+    match Format::of(path, text) {
+        Format::JsonLines => series_in("other.log", &String::from_iter(others)),
+        Format::TrainerState | Format::Episodes | Format::Csv { .. } => BTreeSet::new(),
     }
+}
+
+/// The results in a first line that names a counter and has no fraction, as the header of a table in any markup does.
+fn series_below_header(path: &str, text: &str) -> BTreeSet<String> {
+    let header = text
+        .split('.')
+        .next()
+        .unwrap_or_default()
+        .lines()
+        .find(|line| may_count(line));
+    let words = header
+        .unwrap_or_default()
+        .split(|letter: char| !letter.is_ascii_alphanumeric() && !"_@".contains(letter));
+    let is_table =
+        is_among(stem_and_extension(path).1, "txt dat tab tex html") && resembles_log(path, text);
+    let results = words.filter(|word| is_table && is_result(&word.to_ascii_lowercase()));
+    results.map(str::to_owned).collect()
+}
+
+/// The name of a log that has only numbers, and whose rows start with a rising count. It stands for the unnamed columns.
+fn series_without_header(path: &str, text: &str) -> BTreeSet<String> {
+    let rows = text.lines().map(|line| {
+        let cells = line
+            .split([' ', '\t', ',', ';', '[', ']'])
+            .filter(|cell| !cell.is_empty());
+        cells
+            .map(|cell| cell.parse::<f64>())
+            .collect::<Result<Vec<_>, _>>()
+    });
+    let rows = rows.collect::<Result<Vec<_>, _>>().unwrap_or_default(); // It has other text.
+    let is_counted = |row: &Vec<f64>| row.len() > 1 && row[0].fract() == 0.0;
+    let is_series = rows.len() > 2
+        && rows.iter().all(is_counted)
+        && rows.is_sorted_by(|one, next| one[0] < next[0])
+        && rows.iter().flatten().any(|value| value.fract() != 0.0);
+    let stem = stem_and_extension(path).0;
+    BTreeSet::from_iter((is_series && is_named_like_log(path)).then(|| stem.to_owned()))
 }
 
 /// The results that recur with a fraction in a text whose counter recurs too, or the one that names a file of bare numbers.
@@ -154,6 +206,7 @@ pub(super) fn may_count(name: &str) -> bool {
         "update",
         "episode",
         "generation",
+        "_round",
     ];
     stems.iter().any(|stem| name.contains(stem))
 }
@@ -232,4 +285,40 @@ fn column_series(path: &str, text: &str) -> Vec<String> {
     let is_series =
         has_counter || is_history(path) || has_loss && has_only_numbers && is_named_like_log(path);
     Vec::from_iter(header.cells().filter(|_| is_series).map(str::to_owned))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn listed(names: BTreeSet<String>) -> String {
+        Vec::from_iter(names).join(" ")
+    }
+
+    #[test]
+    fn a_log_in_any_text_format_names_its_series() {
+        for (path, header, row, expected) in [
+            ("nohup.out", "", "epoch # val_acc 0.#", "val_acc"),
+            ("log", "", "epoch # val_acc 0.#", "val_acc"),
+            ("metrics.yaml", "", "- epoch: #\n  val_acc: 0.#", "val_acc"),
+            ("log.xml", "", r#"<e epoch="@" val_acc="0.@"/>"#, "val_acc"),
+            ("results.tex", "epoch & val_acc\n", "# & 0.#", "val_acc"),
+            ("fl.csv", "comm_round,val_acc\n", "#,0.#", "val_acc"),
+            ("log.csv", "", "#,0.#,0.5", "log"),
+            ("log.jsonl", "", "[#, 0.#]", "log"),
+            ("results.txt", "", "0.#,0.5,0.5", ""),
+            ("results.tex", "model & val_acc\n", "m# & 0.#", ""),
+        ] {
+            let rows = ["1", "2", "3"].map(|number| row.replace(['#', '@'], number) + "\n");
+            let text = header.to_owned() + &rows.concat();
+            assert!(may_hold_curves(path), "{path}");
+            assert_eq!(listed(series_in(path, &text)), expected, "{path}");
+        }
+    }
+
+    #[test]
+    fn the_lines_between_objects_may_have_further_series() {
+        let text = "{\"epoch\": 1, \"loss\": 0.5}\nepoch 1 val acc 0.5\n".repeat(2);
+        assert_eq!(listed(series_beside_objects("log.txt", &text)), "val_acc");
+    }
 }

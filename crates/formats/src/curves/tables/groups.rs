@@ -4,10 +4,12 @@ use std::collections::{BTreeSet, HashMap};
 
 use super::Content;
 use super::rows::Row;
+use crate::curves::json;
 use crate::curves::labels::Labels;
 use crate::curves::names::{is_among, is_evaluation, is_result, is_split, parts, split_of_flag};
 use crate::curves::series::continues;
 use crate::curves::steps::Phase;
+use crate::curves::unread::names_no_result;
 
 pub(super) const GROUP_COLUMNS: &str =
     "split phase mode stage set subset fold seed trial run model";
@@ -78,6 +80,11 @@ pub(super) fn grouped_values(row: Row) -> (String, Vec<(String, f64)>) {
         numbers[0].0.clone_from(given);
     }
     (group, numbers)
+}
+
+/// Whether a column of this lower-case name holds groups, names, settings or durations.
+pub(super) fn is_label(name: &str) -> bool {
+    is_in(name, GROUP_COLUMNS) || json::names_text(name) || names_no_result(name, false, "")
 }
 
 /// Any other column of words may tell results apart too.

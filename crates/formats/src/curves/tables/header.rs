@@ -30,21 +30,41 @@ pub(super) fn delimiter_of(text: &str) -> u8 {
 /// The cells of a header joined with those of the row below, if that is a further level of pandas' columns or the name of its index.
 pub(super) fn with_level(above: &[String], row: &table::Row) -> Option<Vec<String>> {
     let cells = Vec::from_iter(row.cells());
-    let names = || cells.iter().filter(|cell| !cell.is_empty());
-    let is_name = |cell: &&str| wrapped_number(cell).is_none() && !is_missing(cell);
-    let has_one_first = above.first()?.is_empty() || cells.first()?.is_empty();
-    let has_repeats =
-        (1..above.len()).any(|at| !above[at].is_empty() && above[..at].contains(&above[at]));
-    // A row of units does not change the names.
-    let is_needed = has_repeats
-        || names().any(|name| is_result(&name.to_ascii_lowercase()))
-        || names().all(|name| is_counter(name));
-    let join = |(upper, lower): (&String, &&str)| match upper.is_empty() || lower.is_empty() {
-        true => format!("{upper}{lower}"),
-        false => format!("{upper}/{lower}"),
+    let ((upper_first, upper), (lower_first, lower)) =
+        above.split_first().zip(cells.split_first())?;
+    let is_name = |cell: &&str| {
+        cell.is_empty()
+            || cell.starts_with(char::is_alphabetic)
+                && wrapped_number(cell).is_none()
+                && !is_missing(cell)
     };
-    (cells.len() == above.len() && has_one_first && is_needed && names().all(is_name))
-        .then(|| above.iter().zip(&cells).map(join).collect())
+    let has_repeats = HashSet::<&String>::from_iter(upper).len() < upper.len();
+    let is_level = upper_first.is_empty() && !is_counter(lower_first)
+        || lower_first.is_empty()
+        || has_repeats
+        || is_counter(lower_first) && lower.iter().all(|cell| cell.is_empty());
+    if !is_level || lower.len() != upper.len() || lower == upper || !cells.iter().all(is_name) {
+        return None;
+    }
+
+    // The other cells of the first column name the levels.
+    let counter = [upper_first, *lower_first]
+        .into_iter()
+        .find(|name| is_counter(name));
+    let (mut names, mut group) = (vec![counter.unwrap_or_default().to_owned()], "");
+    for (upper, lower) in upper.iter().zip(lower) {
+        // A spreadsheet writes a merged cell only once.
+        if !upper.is_empty() || lower.is_empty() {
+            group = upper;
+        }
+        let gap = if group.is_empty() || lower.is_empty() {
+            ""
+        } else {
+            "/"
+        };
+        names.push(format!("{group}{gap}{lower}"));
+    }
+    Some(names)
 }
 
 /// A later stage may append a table with its own header.
@@ -128,7 +148,10 @@ mod tests {
             "epoch,train,val,val\n,loss,loss,acc",
             ",train,val,val\n,loss,loss,acc\nepoch,,,",
             ",train,val,val\n,loss,loss,acc",
-            "epoch,train/loss,val/loss,val/acc\n,nats,nats,ratio",
+            "epoch,train,val,\n,loss,loss,acc",
+            "epoch,train,val,val\nepoch,loss,loss,acc",
+            "split,train,val,val\nmetric,loss,loss,acc\nepoch,,,",
+            ",train,val,val\nmetric,loss,loss,acc\nepoch,,,",
         ] {
             let text = format!("{header}\n1,0.5,0.75,0.25\n");
             assert_eq!(points("history.csv", &text, 0), expected, "{header}");

@@ -97,10 +97,22 @@ pub(super) fn wrapped_number(text: &str) -> Option<f64> {
     inner.trim_matches(['[', ']', ' ']).parse().ok()
 }
 
-/// As `1.5 mm` and `[1.5 2.5]` do.
-pub(super) fn starts_with_fraction(text: &str) -> bool {
-    let mut words = text.trim_start_matches(['[', '(']).split([' ', ',']);
-    let first = words.next().unwrap_or_default();
-    let number = first.trim_end_matches(char::is_alphabetic);
-    number.contains('.') && number.parse::<f64>().is_ok()
+/// Whether a cell holds a measurement in some form, such as `3 px`, `0.5±0.1` or `Decimal('1.5')`, unlike a date, a path or a sentence.
+pub(super) fn has_measurement(text: &str) -> bool {
+    const MAX_WORDS: usize = 5;
+    let is_part = |letter: char| letter.is_ascii_alphanumeric() || "._-/".contains(letter);
+    let words = || {
+        text.split(|letter| !is_part(letter))
+            .filter(|word| !word.is_empty())
+    };
+    let is_number = |word: &str| {
+        let number = word.trim_end_matches(char::is_alphabetic);
+        number.parse::<f64>().is_ok() && (number == word || number.contains('.'))
+    };
+    let is_first = !text.contains(':') && text.split([' ', ',', '/']).next().is_some_and(is_number);
+    let names = words().filter(|word| word.starts_with(char::is_alphabetic));
+    let is_time = text.starts_with(char::is_numeric) && text.contains(':');
+    names.count() <= MAX_WORDS
+        && !is_time
+        && (is_first || words().any(|word| word.contains('.') && is_number(word)))
 }

@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 use super::groups::NAME_COLUMNS;
 use super::header::{delimiter_of, is_next_header, make_unique, names_in, with_level};
-use super::numbers::{Numbers, wrapped_number};
+use super::numbers::{Numbers, has_measurement, wrapped_number};
 use super::summaries::Summaries;
 use super::{STEP_COLUMNS, TRAINER_STATE, stem_and_extension};
 use crate::curves::json;
@@ -155,7 +155,7 @@ impl Format {
             Self::JsonLines => {
                 let lines = (1..)
                     .zip(text.lines())
-                    .filter(|(_, text)| text.starts_with('{'));
+                    .filter(|(_, text)| is_object_line(text));
                 Box::new(lines.map(|(line, text)| match json::read(text) {
                     Some(object) => object_row(line, &object),
                     None => Row::faulty(
@@ -172,6 +172,11 @@ impl Format {
             } => Box::new(csv_rows(text, delimiter, has_epoch_index)),
         }
     }
+}
+
+/// An indented line may also be part of a larger document.
+pub(super) fn is_object_line(line: &str) -> bool {
+    line.starts_with('{') || line.trim_start().starts_with('{') && json::read(line).is_some()
 }
 
 /// Where the row starts whose quote is open at the end. A quote opens a cell only at its start, and two inside it stand for one.
@@ -230,6 +235,15 @@ fn object_row(line: u64, object: &Map<String, Value>) -> Row {
         numbers: fields.values,
         ..Row::default()
     };
+    let inner = object.iter().flat_map(|(outer, value)| {
+        let members = value.as_object().into_iter().flatten();
+        members.filter_map(move |(name, value)| Some((format!("{outer}/{name}"), value.as_str()?)))
+    });
+    for (name, text) in inner.filter(|(_, text)| has_measurement(text)) {
+        if row.number(&name).is_none() {
+            row.texts.push((name, text.to_owned()));
+        }
+    }
     for (name, value) in object {
         let text = match value {
             Value::String(text) if row.number(name).is_none() => text.clone(),
@@ -308,6 +322,12 @@ fn csv_rows(text: &str, delimiter: u8, has_epoch_index: bool) -> impl Iterator<I
             let expected = header.len();
             let text = format!("line {line} has only {count} of {expected} cells, which are taken as the first columns");
             row.fault = Some(("short", text));
+        }
+        // The first may be pandas' index, or the time of a logger.
+        let mut later = header.iter().zip(cells.cells()).skip_while(|(name, _)| name.is_empty());
+        if let Some((_, text)) = later.find(|(name, text)| name.is_empty() && has_measurement(text)) {
+            let fault = format!("{text:?} in line {line} gives no point, since its column has no name");
+            row.fault = Some(("unnamed", fault));
         }
         numbers.learn(cells.cells());
         for (name, text) in header.iter().zip(cells.cells()) {

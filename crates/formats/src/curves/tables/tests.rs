@@ -739,3 +739,40 @@ fn a_quoted_fraction_of_any_name_is_a_point_and_one_with_a_unit_is_named() {
     let content = read("log.csv", text, &Earlier::default(), true).unwrap();
     assert_eq!(Vec::from_iter(content.faults.keys()), ["cell hd95"]);
 }
+
+#[test]
+fn a_measurement_that_gives_no_point_is_a_fault_in_any_form() {
+    let is_faulty = |path: &str, text: &str| {
+        !read(path, text, &Earlier::default(), true)
+            .unwrap()
+            .faults
+            .is_empty()
+    };
+    for (cell, expected) in [
+        ("0.5±0.1", true),
+        ("3 px", true),
+        ("3/10", true),
+        ("\"1,25\"", true),
+        ("{'a': 0.5}", true),
+        ("\"tf.Tensor(0.5, shape=(), dtype=float32)\"", true),
+        ("2027-01-05 12:00:01.5", false),
+        ("0:01:02.5", false),
+        ("out/e2-loss=0.35.ckpt", false),
+        ("resnet50", false),
+        ("3fa9c1", false),
+    ] {
+        assert_eq!(
+            is_faulty("log.csv", &format!("epoch,loss,hd\n1,0.5,{cell}\n")),
+            expected,
+            "{cell}"
+        );
+    }
+    assert!(is_faulty("log.csv", "epoch,loss,\n1,0.5,0.25\n"));
+    assert!(!is_faulty("log.csv", ",epoch,loss,\n0,1,0.5,\n"));
+    assert!(is_faulty(
+        "log.jsonl",
+        r#"{"epoch": 1, "loss": 0.5, "val": {"hd": "1.5 mm"}}"#
+    ));
+    let rows = "{\"epoch\": 1, \"loss\": 0.5}\n".to_owned() + &"{\"hd\": 1.5}\n".repeat(3);
+    assert!(is_faulty("log.jsonl", &rows));
+}

@@ -169,7 +169,7 @@ impl Tables {
         }
     }
 
-    /// The files that the job wrote, that look like logs and gave no curves, with the results that they have series of.
+    /// The files that the job wrote, that look like logs and gave no curves or only those of their JSON lines, with the results that they have series of.
     pub(super) fn unread_logs(&self) -> BTreeMap<String, BTreeSet<String>> {
         const MAX_CANDIDATES: usize = 20;
         let unread = self
@@ -196,7 +196,16 @@ impl Tables {
                 (!series.is_empty() || tables::resembles_log(path, &text))
                     .then(|| (path.clone(), series))
             });
-        logs.collect()
+        let partly_read = self
+            .followed
+            .keys()
+            .take(MAX_CANDIDATES)
+            .filter_map(|path| {
+                let text = self.text_of(path, START_BYTES, Job::Exited).lines;
+                let series = tables::series_beside_objects(path, &text);
+                (!series.is_empty()).then(|| (path.clone(), series))
+            });
+        logs.chain(partly_read).collect()
     }
 
     /// Starts to follow a file if it has curves.
