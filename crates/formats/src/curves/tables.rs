@@ -269,6 +269,7 @@ struct Reader {
     repeats: Repeats,
     labels: super::labels::Labels,
     rivals: counters::Rivals,
+    axes: counters::Axes,
     /// Only for a file that will not grow.
     gaps: Option<Gaps>,
 }
@@ -333,6 +334,9 @@ impl Reader {
                 name.insert_str(0, &group);
             }
             if let Some(tag) = self.tag_of(name, step, line) {
+                if let Some(fault) = self.axes.see(&tag, column) {
+                    self.content.note_fault("axis", || fault);
+                }
                 self.content.add(tag, step, value);
             }
         }

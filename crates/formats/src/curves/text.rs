@@ -11,6 +11,7 @@ mod filter;
 mod headings;
 mod mentions;
 mod order;
+mod placeholders;
 mod position;
 mod prefix;
 mod simplify;

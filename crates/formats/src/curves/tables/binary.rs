@@ -6,7 +6,7 @@ use super::candidates::{is_history, is_named_like_log, may_count, stem_and_exten
 use crate::curves::names::{is_among, is_result, parts};
 
 const COMPRESSED: &str = "gz bz2 xz zst";
-const SERIALIZED: &str = "parquet feather pkl pickle npy npz xlsx";
+const SERIALIZED: &str = "parquet feather pkl pickle npy npz xlsx db sqlite sqlite3";
 
 pub(super) fn is_binary(path: &str) -> bool {
     let extension = stem_and_extension(path).1.to_ascii_lowercase();

@@ -1,8 +1,11 @@
 //! The columns that give the step of a row.
 
+use std::collections::HashMap;
+
 use serde_json::Value;
 
 use crate::curves::json;
+use crate::curves::names::is_result;
 use crate::curves::steps::Position;
 
 /// In order of preference. The first seven count through all epochs.
@@ -72,6 +75,26 @@ impl Rivals {
         let (last_step, last_count) = self.last.replace((step, *count))?;
         (step < last_step && *count > last_count).then(|| {
             format!("its steps come from the column {column:?}, which falls while {name:?} rises, so the last value may not be the last row's; if it is no counter, rename it")
+        })
+    }
+}
+
+/// Notices a result whose rows have different counters, such as epochs at first and then steps.
+#[derive(Default)]
+pub(super) struct Axes {
+    by_curve: HashMap<String, &'static str>,
+}
+
+impl Axes {
+    /// `column` gives the step of this point; it is empty if rows are counted.
+    pub(super) fn see(&mut self, curve: &str, column: &'static str) -> Option<String> {
+        let Some(first) = self.by_curve.get(curve) else {
+            self.by_curve.insert(curve.to_owned(), column);
+            return None;
+        };
+        let has_changed = *first != column && !first.is_empty() && !column.is_empty();
+        (has_changed && is_result(&curve.to_ascii_lowercase())).then(|| {
+            format!("the steps of {curve:?} come from {first:?} in some rows and from {column:?} in others; give every row the same counter")
         })
     }
 }

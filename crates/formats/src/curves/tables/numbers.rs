@@ -1,10 +1,14 @@
 //! The numbers in the cells of a table, as programs and spreadsheets write them.
 
+use std::collections::HashMap;
+
 /// Reads the cells of one CSV file. The file's decimal separator decides what `1,234` means; `1.234` is always a fraction.
 pub(super) struct Numbers {
     delimiter: u8,
     /// That of the last cell which showed one.
     decimal: Option<char>,
+    /// For each column, whether its first percentage or fraction of one was a percentage.
+    percentages: HashMap<String, bool>,
 }
 
 /// Whether it may be a whole number whose thousands are separated by this character.
@@ -24,10 +28,11 @@ fn without_unit(text: &str) -> &str {
 }
 
 impl Numbers {
-    pub(super) const fn new(delimiter: u8) -> Self {
+    pub(super) fn new(delimiter: u8) -> Self {
         Self {
             delimiter,
             decimal: None,
+            percentages: HashMap::new(),
         }
     }
 
@@ -55,6 +60,20 @@ impl Numbers {
         self.delimiter != b','
             && is_grouped(text, separator)
             && text.matches(separator).count() == 1
+    }
+
+    /// Whether a column has now had both a percentage and a fraction of one.
+    pub(super) fn mixes_units(&mut self, column: &str, text: &str) -> bool {
+        let is_percentage = text.ends_with('%');
+        let is_fraction = text.starts_with("0.") && !text.trim_matches(['0', '.']).is_empty();
+        match self.percentages.get(column) {
+            _ if !is_percentage && !is_fraction => false,
+            Some(first) => *first != is_percentage,
+            None => self
+                .percentages
+                .insert(column.to_owned(), is_percentage)
+                .is_some(),
+        }
     }
 
     pub(super) fn read(&self, text: &str) -> Option<f64> {

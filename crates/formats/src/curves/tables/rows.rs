@@ -339,6 +339,9 @@ fn csv_rows(text: &str, delimiter: u8, has_epoch_index: bool) -> impl Iterator<I
             if let Some(number) = number.filter(|_| !is_step && numbers.is_guess(text)) {
                 row.fault = Some(("comma", format!("{text:?} in line {line} is ambiguous, and is read as {number}")));
             }
+            if number.is_some() && numbers.mixes_units(name, text) {
+                row.fault = Some(("units", format!("{name:?} has fractions and percentages, which are not converted")));
+            }
             match number.or_else(|| written_count(name, text)) {
                 Some(number) => row.numbers.push((name.clone(), number)),
                 None => row.texts.push((name.clone(), text.to_owned())),

@@ -776,3 +776,37 @@ fn a_measurement_that_gives_no_point_is_a_fault_in_any_form() {
     let rows = "{\"epoch\": 1, \"loss\": 0.5}\n".to_owned() + &"{\"hd\": 1.5}\n".repeat(3);
     assert!(is_faulty("log.jsonl", &rows));
 }
+
+#[test]
+fn a_curve_whose_counter_or_unit_changes_is_a_fault() {
+    let by_epoch = r#"{"epoch": 1, "loss": 0.5}"#;
+    for (path, text, expected) in [
+        (
+            "log.jsonl",
+            format!("{by_epoch}\n{}", r#"{"epoch": 2, "step": 9, "loss": 0.4}"#),
+            "axis",
+        ),
+        (
+            "log.jsonl",
+            format!("{by_epoch}\n{}", r#"{"epoch": 2, "step": 9, "acc": 0.4}"#),
+            "",
+        ),
+        (
+            "log.csv",
+            "epoch,acc\n1,0.57\n2,71.4%\n".to_owned(),
+            "units",
+        ),
+        (
+            "log.csv",
+            "epoch,acc\n1,0.0\n2,0.5%\n3,71.4%\n".to_owned(),
+            "",
+        ),
+    ] {
+        let content = read(path, &text, &Earlier::default(), true).unwrap();
+        assert_eq!(
+            String::from_iter(content.faults.into_keys()),
+            expected,
+            "{text}"
+        );
+    }
+}

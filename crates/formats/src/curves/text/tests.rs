@@ -8,7 +8,7 @@ mod rounds;
 
 use super::*;
 
-fn read(lines: &str) -> String {
+pub(super) fn read(lines: &str) -> String {
     let mut curves = TextCurves::new(false);
     let scalars = lines.lines().flat_map(|line| curves.read(line));
     Vec::from_iter(scalars.map(|one| format!("{}@{}={}", one.tag, one.step, one.value))).join(" ")
@@ -28,6 +28,7 @@ fn results_get_the_counter_of_their_line() {
         ),
         ("epoch 2; acc: 53/66=0.803", "acc@2=0.803"),
         ("20 | loss 5.5 | 12.1ms", "loss@20=5.5"),
+        (r#"[1] "epoch 5 loss 0.75""#, "loss@5=0.75"),
         (
             "epoch 1 iter 5 loss 0.5\nepoch 1 iter 10 loss 0.5\nVal epoch 1 iter 40 acc 0.5\nepoch 2 iter 5 loss 0.5",
             "loss@5=0.5 loss@10=0.5 val_acc@40=0.5 loss@15=0.5",

@@ -2,8 +2,9 @@
 
 use std::sync::LazyLock;
 
-use regex::{Captures, Regex};
+use regex::Regex;
 
+use super::placeholders::{self, ABSENT};
 use super::{NOISE, compiled, is_noise};
 use crate::curves::names::{ends_in_result, is_among, is_result, is_setting, is_split, parts};
 use crate::curves::unread::{is_long, names_no_result};
@@ -48,15 +49,6 @@ static AFTER_WHOLE: LazyLock<Regex> = LazyLock::new(|| {
 /// The rest of a name that has a number in it, as in `auc 30 day: 0.9` or `accuracy 5-way 1-shot: 0.9`.
 static REST_OF_NAME: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)^((?:[ -][a-z]+| \d+)*[ -][a-z]+) ?[:=] *[-+]?\d"));
-
-/// A name without a value in this line, as in `val_loss: n/a`: any words that fill a field, or a usual one anywhere.
-static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(
-        r"(?-u)([\w/@]+)(?:([:= ]+)(?:n/?a|none|null|skip(?:ped)?|pending|tbd|--+|\?+)( *(?:[,;|\t]|$)| +\b)|( ?[:=] *)([a-z]+(?: [a-z]+){0,2})( *[,;|\t]))",
-    )
-});
-/// Stands for a placeholder, so that the other results get the names that they have beside a number.
-const ABSENT: f64 = 1.5e-307;
 
 /// A result as it is written.
 struct Written<'a> {
@@ -111,27 +103,7 @@ pub(super) fn values_in(
     has_only_metrics: bool,
     has_curve: impl Fn(&str) -> bool,
 ) -> Reported {
-    let line = &*PLACEHOLDER.replace_all(line, |found: &Captures<'_>| {
-        let group = |one, other| {
-            found
-                .get(one)
-                .or(found.get(other))
-                .map_or("", |part| part.as_str())
-        };
-        let (whole, name, sign, after) = (&found[0], &found[1], group(2, 4), group(3, 6));
-        // `loss: nan, …` has a value, and `loss: train, val 0.5, 0.9` has several.
-        let is_value = parts(group(5, 5))
-            .any(|word| word.parse::<f64>().is_ok() || is_split(word) || is_result(word));
-        // In `loss -- 0.5`, the dashes are a separator.
-        let rest = &line[found.get(0).map_or(0, |all| all.end())..];
-        match is_result(name)
-            && !is_value
-            && !rest.starts_with(|letter: char| letter.is_ascii_digit())
-        {
-            true => format!("{name}{sign}{ABSENT:e}{after}"),
-            false => whole.to_owned(),
-        }
-    });
+    let line = &*placeholders::filled(line);
     let mut reported = all_values_in(line, has_counter, has_only_metrics, has_curve);
     (reported.values).retain(|(_, value)| value.to_bits() != ABSENT.to_bits());
     let is_of_optimizer = |(name, _): &(String, f64)| OF_OPTIMIZER.contains(&name.as_str());

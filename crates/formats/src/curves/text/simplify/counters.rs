@@ -65,13 +65,16 @@ static OF_OTHERS: LazyLock<Regex> = LazyLock::new(|| {
 /// `[1] epoch 3`, where the first number is a rank or a process.
 static RANK: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)^\[ *\d+\]:? *(\[?epoch\b)"));
 
+/// A string as R prints it.
+static OF_R: LazyLock<Regex> = LazyLock::new(|| compiled(r#"^\[1\] "(.*)"$"#));
+
 /// The Chinese for "the 5th epoch".
 static CHINESE: LazyLock<Regex> = LazyLock::new(|| compiled("第 ?([0-9]+) ?(?:轮|个? ?epoch)"));
 
 /// Writes them as `step 5`.
 pub(super) fn plain(line: &str) -> String {
     let line = CHINESE
-        .replace(line, "|epoch $1|")
+        .replace(&OF_R.replace(line, "$1"), "|epoch $1|")
         .replace("round number", "round")
         .replace("epoche ", "epoch ");
     let line = match line.contains("epoch") {

@@ -182,14 +182,20 @@ impl Names {
     /// above it tells that from an experiment named `loss_focal`.
     fn series_of<'a>(&self, directory: &'a str, tag: &str) -> Option<&'a str> {
         let prefixes = [format!("{}_", tag.replace('/', "_")), format!("{tag}/")];
+        // tensorboardX replaces signs such as `@` and spaces in the tag, but not in the directory.
+        let is_sign = |letter: char| {
+            letter.is_ascii() && !letter.is_alphanumeric() && !"-/.".contains(letter)
+        };
+        let cleaned = directory.replace(is_sign, "_");
         let starts = directory
             .rmatch_indices('/')
             .map(|(at, _)| at + 1)
             .chain([0]);
         starts.into_iter().find_map(|at| {
-            let series = prefixes
-                .iter()
-                .find_map(|prefix| directory[at..].strip_prefix(prefix))?;
+            let is_start = |prefix: &&String| {
+                directory[at..].starts_with(*prefix) || cleaned[at..].starts_with(*prefix)
+            };
+            let series = &directory[at + prefixes.iter().find(is_start)?.len()..];
             let has_writer = self
                 .directories
                 .contains(directory[..at].trim_end_matches('/'));
@@ -376,6 +382,20 @@ mod tests {
             log.contains("loss is that of ./a") && log.contains("acc is that of ./b"),
             "{log}"
         );
+    }
+
+    #[test]
+    fn a_series_keeps_its_name_where_tensorboardx_has_cleaned_the_tag() {
+        let mut names = Names::default();
+        names.note_file("runs/x.tfevents");
+        for (directory, tag, name) in [
+            ("Recall@K/5", "Recall_K", "Recall_K/5"),
+            ("dice score/left lobe", "dice_score", "dice_score/left lobe"),
+        ] {
+            let path = format!("runs/{directory}/x.tfevents");
+            let point = names.point(&path, &Scalar::new(tag.to_owned(), 0, 0.0));
+            assert_eq!(point.unwrap().name, name);
+        }
     }
 
     #[test]
