@@ -251,6 +251,40 @@ fn ignored_files_that_a_walk_selects_are_named() {
 }
 
 #[test]
+fn ignored_samples_that_wildcards_alone_select_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (script, code, named) in [
+        ("t.py", "Path('.').glob('*')", "b.csv"),
+        ("t.py", "glob.glob('*.*')", "b.csv"),
+        (
+            "t.py",
+            "[f for f in glob.glob('*/*') if f.endswith('.tsv')]",
+            "more",
+        ),
+        ("t.sh", "md5sum *", "b.csv"),
+        ("t.py", "data.glob('*')", ""),
+    ] {
+        let files = [
+            (".gitignore", "b.csv\nmore\nnotes.md"),
+            (script, code),
+            ("a.csv", "1"),
+            ("b.csv", "2"),
+            ("notes.md", "3"),
+            ("more/c.tsv", "4"),
+        ];
+        let line = format!("--env-mode none true {script}");
+        let said = ran(&node, &checkout(&lab, &files), &line, &[]).said;
+        assert_eq!(
+            said.contains(&format!("--include {named}")),
+            !named.is_empty(),
+            "{code}: {said}"
+        );
+        assert!(!said.contains("notes.md"), "{code}: {said}");
+    }
+}
+
+#[test]
 fn a_model_among_bytecode_is_kept() {
     let lab = Lab::new();
     let node = lab.one();

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use formats::path_pattern::PathPattern;
 
 use super::lines::has_output_word;
+use super::source::{extension, source_of};
 use super::{MAX_FILES, Scan};
 use crate::commands::run::included::{normalized, relative};
 
@@ -154,14 +155,19 @@ impl Scan<'_> {
         );
         // The pattern shows that the code reads from a directory that is named like an output. Other directories are named anyway.
         let is_fixed = parts[0].1.is_none();
-        // Wildcards alone also find environments and results.
-        if is_fixed && !has_output_word(below) || !below.contains(char::is_alphanumeric) {
+        if is_fixed && !has_output_word(below) {
             return;
         }
         let mut budget = MAX_GLOB_ENTRIES;
         let found = matches(&base, &parts, &mut budget).into_iter();
-        let (submitted, found): (Vec<_>, Vec<_>) = found.partition(|path| self.is_submitted(path));
-        self.follow_settings_among(submitted.into_iter());
+        let (submitted, mut found): (Vec<_>, Vec<_>) =
+            found.partition(|path| self.is_submitted(path));
+        if below.contains(char::is_alphanumeric) {
+            self.follow_settings_among(submitted.into_iter());
+        } else {
+            // Wildcards alone also find environments and results.
+            self.retain_samples(&mut found, &submitted);
+        }
         let found = found.into_iter();
         if is_fixed {
             let found = Vec::from_iter(found.take(MAX_FILES));
@@ -176,6 +182,19 @@ impl Scan<'_> {
         for name in Vec::from_iter(names.take(MAX_FILES)) {
             self.path(directory, &name, "read");
         }
+    }
+
+    /// Keeps the files that have the extension of a submitted one, or one that the code names.
+    fn retain_samples(&self, found: &mut Vec<PathBuf>, submitted: &[PathBuf]) {
+        let code =
+            String::from_iter(self.files.iter().map(|file| source_of(file).1)).replace('"', "'");
+        let kinds = BTreeSet::from_iter(submitted.iter().map(|path| extension(path)));
+        found.retain(|path| {
+            let kind = extension(path);
+            !["", "py", "pyc"].contains(&kind)
+                && (kinds.contains(kind) || code.contains(&format!("'.{kind}'")))
+                && !has_output_word(&relative(&self.start, path))
+        });
     }
 
     /// Notes the files that a module selects by their extension from a listing of the start directory.
@@ -302,7 +321,9 @@ impl Scan<'_> {
                 (true, false) => literal.to_owned(),
                 (false, _) => literal.trim_start_matches("**/").to_owned(),
             };
-            self.glob(directory, &format!("{up}{pattern}"));
+            if is_known || !is_method || literal.contains(char::is_alphanumeric) {
+                self.glob(directory, &format!("{up}{pattern}"));
+            }
         }
         if before.ends_with("glob(f")
             && !deletes()
