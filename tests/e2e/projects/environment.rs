@@ -162,7 +162,9 @@ fn the_job_gets_the_active_versions_unless_the_files_rule_them_out() {
             again.matches("within the last hour").count(),
             "{again}"
         );
-        let packages = node.muster(&["show", &job.id, "--packages"]).success();
+        let packages = node.muster(&["show", &job.id, "--packages"]);
+        assert!(packages.err.contains("submitted code are not listed"));
+        let packages = packages.success();
         assert_eq!(
             packages.contains("other"),
             requirements.contains("other"),

@@ -36,7 +36,11 @@ pub(super) async fn run(arguments: &Arguments, session: &Session) -> Result<(), 
     }
     if arguments.packages {
         let path = format!("/experiments/{}/packages", encode(&arguments.experiment));
-        return session.show(&path, "a list of packages", packages).await;
+        session.show(&path, "a list of packages", packages).await?;
+        session
+            .terminal
+            .note("packages that are installed from the submitted code are not listed");
+        return Ok(());
     }
     if !arguments.experiment.starts_with(GROUP_PREFIX) {
         return match show_experiment(arguments, session).await {

@@ -79,6 +79,7 @@ export function Code({ detail }: { detail: Detail }): ReactNode {
               />
             )}
           </Loaded>
+          <p className="muted">Packages that are installed from the submitted code are not listed.</p>
         </Absent>
       </Card>
     </div>
