@@ -52,7 +52,9 @@ static DOTS: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)([a-z])\.\.+(\d)
 static PAIR: LazyLock<Regex> = LazyLock::new(|| compiled(r"(\('[^']+'),"));
 /// It repeats results that other lines report, or is a layer of a printed model.
 static REMARK: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(r"(?-u)^ +\(\w+\): |\b(?:improv|decreas|increas|sav(?:ed|ing)|stopp)")
+    compiled(
+        r"(?-u)^ +\(\w+\): |\b(?:improv|decreas|increas|(?:reduc|adjust)ing learning|sav(?:ed|ing)|stopp)",
+    )
 });
 
 /// A number that no point has.

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use regex::{Captures, Regex};
 
 use super::compiled;
-use crate::curves::names::{is_result, is_split, parts};
+use crate::curves::names::{is_evaluation, is_result, is_split, parts};
 
 /// Stands for a placeholder, so that the other results get the names that they have beside a number.
 pub(super) const ABSENT: f64 = 1.5e-307;
@@ -15,6 +15,7 @@ pub(super) const ABSENT: f64 = 1.5e-307;
 static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(concat!(
         r"(?-u)(?<name>[\w/@]+)(?:(?<sign>[:= ]+)(?<mark>n/?a|none|null|nil|skip(?:ped)?|pending|tbd|undefined|unknown|missing|off",
+        r"|not [a-z]+(?:ed|un|le)|false|x|[(<](?:n/a|none|skipped|no [a-z ]+)[)>]",
         r#"|(?u:[-–—?*_.∅]+)|\[ *\]|\(\)|\{\}|''|""|(?u:[<>≤≥]) ?[\d.]+(?:e-\d+)?%?|-?1\.#\w+)(?<after> *(?:[,;|\t]|\r?$)| +\b)"#,
         r"|(?<colon> ?[:=])(?: *(?<words>[a-z]+(?: [a-z]+){0,2})?(?<end> *[,;|])| *(?<tabbed>[a-z]+(?: [a-z]+){0,2})(?<tab> *\t)|(?<gap>  +\b)))",
     ))
@@ -30,7 +31,12 @@ fn is_placeholder(line: &str, found: &Captures<'_>) -> bool {
     let is_value =
         words.any(|word| word.parse::<f64>().is_ok() || is_split(word) || is_result(word));
     // In `loss -- 0.5`, the dashes are a separator.
-    if !is_result(text("name"))
+    let name = text("name");
+    // A plain word may be a heading, as in `validation: - loss 0.5`.
+    let is_field = text("sign").contains([':', '='])
+        && name.starts_with(char::is_alphabetic)
+        && name.contains(|letter: char| !letter.is_alphabetic());
+    if !is_result(name) && !is_field
         || is_value
         || rest.starts_with(|letter: char| letter.is_ascii_digit())
     {
@@ -51,9 +57,30 @@ fn is_placeholder(line: &str, found: &Captures<'_>) -> bool {
     }
 }
 
-/// The line with [`ABSENT`] for each placeholder.
-pub(super) fn filled(line: &str) -> Cow<'_, str> {
-    PLACEHOLDER.replace_all(line, |found: &Captures<'_>| {
+/// The line without fields such as `improved=True` and `do_eval=False`, unless they say that it is of an evaluation.
+fn without_flags(line: &str) -> Cow<'_, str> {
+    static FLAG: LazyLock<Regex> =
+        LazyLock::new(|| compiled(r"(?-u)\b([a-z]\w*) ?[:=] *(true|false|none|null|off)\b"));
+    FLAG.replace_all(line, |found: &Captures<'_>| {
+        let (whole, [name, value]) = found.extract();
+        let names_split =
+            parts(name).any(|part| is_split(part) && is_evaluation(part) == (value == "true"));
+        // As a field of its own, a flag such as `ema=True` tells two kinds of lines apart.
+        let rest = &line[found.get(0).map_or(0, |all| all.end())..];
+        let is_label =
+            !parts(name).any(is_split) && !rest.trim_start().starts_with(char::is_alphabetic);
+        // A result keeps its place, since its split may describe the next ones.
+        match names_split || is_label || is_result(name) {
+            true => whole.to_owned(),
+            false => "|".to_owned(),
+        }
+    })
+}
+
+/// The line without flags, and with [`ABSENT`] for each placeholder.
+pub(super) fn filled(line: &str) -> String {
+    let line = &*without_flags(line);
+    let filled = PLACEHOLDER.replace_all(line, |found: &Captures<'_>| {
         let mut field = String::new();
         match is_placeholder(line, found) {
             true => found.expand(
@@ -63,7 +90,8 @@ pub(super) fn filled(line: &str) -> Cow<'_, str> {
             false => field.push_str(&found[0]),
         }
         field
-    })
+    });
+    filled.into_owned()
 }
 
 #[cfg(test)]
@@ -96,6 +124,33 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_flag_or_another_field_without_a_number_changes_no_name() {
+        for field in [
+            "do_eval=False",
+            "test_mode: off,",
+            "improved: True",
+            "lr: None",
+            "val_hd95: -",
+            "val_hd95: None,",
+            "grad_norm: -",
+            "val_loss: not computed",
+            "val_loss=False",
+            "val_loss (skipped),",
+            "val_loss=<none>",
+        ] {
+            let line = format!("epoch 1 loss 0.3 {field} acc 0.7");
+            assert_eq!(read(&line), "loss@1=0.3 acc@1=0.7", "{line}");
+        }
+        assert_eq!(
+            read("epoch 1 ema=True, acc 0.7\nepoch 1 ema=False, acc 0.6")
+                .matches(" acc@")
+                .count(),
+            0
+        );
+        assert_eq!(read("epoch 1 eval=True, acc 0.7"), "eval_acc@1=0.7");
     }
 
     #[test]

@@ -103,7 +103,7 @@ pub(super) fn values_in(
     has_only_metrics: bool,
     has_curve: impl Fn(&str) -> bool,
 ) -> Reported {
-    let line = &*placeholders::filled(line);
+    let line = &placeholders::filled(line);
     let mut reported = all_values_in(line, has_counter, has_only_metrics, has_curve);
     (reported.values).retain(|(_, value)| value.to_bits() != ABSENT.to_bits());
     let is_of_optimizer = |(name, _): &(String, f64)| OF_OPTIMIZER.contains(&name.as_str());

@@ -70,6 +70,10 @@ mod tests {
                 "epoch 1 loss 0.5\nloss did not improve for 3 epochs, stopping",
                 0,
             ),
+            (
+                "epoch 1 loss 0.5\nEpoch 1: reducing learning rate of group 0 to 1.0000e-02.\nEpoch 2: reducing learning rate of group 0 to 1.0000e-03.",
+                0,
+            ),
         ] {
             let mut metrics = LineMetrics::default();
             for text in lines.lines() {
