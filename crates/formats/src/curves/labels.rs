@@ -27,6 +27,12 @@ static FIELD: LazyLock<Regex> = LazyLock::new(|| {
 /// `"fold": 2`.
 static NUMBERED: LazyLock<Regex> =
     LazyLock::new(|| compiled(r#"(?-u)['"](fold|seed|trial|run)['"]: ?(\d{1,20})[,}]"#));
+/// `Evaluating teacher` or `EMA model`.
+static ANNOUNCEMENT: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?i-u)^(?:(?:evaluating|testing|validating|training)(?: [a-z][\w-]*){1,3}|[a-z][\w-]* model)[ .:]*$",
+    )
+});
 /// `== Task A ==`.
 static HEADING: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)^[=*#-]{2,} ?(\w{1,40}):? (\w{1,40}) ?[=*#-]*$"));
@@ -36,6 +42,8 @@ pub(super) struct Labels {
     heading: Option<[String; 2]>,
     /// The split that the previous line named, if it had no results.
     remark: Option<&'static str>,
+    /// The previous line, if it announced whose results follow.
+    announcement: Option<[String; 2]>,
     /// By curve and field, the labels in the order of their first use.
     seen: BTreeMap<[String; 2], Vec<String>>,
     pub(super) warning: Option<String>,
@@ -49,6 +57,9 @@ impl Labels {
         {
             self.heading = Some(found.extract().1.map(str::to_owned));
         }
+        let announces = curves.is_empty() && ANNOUNCEMENT.is_match(line.trim());
+        let announcement = announces.then(|| ["heading".to_owned(), format!("`{}`", line.trim())]);
+        let announced = std::mem::replace(&mut self.announcement, announcement);
         let own = split_in(line);
         let above = std::mem::replace(&mut self.remark, own.filter(|_| curves.is_empty()));
         if curves.is_empty() || self.warning.is_some() || line.len() > MAX_COUNTED_LINE_BYTES {
@@ -65,6 +76,7 @@ impl Labels {
         let remark = remark.map(|split| [REMARK, split].map(str::to_owned));
         let fields = fields
             .chain(self.heading.clone())
+            .chain(announced)
             .chain([ending])
             .chain(remark);
         for (field, label) in BTreeMap::from_iter(fields.map(<(_, _)>::from)) {

@@ -257,8 +257,7 @@ impl LineMetrics {
                 &*text
             };
             self.overwritten.see_last(shown);
-            let shown = shown.rsplit('\u{8}').find(|text| !text.is_empty());
-            let shown = shown.unwrap_or_default();
+            let shown = &*overwritten::after_backspaces(shown);
             let scalars = self.text.read(shown);
             let mut scalars = self.keras.settle(shown, scalars, self.text.has_counters());
             for message in self.keras.messages_before(shown) {

@@ -78,6 +78,8 @@ mod tests {
             (r#"{"step": OI, "model": "netOI", "auc": 0.I}"#, true),
             (r#"{"step": OI, "fold": OI, "auc": 0.I}"#, true),
             (r#"{"step": OI, "stage": "sO", "auc": 0.I}"#, false),
+            ("epoch OI\nEvaluating netI\nacc 0.I", true),
+            ("epoch OI\nEvaluating net\nacc 0.I", false),
             ("epoch O loss 0.O", false),
             ("epoch O step I loss 0.I", false),
             (r#"{"step": O, "epoch": 0.I, "loss": 0.O}"#, false),

@@ -144,6 +144,23 @@ impl Overwritten {
     }
 }
 
+/// The last state of a line with backspaces. They mostly erase all of it, but may erase only a number.
+pub(super) fn after_backspaces(line: &str) -> std::borrow::Cow<'_, str> {
+    let line = line.trim_end_matches('\u{8}');
+    let last = line.rsplit('\u{8}').next().unwrap_or_default();
+    if last.len() == line.len() || last.trim().trim_end_matches('%').parse::<f64>().is_err() {
+        return last.into();
+    }
+    let mut shown = String::new();
+    for letter in line.chars() {
+        match letter {
+            '\u{8}' => drop(shown.pop()),
+            letter => shown.push(letter),
+        }
+    }
+    shown.into()
+}
+
 #[cfg(test)]
 pub(super) mod tests {
     use super::super::{Line, LineMetrics};
@@ -242,5 +259,15 @@ pub(super) mod tests {
                 "{text:?}"
             );
         }
+    }
+
+    #[test]
+    fn a_number_that_backspaces_replace_keeps_its_name() {
+        let line = format!("epoch 1 loss 9.9{}0.5", "\u{8}".repeat(3));
+        let points = Vec::from_iter(LineMetrics::points_in(&line));
+        assert_eq!(
+            points,
+            [crate::events::Scalar::new("loss".to_owned(), 1, 0.5)]
+        );
     }
 }

@@ -275,8 +275,9 @@ fn column_series(path: &str, text: &str) -> Vec<String> {
         .map(str::to_ascii_lowercase)
         .any(|name| name.contains("loss") || name.starts_with("train") && is_result(&name));
     let has_counter = header.cells().enumerate().any(|(column, name)| {
-        let is_first_of_log =
-            column == 0 && (has_loss || !name.is_empty()) && is_named_like_log(path);
+        let is_first_of_log = column == 0
+            && (has_loss || !name.is_empty())
+            && (is_named_like_log(path) || is_named_like_result(path));
         (may_count(name) || is_first_of_log)
             && rows.is_sorted_by(|a, b| a.number(column) < b.number(column))
     });
@@ -304,6 +305,7 @@ mod tests {
             ("log.xml", "", r#"<e epoch="@" val_acc="0.@"/>"#, "val_acc"),
             ("results.tex", "epoch & val_acc\n", "# & 0.#", "val_acc"),
             ("fl.csv", "comm_round,val_acc\n", "#,0.#", "val_acc"),
+            ("losses.csv", "samples,val_loss\n", "#,0.#", "val_loss"),
             ("log.csv", "", "#,0.#,0.5", "log"),
             ("log.jsonl", "", "[#, 0.#]", "log"),
             ("results.txt", "", "0.#,0.5,0.5", ""),

@@ -51,3 +51,45 @@ impl Best {
         best
     }
 }
+
+/// Whether a text ends with a label such as `best so far:`. After `new best:`, the values are also the current ones.
+pub(super) fn starts_group(text: &str) -> bool {
+    let label = text
+        .trim_end()
+        .strip_suffix([':', '('])
+        .unwrap_or_default()
+        .trim_end();
+    let label = label
+        .trim_end_matches(" so far")
+        .trim_end_matches(" results")
+        .trim_end_matches(" result");
+    label
+        .strip_suffix("best")
+        .is_some_and(|start| !start.ends_with("new ") && !start.ends_with(char::is_alphanumeric))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::curves::text::tests::read;
+
+    #[test]
+    fn a_group_of_best_values_does_not_get_the_names_of_current_ones() {
+        for (rest, expected) in [
+            ("| best so far: val acc 0.8", "best_val_acc@4=0.8"),
+            ("| best: acc 0.8 | auc 0.7", "best_acc@4=0.8 auc@4=0.7"),
+            (
+                "Best (val acc 0.8, test acc 0.7)",
+                "best_val_acc@4=0.8 best_test_acc@4=0.7",
+            ),
+            (
+                "val acc 0.5 | best: val acc 0.8",
+                "val_acc@4=0.5 best_val_acc@4=0.8",
+            ),
+        ] {
+            assert_eq!(
+                read(&format!("epoch 4 loss 0.4 {rest}")),
+                format!("loss@4=0.4 {expected}")
+            );
+        }
+    }
+}

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use super::placeholders::{self, ABSENT};
-use super::{NOISE, compiled, is_noise};
+use super::{NOISE, best, compiled, is_noise};
 use crate::curves::names::{ends_in_result, is_among, is_result, is_setting, is_split, parts};
 use crate::curves::unread::{is_long, names_no_result};
 
@@ -56,6 +56,8 @@ struct Written<'a> {
     value: f64,
     /// The last split that the line named before it, and whether that stands for all results after it.
     split: Option<(&'a str, bool)>,
+    /// It is in a group such as `best so far: …`.
+    is_best: bool,
 }
 
 /// Gives a name without a split that of the results before it, as in `valid loss 5.5, ppl 254`, unless the line also has that name.
@@ -82,9 +84,18 @@ fn with_splits(written: &[Written<'_>]) -> Vec<(String, f64)> {
             .then_some(name)
     };
     let named = written.iter().enumerate();
-    Vec::from_iter(
-        named.map(|(at, one)| (name(at, one).unwrap_or_else(|| one.name.clone()), one.value)),
-    )
+    Vec::from_iter(named.map(|(at, one)| {
+        let name = name(at, one).unwrap_or_else(|| one.name.clone());
+        let is_marked = one.is_best && !name.contains("best") && !OF_OPTIMIZER.contains(&&*name);
+        (
+            if is_marked {
+                format!("best_{name}")
+            } else {
+                name
+            },
+            one.value,
+        )
+    }))
 }
 
 /// What a line reports.
@@ -120,7 +131,7 @@ fn all_values_in(
     has_curve: impl Fn(&str) -> bool,
 ) -> Reported {
     let (mut written, mut reported, mut split) = (Vec::new(), Reported::default(), None);
-    let (mut end, mut result_end, mut count) = (0, 0, 0);
+    let (mut end, mut result_end, mut count, mut is_best) = (0, 0, 0, false);
     for found in VALUE.captures_iter(line) {
         let whole = found.get(0).expect("a match has group 0");
         let (before, after) = (&line[end..whole.start()], &line[whole.end()..]);
@@ -139,16 +150,21 @@ fn all_values_in(
                 .words
                 .extend(written.is_empty().then(|| word.to_owned()));
         }
+        if best::starts_group(before) && !written.is_empty() {
+            (is_best, split) = (true, None);
+        } else if before.contains(['|', ')', ';']) {
+            is_best = false;
+        }
         let words = found.name("name").map_or("", |name| name.as_str());
         let words = own_words(words, &line[result_end..whole.start()]);
         let words = without_unit(words, line)
             .filter(|_| count > 1 && before == " ")
             .unwrap_or(words);
         // At the start of a summary, `best` describes the results after it as a split does.
-        let best =
+        let record =
             (!has_counter && count == 1 && words.trim_start_matches("new ").starts_with("best "))
                 .then_some("best");
-        let own_split = words.split(' ').find(|word| is_split(word)).or(best);
+        let own_split = words.split(' ').find(|word| is_split(word)).or(record);
         // In `train time 9s, eval time 1s, loss 1.4`, neither split describes the line.
         let is_label = written.is_empty()
             && (name_of(words, has_counter).is_some()
@@ -163,25 +179,24 @@ fn all_values_in(
         let Some(name) = name.filter(|_| !changes_name(before)) else {
             continue;
         };
-        let is_whole =
-            text.bytes().all(|byte| byte.is_ascii_digit()) && !after.trim_start().starts_with('%');
+        let is_whole = is_whole(text, after);
         if !has_counter && is_message(&name, text, after)
             || is_whole && words.ends_with("..")
             || is_whole && !has_counter && is_ambiguous(&name) && !has_curve(&name)
         {
             continue;
         }
-        let is_in_list = line[..end - text.len()].trim_end().ends_with('[')
-            && (!after.trim_start_matches([' ', '%']).starts_with(']')
-                || AFTER_BRACKET.is_match(after));
-        let is_part = is_whole && (AFTER_WHOLE.is_match(after) || !has_sign && is_in_name(after));
         if let Ok(value) = text.parse()
-            && !is_in_list
-            && !is_part
+            && !is_part(&line[..end - text.len()], is_whole, has_sign, after)
             && stands_alone(after)
         {
             result_end = end;
-            written.push(Written { name, value, split });
+            written.push(Written {
+                name,
+                value,
+                split,
+                is_best,
+            });
         }
     }
 
@@ -196,6 +211,18 @@ fn all_values_in(
         reported.values.clear();
     }
     reported
+}
+
+fn is_whole(number: &str, after: &str) -> bool {
+    number.bytes().all(|byte| byte.is_ascii_digit()) && !after.trim_start().starts_with('%')
+}
+
+/// Whether the number between these texts belongs to a list, a longer number or a name. `has_sign`: a `:` or `=` precedes it.
+fn is_part(before: &str, is_whole: bool, has_sign: bool, after: &str) -> bool {
+    let is_in_list = before.trim_end().ends_with('[')
+        && (!after.trim_start_matches([' ', '%']).starts_with(']')
+            || AFTER_BRACKET.is_match(after));
+    is_in_list || is_whole && (AFTER_WHOLE.is_match(after) || !has_sign && is_in_name(after))
 }
 
 /// For a line with `count` numbers and no counter.
