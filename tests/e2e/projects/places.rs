@@ -151,6 +151,8 @@ const PLACES: &[(&str, &str)] = &[
     ),
     ("back.py", "glob('../code/sites/*')"),
     ("named.py", "name = Path.cwd().name"),
+    ("fold.py", "fold = Path(__file__).resolve().parent.name"),
+    ("root.py", "ROOT = Path(__file__).parent\nfold = ROOT.name"),
     ("sites/a.yaml", "texts: corpus"),
     ("every.py", "glob.glob('sites/*.yaml')"),
     ("each.py", "Path('sites').glob('*.yaml')"),
@@ -172,6 +174,8 @@ const WARNINGS: &[(&str, &str)] = &[
     ("python3 cached.py", "--include ../dataset`"),
     ("python3 back.py", "the name of the checkout"),
     ("python3 named.py", "the name of the checkout"),
+    ("python3 fold.py", "the name of the checkout"),
+    ("python3 root.py", "the name of the checkout"),
     ("python3 every.py", "--include corpus`"),
     ("python3 each.py", "--include corpus`"),
     ("python3 all.py", "--include corpus`"),
@@ -446,7 +450,7 @@ fn telemetry_that_the_shell_switches_off_is_off_in_the_job() {
 fn a_results_directory_is_kept_and_a_model_in_a_cache_is_named() {
     let lab = Lab::new();
     let node = lab.one();
-    let script = "for file in .cache/best.pt .cache/emb.npy store/CACHEDIR.TAG store/model.pt store/plot.png node_modules/results.csv node_modules/a/a.json ~/.cache/study/last.pt ~/.cache/torch/hub/checkpoints/resnet-f37072fd.pth ~/.cache/torch/hub/checkpoints/finetuned.pth $TMPDIR/results/trees.json \
+    let script = "for file in .git/best.pt .cache/best.pt .cache/emb.npy store/CACHEDIR.TAG store/model.pt store/plot.png node_modules/results.csv node_modules/a/a.json ~/.cache/study/last.pt ~/.cache/torch/hub/checkpoints/resnet-f37072fd.pth ~/.cache/torch/hub/checkpoints/finetuned.pth $TMPDIR/results/trees.json \
 $TMPDIR/results/0/.hydra/config.yaml $TMPDIR/lgb_model.txt $TMPDIR/flow/m.pt $TMPDIR/flow/figures/1.jpg
 do mkdir -p $(dirname $file); echo w >$file; done; stat -Lc %a data/labels.csv";
     let files = [
@@ -466,6 +470,7 @@ do mkdir -p $(dirname $file); echo w >$file; done; stat -Lc %a data/labels.csv";
         "not kept: .cache/best.pt, .cache/emb.npy (",
         "not kept: store/model.pt, store/plot.png (",
         "not kept: node_modules/results.csv (",
+        "not kept: .git/best.pt (",
         "not kept: ~/.cache/study/last.pt, ~/.cache/torch/hub/checkpoints/finetuned.pth (",
         "@tmp/results/trees.json",
         "@tmp/flow/figures/1.jpg",

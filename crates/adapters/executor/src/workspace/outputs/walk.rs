@@ -143,9 +143,7 @@ impl<F: FnMut(&str, Seen)> Walk<F> {
         let stat = statat(parent, name, AtFlags::SYMLINK_NOFOLLOW)?;
         let kind = match FileType::from_raw_mode(stat.st_mode) {
             FileType::Directory if self.skips_caches && CACHE_DIRECTORIES.contains(&name) => {
-                if name != ".git" {
-                    self.note_cache(path);
-                }
+                self.note_cache(path);
                 return Ok(());
             }
             FileType::Directory if path.matches('/').count() >= MAX_DEPTH => {

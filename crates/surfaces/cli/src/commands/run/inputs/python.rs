@@ -266,7 +266,7 @@ impl Scan<'_> {
             self.follow_import(directory, statement);
         }
         self.note_dotenv_call(directory, line);
-        self.see_query_of_name(line);
+        self.see_query_of_name(directory, line);
         self.output_directories.see_line(line);
         self.add_paths_of_anchors(line);
         let line = &with_literal_separators(line);
