@@ -201,16 +201,16 @@ fn all_values_in(
     }
 
     let rest = &line[end..];
-    reported
-        .words
-        .extend(trailing_split(rest).filter(|_| split.is_none()));
-    reported.values = with_splits(&written);
-    // A name without a value at the end shows that each value stands before its name.
-    let is_reversed = rest.starts_with(' ') && is_among(rest.trim(), "loss acc accuracy");
-    if is_reversed || !has_counter && lists_settings(&written, count) {
-        reported.values.clear();
+    (reported.words).extend(trailing_split(rest).filter(|_| split.is_none()));
+    if !is_reversed(rest) && (has_counter || !lists_settings(&written, count)) {
+        reported.values = with_splits(&written);
     }
     reported
+}
+
+/// A name without a value after the last number shows that each value stands before its name.
+fn is_reversed(rest: &str) -> bool {
+    rest.starts_with(' ') && is_among(rest.trim(), "loss acc accuracy")
 }
 
 fn is_whole(number: &str, after: &str) -> bool {
