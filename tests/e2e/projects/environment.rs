@@ -100,7 +100,11 @@ fn an_optional_import_that_only_the_job_has_is_named() {
             &lab,
             &[("requirements.txt", "tiny\nother\n"), ("t.py", code)],
         );
-        let said = ran(&node, &root, "python t.py", &[("PATH", &path)]).said;
+        let job = ran(&node, &root, "python t.py", &[("PATH", &path)]);
+        let listed = node.muster(&["show", &job.id, "--packages"]);
+        assert!(listed.out.contains("other==1.0"), "{}", listed.out);
+        assert!(listed.err.contains("submitted code are not listed"));
+        let said = job.said;
         assert_eq!(
             said.contains("other, which your environment lacks"),
             is_named,
@@ -162,9 +166,7 @@ fn the_job_gets_the_active_versions_unless_the_files_rule_them_out() {
             again.matches("within the last hour").count(),
             "{again}"
         );
-        let packages = node.muster(&["show", &job.id, "--packages"]);
-        assert!(packages.err.contains("submitted code are not listed"));
-        let packages = packages.success();
+        let packages = node.muster(&["show", &job.id, "--packages"]).success();
         assert_eq!(
             packages.contains("other"),
             requirements.contains("other"),
