@@ -318,7 +318,8 @@ impl LineMetrics {
             for line in std::mem::take(&mut self.redrawn) {
                 self.finish_overwritten(&line);
             }
-            (self.found).extend(self.keras.finish().map(|scalar| (scalar, Form::Text)));
+            let waiting = self.keras.finish().chain(self.text.finish());
+            (self.found).extend(waiting.map(|scalar| (scalar, Form::Text)));
         }
         for (point, form) in &self.found {
             self.mixtures.see(point, *form);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::names::{is_among, is_result, listed};
+use super::names::{is_among, is_result, is_split, listed, parts};
 use super::steps::starts_over;
 use crate::events::Scalar;
 use crate::log_directory::is_later_sibling;
@@ -10,6 +10,8 @@ use crate::log_directory::is_later_sibling;
 /// Curves of one name, such as those of folds or trials.
 const MAX_CURVES_OF_NAME: usize = 64;
 const MAX_CURVES: usize = 1_000;
+/// The steps of each curve that are compared with those of others.
+const MAX_COMPARED_STEPS: usize = 256;
 /// Describes a bare result whose name the lines of steps or groups have too.
 const SUMMARY: &str = "summary";
 /// The heading of results that are not those of the model.
@@ -22,6 +24,8 @@ struct Curve {
     tag: String,
     first_step: i64,
     last_step: i64,
+    /// The first of its steps that were printed.
+    steps: BTreeSet<i64>,
     /// [`Curves::restarts`] at its last point.
     restarts: usize,
 }
@@ -107,6 +111,28 @@ impl Curves {
             .chain(self.group_warning())
             .chain(self.scatter_warning())
             .chain(self.time_warning())
+            .chain(self.gap_warning())
+    }
+
+    /// A remark that only some lines have, as in `improved acc 0.9`, moves their points to another curve.
+    fn gap_warning(&self) -> Option<String> {
+        let curves = self.curves.values().filter(|one| !one.steps.is_empty());
+        let steps = BTreeMap::from_iter(curves.map(|one| (one.tag.as_str(), &one.steps)));
+        let is_remark = |word| !is_split(word) && !is_among(word, ORDINARY);
+        steps.iter().find_map(|(long, own)| {
+            let mut splits = (long.match_indices(['_', '/'])).map(|(at, _)| long.split_at(at + 1));
+            let (_, short) = splits.find(|(start, short)| {
+                let is_gap = |other: &&BTreeSet<i64>| {
+                    own.is_disjoint(other) && own.first() < other.last() && own.len() + other.len() > 2
+                };
+                // A single point is a summary, as that of the best iteration is.
+                let is_summary = *start == "best/" && own.len() == 1;
+                !is_summary && parts(start).all(is_remark) && steps.get(short).is_some_and(is_gap)
+            })?;
+            Some(format!(
+                "{short} lacks the steps at which {long} has a value; if they are the same result, use --metric-pattern"
+            ))
+        })
     }
 
     /// A number before a result may be its step, or the Unix time of a logger.
@@ -192,11 +218,12 @@ impl Curves {
                     tag,
                     first_step: step,
                     last_step: step,
+                    steps: BTreeSet::new(),
                     restarts: 0,
                 },
             );
         }
-        let is_counted = step.is_none() && !self.has_fraction;
+        let (printed, is_counted) = (step, step.is_none() && !self.has_fraction);
         let (curve, step) = self.curves.get_mut(&key).zip(next)?;
         if is_counted && step > curve.first_step {
             self.counted.insert(curve.tag.clone());
@@ -204,6 +231,7 @@ impl Curves {
         if step < curve.last_step {
             self.disordered.get_or_insert_with(|| curve.tag.clone());
         }
+        (curve.steps).extend(printed.filter(|_| curve.steps.len() < MAX_COMPARED_STEPS));
         (curve.last_step, curve.restarts) = (step, self.restarts);
         Some(Scalar::new(curve.tag.clone(), step, value))
     }

@@ -154,7 +154,8 @@ pub fn read(
     earlier: &Earlier,
     is_final: bool,
 ) -> Result<Content, RepeatedSteps> {
-    if binary::is_binary(path) {
+    // The rows of a rotated log were read under its first name.
+    if binary::is_binary(path) || candidates::is_rotated(path) {
         return Ok(Content::default());
     }
     let format = Format::of(path, text);

@@ -5,6 +5,7 @@
 
 mod alone;
 mod announcements;
+mod bars;
 mod best;
 mod doubtful;
 mod filter;
@@ -42,8 +43,6 @@ use super::steps::{Phase, Position, Steps};
 use super::unread::Unread;
 use crate::events::Scalar;
 
-/// Kinds of finished progress bars in one epoch.
-const MAX_SUMMARIES: usize = 64;
 /// Words of log prefixes and units, which are no part of a name.
 const NOISE: &str = "info debug warning warn root am pm utc db ms us sec secs seconds min it samples batches steps eta";
 /// The words of dates. Directly before a result they are part of its name, as in `dec loss`.
@@ -67,6 +66,8 @@ pub(super) fn normalized(line: &str) -> String {
             char::from_u32(u32::from(letter) - 0xFEE0).expect("that block mirrors ASCII")
         }
         '²' => '2',
+        '【' => '[',
+        '】' => ']',
         _ => letter,
     };
     String::from_iter(line.replace('，', ", ").chars().map(narrow)).to_ascii_lowercase()
@@ -109,8 +110,7 @@ pub(super) struct TextCurves {
     mentions: Mentions,
     is_resumed: bool,
     pub(super) filter: Filter,
-    /// The epoch of the last finished progress bar with results, and the first total of each kind in that epoch.
-    summaries: (Option<i64>, BTreeMap<Vec<String>, Option<i64>>),
+    bars: bars::Bars,
     pub(super) headings: Headings,
     pub(super) columns: Columns,
     pub(super) boxes: Boxes,
@@ -150,6 +150,9 @@ impl TextCurves {
     }
 
     pub(super) fn see_stated_step(&mut self, step: Option<i64>) {
+        if step.is_some() {
+            self.release_bars();
+        }
         if self.epoch.or(self.step).is_none() && step.is_some() {
             self.stated.step = step;
             self.order.see(step, &[]);
@@ -168,6 +171,7 @@ impl TextCurves {
         self.curves
             .warnings()
             .chain(self.steps.trailing_warning(self.epoch))
+            .chain(self.bars.warning(self.epoch))
             .chain(self.order.warning())
             .chain(self.order.periodic_warning())
             .chain(self.order.lag_warning())
@@ -182,6 +186,12 @@ impl TextCurves {
     }
 
     pub(super) fn read(&mut self, line: &str) -> Vec<Scalar> {
+        let mut scalars = self.read_any(line);
+        scalars.splice(..0, self.bars.released.drain(..));
+        scalars
+    }
+
+    fn read_any(&mut self, line: &str) -> Vec<Scalar> {
         match self.boxes.read(line) {
             Read::Other => match self.columns.read(line) {
                 Row::Other => self.read_line(line),
@@ -191,6 +201,7 @@ impl TextCurves {
                     Vec::new()
                 }
                 Row::Complete(position, values) => {
+                    self.release_bars();
                     self.epoch = position.epoch.or(self.epoch);
                     if let Some(epoch) = position.epoch {
                         self.mentions.confirm(epoch);
@@ -214,6 +225,7 @@ impl TextCurves {
 
     fn read_line(&mut self, line: &str) -> Vec<Scalar> {
         match self.filter.part_of(line) {
+            Part::Readable(text) if self.holds_bar(&text) => {}
             Part::Readable(text) => return self.read_part(&text),
             Part::Doubtful(text) if may_have_result(text.as_bytes()) => {
                 self.unread.see(text, &[], false)
@@ -266,7 +278,9 @@ impl TextCurves {
             }
         }
         let uncounted = if has_counter { &[][..] } else { &scalars };
-        self.order.see(self.epoch.or(self.stated.step), uncounted);
+        let is_unplaced = lower.contains("100%|") && self.bars.borrows_epoch(counters.own);
+        let borrowing = if is_unplaced { &scalars } else { uncounted };
+        self.order.see(self.epoch.or(self.stated.step), borrowing);
         self.step_order.see(self.step, uncounted);
         if self.epoch != current {
             self.order.has_results = !scalars.is_empty();
@@ -364,7 +378,7 @@ impl TextCurves {
         });
         let first_name = values.iter().map(|(name, _)| name.clone()).take(1);
         let kind = Vec::from_iter(first_name.chain(words.clone()));
-        if self.is_second_summary(own, &kind) {
+        if self.bars.is_second(own, self.epoch, &kind) {
             words.push("after_epoch".to_owned());
         }
         let step = step.or_else(|| self.stated.take(kind).filter(|_| fraction.is_none()));
@@ -411,31 +425,10 @@ impl TextCurves {
         scalars
     }
 
-    /// The last progress bar was not finished after all, or its epoch starts again.
-    pub(super) fn forget_summaries(&mut self) {
-        self.summaries.1.clear();
-    }
-
-    /// Whether it is a finished progress bar like an earlier one of this epoch. Keras prints an evaluation as it prints an epoch.
-    fn is_second_summary(&mut self, own: Position, words: &[String]) -> bool {
-        if own.total.is_none() || own.total != own.step || self.epoch.is_none() {
-            return false;
-        }
-        if self.summaries.0 != self.epoch {
-            self.summaries = (self.epoch, BTreeMap::new());
-        }
-        let totals = &mut self.summaries.1;
-        if let Some(total) = totals.get(words) {
-            // tqdm draws a finished bar twice, so one that names its epoch is another only if its total differs.
-            return own.epoch.is_none() || *total != own.total;
-        }
-        if totals.len() < MAX_SUMMARIES {
-            totals.insert(words.to_vec(), own.total);
-        }
-        false
-    }
-
     fn step_of(&mut self, own: Position, phase: Phase, is_global: bool) -> Option<i64> {
+        if let Some(epoch) = self.bars.epoch_of(own, self.epoch) {
+            return Some(epoch);
+        }
         if own.epoch.is_some() && own.step.is_some() && self.steps.precedes_epoch(own.total) {
             self.steps.forget_preceding();
         }
@@ -448,11 +441,7 @@ impl TextCurves {
             ..own
         };
         // Finished progress bars without an epoch all show the same count.
-        if position.epoch.is_none()
-            && own.total.is_some()
-            && own.total == own.step
-            && self.step.is_none()
-        {
+        if position.epoch.is_none() && bars::is_finished(own) && self.step.is_none() {
             return None;
         }
         if own == Position::default()

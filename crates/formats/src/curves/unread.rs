@@ -315,7 +315,7 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
             });
         }
         // A counter names one number, whereas a duration also names its mean, as in `time 0.5 (0.4)`.
-        if is_counter(last_word) {
+        if is_counter(last_word) || after.starts_with(": ") {
             last_word = "";
         }
     }
@@ -426,7 +426,8 @@ fn has_unit(after: &str) -> bool {
     let rest = after[unit.len()..].trim_start_matches([' ', ':', '=']);
     // So it does in `0.5 g_loss` and `0.5 k@10`.
     let is_in_name = rest.starts_with(['_', '@']) && !rest.starts_with("_per");
-    is_among(unit, UNITS)
+    let is_rate = !unit.is_empty() && rest.starts_with("/s");
+    (is_among(unit, UNITS) || is_rate)
         && !is_in_name
         && !rest.starts_with(|letter: char| letter.is_ascii_digit())
 }
@@ -468,6 +469,7 @@ mod tests {
         ),
         ("Got 91N / 1000 correct (91.N0)", "91.20"),
         ("Epoch N loss-0.9", "0.9"),
+        ("Accuracy for k=N: 44.3N% (+-3.5%)", "44.32"),
         ("K@5:0.N1 K@10:0.N3", "0.21, 0.23"),
         ("epoch N real: 0.N1 g_loss: 0.5", "0.21"),
         ("Epoch N errors: 9N", "92"),

@@ -8,7 +8,7 @@ use regex::Regex;
 use super::rows::{Format, is_object_line};
 use super::{TRAINER_STATE, binary, header};
 use crate::curves::lines::LineMetrics;
-use crate::curves::names::{is_among, is_result, parts};
+use crate::curves::names::{is_among, is_result, is_split, parts};
 use crate::curves::text::compiled;
 use crate::table;
 
@@ -52,6 +52,12 @@ fn is_of_one_step(path: &str) -> bool {
     COUNTER.is_match(path)
 }
 
+/// As `train.log.1` and `train.log.2027-01-05` are.
+pub(super) fn is_rotated(path: &str) -> bool {
+    let (stem, suffix) = stem_and_extension(path);
+    stem.ends_with(".log") && suffix.starts_with(|letter: char| letter.is_ascii_digit())
+}
+
 /// The results in a file that is one of several, each for an epoch or a step.
 #[must_use]
 pub fn series_across_files(path: &str, text: &str) -> BTreeSet<String> {
@@ -67,6 +73,7 @@ pub fn series_across_files(path: &str, text: &str) -> BTreeSet<String> {
 pub fn may_hold_curves(path: &str) -> bool {
     match stem_and_extension(path).1.to_ascii_lowercase().as_str() {
         "csv" | "tsv" | "jsonl" | "ndjson" | "log" | "out" => true,
+        _ if is_rotated(path) => true,
         _ if binary::is_binary(path) => binary::may_be_log(path),
         "txt" | "dat" | "tab" | "md" if is_named_like_result(path) => true,
         "json" if is_result(&stem_and_extension(path).0.to_ascii_lowercase()) => true,
@@ -226,6 +233,9 @@ fn json_series(path: &str, text: &str) -> Vec<String> {
     /// A name, and the start of its list or of its numbered values, if it has several.
     static FIELD: LazyLock<Regex> =
         LazyLock::new(|| compiled(r#""([^"]+)" *: *(?-u:(\[[\s\[]*|\{\s*"\d+" *: *))?-?[0-9]"#));
+    /// The key of an object, such as `"3"` or `"epoch_3"`.
+    static NUMBERED_KEY: LazyLock<Regex> =
+        LazyLock::new(|| compiled(r#"(?-u)"([A-Za-z_ ]*)\d+" *: *\{"#));
     let names = |has_several: bool| {
         let fields = FIELD
             .captures_iter(text)
@@ -235,11 +245,16 @@ fn json_series(path: &str, text: &str) -> Vec<String> {
     let mut series = repeated(names(false));
     // Other objects without a counter describe classes, splits or models.
     let is_list = text.contains('[') || text.contains("}\n{");
-    if !is_history(path)
-        && !series
-            .iter()
-            .any(|name| may_count(name) || is_list && name.contains("loss"))
-    {
+    // A number as a key may also be a class, whose results have neither a loss nor a split.
+    let keys = Vec::from_iter(NUMBERED_KEY.captures_iter(text));
+    let is_numbered = keys.len() > 1;
+    let is_of_training = |name: &String| {
+        may_count(name)
+            || (is_list || is_numbered) && name.contains("loss")
+            || is_numbered && parts(name).any(is_split)
+    };
+    let has_counter = is_numbered && may_count(&keys[0][1]);
+    if !is_history(path) && !has_counter && !series.iter().any(is_of_training) {
         series.clear();
     }
     series.extend(names(true));
@@ -308,6 +323,12 @@ mod tests {
             ("losses.csv", "samples,val_loss\n", "#,0.#", "val_loss"),
             ("log.csv", "", "#,0.#,0.5", "log"),
             ("log.jsonl", "", "[#, 0.#]", "log"),
+            ("train.log.1", "", "epoch # val_acc 0.#", "val_acc"),
+            ("run.log.2027-01-05", "", "epoch # val_acc 0.#", "val_acc"),
+            ("log.json", "{", r#""@": {"val_acc": 0.@},"#, "val_acc"),
+            ("log.json", "{", r#""epoch_@": {"auc": 0.@},"#, "auc"),
+            ("metrics.json", "{", r#""@": {"recall": 0.@},"#, ""),
+            ("assd.txt", "", "0.#", "assd"),
             ("results.txt", "", "0.#,0.5,0.5", ""),
             ("results.tex", "model & val_acc\n", "m# & 0.#", ""),
         ] {

@@ -8,7 +8,7 @@ use regex::bytes::Regex;
 
 static LINE: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(
-        r"(?i-u)^[ \t*#=\[<>|-]*(epoch|episode|iteration|iter|generation|step *:) *#? *([:=]?) *(\d{1,15})(?: */ *(\d+))?[ \t*#=\]<>|:.-]*$",
+        r"(?i-u)^[ \t*#=\[<>|-]*(?:running |starting )?(epoch|episode|iteration|iter|generation|step *:) *#? *([:=]?) *(\d{1,15})(?: */ *(\d+))?[ \t*#=\]<>|:.-]*$",
     )
     .expect("the tests compile it")
 });

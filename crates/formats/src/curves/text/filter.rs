@@ -14,7 +14,8 @@ pub(in crate::curves) const MAX_COUNTED_LINE_BYTES: usize = 8_000;
 /// Of a logger's prefix with a counter, or of a name on a line of its own.
 const MAX_START_BYTES: usize = 100;
 
-static BAR: LazyLock<Regex> = LazyLock::new(|| compiled(r"([0-9]+)%\|[^|A-Za-z.]*(?:\||$)"));
+static BAR: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"([0-9]+)%(?:\|[^|A-Za-z.]*(?:\||$)| [0-9]+/[0-9]+ \[[0-9:]+<)"));
 pub(in crate::curves) static KERAS_BAR: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"^ *([0-9]+)/([0-9]+) (?:\[[=>.]+\]|━)"));
 /// tqdm writes no line break, so a message on the same stream follows its statistics.
@@ -135,11 +136,12 @@ fn without_bar(line: &str) -> Option<&str> {
     }
     let percentage = BAR.captures(line).map(|found| found.extract::<1>().1[0]);
     let is_unfinished = percentage.is_some_and(|percentage| percentage != "100");
+    let has_counter = |message: &str| message.to_ascii_lowercase().starts_with("epoch");
     match MESSAGE_AFTER_BAR
         .captures(line)
         .map(|found| found.extract().1)
     {
-        Some([gap, message]) if is_unfinished || gap.is_empty() => {
+        Some([gap, message]) if is_unfinished || gap.is_empty() || has_counter(message) => {
             Some(message).filter(|_| !BAR.is_match(message))
         }
         _ => Some(line).filter(|_| !is_unfinished),

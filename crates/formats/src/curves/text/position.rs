@@ -17,7 +17,7 @@ pub(super) static COUNTER: LazyLock<Regex> = LazyLock::new(|| {
 /// `100/600`, and at the start of a line `[3]`, `[3, 2000]` and `3 |`.
 static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)^\[? *(\d+)(?:, +(\d+))?(?:\]| \|)|(?:^\t*|[\[(|]) *(\d+) */ *(\d+)(?:[\]) ]|: |$)",
+        r"(?-u)^\[? *(\d+)(?:, +(\d+))?(?:\]| \|)|(?:^\t*|[\[(|]) *(\d+) */ *(\d+)(?:[\]) ]|[:,] |$)",
     )
 });
 

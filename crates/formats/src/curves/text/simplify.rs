@@ -104,7 +104,7 @@ static DOTTED: LazyLock<Regex> =
 /// `loss at step 100: 0.5`.
 static AT_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)(^|[|\]:-][ \t]*)([a-z][a-z_/ ]*?(?:@\d+)?) (?:at|in|after|for) ((?:(?:epoch|step|iteration|iter|batch|episode) \d+,? ?){1,2})(?::|=|is )",
+        r"(?-u)(^|[|\]:-][ \t]*)([a-z][a-z_/ ]*?(?:@\d+)?) (?:at|in|after|for) ((?:(?:epoch|step|iteration|iter|batch|episode) +\d+,? *){1,2})(?::|=|is )",
     )
 });
 /// `0.9 on the test set`, which is `0.9 (test)`.

@@ -10,7 +10,8 @@ use super::*;
 
 pub(super) fn read(lines: &str) -> String {
     let mut curves = TextCurves::new(false);
-    let scalars = lines.lines().flat_map(|line| curves.read(line));
+    let scalars = Vec::from_iter(lines.lines().flat_map(|line| curves.read(line)));
+    let scalars = scalars.into_iter().chain(curves.finish());
     Vec::from_iter(scalars.map(|one| format!("{}@{}={}", one.tag, one.step, one.value))).join(" ")
 }
 

@@ -156,6 +156,8 @@ fn all_values_in(
             is_best = false;
         }
         let words = found.name("name").map_or("", |name| name.as_str());
+        let (label, words) = after_field(words, before);
+        (reported.words).extend(label.filter(|_| written.is_empty()).map(str::to_owned));
         let words = own_words(words, &line[result_end..whole.start()]);
         let words = without_unit(words, line)
             .filter(|_| count > 1 && before == " ")
@@ -167,6 +169,7 @@ fn all_values_in(
         let own_split = words.split(' ').find(|word| is_split(word)).or(record);
         // In `train time 9s, eval time 1s, loss 1.4`, neither split describes the line.
         let is_label = written.is_empty()
+            && reported.words.iter().filter(|word| is_split(word)).count() < 2
             && (name_of(words, has_counter).is_some()
                 || parts(line).filter(|part| is_split(part)).count() < 2);
         split = own_split.map(|word| (word, is_label)).or(split);
@@ -267,6 +270,15 @@ fn ends_with_fraction(text: &str) -> bool {
         .strip_suffix(' ')
         .and_then(|text| text.rsplit(' ').next());
     last.is_some_and(|word| word.contains('.') && word.parse::<f64>().is_ok())
+}
+
+/// Separates the value of a field from the next name, as in `opt=adam loss`. A split describes that name.
+fn after_field<'a>(words: &'a str, before: &str) -> (Option<&'a str>, &'a str) {
+    let is_value = (before.strip_suffix('=')).is_some_and(|key| key.ends_with(char::is_alphabetic));
+    match words.split_once(' ') {
+        Some((value, rest)) if is_value && !is_split(value) => (Some(value), rest),
+        _ => (None, words),
+    }
 }
 
 /// The words before a number, without those that belong to the number before. `gap` is the text since the last result.

@@ -1,6 +1,6 @@
 //! Which names are those of results.
 
-use super::read;
+use super::{TextCurves, read};
 
 #[test]
 fn a_field_with_a_split_is_a_result_beside_a_counter() {
@@ -202,6 +202,72 @@ fn a_complement_and_an_indented_evaluation_keep_their_meaning() {
         ("Epoch 2 5-way 1-shot acc 0.25", "acc_5way_1shot@2=0.25"),
         ("Epoch 1 - dice: 0.25", "dice@1=0.25"),
         ("Validation results:\n  loss: 0.5", "loss@0=0.5"),
+    ] {
+        assert_eq!(read(lines), expected);
+    }
+}
+
+#[test]
+fn the_value_of_a_field_is_no_part_of_the_next_name() {
+    for (lines, expected) in [
+        ("epoch=1 opt=adam loss=0.5", "loss@1=0.5"),
+        (
+            "epoch=1 acc=0.5 opt=adam val loss=2",
+            "acc@1=0.5 val_loss@1=2",
+        ),
+        ("epoch=1 split=val loss=0.5", "val_loss@1=0.5"),
+        (
+            "epoch=1 model=cnn loss=0.5\nepoch=1 model=vit loss=2",
+            "loss@1=0.5 vit/loss@1=2",
+        ),
+        ("=== epoch 1 === ema loss 0.5", "ema_loss@1=0.5"),
+    ] {
+        assert_eq!(read(lines), expected);
+    }
+}
+
+#[test]
+fn a_curve_whose_missing_steps_are_under_a_longer_name_gets_a_warning() {
+    for (odd, even, is_warned) in [
+        ("NEW BEST acc 0.5", "acc 0.5", true),
+        ("loss 1, improved val acc 0.5", "loss 1, val acc 0.5", true),
+        ("acc 0.5", "[decayed] acc 0.5", true),
+        ("acc 0.5, best acc 0.5", "acc 0.5", false),
+        ("val acc 0.5", "acc 0.5", false),
+        ("acc 0.5", "acc 0.5", false),
+    ] {
+        let mut curves = TextCurves::new(false);
+        for (epoch, line) in (1..).zip([odd, even, odd, even]) {
+            curves.read(&format!("epoch {epoch} {line}"));
+        }
+        let warnings = Vec::from_iter(curves.warnings());
+        let has_warning = warnings.iter().any(|one| one.contains("lacks the steps"));
+        assert_eq!(has_warning, is_warned, "{odd}: {warnings:?}");
+    }
+}
+
+#[test]
+fn counters_and_names_as_tutorials_print_them() {
+    for (lines, expected) in [
+        (
+            "epoch 1/2\n1/2, loss: 4\n2/2, loss: 3\nepoch 2/2\n1/2, loss: 2",
+            "loss@1=4 loss@2=3 loss@3=2",
+        ),
+        ("Average loss at step  200 :  8.5", "average_loss@200=8.5"),
+        ("epoch【2】 mean IU: 0.5", "mean_iu@2=0.5"),
+        (
+            "*** Running generation 3 ***\nfitness: 0.5",
+            "fitness@3=0.5",
+        ),
+        ("Train:  71% 5/7 [00:05<00:02, 1.0it/s, loss=2.5]", ""),
+        (
+            "100%|##| 9/9 [00:01<00:00, 9.0it/s, cost=2]  epoch: 3, loss: 0.5",
+            "loss@3=0.5",
+        ),
+        (
+            "Epoch 5 (train)0.8s + (eval)0.4s: train loss = 0.25, recall = 0.5",
+            "train_loss@5=0.25 recall@5=0.5",
+        ),
     ] {
         assert_eq!(read(lines), expected);
     }
