@@ -41,6 +41,7 @@ pub(super) fn is_result(name: &str) -> bool {
             || rests.any(|rest| rest.len() > 2 && rest != "top" && is_among(rest, RESULTS))
             || stem.ends_with("loss")
             || stem.ends_with("accuracy")
+            || stem.ends_with("acc")
             || ["errd", "errg"].contains(&stem)
     };
     // Without its cut-off, a hit rate is too like hours and cache hits, and `p` or `r` may mean anything.

@@ -255,7 +255,7 @@ impl Curves {
         if let Some(word) = words
             .iter()
             .find(|word| !is_among(word, "new save saved saving"))
-            .filter(|word| *word == "best" || *word == BASELINE)
+            .filter(|word| ["best", "initial", BASELINE].contains(&word.as_str()))
             && !name.contains(word.as_str())
             && !self.has(name)
         {

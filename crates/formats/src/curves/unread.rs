@@ -287,6 +287,8 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
         // Where the points are merely counted, a whole number may be their step or their group.
         let may_count =
             !has_counter && !used.is_empty() && !is_in_ratio && !is_among(last_word, GROUPS);
+        // A number of steps is whole.
+        let is_unit = is_unit || last_word == "steps" && text.contains('.');
         let is_other = names_no_result(last_word, is_unit, before);
         let is_count = may_count
             && !is_fraction
@@ -469,6 +471,7 @@ mod tests {
         ),
         ("Got 91N / 1000 correct (91.N0)", "91.20"),
         ("Epoch N loss-0.9", "0.9"),
+        ("Loss, mean of the last 100 steps: 2.4N", "2.42"),
         ("Accuracy for k=N: 44.3N% (+-3.5%)", "44.32"),
         ("K@5:0.N1 K@10:0.N3", "0.21, 0.23"),
         ("epoch N real: 0.N1 g_loss: 0.5", "0.21"),

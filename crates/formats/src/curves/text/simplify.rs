@@ -55,7 +55,7 @@ static RATIO: LazyLock<Regex> = LazyLock::new(|| {
 /// `loss for this epoch: 0.5` and `loss for final step: 0.5`, where the number is no counter.
 static OF_PERIOD: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b(loss|acc|accuracy) (?:for|of|in|at|on|over) (?:the |this )?(?:(final|last) (?:epoch|step|batch)|(?:current )?(epoch|batch))( ?[:=] *-?\d*\.\d)",
+        r"(?-u)\b(loss|acc|accuracy) (?:(?:for|of|in|at|on|over) )?(?:the |this )?(?:(final|last) (?:epoch|step|batch)|(?:current )?(epoch|batch))( ?[:=] *-?\d*\.\d)",
     )
 });
 /// The level of a confidence interval, which is no value of the name before it.
@@ -98,6 +98,8 @@ static SPACED_AT: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)([a-z]) @ (
 /// `- loss - 0.91`, where the same dash separates the fields and a name from its value.
 static DASHED: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)( - (?:[a-z]+[ _])?(?:loss|acc|accuracy)) - (\d*\.\d)"));
+/// The same in a progress bar, as in `, iou_score - 0.91`.
+static DASHED_IN_BAR: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)(, [a-z]\w*) - (-?\d)"));
 /// `accuracy...0.91`, `acc.0.91` and `val/acc/0.91`.
 static DOTTED: LazyLock<Regex> =
     LazyLock::new(|| compiled(r"(?-u)\b([a-z][\w@]*)(?:\.+|/)(\d+\.\d+(?:[ ,;|%]|\r?$))"));
@@ -127,9 +129,11 @@ static PLACE_OF_BEST: LazyLock<Regex> = LazyLock::new(|| {
 static BEST_EPOCH: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)(\.\d+%?)[\s,;|(]+best[ _](?:epoch|step|iter|iteration)[ :=]+\d+")
 });
-/// `time per step 12` and `loss per epoch: 0.5`.
+/// `time per step 12`, `loss per epoch: 0.5` and `loss per 100 training steps: 0.5`.
 static PER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(r"(?-u)([\w/@]*) ?\bper (step|iter|iteration|batch|update|epoch|episode|round)\b")
+    compiled(
+        r"(?-u)([\w/@]*) ?\bper (?:\d+ (?:[a-z]+ )?)?(step|iter|iteration|batch|update|epoch|episode|round)(?:e?s)?\b",
+    )
 });
 /// `loss per image`.
 static PER_UNIT: LazyLock<Regex> = LazyLock::new(|| {
@@ -292,7 +296,12 @@ pub(in crate::curves) fn without_other_numbers(line: &str) -> String {
         .replace("totally cost", "time");
     let line = AT_K.replace_all(&line, "$1@$2:");
     let line = SPACED_AT.replace_all(&line, "$1@$2");
-    let line = DASHED.replace_all(&line, "$1: $2");
+    let dashed = if line.contains("it/s,") || line.contains("s/it,") {
+        &DASHED_IN_BAR
+    } else {
+        &DASHED
+    };
+    let line = dashed.replace_all(&line, "$1: $2");
     let line = DOTTED.replace_all(&line, |found: &Captures<'_>| match is_result(&found[1]) {
         true => format!("{} {}", &found[1], &found[2]),
         false => found[0].to_owned(),

@@ -409,7 +409,7 @@ fn name_of(written: &str, has_counter: bool) -> Option<String> {
         [.., kind, "rate"] => is_result(&format!("{kind}_rate")),
         [.., result, last] => {
             is_result(result)
-                && (last.len() <= 3
+                && (last.len() <= 3 && !is_among(last, "per vs")
                     || is_split(last)
                     || is_among(
                         last,

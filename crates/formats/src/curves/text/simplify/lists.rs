@@ -28,7 +28,12 @@ static SEPARATORS: LazyLock<Regex> = LazyLock::new(|| compiled(&format!(r"{SEPAR
 
 /// Puts each value beside its name.
 pub(super) fn paired(line: &str) -> String {
-    let pairs = |found: &Captures<'_>| pairs_of(found).unwrap_or_else(|| found[0].to_owned());
+    /// The value of an earlier field, which looks like a name.
+    static NOT_FINITE: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)\b(?:nan|inf) *[,|;]"));
+    let pairs = |found: &Captures<'_>| match NOT_FINITE.find(&found["names"]) {
+        Some(value) => found[0][..value.end()].to_owned() + &paired(&found[0][value.end()..]),
+        None => pairs_of(found).unwrap_or_else(|| found[0].to_owned()),
+    };
     LIST.replace_all(line, pairs).into_owned()
 }
 

@@ -253,6 +253,25 @@ fn counters_and_names_as_tutorials_print_them() {
             "epoch 1/2\n1/2, loss: 4\n2/2, loss: 3\nepoch 2/2\n1/2, loss: 2",
             "loss@1=4 loss@2=3 loss@3=2",
         ),
+        (
+            "epoch 1\nTraining loss per 100 training steps: 2.5\nTraining loss epoch: 0.25",
+            "training_loss@1=2.5 training_epoch_loss@1=0.25",
+        ),
+        ("epoch 1 loss per 100 patients: 2.5, acc 0.5", "acc@1=0.5"),
+        ("epoch 1 reward vs 3 bots: 2.5, acc 0.5", "acc@1=0.5"),
+        (
+            "Epoch: 1\nvalid: 100%|##| 9/9 [00:03<00:00, 3.0it/s, dice_loss - 0.25, iou_score - 0.5]",
+            "valid_dice_loss@1=0.25 valid_iou_score@1=0.5",
+        ),
+        (
+            "initial: loss: 0.75\nstep: 5, loss: 0.5",
+            "initial/loss@0=0.75 loss@5=0.5",
+        ),
+        ("epoch 2 pixAcc: 95.5%", "pixacc@2=95.5"),
+        (
+            "Epoch: 0 | Cost: nan | Train/Valid ACC: 0.5/0.25",
+            "cost@0=NaN train_acc@0=0.5 valid_acc@0=0.25",
+        ),
         ("Average loss at step  200 :  8.5", "average_loss@200=8.5"),
         ("epoch【2】 mean IU: 0.5", "mean_iu@2=0.5"),
         (
