@@ -96,10 +96,12 @@ fn an_optional_import_that_only_the_job_has_is_named() {
     let path = environment(&index, &lab.path().join("venv"));
     let optional = "import tiny\ntry:\n    import other\nexcept ImportError:\n    pass\n";
     for (code, is_named) in [(optional, true), (SHOW, false)] {
-        let root = checkout(
-            &lab,
-            &[("requirements.txt", "tiny\nother\n"), ("t.py", code)],
-        );
+        let files = [
+            ("requirements.txt", "tiny\nother\n"),
+            ("t.py", code),
+            ("tests/test_t.py", "import other\n"),
+        ];
+        let root = checkout(&lab, &files);
         let job = ran(&node, &root, "python t.py", &[("PATH", &path)]);
         let listed = node.muster(&["show", &job.id, "--packages"]);
         assert!(listed.out.contains("other==1.0"), "{}", listed.out);

@@ -253,7 +253,7 @@ fn choose(
             .or_else(own)
             .or_else(used);
     }
-    (declared.warnings).extend(warnings::added_warning(live, &absent, &files));
+    (declared.warnings).extend(warnings::added_warning(live, needs, &absent, &files));
     let combine = |own| combination(&declared, own, &conflicts, absent.is_empty());
     combine(&own)
         .or_else(combine(&used))
@@ -403,6 +403,10 @@ fn is_plain_list(spec: &EnvironmentSpecV1) -> bool {
 }
 
 fn add_list(spec: &mut EnvironmentSpecV1, lines: String) {
+    // uv warns of an empty list.
+    if lines.is_empty() {
+        return;
+    }
     spec.files.push(EnvironmentFile {
         path: ACTIVE_LIST.to_owned(),
         content: lines.into(),
@@ -413,7 +417,7 @@ fn add_list(spec: &mut EnvironmentSpecV1, lines: String) {
 /// Adds packages in whatever version fits.
 fn with_names<'a>(mut found: Found, names: impl Iterator<Item = &'a String>) -> Found {
     let lines: String = names.flat_map(|name| [name, "\n"]).collect();
-    if let Some(spec) = found.spec.as_mut().filter(|_| !lines.is_empty()) {
+    if let Some(spec) = found.spec.as_mut() {
         add_list(spec, lines);
     }
     found

@@ -37,6 +37,8 @@ pub(super) struct Needs {
     pub(super) all: BTreeSet<String>,
     /// Those without which what the command names does not begin, and that are not its own.
     vital: BTreeSet<String>,
+    /// Those that a file imports which is the command's, or in no directory of tests.
+    pub(super) outside_tests: BTreeSet<String>,
     /// Those that the code has itself.
     pub(super) own: BTreeSet<String>,
 }
@@ -106,6 +108,11 @@ impl Code {
             let text = text_of(script);
             runs_notebooks |= text.contains("ipynb");
             needs.take(&text, named.contains(script));
+            let own = script.strip_prefix(root).unwrap_or(script);
+            if named.contains(script) || own.iter().all(|part| part != "tests") {
+                let modules = imported(&text).into_iter().map(|(module, _)| module);
+                needs.outside_tests.extend(modules);
+            }
             if named.contains(script) {
                 searched.extend(script.parent().map(Path::to_owned));
                 searched.extend(self.search_path(script, &text));

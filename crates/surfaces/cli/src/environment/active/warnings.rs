@@ -5,6 +5,7 @@ use std::path::Path;
 
 use super::Active;
 use crate::environment::declared::normalized;
+use crate::environment::imports::Needs;
 use crate::environment::live::Live;
 use crate::environment::shell::{before_bin, has_uv, makes_environment, shell_code, shell_words};
 
@@ -30,8 +31,14 @@ pub(super) fn unlocked_warning(
 }
 
 /// Names the declared packages that the environment lacks, and that the code may import. A direct run has worked without them.
-pub(super) fn added_warning(live: &Live, absent: &[&String], files: &str) -> Option<String> {
-    let names = live.missing.iter().map(|module| normalized(module));
+pub(super) fn added_warning(
+    live: &Live,
+    needs: &Needs,
+    absent: &[&String],
+    files: &str,
+) -> Option<String> {
+    let modules = (live.missing.iter()).filter(|module| needs.outside_tests.contains(*module));
+    let names = modules.map(|module| normalized(module));
     let names = Vec::from_iter(names.filter(|name| absent.contains(&name)));
     (!names.is_empty()).then(|| {
         format!(
