@@ -428,7 +428,7 @@ fn has_unit(after: &str) -> bool {
     let rest = after[unit.len()..].trim_start_matches([' ', ':', '=']);
     // So it does in `0.5 g_loss` and `0.5 k@10`.
     let is_in_name = rest.starts_with(['_', '@']) && !rest.starts_with("_per");
-    let is_rate = !unit.is_empty() && rest.starts_with("/s");
+    let is_rate = rest.starts_with("/s");
     (is_among(unit, UNITS) || is_rate)
         && !is_in_name
         && !rest.starts_with(|letter: char| letter.is_ascii_digit())

@@ -116,7 +116,7 @@ static ON_SPLIT: LazyLock<Regex> = LazyLock::new(|| {
 /// Counters that are not the line's own: `avg step 120`, `max iter 100`, `next eval at step 500`, and `best so far: epoch 1` before another epoch.
 static OTHER_COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b(?:avg|average|mean|max)\.? (?:step|iter|iteration|epoch)[ :=]+[\d.]+|\b(?:until|since) (?:step|iter\w*) \d+|\bnext (?:\w+ ){0,2}(?:at|in) (?:step|epoch|iter\w*) \d+|\bbest[a-z _:(]{0,12}(?:[\d.]+%? (?:at|in))?[ _(]epoch[ :=]+\d+((?u:.)*\bepoch[ :=]+\d)",
+        r"(?-u)\b(?:avg|average|mean|max)\.? (?:step|iter|iteration|epoch)[ :=]+[\d.]+|\b(?:until|since) (?:step|iter\w*) \d+|\bnext (?:\w+ ){0,2}(?:at|in) (?:step|epoch|iter\w*) \d+|\bbest[a-z _:(]{0,12}(?:[\d.]+%? (?:at|in))?[ _(]epoch[ :=]+\d+((?u:.)*\bepoch[ :=]+\d)|\b(?:warmup|total|start|decay) step[ :=]+\d+((?u:.)*\bstep[ :=]+\d)",
     )
 });
 /// The place of a record after the line's own counter or result, as in `epoch 6 … best acc 0.9 at step 400`.
@@ -143,6 +143,12 @@ static PER_UNIT: LazyLock<Regex> = LazyLock::new(|| {
 static DURATION: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
         r"(?-u)\b(?:step|iter|iteration|batch|update|epoch)[ :=]+\d+ (?:ms|s|secs?|seconds)( *(?:[,;|)\]]|$)| [a-z])",
+    )
+});
+/// A throughput before the next name, as in `812 img/s loss`. Before a number, its unit is a name.
+static RATE: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(
+        r"(?-u)\b([a-z][\w@/]*[ :=]+)?(\d[\d.,]*[km]?) ?(?:[a-z]*/(?:s|sec|second|min)|(?:[mu]?s|sec)/[a-z]+) +([a-z])",
     )
 });
 /// The percentage of tqdm, after a description that ends in a value.
@@ -256,6 +262,13 @@ fn with_numbers_last(found: &Captures<'_>) -> String {
     }
 }
 
+/// A result may have such a unit too.
+fn without_rate(found: &Captures<'_>) -> String {
+    let name = found.get(1).map_or("", |name| name.as_str());
+    let value = if is_result(name) { &found[2] } else { "" };
+    format!("{name}{value} | {}", &found[3])
+}
+
 fn complement(found: &Captures<'_>) -> String {
     let (_, [before, whole, name]) = found.extract();
     let whole = if whole == "1" { "one" } else { "hundred" };
@@ -334,13 +347,14 @@ pub(super) fn simplified(line: &str) -> String {
     let line = PLACE_OF_BEST.replace(&line, "$1 |");
     let line = BEST_EPOCH.replace(&line, "$1 |");
     let line = DURATION.replace_all(&line, "|$1");
-    let line = OTHER_COUNTER.replace_all(&line, "|$1");
+    let line = OTHER_COUNTER.replace_all(&line, "|$1$2");
     let line = ON_SPLIT.replace_all(&line, "$1 ($2)$3");
     let line = THRESHOLDS.replace_all(&line, "$1-$2");
     let line = CORRECT.replace_all(&line, "% |");
     let line = RATIO.replace_all(&line, without_ratio);
     let line = OF_PERIOD.replace_all(&line, "$2${3}_$1$4");
     let line = without_other_numbers(&line);
+    let line = RATE.replace_all(&line, without_rate);
     let line = INTERVAL.replace_all(&line, "| interval");
     let line = OPERATING_POINT.replace_all(&line, "$1@${2}_$3$4");
     let line = CONDITION.replace_all(&line, with_condition);

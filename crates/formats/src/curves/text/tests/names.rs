@@ -267,6 +267,15 @@ fn counters_and_names_as_tutorials_print_them() {
             "initial: loss: 0.75\nstep: 5, loss: 0.5",
             "initial/loss@0=0.75 loss@5=0.5",
         ),
+        ("epoch 0 loss 0.5 5 tok/sec lr=0.25", "loss@0=0.5 lr@0=0.25"),
+        (
+            "step 0 812.5 img/s loss 0.5 410/s acc 1",
+            "loss@0=0.5 acc@0=1",
+        ),
+        ("step 3 3.2s/it val_loss 0.5 tok/s 900", "val_loss@3=0.5"),
+        ("step 3 rmse 0.5 m/s mae 0.25", "rmse@3=0.5 mae@3=0.25"),
+        ("step 3 speed: 80 img/s loss 0.5", "loss@3=0.5"),
+        ("warmup step 100 | step 10 | loss 0.5", "loss@10=0.5"),
         ("epoch 2 pixAcc: 95.5%", "pixacc@2=95.5"),
         (
             "Epoch: 0 | Cost: nan | Train/Valid ACC: 0.5/0.25",
