@@ -14,6 +14,7 @@ mod places;
 mod resuming;
 mod shell_settings;
 mod slurm;
+mod wildcards;
 mod written_inputs;
 
 use std::fs;

@@ -43,11 +43,14 @@ impl Scan<'_> {
             if at > 0 {
                 self.follow_started(&command[at - 1], word);
                 self.follow_settings(&command[at - 1], word);
+                // Brackets may also be a class of characters.
+                let (option, value) = word.split_once('=').unwrap_or((&command[at - 1], word));
+                self.add_pattern(&start, value, option);
                 let is_list = word.starts_with("--") && word.contains(' ');
                 let pieces = word
                     .split(['=', ',', '[', ']'])
                     .chain(word.split(['=', ' ']).filter(|_| is_list))
-                    .filter(|piece| piece.contains(['/', '.', '*']));
+                    .filter(|piece| piece.contains(['/', '.', '*', '?']));
                 pieces.for_each(|piece| self.argument(&command[at - 1], piece));
             }
             if at > 0 && command[at - 1] == "-c" {

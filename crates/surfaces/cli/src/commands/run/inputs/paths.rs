@@ -25,6 +25,7 @@ impl Scan<'_> {
             .and_then(|url| url.split('?').next())
             .unwrap_or(text);
         self.add_listed_paths(directory, text, context);
+        self.add_pattern(directory, text, context);
         self.see_path_through_name(directory, text);
         self.output_directories.see_path(&self.start, text, context);
         let is_listed = text.contains('*') || patterns::lists_directory(context);

@@ -1,6 +1,7 @@
 //! The files that code selects by a pattern, or from a directory listing.
 
 use std::collections::BTreeSet;
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
 use formats::path_pattern::PathPattern;
@@ -13,7 +14,7 @@ use crate::commands::run::included::{normalized, relative};
 /// Directory entries that are compared with one pattern.
 const MAX_GLOB_ENTRIES: usize = 20_000;
 
-/// The paths below `directory` that the parts of a pattern match. As in the shell, hidden files do not; nor do environments.
+/// The paths below `directory` that the parts of a pattern match. As in the shell, a wildcard matches no leading dot. Environments are skipped.
 fn matches(
     directory: &Path,
     parts: &[(&str, Option<PathPattern>)],
@@ -41,7 +42,7 @@ fn matches(
             .as_ref()
             .map_or(name == *part, |pattern| pattern.matches(name));
         let is_skipped = is_recursive && !entry.file_type().is_ok_and(|kind| kind.is_dir());
-        if !name.starts_with('.') && !is_skipped && is_match {
+        if (!name.starts_with('.') || part.starts_with('.')) && !is_skipped && is_match {
             found.extend(matches(
                 &entry.path(),
                 if is_recursive { parts } else { rest },
@@ -75,7 +76,7 @@ pub(super) fn entries_of(directory: &Path) -> impl Iterator<Item = PathBuf> + us
 }
 
 /// Calls that list a directory, and the start of the pattern for what they find.
-const LISTINGS: [(&str, &str); 3] = [("listdir(", "*"), ("scandir(", "*"), ("os.walk(", "**/*")];
+const LISTINGS: [(&str, &str); 3] = [("listdir(", ""), ("scandir(", ""), ("os.walk(", "**/")];
 /// Calls of libraries that list a directory of samples.
 const LOADERS: [&str; 4] = [
     "Folder(",
@@ -122,6 +123,24 @@ fn is_start_directory(arguments: &str, module: &str) -> bool {
     is_start(arguments) || !name.is_empty() && module.lines().any(sets_it)
 }
 
+/// The globs for the names that a condition selects by their start, a part or an extension. Its quotes are single.
+fn patterns_of_filter(line: &str) -> Vec<String> {
+    let parts = Vec::from_iter(line.split('\''));
+    let patterns = parts.windows(3).step_by(2).filter_map(|around| {
+        let [before, text, after] = [around[0], around[1], around[2]];
+        let is_wanted = !line.contains("not ") && text.contains(char::is_alphanumeric);
+        let ending = Path::new(&format!("a{text}")).extension().map(OsStr::len);
+        if before.ends_with("startswith(") {
+            is_wanted.then(|| format!("{text}*"))
+        } else if ending > Some(0) {
+            Some(format!("*{}", text.trim_start_matches('*')))
+        } else {
+            (is_wanted && after.starts_with(" in ")).then(|| format!("*{text}*"))
+        }
+    });
+    patterns.collect()
+}
+
 /// The glob for a file name with placeholders, such as `w{fold}.csv` or `w%d.csv`.
 fn pattern_of_template(name: &str) -> Option<String> {
     let start = &name[..name.find(['{', '%'])?];
@@ -150,6 +169,7 @@ impl Scan<'_> {
         let base = normalized(&self.start.join(&pattern[..pattern.len() - below.len()]));
         let parts = Vec::from_iter(
             below
+                .trim_end_matches('/')
                 .split('/')
                 .map(|part| (part, PathPattern::parse(part))),
         );
@@ -160,6 +180,7 @@ impl Scan<'_> {
         }
         let mut budget = MAX_GLOB_ENTRIES;
         let found = matches(&base, &parts, &mut budget).into_iter();
+        let found = found.filter(|path| !pattern.ends_with('/') || path.is_dir());
         let (submitted, mut found): (Vec<_>, Vec<_>) =
             found.partition(|path| self.is_submitted(path));
         if below.contains(char::is_alphanumeric) {
@@ -184,6 +205,22 @@ impl Scan<'_> {
         }
     }
 
+    /// Notes the matches of a text with wildcards, unless `context` writes them, deletes them or tells their directory.
+    pub(super) fn add_pattern(&mut self, directory: &Path, text: &str, context: &str) {
+        let mut fixed = text.split('[').map(|piece| piece.rsplit(']').next());
+        let is_pattern = text.contains(['*', '?', '['])
+            && !text.contains([' ', '\\', '^', '$', '(', '{'])
+            && fixed.any(|piece| piece.is_some_and(|piece| piece.contains(char::is_alphanumeric)));
+        let is_elsewhere = has_output_word(&context.replace(text, ""))
+            || ["rm", "-f", "-rf"].contains(&context)
+            || context.contains("glob(");
+        // The name of a match may have such characters too.
+        if is_pattern && !is_elsewhere && !text.starts_with('/') && !self.start.join(text).exists()
+        {
+            self.glob(directory, text);
+        }
+    }
+
     /// Keeps the files that have the extension of a submitted one, or one that the code names.
     fn retain_samples(&self, found: &mut Vec<PathBuf>, submitted: &[PathBuf]) {
         let code =
@@ -197,7 +234,7 @@ impl Scan<'_> {
         });
     }
 
-    /// Notes the files that a module selects by their extension from a listing of the start directory.
+    /// Notes the files that a module selects by name from a listing of the start directory.
     pub(super) fn add_filtered_listings(&mut self, directory: &Path, text: &str) {
         self.has_listing |= reads_directory(text);
         let text = ["Path()", "Path('.')", "Path.cwd()", "Path(__file__).parent"]
@@ -205,7 +242,7 @@ impl Scan<'_> {
             .fold(text.replace('"', "'"), |text, here| {
                 text.replace(&format!("{here}.iterdir()"), "listdir()")
             });
-        for (call, pattern) in LISTINGS {
+        for (call, above) in LISTINGS {
             let calls = text.split(call).skip(1);
             for rest in calls.filter(|rest| is_start_directory(rest, &text)) {
                 self.lists_start = true;
@@ -215,16 +252,8 @@ impl Scan<'_> {
                         .any(|word| line.contains(word))
                 };
                 let filters = rest.lines().take(FILTER_LINES).filter(is_filter);
-                let literals = filters.flat_map(|line| line.split('\'').skip(1).step_by(2));
-                for end in literals.filter(|text| {
-                    Path::new(&format!("a{text}"))
-                        .extension()
-                        .is_some_and(|end| !end.is_empty())
-                }) {
-                    self.glob(
-                        directory,
-                        &format!("{pattern}{}", end.trim_start_matches('*')),
-                    );
+                for name in filters.flat_map(patterns_of_filter) {
+                    self.glob(directory, &format!("{above}{name}"));
                 }
             }
         }

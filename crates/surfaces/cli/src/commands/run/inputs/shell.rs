@@ -204,6 +204,7 @@ impl Scan<'_> {
             let before = at.checked_sub(1).map_or("", |at| words[at]);
             self.follow_started(before, word);
             let may_be_name = at > 0 && end_of_names.is_none_or(|end| at < end);
+            let before = if words[0] == "rm" { "rm" } else { before };
             if (word.contains(['/', '.']) || may_be_name) && !before.contains('>') {
                 self.argument(before, without_variable(word));
             }
@@ -242,6 +243,7 @@ impl Scan<'_> {
         {
             self.output_directories.see_redirection(file);
         }
+        // Here, wildcards alone are a pattern too.
         if word.contains('*') && !has_output_word(before) && !["rm", "-f", "-rf"].contains(&before)
         {
             self.glob(&start, word);

@@ -17,7 +17,7 @@ const READERS: [&str; 6] = [
     "oc.env:",
 ];
 /// Python or its libraries read these, and they change results.
-const OF_RUNTIME: [&str; 9] = [
+const OF_RUNTIME: [&str; 8] = [
     "PYTHON_GIL",
     "PYTHON_CPU_COUNT",
     "CUBLAS_WORKSPACE_CONFIG",
@@ -25,7 +25,6 @@ const OF_RUNTIME: [&str; 9] = [
     "TF_DETERMINISTIC_OPS",
     "TF_USE_LEGACY_KERAS",
     "TORCH_FORCE_NO_WEIGHTS_ONLY_LOAD",
-    "KERAS_BACKEND",
     "JAX_ENABLE_X64",
 ];
 /// After `PYTHON`, these name the interpreter's variables that change no result, or that are handled elsewhere.
@@ -38,7 +37,7 @@ const OF_LIBRARIES: [(&str, &str); 8] = [
     ("keras", "TF"),
     ("lightning", "PL TORCH PYTORCH"),
     ("pytorch_lightning", "PL TORCH PYTORCH"),
-    ("tensorflow", "TF XLA"),
+    ("tensorflow", "TF XLA KERAS"),
     ("torch", "PYTORCH TORCHDYNAMO TORCHINDUCTOR"),
     ("transformers", "TORCH PYTORCH ACCELERATE"),
 ];
@@ -91,6 +90,12 @@ fn names_of_runtime(imported: &BTreeSet<String>) -> Vec<String> {
     let starts = Vec::from_iter(
         aliases
             .chain(imported.iter().map(String::as_str))
+            .chain(
+                imported
+                    .iter()
+                    .any(|name| name.contains("keras"))
+                    .then_some("KERAS"),
+            )
             .filter(|start| !start.is_empty())
             .map(str::to_ascii_uppercase),
     );

@@ -1,0 +1,60 @@
+//! Ignored inputs that a pattern selects, wherever it is written.
+
+use super::{checkout, ran};
+use crate::harness::Lab;
+
+#[test]
+fn a_pattern_in_settings_arguments_or_code_names_its_ignored_matches() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let (shard, site) = ("--include shard-001.npz", "--include site_a");
+    let listing = |filter| format!("[name for name in os.listdir('.') if {filter}]");
+    for (word, text, expected) in [
+        ("c.yaml", "files: shard-*.npz", shard),
+        ("c.yaml", "files: [./*.npz]", shard),
+        ("c.json", "{\n\"files\": \"shard-???.npz\"\n}", shard),
+        ("c.toml", "sites = \"site_*/\"", site),
+        ("t.py", "glob.glob('site_*/')", site),
+        ("t.py", "add_argument('--data', default='*.npz')", shard),
+        ("t.py", &listing("name.startswith('site_')"), site),
+        ("t.py", &listing("'hard' in name"), shard),
+        ("t.sh", "files=(shard-00[0-9].npz)", shard),
+        (
+            "t.sh",
+            "for f in .param*; do . $f; done",
+            "--include .params",
+        ),
+        ("shard-00?.npz", "", shard),
+        ("--sites=site_[ab]/x.txt", "", site),
+        ("t.py", &listing("not name.startswith('site_')"), ""),
+        ("t.py", "re.match('[a-z]*', name)", ""),
+        ("t.py", "save_dir.glob('*.npz')", ""),
+        ("t.sh", "rm shard-*.npz site_*/", ""),
+        ("c.yaml", "output: shard-*.npz", ""),
+    ] {
+        let files = [
+            (".gitignore", "*.npz\nsite_*/\n.params\n"),
+            ("shard-001.npz", "1"),
+            ("site_a/x.txt", "1"),
+            (".params", "A=1"),
+            (if text.is_empty() { "other" } else { word }, text),
+        ];
+        let said = ran(&node, &checkout(&lab, &files), &format!("true {word}"), &[]).said;
+        let has_warning = said.contains("--include");
+        assert!(
+            said.contains(expected) && has_warning != expected.is_empty(),
+            "{word} {text}: {said}"
+        );
+    }
+}
+
+#[test]
+fn the_variable_of_a_library_is_named_only_if_the_code_may_use_it() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (code, is_named) in [("import keras_hub", true), ("import torch", false)] {
+        let root = checkout(&lab, &[("t.py", code)]);
+        let said = ran(&node, &root, "true t.py", &[("KERAS_BACKEND", "jax")]).said;
+        assert_eq!(said.contains("KERAS_BACKEND"), is_named, "{said}");
+    }
+}
