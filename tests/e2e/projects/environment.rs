@@ -612,6 +612,16 @@ fn a_conda_environment_adds_the_packages_that_no_import_names() {
         "import sys; sys.base_prefix = sys.prefix",
     )
     .unwrap();
+    // conda-forge's builds of PyTorch report versions that no index has.
+    let metadata = "site-packages/tiny-1.0.dist-info/METADATA";
+    let text = "Metadata-Version: 2.1\nName: tiny\nVersion: 1.0.post104\n";
+    std::fs::write(library.join(metadata), text).unwrap();
+    let record = format!(r#"{{"files": ["lib/python3/{metadata}"]}}"#);
+    std::fs::write(place.join("conda-meta/pytiny-1.0-cpu_104.json"), record).unwrap();
+
+    let root = checkout(&lab, &[("requirements.txt", "tiny"), ("t.py", SHOW)]);
+    let job = ran(&node, &root, "python t.py", &[("PATH", &path)]);
+    assert!(job.log.contains("got 1.0 1.0"), "{}", job.log);
 
     let root = checkout(
         &lab,

@@ -84,6 +84,15 @@ fn packages_that_break_each_others_requirements_are_installed_as_they_are() {
     let root = checkout(&lab, &[("show.py", &format!("import strict\n{SHOW}"))]);
     let log = ran(&node, &root, "python show.py", &[("PATH", &path)]).log;
     assert!(log.contains("got 1.0 1.0"), "{log}");
+
+    // The file needs a resolver, which cannot keep the dependency. The other versions stay.
+    let code = "import strict, extra\nprint('got', extra.version)";
+    index.offer("absent", "1.0");
+    let files = [("requirements.txt", "extra\nabsent"), ("t.py", code)];
+    let root = checkout(&lab, &files);
+    std::fs::remove_file(root.join("show.py")).unwrap();
+    let log = ran(&node, &root, "python t.py", &[("PATH", &path)]).log;
+    assert!(log.contains("got 1.0"), "{log}");
 }
 
 /// Replaces the wheel of `legacy` with a source archive whose build fails with setuptools 82, as those that import `pkg_resources` do.

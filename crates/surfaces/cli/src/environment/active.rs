@@ -255,8 +255,10 @@ fn choose(
     }
     (declared.warnings).extend(warnings::added_warning(live, needs, &absent, &files));
     let combine = |own| combination(&declared, own, &conflicts, absent.is_empty());
+    let named = live::describe_named(live, root, |name| requirements.contains_key(name));
     combine(&own)
         .or_else(combine(&used))
+        .or_else(combination(&declared, &named, &conflicts, false))
         .or_else(with_names(declared, imported.iter()))
         .or_else(own)
         .or_else(used)

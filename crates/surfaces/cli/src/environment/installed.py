@@ -127,6 +127,18 @@ def needed_by(imported: list[str], requires: dict[str, list[str]], extras: str =
     return {name for name, _ in seen}
 
 
+def version_of(package: Any, name: str) -> str:
+    """Conda's own, if its build has added a suffix that no index has, as in `2.0.0.post104` or `0.15.2a0`."""
+    version: str = package.version
+    release = re.match(r"([\d.]*\d)(?:\.post|a0|\+)", version or "")
+    if release:
+        own = re.compile(rf"/{name.replace('-', '[-_.]')}-{re.escape(release[1])}[^/]*-info\b", re.IGNORECASE)
+        for record in Path(sys.prefix, "conda-meta").glob(f"*-{release[1]}-*.json"):
+            if own.search(record.read_text("utf-8", "replace")):
+                return release[1]
+    return version
+
+
 def installed(wanted: dict[str, str]) -> list[dict[str, Any]]:
     """The first package of each name on the path, which is the one that is imported."""
     homes = [*site.getsitepackages(), site.getusersitepackages(), sysconfig.get_path("purelib"), sysconfig.get_path("platlib")]
@@ -151,7 +163,8 @@ def installed(wanted: dict[str, str]) -> list[dict[str, Any]]:
         if is_copy and not direct and is_among_code(place):
             continue
         is_usual = is_at_home or is_copy and not is_among_code(place)
-        found[name] = {"name": name, "version": package.version, "direct": direct, "place": None if is_usual else place}
+        version = version_of(package, name)
+        found[name] = {"name": name, "version": version, "direct": direct, "place": None if is_usual else place}
         found[name]["modules"] = sorted(modules)
         if is_usual and not direct:
             published[name] = package

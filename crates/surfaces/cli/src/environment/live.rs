@@ -287,6 +287,23 @@ pub(super) fn describe_used(live: &Live, root: &Path, is_declared: impl Fn(&str)
     }
 }
 
+/// The same without the dependencies, for an environment in which those break a requirement.
+pub(super) fn describe_named(
+    live: &Live,
+    root: &Path,
+    is_declared: impl Fn(&str) -> bool,
+) -> Found {
+    let mut named = live.clone();
+    for package in &mut named.packages {
+        package.used &= !package.modules.is_empty() || !package.is_from_index();
+    }
+    let count = |live: &Live| live.packages.iter().filter(|one| one.used).count();
+    match count(&named) < count(live) {
+        true => describe_used(&named, root, is_declared),
+        false => Found::machine(""),
+    }
+}
+
 fn describe(live: &Live, root: Option<&Path>) -> Result<Found, Error> {
     let mut lines = Vec::new();
     let mut spec = EnvironmentSpecV1 {
