@@ -313,6 +313,14 @@ test("a copy keeps its project and the typed command, and shows its warnings", a
   expect(node.ask("ls", "--all", "--project", "seg").experiments).toHaveLength(3);
 });
 
+test("the notice about printed metrics leads to its warnings", async ({ page, node }) => {
+  const { id } = node.ask("run", "--", "printf", "loss 0.5\\nloss 0.25\\n");
+  await node.ended(id);
+  await open(page, `/experiments/${id}`);
+  await page.getByRole("link", { name: "Show them" }).click();
+  await expect(page.getByRole("log")).toContainText("no step was found");
+});
+
 // This one stays last, because it ends the cluster that the tests share.
 test("an open page outlives the leader, and says when the quorum is lost", async ({ page, node, cluster }) => {
   const [leader] = cluster.withRole("leader");

@@ -28,8 +28,21 @@ const TIME_STEPS = [
   0.01, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 21_600,
 ].concat([0.5, 1, 2, 7, 30, 365].map((days) => days * 86_400));
 
+const MULTIPLES = [
+  [1e9, "B"],
+  [1e6, "M"],
+  [1e3, "k"],
+] as const;
+
+/** uPlot gives a line of zeros an axis up to 100. */
+function valueRange(_: uPlot, min: number, max: number): uPlot.Range.MinMax {
+  return min === 0 && max === 0 ? [0, 1] : uPlot.rangeNum(min, max, 0.1, true);
+}
+
 function formatX(axis: Axis, x: number): string {
-  return axis === "time" ? duration(x * 1000) : x >= 10_000 && x % 100 === 0 ? `${x / 1000}k` : number(x);
+  if (axis === "time") return duration(x * 1000);
+  const short = MULTIPLES.find(([size]) => x >= Math.max(size, 10_000) && x % (size / 10) === 0);
+  return short ? `${x / short[0]}${short[1]}` : number(x);
 }
 
 /** A single line is followed by the two edges of its band. */
@@ -115,7 +128,7 @@ function optionsOf(element: HTMLElement, current: () => Props, show: (text: stri
     },
     scales: {
       x: { time: false, range: (_, min, max) => [...(current().range ?? whole(min ?? 0, max ?? 1))] },
-      y: log ? { distr: 3 } : unit ? { range: (_, __, max) => [0, (max || 1) * 1.1] } : {},
+      y: log ? { distr: 3 } : unit ? { range: (_, __, max) => [0, (max || 1) * 1.1] } : { range: valueRange },
     },
     axes: [
       {

@@ -1,14 +1,15 @@
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { useMemo, useState, type ReactNode } from "react";
+import { Link } from "wouter";
 import { api, body, isLive, type Detail, type Schemas } from "../api/client";
 import { LIVE } from "../api/queries";
 import { Chart, type Marker } from "../charts/Chart";
 import { ChartControls, chosenMetrics, useChartView, type ChartView } from "../charts/controls";
 import { color, curve, seriesOf, type Line, type Range } from "../charts/series";
 import { Select } from "../components/layout";
-import { Empty, ErrorNote, Loaded, Warnings } from "../components/states";
+import { Empty, ErrorNote, Loaded, Note } from "../components/states";
 import { More } from "../components/Table";
-import { bytes, number } from "../format";
+import { bytes, capitalized, number } from "../format";
 import { useView } from "../shell/url";
 
 const PAGE = 12;
@@ -23,6 +24,20 @@ interface Timeline {
   origin: number;
   whole: Range;
   markers: Marker[];
+}
+
+/** Links to the console where a warning names the command that prints it. */
+function MetricWarnings({ id, texts }: { id: string; texts: string[] }): ReactNode {
+  const command = `: muster logs ${id}`;
+  return texts.map((text) => (
+    <Note key={text} tone="warn" title={capitalized(text.replace(command, ""))}>
+      {text.includes(command) && (
+        <p>
+          <Link href={`/experiments/${id}/console?find=warning`}>Show them</Link>
+        </p>
+      )}
+    </Note>
+  ));
 }
 
 function timelineOf(detail: Detail, attempt: number | undefined): Timeline {
@@ -79,7 +94,7 @@ export function Curves({ detail }: { detail: Detail }): ReactNode {
           />
         )}
       </ChartControls>
-      <Warnings texts={metrics.data?.warnings} />
+      <MetricWarnings id={detail.summary.id} texts={metrics.data?.warnings ?? []} />
       <Loaded query={metrics}>
         {(all) =>
           names.length > 0 ? (

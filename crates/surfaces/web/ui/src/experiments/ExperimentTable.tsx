@@ -47,7 +47,7 @@ function columnsOf(chosen: string[]): ColumnDef<Summary>[] {
       meta: "number",
     })),
     column("project", "Project", 110, (row) => row.project),
-    column("user", "User", 84, (row) => row.user),
+    column("user", "User", 104, (row) => row.user),
     column("created", "Created", 100, (row) => <Ago at={row.submitted_at} />),
     column("time", "Run time", 84, runTime),
     column("details", "Details", 180, (row) => (
