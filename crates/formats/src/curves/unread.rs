@@ -298,10 +298,8 @@ fn scan<'a>(line: &'a str, used: &[f64], has_counter: bool) -> (String, Vec<Unus
         // As in `epoch 1 errors: 91`.
         let is_only_field = has_counter && used.is_empty() && is_tally(last_word, before);
         // An error has the unit of its target, as in `MAE: 0.67m`.
-        if (!has_unit(after)
-            || name
-                .as_ref()
-                .is_some_and(|name| name.words == 0 && name.first == unused.len()))
+        let is_adjacent = |name: &OpenName| name.words == 0 && name.first == unused.len();
+        if (!has_unit(after) || name.as_ref().is_some_and(is_adjacent))
             && !is_thousands
             && !before.ends_with("{:")
             && !after.starts_with("%|")

@@ -269,6 +269,17 @@ fn without_rate(found: &Captures<'_>) -> String {
     format!("{name}{value} | {}", &found[3])
 }
 
+fn with_split_of_phrase(found: &Captures<'_>) -> String {
+    let words = Vec::from_iter(found[2].split(' ').filter(|word| {
+        !is_among(word, "the model network on of set data images samples")
+            && word.parse::<u64>().is_err()
+    }));
+    match words[..] {
+        [split] if is_split(split) => format!("{split} {}:", &found[1]),
+        _ => found[0].to_owned(),
+    }
+}
+
 fn complement(found: &Captures<'_>) -> String {
     let (_, [before, whole, name]) = found.extract();
     let whole = if whole == "1" { "one" } else { "hundred" };
@@ -359,16 +370,7 @@ pub(super) fn simplified(line: &str) -> String {
     let line = OPERATING_POINT.replace_all(&line, "$1@${2}_$3$4");
     let line = CONDITION.replace_all(&line, with_condition);
     let line = lists::paired(&line);
-    let line = PHRASE.replace_all(&line, |found: &Captures<'_>| {
-        let words = Vec::from_iter(found[2].split(' ').filter(|word| {
-            !is_among(word, "the model network on of set data images samples")
-                && word.parse::<u64>().is_err()
-        }));
-        match words[..] {
-            [split] if is_split(split) => format!("{split} {}:", &found[1]),
-            _ => found[0].to_owned(),
-        }
-    });
+    let line = PHRASE.replace_all(&line, with_split_of_phrase);
     let line = COMPLEMENT.replace_all(&line, complement);
     let line = LEADING_NUMBER.replace_all(&line, with_numbers_last);
     let line = NEGATED.replace_all(&line, "${1}neg_$2");

@@ -163,9 +163,8 @@ fn all_values_in(
             .filter(|_| count > 1 && before == " ")
             .unwrap_or(words);
         // At the start of a summary, `best` describes the results after it as a split does.
-        let record =
-            (!has_counter && count == 1 && words.trim_start_matches("new ").starts_with("best "))
-                .then_some("best");
+        let is_record = words.trim_start_matches("new ").starts_with("best ");
+        let record = (!has_counter && count == 1 && is_record).then_some("best");
         let own_split = words.split(' ').find(|word| is_split(word)).or(record);
         // In `train time 9s, eval time 1s, loss 1.4`, neither split describes the line.
         let is_label = written.is_empty()
@@ -183,13 +182,11 @@ fn all_values_in(
             continue;
         };
         let is_whole = is_whole(text, after);
-        if !has_counter && is_message(&name, text, after)
+        let is_other = !has_counter && is_message(&name, text, after)
             || is_whole && words.ends_with("..")
-            || is_whole && !has_counter && is_ambiguous(&name) && !has_curve(&name)
-        {
-            continue;
-        }
+            || is_whole && !has_counter && is_ambiguous(&name) && !has_curve(&name);
         if let Ok(value) = text.parse()
+            && !is_other
             && !is_part(&line[..end - text.len()], is_whole, has_sign, after)
             && stands_alone(after)
         {
