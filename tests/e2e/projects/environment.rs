@@ -189,14 +189,8 @@ fn the_job_gets_the_active_versions_unless_the_files_rule_them_out() {
     }
 }
 
-#[test]
-fn a_python_that_was_missing_is_used_with_all_packages_once_it_is_installed() {
-    let Ok(uv) = std::env::var("E2E_UV") else {
-        return eprintln!("skipped: E2E_UV is not set");
-    };
-    let lab = Lab::new();
-    let index = Index::new(&lab);
-    let path = environment(&index, &lab.path().join("venv"));
+/// A node that has no Python on its `PATH`, which is `bin`, or in its home, and cannot download one.
+fn node_without_python(lab: &Lab, index: &Index) -> Node {
     let programs = lab.path().join("bin");
     std::fs::create_dir(&programs).unwrap();
     for program in std::fs::read_dir("/usr/bin").unwrap().flatten() {
@@ -205,12 +199,49 @@ fn a_python_that_was_missing_is_used_with_all_packages_once_it_is_installed() {
             std::os::unix::fs::symlink(program.path(), programs.join(name)).unwrap();
         }
     }
+    let uv = std::env::var("E2E_UV").map_or_else(|_| String::new(), |uv| uv + ":");
+    let inside = |name| lab.path().join(name).display().to_string();
     let mut node = index.told(lab.machine("a"));
     node.variables.extend([
-        ("PATH".to_owned(), format!("{uv}:{}", programs.display())),
+        ("PATH".to_owned(), uv + &inside("bin")),
+        ("HOME".to_owned(), inside("home")),
+        ("PYENV_ROOT".to_owned(), inside("pyenv")),
         ("UV_PYTHON_DOWNLOADS".to_owned(), "never".to_owned()),
     ]);
     node.up(&[]);
+    node
+}
+
+#[test]
+fn a_python_of_pyenv_or_conda_is_used_if_none_can_be_downloaded() {
+    for prefix in ["pyenv/versions/3", "envs/study"] {
+        let lab = Lab::new();
+        let index = Index::new(&lab);
+        let path = environment(&index, &lab.path().join("venv"));
+        let python = lab.path().join("venv/bin/python").canonicalize().unwrap();
+        let [programs, conda] = [&format!("{prefix}/bin"), "home/.conda"].map(|name| {
+            std::fs::create_dir_all(lab.path().join(name)).unwrap();
+            lab.path().join(name)
+        });
+        std::os::unix::fs::symlink(python, programs.join("python3")).unwrap();
+        let list = format!("{0}/envs/gone\n{0}/envs/study\n", lab.path().display());
+        std::fs::write(conda.join("environments.txt"), list).unwrap();
+        let node = node_without_python(&lab, &index);
+        let root = checkout(&lab, &[("show.py", SHOW)]);
+
+        let line = "--retries-node-lost 0 python show.py";
+        let log = ran(&node, &root, line, &[("PATH", &path)]).log;
+
+        assert!(log.contains("got 1.0 1.0"), "{prefix}: {log}");
+    }
+}
+
+#[test]
+fn a_python_that_was_missing_is_used_with_all_packages_once_it_is_installed() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let path = environment(&index, &lab.path().join("venv"));
+    let node = node_without_python(&lab, &index);
     let root = checkout(&lab, &[("show.py", "import tiny")]);
     let line = "--retries-node-lost 0 python show.py";
 
@@ -219,7 +250,7 @@ fn a_python_that_was_missing_is_used_with_all_packages_once_it_is_installed() {
     assert!(page.contains("no Python that matches"), "{page}");
 
     let python = lab.path().join("venv/bin/python").canonicalize().unwrap();
-    std::os::unix::fs::symlink(python, programs.join("python3")).unwrap();
+    std::os::unix::fs::symlink(python, lab.path().join("bin/python3")).unwrap();
     let second = ran(&node, &root, line, &[("PATH", &path)]);
     let packages = node.muster(&["show", &second.id, "--packages"]).success();
     assert!(packages.contains("extra"), "{packages}");

@@ -320,7 +320,7 @@ impl Environments {
             .filter(|own| uv.starts_with(own))
     }
 
-    /// A Python of the machine that fits, else one that uv installs for the node.
+    /// A Python of the machine that fits, else one that uv installs for the node, or else one of the node user's own.
     async fn python(
         &self,
         wanted: &str,
@@ -338,13 +338,21 @@ impl Environments {
             format!("environment: no Python on this node matches {wanted}: installing one with uv");
         // Whoever does not listen any more needs no word.
         drop(say.send(vec![Line::muster(line)]).await);
-        match self.tools.python(wanted, variables).await {
-            Ok(python) => Ok(python),
-            Err(why) => {
-                missing.push(format!("uv could not install one: {why}"));
-                Err(Failure::NoPython(missing))
-            }
-        }
+        let why = match self.tools.python(wanted, variables).await {
+            Ok(python) => return Ok(python),
+            Err(why) => why,
+        };
+        // These come last, because their owner may change or remove them.
+        let Some(python) = python::find_managed(wanted, variables).await else {
+            missing.push(format!("uv could not install one: {why}"));
+            return Err(Failure::NoPython(missing));
+        };
+        let line = format!(
+            "environment: uv could not install one; using {}",
+            python.executable
+        );
+        drop(say.send(vec![Line::muster(line)]).await); // As above.
+        Ok(python)
     }
 
     /// Looks, and begins a build if there is nothing, under one lock: two that come together build once.

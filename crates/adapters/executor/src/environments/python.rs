@@ -84,10 +84,40 @@ pub(super) async fn find(
         wanted
     };
     let mut lines = vec![format!(
-        "this node has no Python that matches {wish}; install it on the node's PATH where the job's account can read it, choose another node (--prefer-node, --constraint), or write another version into .python-version and submit again"
+        "this node has no Python that matches {wish}; install it on the node's PATH where the job's account can read it, choose another node (--prefer-node, --constraint), or submit again with another version in .python-version, or with --env-mode none to use the node's packages"
     )];
     lines.extend(others);
     Err(lines)
+}
+
+/// The first matching interpreter that the node's user has installed with pyenv, uv or conda.
+pub(super) async fn find_managed(wanted: &str, variables: &[(String, String)]) -> Option<Python> {
+    let home = std::env::home_dir()?;
+    let pyenv = std::env::var_os("PYENV_ROOT").map_or_else(|| home.join(".pyenv"), PathBuf::from);
+    let roots = [pyenv.join("versions"), home.join(".local/share/uv/python")];
+    // A tool that is not installed has no directory.
+    let entries = roots.iter().flat_map(std::fs::read_dir).flatten().flatten();
+    let mut prefixes = Vec::from_iter(entries.map(|entry| entry.path()));
+    prefixes.sort();
+    let conda = std::fs::read_to_string(home.join(".conda/environments.txt")).unwrap_or_default();
+    prefixes.extend(conda.lines().map(PathBuf::from));
+
+    for prefix in prefixes {
+        if let Some(python) = ask(&prefix.join("bin/python3"), variables).await
+            && python_fits(wanted, &python.version) == Some(true)
+        {
+            return Some(python);
+        }
+    }
+    None
+}
+
+/// An interpreter for the node's own programs.
+pub(super) async fn any(variables: &[(String, String)]) -> Result<Python, Vec<String>> {
+    match find("", variables).await {
+        Err(missing) => find_managed("", variables).await.ok_or(missing),
+        found => found,
+    }
 }
 
 /// What it says of itself; none: it does not answer.

@@ -79,7 +79,7 @@ impl Tools {
         if let Some(uv) = self.known(variables) {
             return Ok(uv);
         }
-        let any = python::find("", variables).await;
+        let any = python::any(variables).await;
         let any = any.map_err(|_none| "uv is not there, and cannot be installed".to_owned())?;
         let settings = index::settings(&any, &index::of_node(), variables).await;
         self.uv(&any, &[variables, &settings].concat()).await

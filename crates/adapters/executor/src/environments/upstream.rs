@@ -107,7 +107,7 @@ impl Environments {
     /// The settings of the node's process and of pip, kept for as long as it runs.
     async fn index_settings(&self, host: &[(String, String)]) -> Result<Settings, IndexError> {
         let settings = self.settings.get_or_try_init(|| async {
-            let python = python::find("", host).await;
+            let python = python::any(host).await;
             let python = python.map_err(|lines| IndexError::Unreachable(lines.join("; ")))?;
             let settings = index::settings(&python, &self.index, host).await;
             Ok((python.executable, settings))
