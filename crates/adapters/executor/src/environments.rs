@@ -262,7 +262,10 @@ impl Environments {
         };
         job.python = match confinement.container {
             Some(_) => self.python_of_image(&job, say).await?,
-            None => self.python(&wanted.python, variables, say).await?,
+            None => {
+                self.python(&wanted.python, confinement, variables, say)
+                    .await?
+            }
         };
         let key = &self.key_for(&job);
         job.key.clone_from(key);
@@ -324,6 +327,7 @@ impl Environments {
     async fn python(
         &self,
         wanted: &str,
+        confinement: &Confinement,
         variables: &[(String, String)],
         say: &mpsc::Sender<Vec<Line>>,
     ) -> Result<Python, Failure> {
@@ -343,7 +347,8 @@ impl Environments {
             Err(why) => why,
         };
         // These come last, because their owner may change or remove them.
-        let Some(python) = python::find_managed(wanted, variables).await else {
+        let account = confinement.account.as_ref();
+        let Some(python) = python::find_managed(wanted, account, variables).await else {
             missing.push(format!("uv could not install one: {why}"));
             return Err(Failure::NoPython(missing));
         };

@@ -1,5 +1,6 @@
 //! Which Python of this machine an environment is built with.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use tokio::process::Command;
 use types::python_fits;
 
 use super::image::Image;
+use crate::os::accounts::{Account, closed_to};
 use crate::os::programs::on_path;
 
 /// What an interpreter says about itself: of an environment, the one that it was made from.
@@ -90,8 +92,12 @@ pub(super) async fn find(
     Err(lines)
 }
 
-/// The first matching interpreter that the node's user has installed with pyenv, uv or conda.
-pub(super) async fn find_managed(wanted: &str, variables: &[(String, String)]) -> Option<Python> {
+/// The first matching interpreter that the node's user has installed with pyenv, uv or conda, and that `account` can reach.
+pub(super) async fn find_managed(
+    wanted: &str,
+    account: Option<&Account>,
+    variables: &[(String, String)],
+) -> Option<Python> {
     let home = std::env::home_dir()?;
     let pyenv = std::env::var_os("PYENV_ROOT").map_or_else(|| home.join(".pyenv"), PathBuf::from);
     let roots = [pyenv.join("versions"), home.join(".local/share/uv/python")];
@@ -101,6 +107,12 @@ pub(super) async fn find_managed(wanted: &str, variables: &[(String, String)]) -
     prefixes.sort();
     let conda = std::fs::read_to_string(home.join(".conda/environments.txt")).unwrap_or_default();
     prefixes.extend(conda.lines().map(PathBuf::from));
+    // Conda's list keeps removed environments, whose paths another user may have taken.
+    let user = rustix::process::geteuid().as_raw();
+    prefixes.retain(|prefix| {
+        (prefix.symlink_metadata()).is_ok_and(|found| found.uid() == user)
+            && account.is_none_or(|account| closed_to(account, prefix).is_none())
+    });
 
     for prefix in prefixes {
         if let Some(python) = ask(&prefix.join("bin/python3"), variables).await
@@ -115,7 +127,7 @@ pub(super) async fn find_managed(wanted: &str, variables: &[(String, String)]) -
 /// An interpreter for the node's own programs.
 pub(super) async fn any(variables: &[(String, String)]) -> Result<Python, Vec<String>> {
     match find("", variables).await {
-        Err(missing) => find_managed("", variables).await.ok_or(missing),
+        Err(missing) => find_managed("", None, variables).await.ok_or(missing),
         found => found,
     }
 }
