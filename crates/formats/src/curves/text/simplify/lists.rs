@@ -30,11 +30,22 @@ static SEPARATORS: LazyLock<Regex> = LazyLock::new(|| compiled(&format!(r"{SEPAR
 pub(super) fn paired(line: &str) -> String {
     /// The value of an earlier field, which looks like a name.
     static NOT_FINITE: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)\b(?:nan|inf) *[,|;]"));
-    let pairs = |found: &Captures<'_>| match NOT_FINITE.find(&found["names"]) {
-        Some(value) => found[0][..value.end()].to_owned() + &paired(&found[0][value.end()..]),
-        None => pairs_of(found).unwrap_or_else(|| found[0].to_owned()),
-    };
-    LIST.replace_all(line, pairs).into_owned()
+    let (mut text, mut done) = (String::new(), 0);
+    while let Some(found) = LIST.captures_at(line, done) {
+        let whole = found.get(0).expect("a match has group 0");
+        text += &line[done..whole.start()];
+        text += &match NOT_FINITE.find(&found["names"]) {
+            Some(value) => found[0][..value.end()].to_owned() + &paired(&found[0][value.end()..]),
+            None => pairs_of(&found).unwrap_or_else(|| found[0].to_owned()),
+        };
+        done = whole.end();
+        // The letter after the values may start another list.
+        if (found.name("end")).is_some_and(|end| end.as_str().ends_with(char::is_alphabetic)) {
+            text.pop();
+            done -= 1;
+        }
+    }
+    text + &line[done..]
 }
 
 /// `None` if the first number belongs to the last name, and the others to something else.
@@ -118,16 +129,15 @@ fn by_splits(names: &str, values: &[&str]) -> Option<String> {
 fn by_names(items: &[&str], values: &[&str]) -> Option<String> {
     let (before, names) = items.split_at(items.len().checked_sub(values.len())?);
     let pairs = names.iter().zip(values);
-    // In `best rmse/mae`, the first word describes both.
-    let modifier = names
-        .first()?
-        .split(' ')
-        .find(|word| is_among(word, "best final last"));
+    // In `best rmse/mae` and `val loss/acc`, the first word describes both.
+    let (start, _) = names.first()?.rsplit_once([' ', '_']).unwrap_or_default();
+    let is_shared = |word: &&str| is_split(word) || is_among(word, "best final last");
+    let shared = String::from_iter(parts(start).filter(is_shared).flat_map(|word| [word, " "]));
     let pairs = pairs.map(|(name, value)| {
         let is_bare = parts(name).count() == 1 && !names[0].ends_with(name);
-        match modifier.filter(|_| is_bare) {
-            Some(modifier) => format!(" | {modifier} {name}: {value}"),
-            None => format!(" | {name}: {value}"),
+        match is_bare && is_result(name) {
+            true => format!(" | {shared}{name}: {value}"),
+            false => format!(" | {name}: {value}"),
         }
     });
     (names.iter().all(|name| is_name(name)) && !before.iter().any(|item| is_result(item)))

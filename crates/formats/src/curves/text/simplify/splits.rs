@@ -25,10 +25,20 @@ static BRACKETED_SPLITS: LazyLock<Regex> = LazyLock::new(|| {
     ))
 });
 
-/// `(validation)` before the results of a line.
-static LEADING_LABEL: LazyLock<Regex> = LazyLock::new(|| {
-    compiled(r"(?-u)^([ \t*>-]*)\((train(?:ing)?|val|valid|validation|test|eval|dev)\):?")
-});
+/// Turns each `(validation)` into a label, if the first stands before the results of the line.
+fn with_leading_labels(line: &str) -> Cow<'_, str> {
+    static LABEL: LazyLock<Regex> = LazyLock::new(|| {
+        compiled(
+            r"(?-u)(^|[ \t*>-])\((train(?:ing)?|val|valid|validation|test|eval|dev)\)(?::| |$|([a-z]))",
+        )
+    });
+    match LABEL.find(line) {
+        Some(first) if !parts(&line[..first.start()]).any(is_result) => {
+            LABEL.replace_all(line, "$1$2: $3")
+        }
+        _ => line.into(),
+    }
+}
 
 /// Puts each split of [`BRACKETED_SPLITS`] before the name. `before` is the start of the line.
 fn with_split_first(found: &Captures<'_>, before: &str) -> String {
@@ -95,7 +105,7 @@ fn with_brackets(line: &str) -> Cow<'_, str> {
 
 /// Gives each value a name of its own, with its split.
 pub(super) fn beside_names(line: &str) -> String {
-    let line = LEADING_LABEL.replace(line, "$1$2:");
+    let line = with_leading_labels(line);
     let line = &*with_brackets(&line);
     let moved = with_labels_first(line);
     let line = TWO_SPLITS.replace_all(moved.as_deref().unwrap_or(line), |found: &Captures<'_>| {

@@ -300,3 +300,43 @@ fn counters_and_names_as_tutorials_print_them() {
         assert_eq!(read(lines), expected);
     }
 }
+
+#[test]
+fn a_split_describes_the_names_that_follow_it() {
+    for (line, expected) in [
+        (
+            "Epoch 1 loss/acc: 0.1/0.2 val auc/f1: 0.3/0.4",
+            "loss@1=0.1 acc@1=0.2 val_auc@1=0.3 val_f1@1=0.4",
+        ),
+        (
+            "Epoch 1 loss/acc: 0.1/0.2 val loss/acc: 0.3/0.4",
+            "loss@1=0.1 acc@1=0.2 val_loss@1=0.3 val_acc@1=0.4",
+        ),
+        (
+            "Epoch 1 loss, acc: 0.1, 0.2 test mse, mae: 0.3, 0.4",
+            "loss@1=0.1 acc@1=0.2 test_mse@1=0.3 test_mae@1=0.4",
+        ),
+        (
+            "Epoch 1 loss: 0.1 Test MAE/RMSE: 0.2/0.3",
+            "loss@1=0.1 test_mae@1=0.2 test_rmse@1=0.3",
+        ),
+        (
+            "Epoch 1 acc 0.1 val_mae/rmse: 0.2/0.3",
+            "acc@1=0.1 val_mae@1=0.2 val_rmse@1=0.3",
+        ),
+        (
+            "Epoch 1 val loss/acc/lr: 0.1/0.2/0.3",
+            "val_loss@1=0.1 val_acc@1=0.2 lr@1=0.3",
+        ),
+        (
+            "Epoch 1 (train) loss 0.5 (val) acc 0.4",
+            "loss@1=0.5 val_acc@1=0.4",
+        ),
+        (
+            "Epoch 1 [train] loss 0.5 acc 0.6 [val] loss 0.7 auc 0.4",
+            "loss@1=0.5 acc@1=0.6 val_loss@1=0.7 val_auc@1=0.4",
+        ),
+    ] {
+        assert_eq!(read(line), expected, "{line}");
+    }
+}
