@@ -13,6 +13,7 @@ const MAX_UNCHANGED_ENTRIES: usize = 200;
 /// The files that were modified since `start`.
 ///
 /// Changed directories come first. The others follow by depth, because overwriting a file does not change its directory.
+/// Unchanged hidden ones come last, because most belong to tools.
 pub(super) fn files_since(home: &Path, start: SystemTime, node_directory: &Path) -> Vec<String> {
     let seconds = usize::try_from(start.elapsed().unwrap_or_default().as_secs()).unwrap_or(0);
     let mut budget = (seconds + 1)
@@ -20,16 +21,22 @@ pub(super) fn files_since(home: &Path, start: SystemTime, node_directory: &Path)
         .min(MAX_ENTRIES);
 
     let (mut waiting, mut models) = (VecDeque::from([(home.to_owned(), MAX_ENTRIES)]), Vec::new());
-    while let Some((directory, limit)) = waiting.pop_front().filter(|_| budget > 0) {
+    let mut hidden = VecDeque::new();
+    while budget > 0
+        && let Some((directory, limit)) = waiting.pop_front().or_else(|| hidden.pop_front())
+    {
         let skips_unchanged = directory != home && is_code(&directory);
         // What cannot be read is not named.
         let entries = directory.read_dir().into_iter().flatten().flatten();
         for entry in entries.take(limit.min(budget)) {
             budget -= 1;
             let path = entry.path();
-            if entry.file_name().as_encoded_bytes().starts_with(b".") || path == node_directory {
+            let name = entry.file_name();
+            // A cache is searched by itself.
+            if name == ".git" || name == ".cache" || path == node_directory {
                 continue;
             }
+            let is_hidden = name.as_encoded_bytes().starts_with(b".");
             let is_new = || {
                 entry
                     .metadata()
@@ -39,8 +46,10 @@ pub(super) fn files_since(home: &Path, start: SystemTime, node_directory: &Path)
             let Ok(kind) = entry.file_type() else {
                 continue;
             };
-            if kind.is_file() && is_new() {
+            if kind.is_file() && !is_hidden && is_new() {
                 models.push(path.to_string_lossy().into_owned());
+            } else if kind.is_dir() && is_hidden && !is_new() {
+                hidden.push_back((path, MAX_UNCHANGED_ENTRIES));
             } else if kind.is_dir() && is_new() {
                 waiting.push_front((path, MAX_ENTRIES));
             } else if kind.is_dir() && !skips_unchanged {

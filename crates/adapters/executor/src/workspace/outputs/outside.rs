@@ -376,6 +376,10 @@ impl Selection {
         let mut models = super::home::files_since(home, start, node_directory);
         models.retain(|path| {
             let inside = path.get(home.as_os_str().len()..).unwrap_or_default();
+            // Programs keep their settings and state in hidden directories.
+            if inside.contains("/.") {
+                return may_be_own(inside) && is_surely_model(inside);
+            }
             is_result(path) || may_be_own(inside) && has_model_format(inside)
         });
         self.name_outside(
@@ -442,6 +446,27 @@ pub(super) fn listed(paths: &[String]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn only_own_models_are_named_in_the_hidden_directories_of_a_home() {
+        let home = tempfile::tempdir().unwrap();
+        let files = [
+            (".local/share/app/best.pt", true),
+            (".keras/run1/best.keras", true),
+            (".keras/models/vgg_tf_kernels.h5", false),
+            (".config/editor/model.png", false),
+            (".local/lib/site-packages/a.pth", false),
+        ];
+        for (name, _) in files {
+            let path = home.path().join(name);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, "1").unwrap();
+        }
+        let mut selection = super::Selection::default();
+        selection.name_models_at_home(home.path(), std::time::UNIX_EPOCH, "".as_ref());
+        let said = selection.left_out.concat();
+        assert_eq!(files.map(|(name, _)| (name, said.contains(name))), files);
+    }
+
     #[test]
     fn new_models_and_tables_in_a_real_home_are_named() {
         let home = tempfile::tempdir().unwrap();
