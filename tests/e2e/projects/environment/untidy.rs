@@ -95,6 +95,56 @@ fn packages_that_break_each_others_requirements_are_installed_as_they_are() {
     assert!(log.contains("got 1.0"), "{log}");
 }
 
+#[test]
+fn pip_in_a_job_is_that_of_its_environment() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let (node, place) = (builder(&lab, &index), lab.path().join("venv"));
+    let path = environment(&index, &place);
+    index.offer("wheel", "1.0");
+    install(&place, &["--index-url", &index.url, "wheel"]);
+    let script = "set -e\npip install --no-index -r requirements.txt\npython show.py\n\
+        pip3 freeze | xargs echo first\npython -m pip freeze | xargs echo second";
+    let code = format!("import wheel\n{SHOW}");
+    let files = [
+        ("requirements.txt", "tiny\nwheel"),
+        ("show.py", &code),
+        ("run.sh", script),
+    ];
+
+    let job = ran(
+        &node,
+        &checkout(&lab, &files),
+        "sh run.sh",
+        &[("PATH", &path)],
+    );
+
+    for form in ["first", "second"] {
+        let frozen = format!("{form} extra==1.0 tiny==1.0");
+        assert!(job.log.contains(&frozen), "{}", job.log);
+    }
+}
+
+#[test]
+fn a_constraint_on_one_requirement_leaves_the_other_versions() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let path = environment(&index, &lab.path().join("venv"));
+    for required in ["tiny", "tiny>=1"] {
+        let requirements = format!("{required}\nextra\n-c c.txt");
+        let files = [
+            ("requirements.txt", requirements.as_str()),
+            ("c.txt", "tiny>=2"),
+            ("show.py", SHOW),
+        ];
+        let root = checkout(&lab, &files);
+        let job = ran(&node, &root, "python show.py", &[("PATH", &path)]);
+        assert!(job.log.contains("got 2.0 1.0"), "{}", job.log);
+        assert!(job.said.contains("has tiny 1.0"), "{}", job.said);
+    }
+}
+
 /// Replaces the wheel of `legacy` with a source archive whose build fails with setuptools 82, as those that import `pkg_resources` do.
 const MAKE_LEGACY: &str = r#"
 import os, pathlib, shutil, sys

@@ -15,6 +15,7 @@ use crate::os::durable_file;
 const PROJECT_DEPENDENCIES: &str = "import sys, tomllib; project = tomllib.load(open(sys.argv[1], 'rb')).get('project', {}); open(sys.argv[2], 'w').write('\\n'.join(project.get('dependencies', [])) + '\\n')";
 const PACKAGES: &str = include_str!("list_packages.py");
 const INSTALL: &str = include_str!("install.py");
+const ADD_PIP: &str = include_str!("add_pip.py");
 const COPY_TREE: &str = "import shutil, sys; shutil.copytree(*sys.argv[1:])";
 /// The file with the packages.
 const PACKAGES_FILE: &str = "packages";
@@ -113,6 +114,10 @@ pub(super) fn steps(
         list = conda::if_python(list);
     }
     steps.push(list);
+    // It is none of the listed packages. The environment of a uv project has no pip in a checkout either.
+    if matches!(builder, Builder::Uv(_)) && spec.kind != EnvironmentKind::UvLock {
+        steps.push(words(&[&places.interpreter(), "-I", "-c", ADD_PIP]));
+    }
     Ok(steps)
 }
 
@@ -327,7 +332,7 @@ fn all_hashed(spec: &EnvironmentSpecV1) -> bool {
     !files.is_empty() && files.iter().all(|file| hashed(&file.content))
 }
 
-/// The packages as the last step wrote them; none where it had no Python to ask.
+/// The packages as the build listed them; none where it had no Python to ask.
 pub(super) fn read_packages(places: &Places) -> io::Result<Vec<(String, String)>> {
     let written = durable_file::read_of_others(&places.scratch, PACKAGES_FILE, MAX_PACKAGES_BYTES)?;
     let pair = |line: &str| {

@@ -254,7 +254,9 @@ fn choose(
             .or_else(used);
     }
     (declared.warnings).extend(warnings::added_warning(live, needs, &absent, &files));
-    let combine = |own| combination(&declared, own, &conflicts, absent.is_empty());
+    // The list of the environment leaves out pip.
+    let has_all = absent.is_empty() && !requirements.contains_key("pip");
+    let combine = |own| combination(&declared, own, &conflicts, has_all);
     let named = live::describe_named(live, root, |name| requirements.contains_key(name));
     combine(&own)
         .or_else(combine(&used))

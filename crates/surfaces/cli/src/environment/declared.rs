@@ -74,12 +74,15 @@ pub(super) fn requirements_of(spec: &EnvironmentSpecV1, python: &str) -> BTreeMa
         let is_repeated =
             wanted.starts_with("==") && *first_pins.entry(name.clone()).or_insert(wanted) != wanted;
         // Other markers, or the several versions of a lock, may be for other machines.
-        let wanted = if wanted.contains(';') || is_repeated {
-            ""
-        } else {
-            wanted
-        };
-        requirements.insert(name, wanted.to_owned());
+        let known: &mut String = requirements.entry(name).or_default();
+        let is_exact = |text: &str| text.starts_with("==") || text.starts_with('@');
+        if wanted.contains(';') || is_repeated {
+            known.clear();
+        } else if known.is_empty() || is_exact(wanted) {
+            wanted.clone_into(known);
+        } else if !wanted.is_empty() && !is_exact(known) {
+            known.extend([",", wanted]);
+        }
     }
     requirements
 }

@@ -22,8 +22,8 @@ use super::{Found, problem};
 use crate::error::Error;
 
 const QUESTION: &str = include_str!("installed.py");
-/// Tools that an environment has anyway.
-const TOOLS: [&str; 3] = ["pip", "uv", "wheel"];
+/// Tools that the node provides.
+const TOOLS: [&str; 2] = ["pip", "uv"];
 /// Where `PyTorch` has an index for each version of CUDA, of `ROCm`, and for processors alone.
 const PYTORCH: &str = "https://download.pytorch.org/whl";
 /// Local packages that the code does not import are submitted only up to this size.
