@@ -166,7 +166,7 @@ pub(super) fn selected_outputs(
         .map(|(_, home)| Path::new(home));
     let node_directory = directory.root.ancestors().nth(2).unwrap_or(&directory.root);
     let home = home
-        .filter(|_| plan.cache.is_none() && !plan.baseline.is_empty())
+        .filter(|_| plan.cache.is_none())
         .map(|home| (home, node_directory));
     let added = data::added(directory);
     let elsewhere = Some(outputs::Elsewhere {

@@ -372,6 +372,11 @@ impl Selection {
             let has_word = words.any(|word| name.contains(word)) || name.ends_with(".png");
             is_surely_model(path) || is_table(path) || has_word && is_named_like_result(name)
         };
+        let is_in_new_directory = |path: &str| {
+            let directory = Path::new(directory_of(path));
+            let created = directory.metadata().and_then(|found| found.created());
+            directory != home && created.is_ok_and(|time| time >= start)
+        };
         let mut has_model_format = content_test((home, ""), is_serialized);
         let mut models = super::home::files_since(home, start, node_directory);
         models.retain(|path| {
@@ -380,11 +385,12 @@ impl Selection {
             if inside.contains("/.") {
                 return may_be_own(inside) && is_surely_model(inside);
             }
-            is_result(path) || may_be_own(inside) && has_model_format(inside)
+            is_result(path)
+                || may_be_own(inside) && (is_in_new_directory(path) || has_model_format(inside))
         });
         self.name_outside(
             &models,
-            "written to the home directory while it ran, and still on its node",
+            "written to the home directory while it ran, by it or another program, and still on its node",
             BELOW_START,
         );
     }
@@ -476,8 +482,10 @@ mod tests {
             ("metrics.json", "1"),
             ("a.json", r#"{"learner":{"attributes":{}"#),
             ("a.txt", "tree\nversion=v4\n"),
+            ("new/samples.de", "1"),
             ("notes.txt", "tree"),
         ];
+        std::fs::create_dir(home.path().join("new")).unwrap();
         for (name, text) in files {
             std::fs::write(home.path().join(name), text).unwrap();
         }
@@ -485,7 +493,7 @@ mod tests {
         selection.name_models_at_home(home.path(), std::time::UNIX_EPOCH, "".as_ref());
         assert_eq!(
             files.map(|(name, _)| selection.left_out[0].contains(name)),
-            [true, true, true, true, true, false]
+            [true, true, true, true, true, true, false]
         );
     }
 }
