@@ -395,7 +395,7 @@ pub(super) fn variable_warnings(names: &BTreeSet<String>) -> Vec<String> {
         let options = Vec::from_iter(names.iter().map(|name| format!("{option} {name}"))).join(" ");
         let names = Vec::from_iter(names.into_iter().cloned()).join(", ");
         (!names.is_empty()).then(|| {
-            format!("the code reads {names}, which only your shell has: {first}add `{options}`")
+            format!("the code or a library reads {names}, which only your shell has: {first}add `{options}`")
         })
     };
     [
