@@ -126,6 +126,24 @@ fn pip_in_a_job_is_that_of_its_environment() {
 }
 
 #[test]
+fn a_package_that_a_job_installs_stays_its_own() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let path = environment(&index, &lab.path().join("venv"));
+    let script = format!(
+        "python -c 'import other' || echo absent\npip install -q --index-url {} other\n\
+        python -c 'import other; print(\"got\", other.version)'",
+        index.url
+    );
+    let root = checkout(&lab, &[("requirements.txt", "tiny"), ("run.sh", &script)]);
+    for _ in 0..2 {
+        let log = ran(&node, &root, "sh run.sh", &[("PATH", &path)]).log;
+        assert!(log.contains("absent") && log.contains("got 1.0"), "{log}");
+    }
+}
+
+#[test]
 fn a_constraint_on_one_requirement_leaves_the_other_versions() {
     let lab = Lab::new();
     let index = Index::new(&lab);

@@ -1,6 +1,6 @@
 """Gives an environment that uv created the pip of its Python, so that a job's `pip` does not describe the node's packages.
 
-pip runs from its wheel, which needs neither an index nor time to install.
+pip runs from an archive, which needs neither an index nor time to install. It has no metadata, so no list of packages has it.
 """
 
 from __future__ import annotations
@@ -9,9 +9,18 @@ import importlib.util
 import shutil
 import sys
 import sysconfig
+import zipfile
 from pathlib import Path
 
-LAUNCHER = '#!/bin/sh\nexec "${0%/*}/python" -m pip "$@"\n'
+# The environment is shared, so what a job installs goes into the prefix of its attempt.
+LAUNCHER = """#!/bin/sh
+case " $* " in
+*" --target"* | *" -t"* | *" --user "*) ;;
+*) export PIP_PREFIX="${PIP_PREFIX:-${MUSTER_PROJECT_PREFIX-}}" ;;
+esac
+exec "${0%/*}/python" -m pip "$@"
+"""
+HOOK = "import os, site; prefix = os.environ.get('MUSTER_PROJECT_PREFIX'); prefix and site.addsitedir(prefix + '/{}')\n"
 
 
 def copy_pip(place: Path) -> Path | None:
@@ -19,8 +28,12 @@ def copy_pip(place: Path) -> Path | None:
     bundled = Path(sysconfig.get_path("stdlib"), "ensurepip", "_bundled")
     for directory in (bundled, Path(sysconfig.get_config_var("WHEEL_PKG_DIR") or "/usr/share/python-wheels")):
         for wheel in directory.glob("pip-*.whl"):
-            place.mkdir()
-            return Path(shutil.copy(wheel, place))
+            archive = place.with_suffix(".zip")
+            with zipfile.ZipFile(wheel) as source, zipfile.ZipFile(archive, "w") as copy:
+                for name in source.namelist():
+                    if name.startswith("pip/"):
+                        copy.writestr(name, source.read(name))
+            return archive
     package = Path(sys.base_prefix, "lib/python3/dist-packages/pip")
     if package.is_dir():
         shutil.copytree(package, place / "pip")
@@ -34,7 +47,9 @@ def main() -> None:
     entry = copy_pip(Path(sys.prefix, "muster-pip"))
     if entry is None:
         return
-    Path(sysconfig.get_path("purelib"), "muster-pip.pth").write_text(f"{entry}\n", encoding="utf-8")
+    site = Path(sysconfig.get_path("purelib"))
+    hook = "" if (site / "muster-project.pth").exists() else HOOK.format(site.relative_to(sys.prefix))
+    (site / "muster-pip.pth").write_text(f"{entry}\n{hook}", encoding="utf-8")
     for name in ("pip", "pip3", f"pip3.{sys.version_info[1]}"):
         launcher = Path(sysconfig.get_path("scripts"), name)
         launcher.write_text(LAUNCHER, encoding="utf-8")

@@ -17,7 +17,7 @@ use crate::os::accounts::{give, make_passable};
 use crate::os::durable_file;
 use crate::os::remove_tree::remove_tree;
 
-/// Read by the `.pth` file that `local_packages.py` adds to the shared environment.
+/// Read by the `.pth` files that `local_packages.py` and `add_pip.py` add to the shared environment.
 pub(crate) const PREFIX_VARIABLE: &str = "MUSTER_PROJECT_PREFIX";
 /// Makes setuptools rebuild everything. The working tree lacks the modification times of the checkout, so a stale `build/`
 /// could look newer than its source.

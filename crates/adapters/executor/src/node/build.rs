@@ -50,7 +50,7 @@ pub(super) struct Packages {
     uv_wrapper: Option<String>,
     /// Where the job sees the `uv.lock` that the environment was built from.
     uv_lock_directory: Option<String>,
-    /// Where the packages of the attempt's own code are installed.
+    /// Where the packages of the attempt's own code are installed, and those that it installs with `pip`.
     project: Option<String>,
     /// Where the command imports from besides, absolute.
     import_paths: Vec<String>,
@@ -175,8 +175,9 @@ pub(super) async fn workspace_and_packages(
             let read = move || Activation::read(&path).map_err(PrepareError::Directory);
             packages.activation = blocking(read).await?;
         }
+        let paths = workspace.project_paths(&attempt.directory);
+        packages.project = Some(text(&paths.prefix));
         if has_project(spec) {
-            let paths = workspace.project_paths(&attempt.directory);
             let given = start.wanted.spec.filled_variables();
             let install = async {
                 environments
@@ -187,7 +188,6 @@ pub(super) async fn workspace_and_packages(
             if unless_stopped(shared, attempt, requests, install).await? {
                 packages.import_paths.clear();
             }
-            packages.project = Some(text(&paths.prefix));
         }
         Ok((workspace, Some(packages)))
     };
