@@ -93,7 +93,7 @@ fn adds_packages(runtime: &str) {
     assert_eq!([ids[0].1, ids[1].1], [true, false]);
     let packages = node.muster(&["show", &ids[1].0, "--packages"]).success();
     assert!(
-        packages.contains("tiny==1.0") && !packages.contains("base"),
+        packages.contains("tiny==1.0") && !packages.contains("base=="),
         "{packages}"
     );
 }

@@ -441,7 +441,7 @@ echo 1,0.125 >> runs/history.csv; true >> runs/old/log.csv; true";
     let job = ran(&node, &root, "--include runs sh train.sh", &[]);
     assert_eq!(points(&node, &[&job.id, "dice"]), "1=0.5 2=0.75");
     let all = node.muster(&["metrics", &job.id]).success();
-    assert!(!all.contains("acc"), "{all}");
+    assert!(!all.replace(&job.id, "").contains("acc"), "{all}");
     assert_eq!(points(&node, &[&job.id, "loss"]), "1=0.125");
     let notes = node.muster(&["logs", &job.id]).err;
     assert!(!notes.contains("log.csv"), "{notes}");

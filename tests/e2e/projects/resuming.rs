@@ -120,7 +120,7 @@ fn an_output_may_be_above_the_start_directory() {
         .id;
         let list = node.muster(&["get", &id, "--list"]).success();
         assert!(
-            list.contains(" @root/log/1.pt") && !list.contains("csv"),
+            list.contains(" @root/log/1.pt") && !list.contains(".csv"),
             "{list}"
         );
         assert_eq!(
