@@ -86,7 +86,7 @@ fn pairs_of(found: &Captures<'_>) -> Option<String> {
     let paired = match lists(is_split) && count(is_result) == 1 {
         true => by_splits(names, &values),
         false if names.contains(['(', '[']) && names_its_kind(&items) => None,
-        false => by_names(&items, &values),
+        false => by_names(&items, &values, written.contains('/')),
     };
     Some(paired.map_or(unreadable, |pairs| pairs + next_word.unwrap_or_default()))
 }
@@ -126,11 +126,12 @@ fn by_splits(names: &str, values: &[&str]) -> Option<String> {
 }
 
 /// The last items name the values. Any before them describe the line.
-fn by_names(items: &[&str], values: &[&str]) -> Option<String> {
+fn by_names(items: &[&str], values: &[&str], has_slashes: bool) -> Option<String> {
     let (before, names) = items.split_at(items.len().checked_sub(values.len())?);
     let pairs = names.iter().zip(values);
-    // In `best rmse/mae` and `val loss/acc`, the first word describes both.
-    let (start, _) = names.first()?.rsplit_once([' ', '_']).unwrap_or_default();
+    // In `best rmse/mae` and `val loss/acc`, the first word describes both. In `val_acc, loss`, it does not.
+    let is_gap = |letter| letter == ' ' || letter == '_' && has_slashes;
+    let (start, _) = names.first()?.rsplit_once(is_gap).unwrap_or_default();
     let is_shared = |word: &&str| is_split(word) || is_among(word, "best final last");
     let shared = String::from_iter(parts(start).filter(is_shared).flat_map(|word| [word, " "]));
     let pairs = pairs.map(|(name, value)| {

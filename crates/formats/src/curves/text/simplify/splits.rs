@@ -32,8 +32,12 @@ fn with_leading_labels(line: &str) -> Cow<'_, str> {
             r"(?-u)(^|[ \t*>-])\((train(?:ing)?|val|valid|validation|test|eval|dev)\)(?::| |$|([a-z]))",
         )
     });
+    let has_final_label = || {
+        let last = LABEL.find_iter(line).last();
+        last.is_some_and(|last| line[last.end()..].trim().is_empty() && parts(line).any(is_result))
+    };
     match LABEL.find(line) {
-        Some(first) if !parts(&line[..first.start()]).any(is_result) => {
+        Some(first) if !parts(&line[..first.start()]).any(is_result) && !has_final_label() => {
             LABEL.replace_all(line, "$1$2: $3")
         }
         _ => line.into(),

@@ -325,6 +325,18 @@ fn a_split_describes_the_names_that_follow_it() {
             "acc@1=0.1 val_mae@1=0.2 val_rmse@1=0.3",
         ),
         (
+            "Epoch 1 val_acc, loss: 0.1, 0.2",
+            "val_acc@1=0.1 loss@1=0.2",
+        ),
+        (
+            "Epoch 1 val_acc/loss: 0.1/0.2 best_f1, acc: 0.3, 0.4",
+            "val_acc@1=0.1 val_loss@1=0.2 best_f1@1=0.3 acc@1=0.4",
+        ),
+        (
+            "Epoch 1 (train) loss 0.5 acc 0.6 (val) acc 0.7 (test)",
+            "loss@1=0.5 acc@1=0.6 test_acc@1=0.7",
+        ),
+        (
             "Epoch 1 val loss/acc/lr: 0.1/0.2/0.3",
             "val_loss@1=0.1 val_acc@1=0.2 lr@1=0.3",
         ),
