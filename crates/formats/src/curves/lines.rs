@@ -163,7 +163,8 @@ impl LineMetrics {
             && !self.text.columns.is_open()
             && !self.overwritten.counts_epochs
             && !is_lone_counter(line)
-            && !names::may_have_result(line);
+            && !names::may_have_result(line)
+            && !names::may_have_unknown_result(line);
         if is_plain {
             self.unnamed.see(line);
             self.redrawn[usize::from(is_stdout)].clear();

@@ -36,7 +36,7 @@ use self::values::{Reported, values_in};
 use super::boxes::{Boxes, Read};
 use super::columns::{Columns, Row};
 use super::names::{
-    has_named_fraction, is_among, is_evaluation, is_split, may_have_result, parts, split_field,
+    is_among, is_evaluation, is_split, may_have_result, may_have_unknown_result, parts, split_field,
 };
 use super::series::Curves;
 use super::steps::{Phase, Position, Steps};
@@ -239,7 +239,7 @@ impl TextCurves {
         let lower = announcements::translated(normalized(&prefix::separated(line)));
         self.read_lone_counter(&lower);
         let may_have_result = may_have_result(lower.as_bytes());
-        if !may_have_result && !has_named_fraction(lower.as_bytes()) {
+        if !may_have_result && !may_have_unknown_result(lower.as_bytes()) {
             return Vec::new();
         }
         if !may_have_result {

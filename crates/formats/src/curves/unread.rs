@@ -4,6 +4,7 @@
 //! phrasing that they misread, since the real value is then left over.
 
 mod pending;
+mod ratios;
 mod remarks;
 
 use std::collections::{BTreeSet, HashMap};
@@ -13,7 +14,7 @@ use regex::Regex;
 
 use super::names::{
     ends_in_result, has_named_fraction, is_among, is_evaluation, is_result, is_setting, is_split,
-    parts,
+    may_have_unknown_result, parts,
 };
 use super::text::{MAX_COUNTED_LINE_BYTES, compiled, normalized, without_other_numbers};
 
@@ -87,6 +88,7 @@ pub(super) struct Unread {
     pub(super) has_results: bool,
     has_rounded: bool,
     has_unclear_row: bool,
+    ratios: ratios::Ratios,
     pub(super) remarks: remarks::Remarks,
     pub(super) pending: pending::Pending,
     pub(super) warnings: Vec<String>,
@@ -148,7 +150,7 @@ impl Unread {
         let has_split = plain.split('|').take(3).flat_map(parts).any(is_split);
         let has_result = parts(&plain).any(|part| is_result(part) || part == "correct");
         let is_of_results = has_counter || !used.is_empty() || has_split || has_result;
-        if !is_of_results && !has_named_fraction(plain.as_bytes()) {
+        if !is_of_results && !may_have_unknown_result(plain.as_bytes()) {
             return;
         }
         let (shape, unused) = scan(&plain, used, has_counter);
@@ -164,7 +166,13 @@ impl Unread {
                 Vec::from_iter(fractions.flat_map(|one| one.text.parse())),
             );
         }
-        if unused.is_empty() || self.reported.contains(&shape) {
+        if self.reported.contains(&shape) {
+            return;
+        }
+        if unused.is_empty() {
+            if let Some(count) = self.ratios.result_in(&plain, used) {
+                self.report(shape, line, &[count], used);
+            }
             return;
         }
 
@@ -441,6 +449,9 @@ mod tests {
         let mut metrics = LineMetrics::default();
         for number in ["1", "2"] {
             for text in form.replace('N', number).lines() {
+                if metrics.skips(text.as_bytes(), true, 0) {
+                    continue;
+                }
                 metrics.read(Line {
                     text,
                     is_stdout: true,
@@ -469,6 +480,12 @@ mod tests {
         ),
         ("Got 91N / 1000 correct (91.N0)", "91.20"),
         ("Epoch N loss-0.9", "0.9"),
+        ("Epoch N : 9N / 500", "92"),
+        ("Epoch N loss 0.5\nTest: 900N / 10000", "9002"),
+        ("Epoch N loss 0.5 correct 9N of 100", "92"),
+        ("Epoch N loss 0.5\nsolved 9N out of 100", "92"),
+        ("-- Generation N --\n  Max 8N.0", "82.0"),
+        ("agreement 0.N1 with the raters", "0.21"),
         ("Loss, mean of the last 100 steps: 2.4N", "2.42"),
         ("Accuracy for k=N: 44.3N% (+-3.5%)", "44.32"),
         ("K@5:0.N1 K@10:0.N3", "0.21, 0.23"),
@@ -586,6 +603,10 @@ mod tests {
             "epoch N loss 0.5, 1N.5 samples_per_second",
             "loss 0.5\n  (drop): Dropout(p=0.N, inplace=False)",
             "Epoch[N] Time cost=1N.5",
+            "Epoch 1 loss 0.5\nTest: [N00/500]",
+            "Epoch 1 loss 0.5\nEvaluating N0 of 100",
+            "Epoch 9N / 100\nstep 10N of 500",
+            "Python 3.11 with torch 2.1, took 1.N s",
             "Class mAP50): 100%|###|",
         ] {
             assert_eq!(warnings(form), [""; 0], "{form}");
