@@ -144,6 +144,21 @@ fn a_package_that_a_job_installs_stays_its_own() {
 }
 
 #[test]
+fn a_version_that_a_job_installs_hides_that_of_its_environment() {
+    let lab = Lab::new();
+    let index = Index::new(&lab);
+    let node = builder(&lab, &index);
+    let path = environment(&index, &lab.path().join("venv"));
+    let script = format!(
+        "pip install -q --index-url {} --ignore-installed tiny==2.0\npython show.py",
+        index.url
+    );
+    let root = checkout(&lab, &[("show.py", SHOW), ("run.sh", &script)]);
+    let log = ran(&node, &root, "sh run.sh", &[("PATH", &path)]).log;
+    assert!(log.contains("got 2.0 1.0"), "{log}");
+}
+
+#[test]
 fn a_constraint_on_one_requirement_leaves_the_other_versions() {
     let lab = Lab::new();
     let index = Index::new(&lab);

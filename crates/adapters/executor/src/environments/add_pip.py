@@ -20,7 +20,12 @@ case " $* " in
 esac
 exec "${0%/*}/python" -m pip "$@"
 """
-HOOK = "import os, site; prefix = os.environ.get('MUSTER_PROJECT_PREFIX'); prefix and site.addsitedir(prefix + '/{}')\n"
+# That prefix comes directly before the packages of the environment.
+HOOK = (
+    "import os, site, sys; prefix = os.environ.get('MUSTER_PROJECT_PREFIX'); own = '%s/{0}' % prefix; "
+    "shared = os.path.join(sys.prefix, '{0}'); at = sys.path.index(shared) if shared in sys.path else len(sys.path); "
+    "prefix and own not in sys.path and (sys.path.insert(at, own), site.addsitedir(own))\n"
+)
 
 
 def copy_pip(place: Path) -> Path | None:
@@ -48,7 +53,7 @@ def main() -> None:
     if entry is None:
         return
     site = Path(sysconfig.get_path("purelib"))
-    hook = "" if (site / "muster-project.pth").exists() else HOOK.format(site.relative_to(sys.prefix))
+    hook = HOOK.format(site.relative_to(sys.prefix))
     (site / "muster-pip.pth").write_text(f"{entry}\n{hook}", encoding="utf-8")
     for name in ("pip", "pip3", f"pip3.{sys.version_info[1]}"):
         launcher = Path(sysconfig.get_path("scripts"), name)
