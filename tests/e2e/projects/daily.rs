@@ -562,6 +562,20 @@ fn verify_pairs_a_model_with_a_short_id_only_if_it_is_the_same() {
 }
 
 #[test]
+fn verify_fails_on_other_predictions_in_a_text_file_but_not_on_another_duration() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "echo step 1 loss 0.5; n=$(echo $MUSTER_EXPERIMENT_ID | cksum | cut -c2-7)\n\
+        echo $1 0.$n >predictions.txt";
+    let root = checkout(&lab, &[("t.sh", script)]);
+    for (line, code) in [("sh t.sh elapsed", 0), ("sh t.sh cat", 3)] {
+        let mut command = node.client(&["verify", &ran(&node, &root, line, &[]).id]);
+        let report = super::run(command.current_dir(lab.path()), "muster verify");
+        assert_eq!(report.code, code, "{report:?}");
+    }
+}
+
+#[test]
 fn a_name_wins_over_the_prefix_of_a_sweeps_id_and_a_sweep_is_called_one() {
     let lab = Lab::new();
     let node = lab.one();

@@ -8,6 +8,7 @@ mod judge;
 mod media;
 mod results;
 mod tables;
+mod texts;
 
 use std::collections::BTreeSet;
 

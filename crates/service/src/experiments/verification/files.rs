@@ -12,7 +12,7 @@ use types::ExperimentSpec;
 
 use super::judge::{DIFFERENT, IN_FILE, Key, LEFT_OUT, Points};
 use super::results::Results;
-use super::tables;
+use super::{tables, texts};
 use crate::error::{ErrorKind, ServiceError};
 use crate::handle::Handle;
 use crate::views::outputs::holds;
@@ -24,7 +24,7 @@ type Files = BTreeMap<Key, String>;
 const MAX_TABLE_BYTES: u64 = 4 << 20;
 
 impl Handle {
-    /// Judges the JSON and CSV files that differ by their values, except for checkpoints and `metrics.csv`.
+    /// Judges the JSON, CSV and result files that differ by their values, except for checkpoints and `metrics.csv`.
     pub(super) async fn compare_tables(
         &self,
         spec: &ExperimentSpec,
@@ -44,6 +44,7 @@ impl Handle {
             let is_checkpoint =
                 !checkpoint.is_empty() && Path::new(&output.path).starts_with(checkpoint);
             let is_left_out = output.verdict == LEFT_OUT;
+            let is_text = is_left_out && texts::is_result(&output.path);
             // With steps, its values are compared as metrics, with their tolerances.
             let is_log = |text: &str| {
                 let has_steps =
@@ -51,13 +52,14 @@ impl Handle {
                 is_left_out && Path::new(&output.path).ends_with("metrics.csv") && has_steps()
             };
             if ![DIFFERENT, LEFT_OUT].contains(&output.verdict.as_str())
-                || !tables::is_readable(&output.path)
+                || !is_text && !tables::is_readable(&output.path)
                 || is_left_out && is_checkpoint
             {
                 continue;
             }
             let verdict = match (read(&output.original).await?, read(&output.repeat).await?) {
                 (Some(original), _) if is_log(&original) => None,
+                (Some(original), Some(repeat)) if is_text => texts::verdict(&original, &repeat),
                 (Some(original), Some(repeat)) => tables::verdict(&output.path, &original, &repeat),
                 // It is missing or too large, so nothing shows that only its times differ.
                 _ => Some(DIFFERENT),
