@@ -68,6 +68,46 @@ fn results_in_shared_memory_get_a_warning() {
 }
 
 #[test]
+fn results_at_an_absolute_path_of_the_node_get_a_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    std::fs::write(scratch.path().join("old.pt"), "1").unwrap();
+    let (place, home) = (scratch.path().to_str().unwrap(), lab.path().join("parent"));
+    for (name, line, is_warned) in [
+        ("a.py", "torch.save(model, '@/old.pt')", true),
+        ("a.py", "open(f'@/{seed}.txt', 'w')", true),
+        ("a.py", "add('--out_dir', default='@/a/b')", true),
+        ("a.sh", "python a.py --save-dir=@ --data data", true),
+        ("a.sh", "python a.py > @/a.txt", true),
+        ("a.yaml", "checkpoint_dir: @", true),
+        ("a.py", "torch.load('@/old.pt'); open('@/old.pt')", false),
+        (
+            "a.py",
+            "train(data='@', output='runs', cache_dir='@')",
+            false,
+        ),
+        ("a.py", "out = root + '@'", false),
+        (
+            "a.py",
+            "add('--out_dir', default='/home/absent/runs')",
+            false,
+        ),
+        (
+            "a.sh",
+            "python a.py --ckpt @/old.pt --data @ --out runs",
+            false,
+        ),
+        ("a.sh", "export DATA=@; python a.py 2> /dev/null", false),
+    ] {
+        let root = checkout(&lab, &[(name, &line.replace('@', place))]);
+        let variables = [("HOME", home.to_str().unwrap())];
+        let said = ran(&node, &root, &format!("echo {name}"), &variables).said;
+        assert_eq!(said.contains("is not kept"), is_warned, "{line}: {said}");
+    }
+}
+
+#[test]
 fn a_pytorch_file_in_tmp_is_kept_whatever_its_name() {
     let lab = Lab::new();
     let node = lab.one();

@@ -20,6 +20,7 @@ mod languages;
 mod libraries;
 mod lines;
 mod manifests;
+mod node_outputs;
 mod omitted;
 mod paths;
 mod patterns;
@@ -245,6 +246,7 @@ impl<'a> Scan<'a> {
         warnings.extend(self.alias_warning(&request.command));
         warnings.extend(self.checkout_path_warning());
         warnings.extend(self.shared_memory_warning(&request.command));
+        warnings.extend(self.node_output_warning(request));
         warnings
     }
 

@@ -22,7 +22,7 @@ pub(in super::super) fn private_directory_of(path: &Path) -> Option<&'static str
 }
 
 /// The path that starts `text`, with the literals that are joined to it, and up to any placeholder.
-fn leading_path(text: &str) -> PathBuf {
+pub(super) fn leading_path(text: &str) -> PathBuf {
     let ends_word = |letter: char| letter.is_whitespace() || "\"',;:)]}|&<>".contains(letter);
     let quoted = text
         .split(['"', '\''])

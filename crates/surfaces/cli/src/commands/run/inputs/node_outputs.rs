@@ -1,0 +1,96 @@
+//! Results that the code writes to an absolute path, such as `/scratch`. The node does not search there.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use api::SubmitRequest;
+
+use super::absolute::expanded;
+use super::lines::{context_of, has_output_word, is_loaded};
+use super::source::{extension, source_of};
+use super::temporary::leading_path;
+use super::{MAX_NAMED, Scan};
+
+/// They hold no results, or the node searches them.
+const OTHER_PLACES: &str = "/bin /dev /etc /lib /proc /run /sbin /sys /tmp /usr /var/tmp";
+/// They mark an output that is no result.
+const SCRATCH_WORDS: [&str; 5] = ["cache", "tmp", "temp", "remove", "rmtree"];
+/// Unlike `checkpoint`, they show that an existing file is written.
+const WRITING_WORDS: [&str; 7] = ["save", "dump", "out", "open(", ".to_", "write", "log"];
+
+/// The absolute paths that a line writes to. Outside Python, only the word before a path describes it.
+fn outputs_in(line: &str, is_python: bool) -> Vec<PathBuf> {
+    let mut outputs = Vec::new();
+    for (at, _) in line.match_indices('/') {
+        let before = &line[..at];
+        let start = before.trim_end_matches(['"', '\'', 'f']).trim_end();
+        let is_joined = start.ends_with('+') || is_python && !before.ends_with(['"', '\'']);
+        if is_joined || !before.ends_with([' ', '=', '>', '"', '\'']) {
+            continue;
+        }
+        let path = leading_path(&line[at..]);
+        let name = path.to_string_lossy();
+        let context = match is_python {
+            true => context_of(line, &name).replace(&*name, ""),
+            false if start.ends_with('>') => "out".to_owned(),
+            false => start.rsplit(' ').next().unwrap_or_default().to_owned(),
+        };
+        let context = context.to_lowercase();
+        let has = |words: &[&str]| words.iter().any(|word| context.contains(word));
+        if has_output_word(&context)
+            && !has(&SCRATCH_WORDS)
+            && !is_loaded(&path, &name, &context)
+            && (!path.is_file() || has(&WRITING_WORDS))
+        {
+            outputs.push(path);
+        }
+    }
+    outputs
+}
+
+/// False for the paths of another machine, which a repository often has as defaults.
+fn is_writable(path: &Path) -> bool {
+    let existing = path.ancestors().find(|place| place.exists());
+    existing.is_some_and(|place| {
+        place.components().count() > 1 + usize::from(place == Path::new("/home"))
+            && rustix::fs::access(place, rustix::fs::Access::WRITE_OK).is_ok()
+    })
+}
+
+impl Scan<'_> {
+    pub(super) fn node_output_warning(&self, request: &SubmitRequest) -> Option<String> {
+        let options = request.command.windows(2).map(|pair| pair.join(" "));
+        let settings = request.parameters.iter().chain(&request.variables);
+        let settings = settings.map(|(name, value)| format!("{name}={value}"));
+        let mut paths = BTreeSet::from_iter(
+            (options.chain(settings)).flat_map(|line| outputs_in(&line, false)),
+        );
+        for file in &self.files {
+            let is_python = ["py", "ipynb"].contains(&extension(file));
+            let text = source_of(file).1;
+            let lines = text.lines().filter(|line| !line.trim().starts_with('#'));
+            paths.extend(lines.flat_map(|line| outputs_in(&expanded(line), is_python)));
+        }
+
+        let home = std::env::var("HOME").unwrap_or_default();
+        let mounts = request.mounts.iter().flat_map(|mount| mount.split(':'));
+        let known = OTHER_PLACES.split(' ').chain(mounts);
+        let known = Vec::from_iter(known.chain([&*home, &request.checkpoint_directory]));
+        paths.retain(|path| {
+            let is_within = |place: &&str| place.len() > 1 && path.starts_with(place);
+            !known.iter().any(is_within) && !path.starts_with(&self.code.root) && is_writable(path)
+        });
+        let names = Vec::from_iter(
+            paths
+                .iter()
+                .take(MAX_NAMED)
+                .map(|path| path.to_string_lossy()),
+        );
+        (!names.is_empty()).then(|| {
+            format!(
+                "what the job writes to {} stays on its node and is not kept; save results below the working directory",
+                names.join(", ")
+            )
+        })
+    }
+}
