@@ -203,12 +203,16 @@ fn logs_of_another_run_that_a_job_moves_or_copies_are_not_its_own() {
 fn the_log_warns_of_steps_that_start_over_within_an_attempt() {
     let lab = Lab::new();
     let node = lab.one();
-    for (steps, warns) in [("0 0 1 2 1", false), ("0 1 0", true)] {
+    for (steps, warns) in [
+        ("0 0 1 40", false),
+        ("25 40 25", true),
+        ("10 40 25 50", true),
+    ] {
         let script = format!("for step in {steps}; do echo metric: loss=1 step=$step; done");
         let id = node.submit(&["--", "sh", "-c", &script]);
         node.wait_end(&id);
         let log = node.muster(&["logs", &id]).err;
-        assert_eq!(log.contains("at step 0 again after step 1"), warns, "{log}");
+        assert_eq!(log.contains("at step 25 after step 40"), warns, "{log}");
     }
 }
 

@@ -28,7 +28,7 @@ use self::gaps::Gaps;
 use self::groups::{Repeats, grouped_values};
 use self::rows::{Format, Row};
 use super::json;
-use super::names::{is_result, is_setting, is_split};
+use super::names::{is_result, is_split};
 use super::series::continues;
 use super::steps::{INVERTED, Position, Steps};
 use crate::events::Scalar;
@@ -376,15 +376,10 @@ impl Reader {
                 curve.number += 1;
             }
         }
-        let is_setting = ["lr", "learning_rate"].contains(&&*name) || is_setting(&name);
-        if is_setting
-            && step < curve.last_step
-            && step != curve.first_step
-            && self.earlier.is_empty()
-        {
+        if step < curve.last_step && step != curve.first_step && self.earlier.is_empty() {
             let fault = || {
                 format!(
-                    "its steps go back in line {line}; if its rows are different models, their curves mean nothing"
+                    "its steps go back in line {line}; if its rows are of different models or trainings, its curves mix them"
                 )
             };
             self.content.note_fault("order", fault);

@@ -119,12 +119,16 @@ pub(super) struct Restarts {
 }
 
 impl Restarts {
-    /// Returns the step before this one, if the metric goes back to its beginning.
+    /// Returns the step before this one, if the metric goes back. Tables and ordinary lines have their own warnings.
     pub(super) fn note(&mut self, name: &str, source: Source, step: i64) -> Option<i64> {
         match self.steps.get_mut(name) {
             Some((known, first, latest)) if *known == source => {
-                Some(std::mem::replace(latest, step))
-                    .filter(|latest| formats::curves::starts_over(*first, *latest, step))
+                Some(std::mem::replace(latest, step)).filter(|latest| match source {
+                    Source::Table | Source::Text => {
+                        formats::curves::starts_over(*first, *latest, step)
+                    }
+                    _ => step < *latest,
+                })
             }
             // A better source replaces the curve.
             Some(known) => {

@@ -333,7 +333,7 @@ fn rows_in_any_order_are_one_curve_until_the_first_step_repeats() {
             .unwrap()
             .faults
     };
-    assert_eq!(faults(text), BTreeMap::new());
+    assert!(faults(text)["order"].contains("line 4"));
     let twice = format!("{text}5,1\n");
     assert!(points("results.csv", &twice, 0).ends_with("acc/2@5=1"));
     assert!(faults(&twice)["restart"].contains("line 6"));

@@ -101,7 +101,7 @@ impl Console {
                 say(
                     recorder,
                     &format!(
-                        "warning: {name:?} is logged at step {step} again after step {latest}: all points are in one curve, \
+                        "warning: {name:?} is logged at step {step} after step {latest}: all points are in one curve, \
                     whose last value is that of the highest step (shown once)"
                     ),
                 );
