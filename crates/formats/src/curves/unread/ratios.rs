@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use super::{MAX_SHAPES, is_counter};
-use crate::curves::names::parts;
+use crate::curves::names::{is_result, parts};
 use crate::curves::text::compiled;
 
 static RATIO: LazyLock<Regex> = LazyLock::new(|| {
@@ -29,19 +29,22 @@ impl Ratios {
             let text = found.get(1)?;
             let (count, total): (u64, u64) = (found[1].parse().ok()?, found[2].parse().ok()?);
             let before = &line[..text.start()];
-            let is_of_counter = parts(before)
-                .last()
-                .is_some_and(|word| is_counter(word.trim_end_matches('s')));
+            let name = parts(before).last().unwrap_or_default();
+            let is_of_counter = is_counter(name.trim_end_matches('s'));
             let share = found[1].parse::<f64>().ok()? / found[2].parse::<f64>().ok()?;
             let is_share =
                 |value: &f64| (value - share).abs() < 0.01 || (value / 100.0 - share).abs() < 0.01;
-            if is_of_counter || count >= total || used.iter().any(is_share) {
+            if is_of_counter || count > total || used.iter().any(is_share) {
                 return None;
+            }
+            if is_result(name) || name == "correct" {
+                return Some(text.as_str());
             }
             let words = before.replace(|letter: char| !letter.is_alphabetic(), "");
             let (first, latest) = self.counts.entry((words, total)).or_insert((count, count));
             let change = std::mem::replace(latest, count).abs_diff(count);
-            (count != *first && (1..*first).contains(&change)).then_some(text.as_str())
+            (count != *first && count != total && (1..*first).contains(&change))
+                .then_some(text.as_str())
         })
     }
 }
