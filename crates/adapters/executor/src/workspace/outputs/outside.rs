@@ -149,6 +149,15 @@ fn is_named_like_result(path: &str) -> bool {
         && !is_download(path)
 }
 
+/// Unlike the state of a desktop program, which may be a database or have any name.
+fn is_surely_result(path: &str) -> bool {
+    let is_text = [".json", ".jsonl", ".txt"]
+        .iter()
+        .any(|end| path.ends_with(end));
+    let words = ["result", "score", "metrics", "pred", "/runs/"];
+    is_table(path) || is_text && words.iter().any(|word| path.contains(word))
+}
+
 fn is_table(path: &str) -> bool {
     [".csv", ".tsv", ".npy", ".parquet"]
         .iter()
@@ -383,7 +392,7 @@ impl Selection {
             let inside = path.get(home.as_os_str().len()..).unwrap_or_default();
             // Programs keep their settings and state in hidden directories.
             if inside.contains("/.") {
-                return may_be_own(inside) && is_surely_model(inside);
+                return may_be_own(inside) && (is_surely_model(inside) || is_surely_result(inside));
             }
             is_result(path)
                 || may_be_own(inside) && (is_in_new_directory(path) || has_model_format(inside))
@@ -453,10 +462,13 @@ pub(super) fn listed(paths: &[String]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn only_own_models_are_named_in_the_hidden_directories_of_a_home() {
+    fn only_own_models_and_results_are_named_in_the_hidden_directories_of_a_home() {
         let home = tempfile::tempdir().unwrap();
         let files = [
             (".local/share/app/best.pt", true),
+            (".app/results.json", true),
+            (".app/a.csv", true),
+            (".app/state.json", false),
             (".keras/run1/best.keras", true),
             (".keras/models/vgg_tf_kernels.h5", false),
             (".config/editor/model.png", false),
