@@ -108,6 +108,13 @@ test("parallel coordinates show a run that diverged or has no value", async ({ p
   await expect(page.locator("polyline[stroke=gray]")).toHaveCount(2);
 });
 
+test("an axis with numbers and words has the numbers in order", async ({ page, node }) => {
+  const { id } = node.ask("run", "--sweep", "lr=10,auto,9,1e-5", "--", "echo", "metric: loss=0.5 step=1");
+  node.run("wait", id);
+  await open(page, `/compare?sweep=${id}&tab=parallel`);
+  await expect(page.locator("svg text title")).toHaveText(["1e-5", "9", "10", "auto", "0.5"]);
+});
+
 test("a waiting job can be reordered and moved, a queue paused and a node drained", async ({ page, node }) => {
   node.run("queue", "create", "night");
   const ids = ["older", "newer"].map((name) => node.ask("run", "--name", name, "--gpus", "64", "--", "true").id);

@@ -25,7 +25,8 @@ function scaleOf(all: unknown[]): Scale {
   const numbers = values.map(Number).sort((one, other) => one - other);
   // Versions such as 3.1 and 3.10 are the same number.
   if (values.includes("") || !numbers.every(Number.isFinite) || new Set(numbers).size < values.length) {
-    values.sort();
+    const rank = (value: unknown) => (value !== "" && Number.isFinite(Number(value)) ? Number(value) : Infinity);
+    values.sort().sort((one, other) => (rank(one) === rank(other) ? 0 : rank(one) - rank(other)));
     const position = (value: unknown) => (values.length > 1 ? values.indexOf(value) / (values.length - 1) : 0.5);
     return { position, ticks: values.filter((_, index) => index % Math.ceil(values.length / 12) === 0) };
   }
