@@ -568,4 +568,11 @@ fn a_conda_environment_adds_the_packages_that_no_import_names() {
     let job = ran(&node, &root, "python t.py", &[("PATH", &path)]);
     let packages = node.muster(&["show", &job.id, "--packages"]).success();
     assert!(packages.contains("extra"), "{}{packages}", job.said);
+
+    for (specs, is_warned) in [("'python=3', 'pip'", false), ("'python', 'ffmpeg'", true)] {
+        let history = format!("# update specs: [{specs}]\n");
+        std::fs::write(place.join("conda-meta/history"), history).unwrap();
+        let said = ran(&node, &root, "python t.py", &[("PATH", &path)]).said;
+        assert_eq!(said.contains("only its Python"), is_warned, "{said}");
+    }
 }

@@ -281,6 +281,11 @@ fn binding_requirements(spec: &EnvironmentSpecV1, live: &Live) -> BTreeMap<Strin
 /// `has_all`: the environment has every declared package.
 fn combination(declared: &Found, own: &Found, conflicts: &[&Installed], has_all: bool) -> Found {
     let specs = declared.spec.as_ref().zip(own.spec.as_ref());
+    let others = Vec::from_iter(conflicts.iter().map(|package| package.name.clone()));
+    let exceptions = match others.is_empty() {
+        true => String::new(),
+        false => format!(" (not your {})", api::abridged(&others)),
+    };
     Found {
         spec: specs.map(|(declared, own)| {
             match has_all && conflicts.is_empty() && is_plain_list(declared) {
@@ -290,7 +295,7 @@ fn combination(declared: &Found, own: &Found, conflicts: &[&Installed], has_all:
             }
         }),
         summary: format!(
-            "{}, with the versions and further packages of your environment where they fit",
+            "{}, with the versions and further packages of your environment where they fit{exceptions}",
             declared.summary
         ),
         warnings: [declared.warnings.clone(), own.warnings.clone()].concat(),

@@ -6,6 +6,21 @@ use percent_encoding::percent_decode_str;
 
 use super::{Installed, Live};
 
+/// Whether conda was asked for no more than Python and pip, as its history shows.
+fn has_only_python(executable: &str) -> bool {
+    let prefix = Path::new(executable).ancestors().nth(2);
+    let history = prefix.map(|prefix| std::fs::read_to_string(prefix.join("conda-meta/history")));
+    let history = history.and_then(Result::ok).unwrap_or_default();
+    let lists = (history.lines()).filter_map(|line| line.strip_prefix("# update specs: "));
+    let specs = lists.flat_map(|list| list.split(['"', '\'']).skip(1).step_by(2));
+    let names = Vec::from_iter(specs.filter_map(|spec| {
+        let spec = spec.rsplit("::").next()?;
+        spec.split(['=', '<', '>', '[', ' ', '~']).next()
+    }));
+    let is_basic = |name: &&str| ["python", "pip", "setuptools", "wheel"].contains(name);
+    !names.is_empty() && names.iter().all(is_basic)
+}
+
 /// How the job's packages will differ from these.
 pub(super) fn warnings_of(live: &Live, root: Option<&Path>) -> Vec<String> {
     let mut warnings = match live.conda {
@@ -13,11 +28,11 @@ pub(super) fn warnings_of(live: &Live, root: Option<&Path>) -> Vec<String> {
             "{} is conda's base environment: only the Python packages that the code imports are used, with their dependencies",
             live.executable
         )],
-        true => vec![format!(
+        true if !has_only_python(&live.executable) => vec![format!(
             "{} is a conda environment: only its Python packages are used",
             live.executable
         )],
-        false => Vec::new(),
+        _ => Vec::new(),
     };
     warnings.extend(live.packages.iter().filter_map(|package| {
         let (name, file) = (&package.name, package.edited.as_ref()?);
