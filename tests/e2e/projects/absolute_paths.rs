@@ -88,6 +88,7 @@ fn results_at_an_absolute_path_of_the_node_get_a_warning() {
             false,
         ),
         ("a.py", "out = root + '@'", false),
+        ("a.sh", "mkdir \"$OUT\"@", false),
         (
             "a.py",
             "add('--out_dir', default='/home/absent/runs')",

@@ -576,6 +576,28 @@ fn verify_fails_on_other_predictions_in_a_text_file_but_not_on_another_duration(
 }
 
 #[test]
+fn a_parameter_that_does_not_reach_the_codes_own_setting_gets_a_warning() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("t.sh", "lr=1"), ("p.yaml", "lr: 0.5")]);
+    for (line, is_warned) in [
+        ("--param lr=0.5 sh t.sh", true),
+        ("--params p.yaml sh t.sh", true),
+        ("--params p.yaml sh t.sh p.yaml", false),
+        ("--param lr=0.5 sh t.sh {lr}", false),
+        ("--param lr=1 --param site=bern sh t.sh", false),
+    ] {
+        let said = ran(&node, &root, line, &[]).said;
+        assert_eq!(
+            said.contains("own value for lr"),
+            is_warned,
+            "{line}: {said}"
+        );
+        assert_eq!(said.contains("warning"), is_warned, "{line}: {said}");
+    }
+}
+
+#[test]
 fn a_name_wins_over_the_prefix_of_a_sweeps_id_and_a_sweep_is_called_one() {
     let lab = Lab::new();
     let node = lab.one();

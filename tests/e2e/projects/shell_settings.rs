@@ -23,6 +23,38 @@ fn variables_that_a_shell_script_reads_without_their_dollar_sign_are_named() {
 }
 
 #[test]
+fn code_that_reads_a_setting_of_git_is_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    for (name, line, is_named) in [
+        ("t.sh", "set=$(git config --default v1 study.set)", true),
+        (
+            "t.py",
+            "run(['git', 'config', 'study.set'], text=True)",
+            true,
+        ),
+        ("t.sh", "git config user.name robot", false),
+    ] {
+        let root = checkout(&lab, &[(name, line)]);
+        let said = ran(&node, &root, &format!("echo {name}"), &[]).said;
+        assert_eq!(said.contains("git config"), is_named, "{line}: {said}");
+    }
+}
+
+#[test]
+fn a_job_with_fewer_threads_than_a_direct_run_says_so() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let root = checkout(&lab, &[("t.py", "def fit():\n  import torch")]);
+    let has_cores = std::thread::available_parallelism().unwrap().get() > 1;
+    let is_unset = std::env::vars().all(|(name, _)| !name.ends_with("_NUM_THREADS"));
+    for (options, is_said) in [("", has_cores && is_unset), ("--cpus 1 ", false)] {
+        let said = ran(&node, &root, &format!("{options}python3 t.py"), &[]).said;
+        assert_eq!(said.contains("threads: one"), is_said, "{said}");
+    }
+}
+
+#[test]
 fn exported_settings_of_imported_libraries_are_named() {
     let lab = Lab::new();
     let node = lab.one();

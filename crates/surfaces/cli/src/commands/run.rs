@@ -13,6 +13,7 @@ mod request;
 pub(super) mod sbatch;
 pub(super) mod sweep;
 
+use std::collections::BTreeSet;
 use std::io::Seek as _;
 use std::os::fd::AsFd as _;
 use std::os::unix::fs::FileTypeExt as _;
@@ -90,6 +91,9 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
     if let Some(code) = &source {
         let libraries = environment.map(|found| found.libraries).unwrap_or_default();
         let named = inputs::named_by(&request, code, &libraries, values);
+        if let Some(note) = thread_note(&request, &named.imported) {
+            session.terminal.note(&plain(&note));
+        }
         let lacking = checkout_paths::redirect(&mut request, code, named, link.as_deref(), values);
         supply(lacking, code, &mut request, session).await?;
     }
@@ -129,6 +133,21 @@ fn pass_thread_counts(request: &mut SubmitRequest, session: &Session) {
         let note = format!("{}, as in your shell", passed.join(" "));
         session.terminal.note(&plain(&note));
     }
+}
+
+/// For code whose results and speed depend on the number of threads, if nothing sets that number.
+fn thread_note(request: &SubmitRequest, imported: &BTreeSet<String>) -> Option<String> {
+    let cores = std::thread::available_parallelism().ok()?.get();
+    let resources = &request.resources;
+    let is_chosen = resources.cpu_milli.is_some()
+        || (request.variables.iter()).any(|(name, _)| name.ends_with("_NUM_THREADS"));
+    let has_gpu =
+        resources.gpu_milli.is_some_and(|milli| milli > 0) || resources.vram_bytes.is_some();
+    let libraries = ["torch", "sklearn", "xgboost", "lightgbm"];
+    let is_threaded = libraries.iter().any(|name| imported.contains(*name));
+    (cores > 1 && is_threaded && !is_chosen && !has_gpu).then(|| {
+        format!("threads: one for each requested cpu, which can change the last digits of results; `--cpus {cores}` matches this machine")
+    })
 }
 
 /// Gives the job those of the variables that the shell has and no option sets. Returns their assignments.

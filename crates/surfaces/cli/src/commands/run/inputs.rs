@@ -22,6 +22,7 @@ mod lines;
 mod manifests;
 mod node_outputs;
 mod omitted;
+mod parameters;
 mod paths;
 mod patterns;
 mod programs;
@@ -247,6 +248,8 @@ impl<'a> Scan<'a> {
         warnings.extend(self.checkout_path_warning());
         warnings.extend(self.shared_memory_warning(&request.command));
         warnings.extend(self.node_output_warning(request));
+        warnings.extend(self.parameter_warning(request));
+        warnings.extend(self.git_settings_warning());
         warnings
     }
 

@@ -23,9 +23,13 @@ fn outputs_in(line: &str, is_python: bool) -> Vec<PathBuf> {
     let mut outputs = Vec::new();
     for (at, _) in line.match_indices('/') {
         let before = &line[..at];
-        let start = before.trim_end_matches(['"', '\'', 'f']).trim_end();
-        let is_joined = start.ends_with('+') || is_python && !before.ends_with(['"', '\'']);
-        if is_joined || !before.ends_with([' ', '=', '>', '"', '\'']) {
+        let unquoted = ["f\"", "f'", "\"", "'"]
+            .iter()
+            .find_map(|quote| before.strip_suffix(quote));
+        let start = unquoted.unwrap_or(before);
+        let starts_word = start.ends_with([' ', '=', '>', '(', '[', ',']);
+        let start = start.trim_end();
+        if !starts_word || start.ends_with('+') || is_python && unquoted.is_none() {
             continue;
         }
         let path = leading_path(&line[at..]);

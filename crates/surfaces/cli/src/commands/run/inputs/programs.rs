@@ -1,4 +1,4 @@
-//! Optional programs that the code finds on the user's `PATH`. A job that lacks a required one fails by itself.
+//! Optional programs that the code finds on the user's `PATH`, and the settings of git. A job that lacks a required program fails by itself.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -45,7 +45,34 @@ fn own_directory_of(program: &str) -> Option<PathBuf> {
     (!is_of_system && !directory.with_file_name("pyvenv.cfg").exists()).then_some(directory)
 }
 
+/// Whether a line runs `git config` with one name and no value.
+fn reads_git_setting(line: &str) -> bool {
+    let words = line.split(|letter: char| letter.is_whitespace() || "\"',[(`".contains(letter));
+    let words = Vec::from_iter(words.filter(|word| !word.is_empty()));
+    let Some(at) = words.windows(2).position(|pair| pair == ["git", "config"]) else {
+        return false;
+    };
+    let mut rest = words[at..].iter().skip_while(|word| !word.contains('.'));
+    let ends_command = |word: &str| word.contains([')', ']', '|', ';', '>', '=']);
+    (rest.next())
+        .is_some_and(|name| ends_command(name) || rest.next().is_none_or(|next| ends_command(next)))
+}
+
 impl Scan<'_> {
+    pub(super) fn git_settings_warning(&self) -> Option<String> {
+        let reads = |file: &&PathBuf| {
+            let text = source_of(file).1;
+            let mut lines = text.lines().filter(|line| !line.trim().starts_with('#'));
+            lines.any(|line| {
+                line.contains("config") && !line.contains("remote.") && reads_git_setting(line)
+            })
+        };
+        let file = super::relative(&self.start, self.files.iter().find(reads)?);
+        Some(format!(
+            "{file} reads `git config`, but a job does not get your settings of git; pass the value with `--env`"
+        ))
+    }
+
     pub(super) fn program_warning(&self, request: &SubmitRequest) -> Option<String> {
         if request.variables.iter().any(|(name, _)| name == "PATH") {
             return None;
