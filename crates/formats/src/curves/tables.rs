@@ -236,6 +236,8 @@ pub fn read(
 struct Curve {
     /// From 1.
     number: usize,
+    /// Counts the restarts of the results in its rows.
+    training: usize,
     first_step: i64,
     last_step: i64,
     /// Its latest rows whose steps ascend.
@@ -309,6 +311,7 @@ impl Reader {
         if !values.is_empty() {
             self.first_group.get_or_insert_with(|| group.clone());
         }
+        let mut named = Vec::new();
         for (mut name, value) in values {
             let first = self.first_groups.entry(name.clone()).or_default();
             let mut is_continued = || {
@@ -334,7 +337,27 @@ impl Reader {
                 }
                 name.insert_str(0, &group);
             }
-            if let Some(tag) = self.tag_of(name, step, line) {
+            named.push((name, value));
+        }
+        self.add_named(named, (step, column), line);
+    }
+
+    /// A result that starts over takes the other columns of its row along, which may have had no value at the first step.
+    fn add_named(
+        &mut self,
+        named: Vec<(String, f64)>,
+        (step, column): (i64, &'static str),
+        line: u64,
+    ) {
+        let results = named
+            .iter()
+            .filter(|(name, _)| is_result(&name.to_ascii_lowercase()));
+        let curves = results.filter_map(|(name, _)| self.curves.get(name));
+        let trainings =
+            curves.map(|curve| curve.training + usize::from(self.starts_over(curve, step)));
+        let training = trainings.max().unwrap_or(1);
+        for (name, value) in named {
+            if let Some(tag) = self.tag_of(name, (training, step), line) {
                 if let Some(fault) = self.axes.see(&tag, column) {
                     self.content.note_fault("axis", || fault);
                 }
@@ -343,30 +366,43 @@ impl Reader {
         }
     }
 
-    /// The curve of a column. Rows may be in any order, so another curve starts only where a row repeats the first step,
-    /// or where the steps of an ordered table start over.
-    fn tag_of(&mut self, name: String, step: i64, line: u64) -> Option<String> {
+    /// Rows may be in any order, so another curve starts only where a row repeats the first step, or where the steps of an
+    /// ordered table start over.
+    fn starts_over(&self, curve: &Curve, step: i64) -> bool {
+        // A resumed attempt goes back to its checkpoint, however early that is.
+        let is_ordered = curve.ascending >= ORDERED_ROWS && self.earlier.is_empty();
+        step == curve.first_step && step != curve.last_step
+            || is_ordered && super::starts_over(curve.first_step, curve.last_step, step)
+    }
+
+    /// The curve of a column.
+    fn tag_of(
+        &mut self,
+        name: String,
+        (training, step): (usize, i64),
+        line: u64,
+    ) -> Option<String> {
         if !self.curves.contains_key(&name) && !self.content.has_room() {
             return None;
         }
+        let starts_over =
+            (self.curves.get(&name)).is_some_and(|curve| self.starts_over(curve, step));
         let curve = self.curves.entry(name.clone()).or_insert(Curve {
             number: 1,
+            training: 1,
             first_step: step,
             last_step: step,
             ascending: 0,
         });
-        // A resumed attempt goes back to its checkpoint, however early that is.
-        let is_ordered = curve.ascending >= ORDERED_ROWS && self.earlier.is_empty();
         curve.ascending = if step < curve.last_step {
             1
         } else {
             curve.ascending + 1
         };
-        if step == curve.first_step && step != curve.last_step
-            || is_ordered && super::starts_over(curve.first_step, curve.last_step, step)
-        {
+        if starts_over || curve.training < training {
             curve.first_step = step;
-            curve.number += 1;
+            curve.training = curve.training.max(training);
+            curve.number = training.max(curve.number + 1);
             // A column may have that name.
             while self
                 .content

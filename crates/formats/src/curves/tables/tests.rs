@@ -340,6 +340,15 @@ fn rows_in_any_order_are_one_curve_until_the_first_step_repeats() {
 }
 
 #[test]
+fn all_columns_of_a_row_belong_to_one_training() {
+    let text = "epoch,val_loss,loss,acc\n0,,9,\n1,8,7,\n0,,6,\n1,5,4,3\n";
+    assert_eq!(
+        points("log.csv", text, 0),
+        "loss@0=9 val_loss@1=8 loss@1=7 loss/2@0=6 val_loss/2@1=5 loss/2@1=4 acc/2@1=3"
+    );
+}
+
+#[test]
 fn other_cells_show_whether_a_separator_is_that_of_thousands() {
     for (text, expected, is_guess) in [
         (
