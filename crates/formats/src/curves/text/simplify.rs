@@ -48,7 +48,10 @@ static COCO: LazyLock<Regex> = LazyLock::new(|| {
 static THRESHOLDS: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)(\.50?):(0?\.95)\b"));
 /// The samples behind a percentage, as in `90% (45/50)`, which are no progress.
 static CORRECT: LazyLock<Regex> = LazyLock::new(|| compiled(r"(?-u)% *\(\d+/\d+\)"));
-/// The same after any accuracy or error, if the ratio gives that value.
+/// A count with its share in whole percent, as in `accuracy: 9843/10000 (98%)`.
+static ROUNDED_SHARE: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?-u)((?:acc|err)[\w@]*[ :=]+)(\d+)/(\d+) \((\d+) ?%\)"));
+/// The samples after any accuracy or error, if the ratio gives that value.
 static RATIO: LazyLock<Regex> = LazyLock::new(|| {
     compiled(r"(?-u)((?:acc|err)[\w@]*[ :=]+(\d+\.\d+) ?%?),? *[(\[](\d+) ?/ ?(\d+)[)\]]")
 });
@@ -301,6 +304,17 @@ fn without_ratio(found: &Captures<'_>) -> String {
     }
 }
 
+/// The exact percentage, since the printed one may be the same in every epoch.
+fn with_exact_share(found: &Captures<'_>) -> String {
+    let (whole, [name, part, all, printed]) = found.extract();
+    let [part, all, printed] = [part, all, printed].map(|text| text.parse().unwrap_or(f64::NAN));
+    let exact = part * 100.0 / all;
+    match (exact - printed).abs() < 1.0 {
+        true => format!("{name}{exact}% |"),
+        false => whole.to_owned(),
+    }
+}
+
 /// Removes the marks that some lines of a kind have and others lack.
 pub(in crate::curves) fn without_remarks(line: &str) -> String {
     static REMARK: LazyLock<Regex> = LazyLock::new(|| {
@@ -318,6 +332,7 @@ pub(in crate::curves) fn without_other_numbers(line: &str) -> String {
         .replace_all(&line, "|")
         .replace("time cost", "time")
         .replace("totally cost", "time");
+    let line = ROUNDED_SHARE.replace_all(&line, with_exact_share);
     let line = AT_K.replace_all(&line, "$1@$2:");
     let line = SPACED_AT.replace_all(&line, "$1@$2");
     let dashed = if line.contains("it/s,") || line.contains("s/it,") {

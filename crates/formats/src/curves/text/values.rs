@@ -13,6 +13,8 @@ use crate::curves::unread::{is_long, names_no_result};
 const MAX_VALUES_WITHOUT_COUNTER: usize = 8;
 /// After one of these, a name is part of a sentence.
 const PROSE: &str = "with the to from of at and a an in for than by on is was if";
+/// Less common names for a part of the data.
+const OTHER_DATA: &str = "tr trn trainset va vld valset te tst testset devset cv oof oob ood heldout held holdout external unseen";
 /// These count only beside a result, with a counter or below an epoch.
 const OF_OPTIMIZER: [&str; 4] = ["lr", "learning_rate", "grad_norm", "gnorm"];
 
@@ -67,6 +69,9 @@ fn with_splits(written: &[Written<'_>]) -> Vec<(String, f64)> {
     let name = |at: usize, one: &Written<'_>| {
         let has_split = OF_OPTIMIZER.contains(&one.name.as_str()) || parts(&one.name).any(is_split);
         let (split, is_label) = one.split.filter(|_| !has_split)?;
+        if parts(&one.name).next() == Some(split) {
+            return None;
+        }
         if split == "best"
             && parts(&one.name).any(|part| is_among(part, "best cur current last final"))
         {
@@ -96,6 +101,18 @@ fn with_splits(written: &[Written<'_>]) -> Vec<(String, f64)> {
             one.value,
         )
     }))
+}
+
+/// The first word of a name that ends the results of `split`, as `cv` does in `train loss 1 | cv loss 2 acc 3`.
+fn other_group<'a>(words: &'a str, split: &str, written: &[Written<'_>]) -> Option<&'a str> {
+    let (first, last) = (parts(words).next()?, parts(words).skip(1).last()?);
+    if first.get(..3).is_some_and(|start| split.starts_with(start)) {
+        return None;
+    }
+    let is_of_data = is_split(first) || is_among(first, OTHER_DATA);
+    // Training is also what a plain name means, so a part of its loss may lose the split.
+    let repeats = |one: &Written<'_>| parts(&one.name).last() == Some(last);
+    (is_of_data || split.starts_with("train") && written.iter().any(repeats)).then_some(first)
 }
 
 /// What a line reports.
@@ -171,7 +188,11 @@ fn all_values_in(
             && reported.words.iter().filter(|word| is_split(word)).count() < 2
             && (name_of(words, has_counter).is_some()
                 || parts(line).filter(|part| is_split(part)).count() < 2);
-        split = own_split.map(|word| (word, is_label)).or(split);
+        let group = || Some((other_group(words, split?.0, &written)?, false));
+        split = own_split
+            .map(|word| (word, is_label))
+            .or_else(group)
+            .or(split);
 
         let text = &found["value"];
         let has_sign = whole.as_str().contains([':', '=']);

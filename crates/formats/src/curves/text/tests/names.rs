@@ -325,6 +325,34 @@ fn a_split_describes_the_names_that_follow_it() {
             "acc@1=0.1 val_mae@1=0.2 val_rmse@1=0.3",
         ),
         (
+            "Epoch 1 train loss 0.3 | CV loss 0.6 acc 63",
+            "train_loss@1=0.3 cv_loss@1=0.6 acc@1=63",
+        ),
+        (
+            "Epoch 1 train loss 0.3 acc 70 | other loss 0.6 acc 63",
+            "train_loss@1=0.3 train_acc@1=70 other_loss@1=0.6 other_acc@1=63",
+        ),
+        (
+            "Epoch 1 train loss 0.3 v_loss 0.6 v_acc 63 OOF auc 0.5",
+            "train_loss@1=0.3 v_loss@1=0.6 v_acc@1=63 oof_auc@1=0.5",
+        ),
+        (
+            "Epoch 1 train loss 0.3 val_loss 0.6 acc 63",
+            "train_loss@1=0.3 val_loss@1=0.6 acc@1=63",
+        ),
+        (
+            "Epoch 1 valid loss 1.5 | trn loss 2.5 acc 91",
+            "valid_loss@1=1.5 trn_loss@1=2.5 acc@1=91",
+        ),
+        (
+            "Epoch 1 valid loss 1.5 | kl loss 2.5 acc 91",
+            "valid_loss@1=1.5 valid_kl_loss@1=2.5 valid_acc@1=91",
+        ),
+        (
+            "Epoch 1 valid loss 1.5 val_acc 2.5 auc 0.5",
+            "valid_loss@1=1.5 val_acc@1=2.5 valid_auc@1=0.5",
+        ),
+        (
             "Epoch 1 val_acc, loss: 0.1, 0.2",
             "val_acc@1=0.1 loss@1=0.2",
         ),
