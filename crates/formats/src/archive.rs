@@ -18,3 +18,19 @@ pub fn checksums(file: impl Read + Seek) -> io::Result<Vec<(u64, u32)>> {
     all.sort_unstable();
     Ok(all)
 }
+
+/// The path below the top directory, the size and the CRC-32 of every member. `torch.save` names that directory after its file.
+///
+/// # Errors
+/// The file is no ZIP archive, or cannot be read.
+pub fn members(file: impl Read + Seek) -> io::Result<Vec<(String, u64, u32)>> {
+    let mut archive = zip::ZipArchive::new(file)?;
+    let count = archive.len();
+    let member = |index| {
+        let member = archive.by_index_raw(index)?;
+        let name = member.name();
+        let below = name.split_once('/').map_or(name, |(_, rest)| rest);
+        Ok((below.to_owned(), member.size(), member.crc32()))
+    };
+    (0..count).map(member).collect()
+}

@@ -598,6 +598,20 @@ fn a_parameter_that_does_not_reach_the_codes_own_setting_gets_a_warning() {
 }
 
 #[test]
+fn verify_accepts_a_pytorch_model_that_only_stores_another_file_name() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let script = "import os, sys, zipfile\nown = os.environ['MUSTER_EXPERIMENT_ID']\nprint('step 1 loss 0.5')\n\
+        with zipfile.ZipFile('m.pt', 'w') as file: file.writestr(own + '/data.pkl', own * len(sys.argv[1:]))";
+    let root = checkout(&lab, &[("t.py", script)]);
+    for (line, code) in [("python3 t.py", 0), ("python3 t.py other", 3)] {
+        let mut command = node.client(&["verify", &ran(&node, &root, line, &[]).id]);
+        let report = super::run(command.current_dir(lab.path()), "muster verify");
+        assert_eq!(report.code, code, "{report:?}");
+    }
+}
+
+#[test]
 fn a_name_wins_over_the_prefix_of_a_sweeps_id_and_a_sweep_is_called_one() {
     let lab = Lab::new();
     let node = lab.one();
