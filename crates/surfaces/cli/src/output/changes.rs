@@ -54,10 +54,12 @@ pub(crate) fn changes(view: &SourceChanges, look: &Look) -> (String, String) {
     if view.more > 0 {
         lines.push(format!("with {} more files that are not in git", view.more));
     }
-    let cut = view.diff_bytes.saturating_sub(view.diff.len() as u64);
+    let cut = view
+        .diff_bytes
+        .saturating_sub(whole_files(view).len() as u64);
     if cut > 0 {
         lines.push(format!(
-            "the last {cut} bytes of the differences are left out"
+            "the patch is incomplete: the last {cut} bytes of the changes to tracked files are left out"
         ));
     }
     if view.diff.contains(char::REPLACEMENT_CHARACTER) {
@@ -70,6 +72,14 @@ pub(crate) fn changes(view: &SourceChanges, look: &Look) -> (String, String) {
     (lines.join("\n"), patch(view, look))
 }
 
+/// Without the file in which a long diff was cut, since `git apply` would reject the whole patch.
+fn whole_files(view: &SourceChanges) -> &str {
+    match view.diff_bytes > view.diff.len() as u64 {
+        true => &view.diff[..view.diff.rfind("\ndiff --git ").map_or(0, |at| at + 1)],
+        false => &view.diff,
+    }
+}
+
 /// What `git apply` takes, unless it is for eyes.
 fn patch(view: &SourceChanges, look: &Look) -> String {
     let is_for_eyes = look.color || look.width.is_some();
@@ -78,7 +88,7 @@ fn patch(view: &SourceChanges, look: &Look) -> String {
         "" => String::new(),
         diff => format!("diff --git a/{path} b/{path}\nnew file mode 100644\n{diff}"),
     });
-    let whole = [view.diff.clone()]
+    let whole = [whole_files(view).to_owned()]
         .into_iter()
         .chain(added)
         .collect::<String>();
@@ -118,9 +128,9 @@ mod tests {
             commit: "0123456789abcdef".into(),
             branch: "main".into(),
             diff:
-                "diff --git a/x b/x\nGIT binary patch\nliteral 1\nIcmZ\n\ndiff --git a/y b/y\n+1\n"
+                "diff --git a/x b/x\nGIT binary patch\nliteral 1\nIcmZ\n\ndiff --git a/y b/y\n+1\ndiff --git a/z b/z\n+cut"
                     .into(),
-            diff_bytes: 80,
+            diff_bytes: 200,
             untracked: vec![FileDifference {
                 path: "new.py".into(),
                 change: "added".into(),
@@ -135,6 +145,7 @@ mod tests {
             "{head}"
         );
         assert!(exact.contains("IcmZ") && exact.contains("new file mode 100644\n--- /dev/null"));
+        assert!(exact.contains("+1\ndiff --git a/new.py") && head.contains("incomplete"));
         let eyes = Look {
             width: Some(80),
             ..Look::plain_at(0)
