@@ -62,6 +62,20 @@ pub(super) struct Job {
     pub(super) hidden: Option<Arc<Hidden>>,
 }
 
+/// An estimate, since the build changes the directory meanwhile.
+fn bytes_below(place: std::path::PathBuf) -> u64 {
+    let (mut waiting, mut bytes) = (vec![place], 0_u64);
+    while let Some(directory) = waiting.pop() {
+        for entry in directory.read_dir().into_iter().flatten().flatten() {
+            match entry.metadata() {
+                Ok(found) if found.is_dir() => waiting.push(entry.path()),
+                found => bytes = bytes.saturating_add(found.map_or(0, |file| file.len())),
+            }
+        }
+    }
+    bytes
+}
+
 /// Builds it; what a failed or cancelled one left is removed.
 pub(super) async fn build(
     environments: &Arc<Environments>,
@@ -75,9 +89,12 @@ pub(super) async fn build(
     let progress = async {
         for number in 1_u32.. {
             tokio::time::sleep(PROGRESS_INTERVAL * number.min(4)).await;
+            let place = environments.shelf.place(&job.key);
+            let written = tokio::task::spawn_blocking(move || bytes_below(place)).await;
             journal.say(format!(
-                "environment: still resolving, downloading or installing after {} s",
-                started.elapsed().as_secs()
+                "environment: still resolving, downloading or installing after {} s, with {} MiB written",
+                started.elapsed().as_secs(),
+                written.unwrap_or(0) >> 20
             ));
         }
     };

@@ -149,6 +149,8 @@ fn blamed_lines(spec: &EnvironmentSpecV1, error: &[String]) -> BTreeSet<String> 
         let pin = |line: &str| String::from_iter(line.split([' ', '#']).take(1));
         lines.retain(|line| {
             error.contains(&format!("build `{}`", plain(&pin(line)))) && pin(line).contains("==")
+                // Its current version exists only to fail.
+                || pin(line) == "sklearn" && error.contains("build `sklearn==")
         });
     }
     lines
