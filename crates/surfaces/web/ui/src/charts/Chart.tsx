@@ -1,7 +1,7 @@
 import { useEffect, useRef, useState, type ReactNode } from "react";
 import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
-import { distinctly, duration, number } from "../format";
+import { duration, number } from "../format";
 import { useTheme } from "../shell/theme";
 import type { Axis, Line, Range } from "./series";
 
@@ -37,6 +37,12 @@ const MULTIPLES = [
 /** uPlot gives a line of zeros an axis up to 100. */
 function valueRange(_: uPlot, min: number, max: number): uPlot.Range.MinMax {
   return min === 0 && max === 0 ? [0, 1] : uPlot.rangeNum(min, max, 0.1, true);
+}
+
+/** Ticks are round numbers, so a label has all their digits: 4.1525 is not 4.152. */
+function tickLabel(tick: number): string {
+  const exact = Number(tick.toPrecision(14));
+  return Number(number(exact)) === exact ? number(exact) : String(exact);
 }
 
 function formatX(axis: Axis, x: number): string {
@@ -142,7 +148,7 @@ function optionsOf(element: HTMLElement, current: () => Props, show: (text: stri
         ...look,
         size: 66,
         incrs: unit?.(1).includes("B") ? [...Array(50).keys()].map((power) => 2 ** power) : undefined,
-        values: (_, ticks) => ticks.map((y) => (y === null ? null : (unit ?? distinctly(ticks))(y))),
+        values: (_, ticks) => ticks.map((y) => (y === null ? null : (unit ?? tickLabel)(y))),
       },
     ],
     series: [
