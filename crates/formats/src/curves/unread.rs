@@ -376,6 +376,10 @@ pub(super) fn names_no_result(word: &str, is_unit: bool, before: &str) -> bool {
         || parts(word).any(|part| is_among(part, OTHER_NUMBERS) || part == "epoch")
         || word == "norm" && before.contains("grad")
         || word == "rate" && is_rate_of_setting(before)
+        || word == "to"
+            && [" rate to ", "lr to "]
+                .iter()
+                .any(|end| before.ends_with(end))
 }
 
 /// Whether a name with a word of settings may be that of a result, as `sharpe_ratio` is.
@@ -607,6 +611,8 @@ mod tests {
             "Epoch 1 loss 0.5\nTest: [N00/500]",
             "Epoch 1 loss 0.5\nEvaluating N0 of 100",
             "Epoch 9N / 100\nstep 10N of 500",
+            "Finished training it 2N/60 of epoch 0, loss 0.5",
+            "Updating learning rate to 0.00N",
             "Python 3.11 with torch 2.1, took 1.N s",
             "Class mAP50): 100%|###|",
         ] {

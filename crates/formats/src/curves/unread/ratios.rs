@@ -30,7 +30,11 @@ impl Ratios {
             let (count, total): (u64, u64) = (found[1].parse().ok()?, found[2].parse().ok()?);
             let before = &line[..text.start()];
             let name = parts(before).last().unwrap_or_default();
-            let is_of_counter = is_counter(name.trim_end_matches('s'));
+            // Beside a result, a ratio without a name of its own is the line's step.
+            let is_unnamed = !name.starts_with(char::is_alphabetic) || name.starts_with("train");
+            let is_of_counter = name == "it"
+                || is_counter(name.trim_end_matches('s'))
+                || is_unnamed && !used.is_empty();
             let share = found[1].parse::<f64>().ok()? / found[2].parse::<f64>().ok()?;
             let is_share =
                 |value: &f64| (value - share).abs() < 0.01 || (value / 100.0 - share).abs() < 0.01;
