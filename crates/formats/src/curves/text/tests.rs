@@ -27,10 +27,6 @@ fn results_get_the_counter_of_their_line() {
             "2026-03-01 10:00:01,123 INFO epoch 3 train_loss=2e-1 val/acc=91% lr=0.1",
             "train_loss@3=0.2 val/acc@3=91 lr@3=0.1",
         ),
-        ("epoch 2; acc: 53/66=0.803", "acc@2=0.803"),
-        ("epoch 2 accuracy: 9843/10000 (98%)", "accuracy@2=98.43"),
-        ("epoch 2 accuracy: 2/3 (66.7%)", "accuracy@2=66.7"),
-        ("epoch 2 error: 9843/10000 (2%)", "error@2=2"),
         ("20 | loss 5.5 | 12.1ms", "loss@20=5.5"),
         (r#"[1] "epoch 5 loss 0.75""#, "loss@5=0.75"),
         (

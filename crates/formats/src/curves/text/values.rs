@@ -179,20 +179,15 @@ fn all_values_in(
         let words = without_unit(words, line)
             .filter(|_| count > 1 && before == " ")
             .unwrap_or(words);
-        // At the start of a summary, `best` describes the results after it as a split does.
-        let is_record = words.trim_start_matches("new ").starts_with("best ");
-        let record = (!has_counter && count == 1 && is_record).then_some("best");
-        let own_split = words.split(' ').find(|word| is_split(word)).or(record);
+        let own_split = split_in(words, !has_counter && count == 1);
         // In `train time 9s, eval time 1s, loss 1.4`, neither split describes the line.
         let is_label = written.is_empty()
             && reported.words.iter().filter(|word| is_split(word)).count() < 2
             && (name_of(words, has_counter).is_some()
                 || parts(line).filter(|part| is_split(part)).count() < 2);
         let group = || Some((other_group(words, split?.0, &written)?, false));
-        split = own_split
-            .map(|word| (word, is_label))
-            .or_else(group)
-            .or(split);
+        let own_split = own_split.map(|word| (word, is_label));
+        split = own_split.or_else(group).or(split);
 
         let text = &found["value"];
         let has_sign = whole.as_str().contains([':', '=']);
@@ -227,6 +222,13 @@ fn all_values_in(
         reported.values = with_splits(&written);
     }
     reported
+}
+
+/// At the start of a summary, `best` describes the results after it as a split does.
+fn split_in(words: &str, starts_summary: bool) -> Option<&str> {
+    let is_record = starts_summary && words.trim_start_matches("new ").starts_with("best ");
+    let split = words.split(' ').find(|word| is_split(word));
+    split.or(is_record.then_some("best"))
 }
 
 /// A name without a value after the last number shows that each value stands before its name.

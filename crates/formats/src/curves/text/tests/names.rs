@@ -325,6 +325,26 @@ fn a_split_describes_the_names_that_follow_it() {
             "acc@1=0.1 val_mae@1=0.2 val_rmse@1=0.3",
         ),
         (
+            "Epoch 1 val loss/acc/lr: 0.1/0.2/0.3",
+            "val_loss@1=0.1 val_acc@1=0.2 lr@1=0.3",
+        ),
+        (
+            "Epoch 1 (train) loss 0.5 (val) acc 0.4",
+            "loss@1=0.5 val_acc@1=0.4",
+        ),
+        (
+            "Epoch 1 [train] loss 0.5 acc 0.6 [val] loss 0.7 auc 0.4",
+            "loss@1=0.5 acc@1=0.6 val_loss@1=0.7 val_auc@1=0.4",
+        ),
+    ] {
+        assert_eq!(read(line), expected, "{line}");
+    }
+}
+
+#[test]
+fn a_split_ends_where_another_group_starts() {
+    for (line, expected) in [
+        (
             "Epoch 1 train loss 0.3 | CV loss 0.6 acc 63",
             "train_loss@1=0.3 cv_loss@1=0.6 acc@1=63",
         ),
@@ -363,18 +383,6 @@ fn a_split_describes_the_names_that_follow_it() {
         (
             "Epoch 1 (train) loss 0.5 acc 0.6 (val) acc 0.7 (test)",
             "loss@1=0.5 acc@1=0.6 test_acc@1=0.7",
-        ),
-        (
-            "Epoch 1 val loss/acc/lr: 0.1/0.2/0.3",
-            "val_loss@1=0.1 val_acc@1=0.2 lr@1=0.3",
-        ),
-        (
-            "Epoch 1 (train) loss 0.5 (val) acc 0.4",
-            "loss@1=0.5 val_acc@1=0.4",
-        ),
-        (
-            "Epoch 1 [train] loss 0.5 acc 0.6 [val] loss 0.7 auc 0.4",
-            "loss@1=0.5 acc@1=0.6 val_loss@1=0.7 val_auc@1=0.4",
         ),
     ] {
         assert_eq!(read(line), expected, "{line}");

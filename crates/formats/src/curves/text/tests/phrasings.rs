@@ -608,3 +608,15 @@ fn results_with_more_digits_than_settings_have_count_among_many_other_numbers() 
     assert_eq!(points("0.677961"), "f1@0=0.677961 recall@0=0.5");
     assert_eq!(points("0.00001"), "");
 }
+
+#[test]
+fn a_count_of_samples_gives_its_share() {
+    for (line, expected) in [
+        ("epoch 2; acc: 53/66=0.803", "acc@2=0.803"),
+        ("epoch 2 accuracy: 9843/10000 (98%)", "accuracy@2=98.43"),
+        ("epoch 2 accuracy: 2/3 (66.7%)", "accuracy@2=66.7"),
+        ("epoch 2 error: 9843/10000 (2%)", "error@2=2"),
+    ] {
+        assert_eq!(read(line), expected, "{line}");
+    }
+}
