@@ -103,16 +103,29 @@ fn with_splits(written: &[Written<'_>]) -> Vec<(String, f64)> {
     }))
 }
 
-/// The first word of a name that ends the results of `split`, as `cv` does in `train loss 1 | cv loss 2 acc 3`.
-fn other_group<'a>(words: &'a str, split: &str, written: &[Written<'_>]) -> Option<&'a str> {
-    let (first, last) = (parts(words).next()?, parts(words).skip(1).last()?);
-    if first.get(..3).is_some_and(|start| split.starts_with(start)) {
-        return None;
-    }
-    let is_of_data = is_split(first) || is_among(first, OTHER_DATA);
-    // Training is also what a plain name means, so a part of its loss may lose the split.
+/// What becomes of `split` at a name without one. In `train loss 1 | cv loss 2 acc 3`, another group starts at `cv`.
+fn split_after<'a>(
+    split: (&'a str, bool),
+    (before, words): (&str, &'a str),
+    written: &[Written<'_>],
+) -> Option<(&'a str, bool)> {
+    let is_same = |word: &&str| {
+        word.get(..3)
+            .is_some_and(|start| split.0.starts_with(start))
+    };
+    let first = parts(words).next().filter(|word| !is_same(word));
+    let Some((first, last)) = first.zip(parts(words).skip(1).last()) else {
+        return Some(split);
+    };
     let repeats = |one: &Written<'_>| parts(&one.name).last() == Some(last);
-    (is_of_data || split.starts_with("train") && written.iter().any(repeats)).then_some(first)
+    if is_split(first) || is_among(first, OTHER_DATA) {
+        Some((first, false))
+    } else if split.0.starts_with("train") && written.iter().any(repeats) {
+        // It may only be a part of the loss, but training is also what a plain name means.
+        before.contains(['|', ';']).then_some((first, false))
+    } else {
+        Some(split)
+    }
 }
 
 /// What a line reports.
@@ -185,9 +198,9 @@ fn all_values_in(
             && reported.words.iter().filter(|word| is_split(word)).count() < 2
             && (name_of(words, has_counter).is_some()
                 || parts(line).filter(|part| is_split(part)).count() < 2);
-        let group = || Some((other_group(words, split?.0, &written)?, false));
+        let group = || split_after(split?, (before, words), &written);
         let own_split = own_split.map(|word| (word, is_label));
-        split = own_split.or_else(group).or(split);
+        split = own_split.or_else(group);
 
         let text = &found["value"];
         let has_sign = whole.as_str().contains([':', '=']);

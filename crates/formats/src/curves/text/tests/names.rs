@@ -357,6 +357,10 @@ fn a_split_ends_where_another_group_starts() {
             "train_loss@1=0.3 v_loss@1=0.6 v_acc@1=63 oof_auc@1=0.5",
         ),
         (
+            "Epoch 1 train loss 0.3, aux loss 0.2, acc 70, acc 63",
+            "train_loss@1=0.3 aux_loss@1=0.2 acc@1=70 2/acc@1=63",
+        ),
+        (
             "Epoch 1 train loss 0.3 val_loss 0.6 acc 63",
             "train_loss@1=0.3 val_loss@1=0.6 acc@1=63",
         ),
