@@ -20,7 +20,7 @@ const OF_OPTIMIZER: [&str; 4] = ["lr", "learning_rate", "grad_norm", "gnorm"];
 
 static VALUE: LazyLock<Regex> = LazyLock::new(|| {
     compiled(
-        r"(?-u)\b(?<name>(?:[23]d|[a-z])[\w@/.()'-]*(?: +(?:[23]d|[a-z])[\w@/.()'-]*)*?)(?:[ \t]*[:=][ \t]*|[ \t]+)(?:(?:tf\.|meta)?tensor\(|array\(|np\.float\d+\(|\[ *)?(?:\d+/\d+(?: \(| ?= ?))?(?<value>[-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan\b|inf(?:inity)?\b))",
+        r"(?-u)\b(?<name>(?:[23]d|[a-z])[\w@/.()'-]*(?: +(?:[23]d|[a-z])[\w@/.()'-]*)*?)(?:[ \t]*[:=][ \t]*|[ \t]+)(?:(?:tf\.|meta)?tensor\(\[?|array\(|np\.float\d+\(|\[ *)?(?:\d+/\d+(?: \(| ?= ?))?(?<value>[-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan\b|inf(?:inity)?\b))",
     )
 });
 

@@ -610,6 +610,13 @@ fn results_with_more_digits_than_settings_have_count_among_many_other_numbers() 
 }
 
 #[test]
+fn a_tensor_with_one_element_is_its_value() {
+    let one = "step 1 loss: tensor([0.5], grad_fn=<Add>) acc: tensor([0.25])";
+    assert_eq!(read(one), "loss@1=0.5 acc@1=0.25");
+    assert_eq!(read("step 1 loss: tensor([0.5, 0.25])"), "");
+}
+
+#[test]
 fn a_count_of_samples_gives_its_share() {
     for (line, expected) in [
         ("epoch 2; acc: 53/66=0.803", "acc@2=0.803"),
