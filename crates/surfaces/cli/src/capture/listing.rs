@@ -28,6 +28,8 @@ pub(super) struct Listing {
     pub(super) repositories: Vec<ListedRepository>,
     /// It is a data set, which may have more files than code.
     pub(super) is_data: bool,
+    /// The first `.git` that a walk left out.
+    pub(super) skipped_git: Option<String>,
 }
 
 /// A repository inside the checkout.

@@ -44,9 +44,12 @@ pub(super) fn walk_below(
             let is_directory = entry.file_type().map_err(failed)?.is_dir();
             let bytes = join(&prefix, entry.file_name().as_bytes());
             is_empty = false;
-            if entry.file_name() == ".git"
-                || rules.leave_out(&String::from_utf8_lossy(&bytes), is_directory)
-            {
+            let name = String::from_utf8_lossy(&bytes);
+            if rules.leave_out(&name, is_directory) {
+                continue;
+            }
+            if entry.file_name() == ".git" {
+                listing.skipped_git.get_or_insert_with(|| name.into_owned());
                 continue;
             }
             if is_directory {
