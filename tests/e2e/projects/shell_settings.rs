@@ -112,7 +112,43 @@ fn piped_input_gets_a_warning() {
 }
 
 #[test]
-fn plugins_extended_results_and_the_time_zone_are_inputs() {
+fn a_job_has_the_time_zone_of_the_shell_unless_an_option_sets_another() {
+    let lab = Lab::new();
+    let (node, root) = (lab.one(), checkout(&lab, &[("notes.txt", "")]));
+    for (options, hour) in [("", "09\n"), ("--env TZ=UTC ", "00\n")] {
+        let line = format!("{options}date -d @0 +%H");
+        assert_eq!(ran(&node, &root, &line, &[("TZ", "JST-9")]).log, hour);
+    }
+}
+
+#[test]
+fn the_variables_of_packages_that_are_installed_in_the_checkout_are_not_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let module = ("vendor/tool/__init__.py", "import os; os.getenv('FOLD')");
+    let record = ("vendor/tool-1.0.dist-info/RECORD", "");
+    let shell = [("PYTHONPATH", "vendor"), ("FOLD", "2")];
+    for (file, is_named) in [(module, true), (record, false)] {
+        let root = checkout(&lab, &[("t.py", "import tool"), file]);
+        let job = ran(&node, &root, "--env-mode none python3 t.py", &shell);
+        assert_eq!(job.said.contains("FOLD"), is_named, "{}", job.said);
+        assert_eq!(job.log, "");
+    }
+}
+
+#[test]
+fn a_data_set_names_the_git_directories_that_it_leaves_out() {
+    let lab = Lab::new();
+    let (node, root) = (lab.one(), checkout(&lab, &[("scans/1", "a")]));
+    for (directory, is_named) in [(root.join("scans"), false), (root, true)] {
+        let put = ["data", "put", directory.to_str().unwrap(), "--name", "a"];
+        let said = node.muster(&put).err;
+        assert_eq!(said.contains("leaves out .git"), is_named, "{said}");
+    }
+}
+
+#[test]
+fn plugins_and_extended_results_are_inputs() {
     let lab = Lab::new();
     let node = lab.one();
     for (code, expected) in [
@@ -123,7 +159,6 @@ fn plugins_extended_results_and_the_time_zone_are_inputs() {
             Some("--include w01.json"),
         ),
         ("open(f'w{i}.json', 'w')", None),
-        ("time.localtime(row.time).tm_hour", Some("--env TZ")),
         (
             "out = 'outputs'\np = join(out, 'folds.json')\nif not exists(p):\n  dump(1, open(p, 'w'))\nload(open(p))",
             Some("--include outputs/folds.json"),
@@ -140,7 +175,6 @@ fn plugins_extended_results_and_the_time_zone_are_inputs() {
             "p = 'results.json'\ndump(r, open(p, 'w'))\nload(open(p))",
             None,
         ),
-        ("datetime.fromtimestamp(row.time).hour", Some("--env TZ")),
         ("iter_modules(['more'])", Some("--include more/mine.py")),
         (
             "results = 'photos'\nload(results)",
@@ -167,7 +201,7 @@ fn plugins_extended_results_and_the_time_zone_are_inputs() {
             &node,
             &checkout(&lab, &files),
             "--env-mode none python3 t.py",
-            &[("TZ", "JST-9")],
+            &[],
         )
         .said;
         assert!(

@@ -87,6 +87,8 @@ pub(super) async fn run(mut arguments: Arguments, session: &Session) -> Result<E
     }
     pass_thread_counts(&mut request, session);
     pass_from_shell(&TELEMETRY_SWITCHES, &mut request);
+    // Any program may convert between local times and Unix times.
+    pass_from_shell(&["TZ"], &mut request);
     let values = arguments.sweep.sweep.as_deref().unwrap_or_default();
     if let Some(code) = &source {
         let libraries = environment.map(|found| found.libraries).unwrap_or_default();

@@ -128,6 +128,12 @@ fn nearest_directories(code: &Capture) -> Vec<PathBuf> {
     nearest.map(|(_, path)| code.root.join(path)).collect()
 }
 
+/// Such packages are large, and what they read says nothing about the project.
+fn has_installed_packages(directory: &Path) -> bool {
+    let mut entries = directory.read_dir().into_iter().flatten().flatten();
+    entries.any(|entry| extension(&entry.path()) == "dist-info")
+}
+
 pub(super) fn named_by(
     request: &SubmitRequest,
     code: &Capture,
@@ -293,6 +299,7 @@ impl<'a> Scan<'a> {
         if self.places.len() < MAX_PLACES
             && self.is_available(&path)
             && !self.places.contains(&path)
+            && !has_installed_packages(&path)
         {
             self.places.push(path);
         }
@@ -352,7 +359,6 @@ impl<'a> Scan<'a> {
         if kind == "py" {
             self.follow_named_modules(directory, &text);
             self.variables.extend(names_in_python(&text));
-            self.variables.extend(variables::time_zone(&text));
         } else {
             self.embedded_python(&text);
         }

@@ -1,6 +1,8 @@
 //! What a line of code says about the paths in it.
 
+use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::LazyLock;
 
 /// In a line or a path, these mark a result of an earlier run.
 const OUTPUT_WORDS: &str = "save saved savefig write writer dump makedirs mkdir rmtree remove unlink export out output outputs outdir \
@@ -59,8 +61,9 @@ pub(super) fn joined_paths(line: &str, up: &str, parts: &[&str]) -> Vec<String> 
 }
 
 fn is_output_word(word: &str) -> bool {
-    let mut known = OUTPUT_WORDS.split_ascii_whitespace();
-    known.any(|known| known.eq_ignore_ascii_case(word))
+    static KNOWN: LazyLock<BTreeSet<&str>> =
+        LazyLock::new(|| OUTPUT_WORDS.split_ascii_whitespace().collect());
+    word.len() > 2 && KNOWN.contains(&*word.to_ascii_lowercase())
 }
 
 pub(super) fn has_output_word(text: &str) -> bool {

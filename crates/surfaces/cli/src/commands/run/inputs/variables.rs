@@ -119,15 +119,6 @@ fn is_of_interpreter(name: &str) -> bool {
     rest.is_some_and(|rest| !rest.contains('_') && !is_incidental(rest))
 }
 
-/// `TZ`, if a module converts between local times and Unix times.
-pub(super) fn time_zone(text: &str) -> Option<String> {
-    let calls = ["mktime(", "localtime(", ".fromtimestamp(", ".timestamp()"];
-    calls
-        .iter()
-        .any(|call| text.contains(call))
-        .then(|| "TZ".to_owned())
-}
-
 pub(super) fn exported() -> impl Iterator<Item = String> {
     std::env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned())
 }
