@@ -1,6 +1,6 @@
 //! The variables of the shell that a job needs and does not get.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 
 use super::credentials::is_credential;
 use super::lines::identifier;
@@ -163,19 +163,17 @@ impl Scan<'_> {
             let is_used = |name: &String| modules.iter().any(|text| is_mentioned(name, text));
             self.variables.extend(exported().filter(is_used));
         }
+        let words: HashSet<_> = (sources.iter().flat_map(|(_, text)| identifiers(text))).collect();
         if modules.iter().any(|text| reads_any_name(text)) {
             let templates = Vec::from_iter(self.texts.iter().map(|file| source_of(file)));
             let is_word = |name: &String| {
-                sources.iter().any(|(_, text)| has_identifier(text, name))
+                words.contains(name.as_str())
                     || templates.iter().any(|(_, text)| is_mentioned(name, text))
             };
             self.variables.extend(exported().filter(is_word));
         }
         if modules.iter().any(|text| matches_in_any_case(text)) {
-            let is_setting = |name: &String| {
-                let name = name.to_ascii_lowercase();
-                sources.iter().any(|(_, text)| has_identifier(text, &name))
-            };
+            let is_setting = |name: &String| words.contains(&*name.to_ascii_lowercase());
             self.variables.extend(exported().filter(is_setting));
         }
         if modules.iter().any(|text| reads_computed_name(text)) {
@@ -226,9 +224,9 @@ fn matches_in_any_case(text: &str) -> bool {
     takes_all_variables(text) && forms.iter().any(|form| text.contains(form))
 }
 
-fn has_identifier(text: &str, name: &str) -> bool {
-    let mut words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
-    name != "_" && words.any(|word| word == name)
+fn identifiers(text: &str) -> impl Iterator<Item = &str> {
+    let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+    words.filter(|word| !["", "_"].contains(word))
 }
 
 /// Whether a module, or its option parser, builds the name of a variable from parts, as in `env.get(key.upper())`.
