@@ -215,12 +215,6 @@ fn capture_of(
     let excluded = included::remove_excluded(options, &mut listing)?;
     let (mut found, mut warnings) =
         entries::look_at(root, &listing, &rules, (is_data, &options.included))?;
-    let skipped = listing.skipped_git.take().filter(|_| is_data);
-    warnings.extend(
-        skipped.map(|path| {
-            format!("the data set leaves out {path}; archive the directory to keep it")
-        }),
-    );
     listing.paths.retain(|path| path.untracked && !is_data);
     listing.paths.shrink_to_fit();
     let lfs_missing = match &checkout {

@@ -86,6 +86,9 @@ pub(super) fn look_at(
     paths.sort_unstable();
     paths.dedup();
     let (mut found, mut warnings) = (Vec::with_capacity(paths.len()), Vec::new());
+    let git = listing.skipped_git.iter().filter(|_| is_data);
+    warnings
+        .extend(git.map(|path| format!("the data set leaves out {path}; archive it to keep it")));
     for bytes in paths {
         if rules.leave_out(&String::from_utf8_lossy(bytes), false) {
             continue;
