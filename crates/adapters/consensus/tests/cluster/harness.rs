@@ -290,10 +290,13 @@ pub(crate) async fn propose_many(handle: &Handle, count: usize, width: usize) {
         .await;
 }
 
+/// Copies files before directories. A running replica writes its commit mark after its log, so a mark that was copied later than
+/// the log could be ahead of it, which no snapshot of a disk shows.
 pub(crate) fn copy_directory(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
-    for entry in std::fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
+    let mut entries = Vec::from_iter(std::fs::read_dir(from).unwrap().map(Result::unwrap));
+    entries.sort_by_key(|entry| entry.file_type().unwrap().is_dir());
+    for entry in entries {
         let target = to.join(entry.file_name());
         if entry.file_type().unwrap().is_dir() {
             copy_directory(&entry.path(), &target);
