@@ -58,3 +58,33 @@ fn the_variable_of_a_library_is_named_only_if_the_code_may_use_it() {
         assert_eq!(said.contains("KERAS_BACKEND"), is_named, "{said}");
     }
 }
+
+#[test]
+fn ignored_samples_below_a_start_directory_that_is_an_argument_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let by_suffix = "[path for path in Path(root).rglob('*') if path.suffix in ('.png', '.jpg')]";
+    let with_default = |option: &str| format!("add('{option}', default=\".\")\n{by_suffix}");
+    for (code, arguments, is_named) in [
+        (by_suffix, ".", true),
+        (by_suffix, "--root=./", true),
+        ("glob(join(argv[1], '**', '*.jpg'))", ".", true),
+        ("ImageFolder(join(argv[1], name))", ".", true),
+        (&with_default("--root"), "", true),
+        (&with_default("--output-dir"), "", false),
+        (by_suffix, "--output-dir .", false),
+        ("[path for path in Path(root).rglob('*.wav')]", ".", false),
+        ("open(join(argv[1], name + '.jpg'))", ".", false),
+    ] {
+        let files = [
+            (".gitignore", "*.jpg"),
+            ("t.py", code),
+            ("scans/cat/1.png", ""),
+            ("scans/cat/2.jpg", ""),
+        ];
+        let root = checkout(&lab, &files);
+        let said = ran(&node, &root, format!("true t.py {arguments}").trim(), &[]).said;
+        let has_option = said.contains("--include scans/cat/2.jpg");
+        assert_eq!(has_option, is_named, "{code} {arguments}: {said}");
+    }
+}

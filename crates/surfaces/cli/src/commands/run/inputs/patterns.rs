@@ -84,6 +84,7 @@ const LOADERS: [&str; 4] = [
     "_from_directory(",
     "load_dataset(",
 ];
+const IMAGES: [&str; 7] = ["jpg", "jpeg", "png", "bmp", "tif", "tiff", "webp"];
 /// Directories whose files are for people.
 const DOCUMENTS: [&str; 6] = ["doc", "docs", "assets", "figs", "figures", "notebooks"];
 const START_DIRECTORY: [&str; 6] = [")", "'.'", "'./'", "os.getcwd()", "os.curdir", "Path.cwd()"];
@@ -221,15 +222,20 @@ impl Scan<'_> {
         }
     }
 
-    /// Keeps the files that have the extension of a submitted one, or one that the code names.
+    /// Keeps the files that have the extension of a submitted one, or one that the code names or loads.
     fn retain_samples(&self, found: &mut Vec<PathBuf>, submitted: &[PathBuf]) {
         let code =
             String::from_iter(self.files.iter().map(|file| source_of(file).1)).replace('"', "'");
         let kinds = BTreeSet::from_iter(submitted.iter().map(|path| extension(path)));
+        let loads_images = code.contains("ImageFolder(") || code.contains("_from_directory(");
         found.retain(|path| {
             let kind = extension(path);
+            let is_named = ["'", "*"]
+                .iter()
+                .any(|before| code.contains(&format!("{before}.{kind}'")));
+            let is_loaded = loads_images && IMAGES.contains(&kind.to_lowercase().as_str());
             !["", "py", "pyc"].contains(&kind)
-                && (kinds.contains(kind) || code.contains(&format!("'.{kind}'")))
+                && (kinds.contains(kind) || is_named || is_loaded)
                 && !has_output_word(&relative(&self.start, path))
         });
     }
