@@ -246,7 +246,13 @@ fn ignored_files_that_a_walk_selects_are_named() {
             ("in/extra.md", "3"),
         ];
         let said = ran(&node, &checkout(&lab, &files), "python3 t.py", &[]).said;
-        assert!(said.contains("`--include in/extra.csv`"), "{script}{said}");
+        let other = if script.contains("endswith") {
+            ""
+        } else {
+            " --include in/extra.md"
+        };
+        let options = format!("`--include in/extra.csv{other}`");
+        assert!(said.contains(&options), "{script}{said}");
     }
 }
 

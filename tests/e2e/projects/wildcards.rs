@@ -64,15 +64,13 @@ fn ignored_samples_below_a_start_directory_that_is_an_argument_are_named() {
     let lab = Lab::new();
     let node = lab.one();
     let by_suffix = "[path for path in Path(root).rglob('*') if path.suffix in ('.png', '.jpg')]";
-    let with_default = |option: &str| format!("add('{option}', default=\".\")\n{by_suffix}");
+    let with_default = "add('--root', default=\".\")\nPath(root).rglob(name + '.jpg')";
     for (code, arguments, is_named) in [
         (by_suffix, ".", true),
         (by_suffix, "--root=./", true),
         ("glob(join(argv[1], '**', '*.jpg'))", ".", true),
         ("ImageFolder(join(argv[1], name))", ".", true),
-        (&with_default("--root"), "", true),
-        (&with_default("--output-dir"), "", false),
-        (by_suffix, "--output-dir .", false),
+        (with_default, "", true),
         ("[path for path in Path(root).rglob('*.wav')]", ".", false),
         ("open(join(argv[1], name + '.jpg'))", ".", false),
     ] {
@@ -84,7 +82,52 @@ fn ignored_samples_below_a_start_directory_that_is_an_argument_are_named() {
         ];
         let root = checkout(&lab, &files);
         let said = ran(&node, &root, format!("true t.py {arguments}").trim(), &[]).said;
-        let has_option = said.contains("--include scans/cat/2.jpg");
+        let has_option = said.contains("--include scans/cat");
         assert_eq!(has_option, is_named, "{code} {arguments}: {said}");
+    }
+}
+
+#[test]
+fn ignored_files_that_a_listing_of_a_computed_directory_may_find_are_named() {
+    let lab = Lab::new();
+    let node = lab.one();
+    let walk = "list(os.walk(argv[1]))";
+    for (code, arguments, ignored, is_named) in [
+        ("def load(root): root.rglob('*.npy')", "", "raw/a.npy", true),
+        (
+            "def load(root): root.rglob('*.wav')",
+            "",
+            "raw/a.npy",
+            false,
+        ),
+        ("os.listdir(f'fold{k}')", "", "fold1/a.npy", true),
+        ("os.listdir(str(year))", "", "fold1/a.npy", true),
+        ("open(f'fold{k}')", "", "fold1/a.npy", false),
+        // The listing is of the directory that the command names.
+        (walk, "corpus", "fold1/a.npy", false),
+        (walk, "corpus", "corpus/W/a.npy", true),
+        (walk, "corpus", "corpus/output/a.npy", true),
+        (walk, "corpus", "corpus/v1/cache/a.npy", true),
+        (walk, "--out corpus", "corpus/output/a.npy", false),
+        (
+            "os.listdir(argv[1])\nnp.save(join(argv[1], 'cache', name))",
+            "corpus",
+            "corpus/cache/a.npy",
+            false,
+        ),
+    ] {
+        let files = [
+            (".gitignore", "*.npy"),
+            ("t.py", code),
+            ("fold1/meta.csv", ""),
+            ("corpus/meta.csv", ""),
+            ("corpus/v1/meta.csv", ""),
+            (ignored, ""),
+        ];
+        let root = checkout(&lab, &files);
+        let said = ran(&node, &root, format!("true t.py {arguments}").trim(), &[]).said;
+        let option = format!("--include {}", &ignored[..3]);
+        assert_eq!(said.contains(&option), is_named, "{code} {ignored}: {said}");
+        std::fs::remove_dir_all(root).unwrap();
     }
 }

@@ -9,13 +9,13 @@ mod build_rules;
 mod checkout_name;
 mod chosen;
 mod command;
+mod computed_roots;
 mod credentials;
 mod directories;
 pub(super) mod earlier;
 mod file_system;
 mod file_times;
 mod functions;
-mod given_roots;
 mod home;
 mod languages;
 mod libraries;
@@ -165,7 +165,7 @@ pub(super) fn named_by(
     scan.add_cached_files();
     scan.add_appended_tables(&request.command);
     scan.add_ignored_samples();
-    scan.add_samples_below_given_roots(&request.command);
+    scan.add_files_below_computed_roots(&request.command);
     scan.add_sidecars();
 
     let given = request

@@ -78,8 +78,10 @@ pub(super) fn has_output_word(text: &str) -> bool {
                 || is_any(words.get(at + 1), &["of"]))
     };
     let has_word = (0..words.len()).any(|at| is_output_word(words[at]) && !is_of_data(at));
+    // Without its quotes, `w` is a name.
     let has_mode = text
         .split(['"', '\''])
+        .skip(1)
         .any(|part| WRITING_MODES.contains(&part));
     text.contains(".to_") || has_mode || has_word
 }

@@ -87,9 +87,10 @@ const LOADERS: [&str; 4] = [
 const IMAGES: [&str; 7] = ["jpg", "jpeg", "png", "bmp", "tif", "tiff", "webp"];
 /// Directories whose files are for people.
 const DOCUMENTS: [&str; 6] = ["doc", "docs", "assets", "figs", "figures", "notebooks"];
-const START_DIRECTORY: [&str; 6] = [")", "'.'", "'./'", "os.getcwd()", "os.curdir", "Path.cwd()"];
+pub(super) const START_DIRECTORY: [&str; 6] =
+    [")", "'.'", "'./'", "os.getcwd()", "os.curdir", "Path.cwd()"];
 /// From a listing on, the lines that may filter its names.
-const FILTER_LINES: usize = 5;
+pub(super) const FILTER_LINES: usize = 5;
 
 pub(super) fn lists_directory(line: &str) -> bool {
     let calls = LISTINGS.into_iter().map(|(call, _)| call);
@@ -124,8 +125,14 @@ fn is_start_directory(arguments: &str, module: &str) -> bool {
     is_start(arguments) || !name.is_empty() && module.lines().any(sets_it)
 }
 
+pub(super) fn is_filter(line: &str) -> bool {
+    ["if ", "filter(", "endswith("]
+        .iter()
+        .any(|word| line.contains(word))
+}
+
 /// The globs for the names that a condition selects by their start, a part or an extension. Its quotes are single.
-fn patterns_of_filter(line: &str) -> Vec<String> {
+pub(super) fn patterns_of_filter(line: &str) -> Vec<String> {
     let parts = Vec::from_iter(line.split('\''));
     let patterns = parts.windows(3).step_by(2).filter_map(|around| {
         let [before, text, after] = [around[0], around[1], around[2]];
@@ -252,12 +259,10 @@ impl Scan<'_> {
             let calls = text.split(call).skip(1);
             for rest in calls.filter(|rest| is_start_directory(rest, &text)) {
                 self.lists_start = true;
-                let is_filter = |line: &&str| {
-                    ["if ", "filter(", "endswith("]
-                        .iter()
-                        .any(|word| line.contains(word))
-                };
-                let filters = rest.lines().take(FILTER_LINES).filter(is_filter);
+                let filters = rest
+                    .lines()
+                    .take(FILTER_LINES)
+                    .filter(|line| is_filter(line));
                 for name in filters.flat_map(patterns_of_filter) {
                     self.glob(directory, &format!("{above}{name}"));
                 }
@@ -270,11 +275,8 @@ impl Scan<'_> {
     pub(super) fn add_ignored_samples(&mut self) {
         let mut seen = BTreeSet::new();
         for directory in self.directories.iter().filter(|_| self.has_listing) {
-            let name = relative(&self.code.root, directory);
             if self.start.starts_with(directory) && !(self.lists_start && *directory == self.start)
-                || has_output_word(&name)
-                || name.split('/').any(|part| DOCUMENTS.contains(&part))
-                || self.written.contains(directory)
+                || !self.may_hold_samples(directory)
             {
                 continue;
             }
@@ -307,6 +309,14 @@ impl Scan<'_> {
             self.read
                 .extend(Vec::from_iter(siblings.filter(has_samples)));
         }
+    }
+
+    /// Whether a directory of the checkout is for neither outputs nor documents.
+    pub(super) fn may_hold_samples(&self, directory: &Path) -> bool {
+        let name = relative(&self.code.root, directory);
+        !has_output_word(&name)
+            && !name.split('/').any(|part| DOCUMENTS.contains(&part))
+            && !self.written.contains(directory)
     }
 
     /// Whether code such as `ROOT.rglob(` ends in a call on a variable that holds the start directory.
